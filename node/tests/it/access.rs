@@ -23,7 +23,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::time::Instant;
 
-use crate::cluster::{ClusterOptions, TestCluster};
+use crate::cluster::TestCluster;
 
 /// Long enough that only a hang reaches it.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,13 +38,7 @@ enum As {
 
 /// A cluster whose client ports take plaintext, passwords and certificates.
 fn start_with_logins(count: u16) -> TestCluster {
-    let options = ClusterOptions {
-        logins: true,
-        ..ClusterOptions::default()
-    };
-    let cluster = TestCluster::start_with(count, options);
-    cluster.wait_for_leader();
-    cluster
+    TestCluster::configured(count, |options| options.logins = true)
 }
 
 fn certificate(name: &str) -> As {

@@ -1,19 +1,9 @@
 //! Client admission: connection limits, refusal messages and memory budgets.
 
-use kelp_node::node::NodeLimits;
 use kelp_wire::Status;
-use tokio::runtime::Runtime;
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually};
-use crate::raw::{RawConnection, RawReply, get, hello, metric};
-
-fn limited(limits: NodeLimits) -> TestCluster {
-    let options = ClusterOptions {
-        limits,
-        ..ClusterOptions::default()
-    };
-    TestCluster::start_with(1, options)
-}
+use crate::cluster::{ClusterOptions, TestCluster, runtime, wait_until};
+use crate::raw::{RawConnection, RawReply, get, hello, metric, until_stalled};
 
 async fn greet(address: &str) -> (RawConnection, RawReply) {
     let mut connection = RawConnection::open(address).await;
@@ -24,13 +14,10 @@ async fn greet(address: &str) -> (RawConnection, RawReply) {
 
 #[test]
 fn a_client_over_the_limit_is_refused_until_another_leaves() {
-    let cluster = limited(NodeLimits {
-        connection_count_max: 3,
-        ..NodeLimits::default()
-    });
+    let options = ClusterOptions::with(|options| options.limits.connection_count_max = 3);
+    let cluster = TestCluster::start_with(1, options);
     let member = &cluster.nodes[0].member;
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let silent = RawConnection::open(&member.client).await;
         let mut inside = Vec::new();
         for _ in 0..3 {
@@ -49,9 +36,9 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
         assert_eq!(count(refusals).await, 1);
 
         drop(inside.pop());
-        eventually(async || {
+        wait_until(async || {
             let (_, reply) = greet(&member.client).await;
-            (reply.status == Status::Ok).then_some(())
+            reply.status == Status::Ok
         })
         .await;
         drop(silent);
@@ -61,14 +48,9 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
 #[test]
 fn idle_connections_leave_the_budget_to_requests() {
     const BUDGET: usize = 1 << 20;
-    let cluster = limited(NodeLimits {
-        held_bytes_max: BUDGET,
-        ..NodeLimits::default()
-    });
-    cluster.wait_for_leader();
+    let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = BUDGET);
     let member = &cluster.nodes[0].member;
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let client = cluster.client(0);
         client.put("k", vec![b'v'; 30_000]).await.expect("executed");
         let mut idle = Vec::new();
@@ -87,13 +69,9 @@ fn idle_connections_leave_the_budget_to_requests() {
 
 #[test]
 fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
-    let options = ClusterOptions {
-        tls_only: true,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.tls_only = true);
     let cluster = TestCluster::start_with(1, options);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let (mut connection, reply) = greet(&cluster.nodes[0].member.client).await;
         assert_eq!((reply.id, reply.status), (1, Status::Refused));
         assert!(reply.text().contains("--ca"), "{reply:?}");
@@ -105,14 +83,9 @@ fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
 fn replies_that_nobody_reads_stay_within_the_budget() {
     const BUDGET: usize = 256 << 10;
     const GETS: u32 = 200;
-    let cluster = limited(NodeLimits {
-        held_bytes_max: BUDGET,
-        ..NodeLimits::default()
-    });
-    cluster.wait_for_leader();
+    let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = BUDGET);
     let member = &cluster.nodes[0].member;
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let value = vec![b'v'; 64 << 10];
         let put = cluster.client(0).put("k", value.clone()).await;
         put.expect("executed");
@@ -124,19 +97,7 @@ fn replies_that_nobody_reads_stay_within_the_budget() {
         let mut connection = RawConnection::open(&member.client).await;
         connection.send(&bytes).await;
         let served = "kelp_client_requests_total{op=\"get\",status=\"ok\"}";
-        let (mut before, mut quiet, mut held_max) = (0, 0, 0);
-        eventually(async || {
-            let now = metric(&member.http, served).await;
-            quiet = if now > 0 && now == before {
-                quiet + 1
-            } else {
-                0
-            };
-            before = now;
-            held_max = held_max.max(metric(&member.http, "kelp_client_held_bytes").await);
-            (quiet > 10).then_some(())
-        })
-        .await;
+        let (before, held_max) = until_stalled(&member.http, served).await;
         assert!(before < GETS.into(), "the sockets took {before} replies");
         // A buffer at most doubles with the reply that goes over the budget.
         let bound = u64::try_from(2 * BUDGET + 2 * value.len()).expect("small");
@@ -146,9 +107,9 @@ fn replies_that_nobody_reads_stay_within_the_budget() {
             let reply = connection.next().await.expect("every request is answered");
             assert_eq!(reply.status, Status::Ok);
         }
-        eventually(async || {
+        wait_until(async || {
             let held = metric(&member.http, "kelp_client_held_bytes").await;
-            (held < 128 << 10).then_some(())
+            held < 128 << 10
         })
         .await;
     });

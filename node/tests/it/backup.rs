@@ -9,7 +9,7 @@ use kelp_node::backup::take;
 use kelp_raft::RestoreError;
 use kelp_storage::{BackupError, BackupFolder, RealFs};
 
-use crate::cluster::{TestCluster, long_timeout, runtime};
+use crate::cluster::{TestCluster, runtime};
 use crate::membership::{add, wait_for_voters};
 
 fn folder(path: &Path) -> BackupFolder {
@@ -24,28 +24,25 @@ fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Result<(
     let runtime = runtime();
     let last = runtime.block_on(async {
         let (one, other) = (cluster.client(0), cluster.client(1));
-        one.put_with("first", "1", &long_timeout()).await?;
+        one.put("first", "1").await?;
         take(&other, &folder).await.expect("it is taken");
         for number in 0..100 {
             let key = format!("key{number:03}");
-            one.put_with(key, number.to_string(), &long_timeout())
-                .await?;
+            one.put(key, number.to_string()).await?;
         }
         let hour = Duration::from_hours(1);
         one.expire("first", Expiry::After(hour)).await?;
-        let last = one.put_with("last", "2", &long_timeout()).await?.revision;
+        let last = one.put("last", "2").await?.revision;
         // Through another node than the writes, at once.
         let taken = take(&other, &folder).await.expect("it is taken again");
         assert!(taken.copied_bytes > 0);
         assert!(taken.backup.revision >= last.get());
-        one.put_with("later", "3", &long_timeout()).await?;
+        one.put("later", "3").await?;
         Ok::<_, ClientError>(last)
     })?;
     folder.verify().expect("it is whole");
 
-    for at in 0..3 {
-        cluster.stop(at);
-    }
+    cluster.stop_all();
     let own = cluster.restore(0, &folder).unwrap_err();
     assert!(matches!(own, RestoreError::SameCluster(_)), "{own}");
     cluster.change_authority();
@@ -53,13 +50,13 @@ fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Result<(
     cluster.start_node(0);
     runtime.block_on(async {
         let client = cluster.client(0);
-        let found = client.get_with("last", &long_timeout()).await?;
+        let found = client.get("last").await?;
         let found = found.expect("it was acknowledged before the backup");
         assert_eq!((&found.value[..], found.revision), (&b"2"[..], last));
         assert!(client.get("later").await?.is_none());
         let first = client.get("first").await?.expect("it is there");
         assert!(first.time_left.is_some(), "it has its deadline");
-        let next = client.put_with("new", "4", &long_timeout()).await?.revision;
+        let next = client.put("new", "4").await?.revision;
         assert!(next.get() > last.get() + (1 << 47), "{next:?}");
         Ok::<_, ClientError>(())
     })?;
@@ -70,7 +67,7 @@ fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Result<(
     assert_eq!(add(&cluster, 0, newcomer).id, 2);
     cluster.start_node(newcomer);
     wait_for_voters(&cluster, newcomer, 2);
-    let found = runtime.block_on(cluster.client(newcomer).get_with("key099", &long_timeout()))?;
+    let found = runtime.block_on(cluster.client(newcomer).get("key099"))?;
     assert_eq!(&found.expect("it is copied").value[..], b"99");
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! TLS has a clock of its own here, so that months pass while Raft keeps the real time.
 #![expect(
     clippy::disallowed_methods,
-    reason = "what an operator does: changes files and runs commands"
+    reason = "what an operator does: changes files"
 )]
 #![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
@@ -12,7 +12,6 @@ mod replacement;
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,18 +21,20 @@ use kelp_node::features::KNOWN_FEATURES;
 use kelp_node::tls::{CertificateFiles, TlsMaterial};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, ManualClock, OsRng, SystemClock, WallMillis};
-use tempfile::TempDir;
+use kelp_test_kit::{Kelp, Metrics};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, runtime};
+use crate::cluster::{ClusterOptions, TestCluster, runtime, wait_until};
+use crate::terminal::program;
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 const DAY: Duration = Duration::from_hours(24);
 
 /// The certificate directories of a test, and their clock.
 struct Files {
-    folder: TempDir,
+    /// Its folder holds the directories.
+    program: Kelp,
     clock: Arc<ManualClock>,
     start: WallMillis,
 }
@@ -41,7 +42,7 @@ struct Files {
 impl Files {
     fn new() -> Self {
         let files = Self {
-            folder: tempfile::tempdir().unwrap(),
+            program: program(),
             clock: Arc::new(ManualClock::new()),
             start: SystemClock::new().wall(),
         };
@@ -55,7 +56,7 @@ impl Files {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.program.path(name)
     }
 
     fn authority(&self, name: &str, days: u32) -> Authority {
@@ -147,50 +148,31 @@ impl Certified {
     }
 
     fn wait_until(&self, holds: impl Fn() -> bool) {
-        self.runtime
-            .block_on(eventually(async || holds().then_some(())));
+        self.runtime.block_on(wait_until(async || holds()));
     }
 
     fn wait_for_metric(&self, at: usize, line: &str) {
-        self.runtime.block_on(eventually(async || {
-            let mut stream = TokioTransport
-                .connect(&self.cluster.nodes[at].member.http)
-                .await
-                .ok()?;
-            stream
-                .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
-                .await
-                .ok()?;
-            let mut text = String::new();
-            stream.read_to_string(&mut text).await.ok()?;
-            text.contains(line).then_some(())
+        let http = &self.cluster.nodes[at].member.http;
+        self.runtime.block_on(wait_until(async || {
+            let metrics = Metrics::scrape(http).await;
+            metrics.is_ok_and(|metrics| metrics.0.contains(line))
         }));
     }
 
-    /// Runs `kelp` against the first node. Returns its exit code and all its output.
-    fn run(&self, arguments: &str) -> (Option<i32>, String) {
-        let output = Command::new(env!("CARGO_BIN_EXE_kelp"))
-            .current_dir(self.files.folder.path())
-            .env("KELP_ENDPOINTS", &self.cluster.nodes[0].member.client)
-            .args(arguments.split(' '))
-            .output()
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat());
-        (output.status.code(), text.unwrap())
+    /// Runs `kelp` against the first node, checks its exit code and a part of its output, and
+    /// returns all of that.
+    fn check(&self, line: &str, code: i32, part: &str) -> String {
+        let endpoint = &self.cluster.nodes[0].member.client;
+        let kelp = self.files.program.with_endpoints(endpoint);
+        kelp.check(line, code, part).text()
     }
 
-    fn kelp(&self, arguments: &str) -> String {
-        let (exit, text) = self.run(arguments);
-        assert_eq!(exit, Some(0), "kelp {arguments}: {text}");
-        text
+    fn kelp(&self, line: &str) -> String {
+        self.check(line, 0, "")
     }
 
-    fn refuses(&self, arguments: &str, reason: &str) {
-        let (exit, text) = self.run(arguments);
-        assert!(
-            exit == Some(5) && text.contains(reason),
-            "kelp {arguments}: {exit:?} {text}"
-        );
+    fn refuses(&self, line: &str, reason: &str) {
+        self.check(line, 5, reason);
     }
 }
 

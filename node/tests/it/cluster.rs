@@ -1,10 +1,14 @@
 //! Three nodes in one process.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "what an operator or a bad disk does to the files of a node"
+)]
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::{Client, ClientError, RequestOptions, Transport as _};
@@ -20,14 +24,18 @@ use kelp_raft::{
     ClusterId, Deadline, GroupId, LogRetention, Member, NewCluster, NodeId, RestoreError,
     SNAPSHOT_BYTES_PER_SECOND, StampMillis, Survivor, Timing,
 };
-use kelp_seams::{OsRng, Rng as _, SystemClock, ThreadExecutor};
+use kelp_seams::{OsRng, SystemClock, ThreadExecutor};
 use kelp_storage::{BackupFolder, Database, DatabaseOptions, Renewal, Seams, WriteBatch};
+use kelp_test_kit::Kelp;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use crate::holding_executor::HoldingExecutor;
 use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
+use crate::terminal::program;
+
+pub(crate) use kelp_test_kit::{eventually, free_address, wait_until};
 
 /// Long enough that only a hang reaches it.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -111,6 +119,13 @@ pub(crate) struct ClusterOptions {
 }
 
 impl ClusterOptions {
+    /// The defaults, with a change.
+    pub(crate) fn with(change: impl FnOnce(&mut Self)) -> Self {
+        let mut options = Self::default();
+        change(&mut options);
+        options
+    }
+
     fn snapshot_bytes_per_second(self) -> u64 {
         if self.stalls_snapshots {
             1
@@ -137,25 +152,6 @@ const GROUP: GroupId = GroupId::new(0);
 
 /// The nodes' disk reserve.
 pub(crate) const DISK_FREE_MIN: u64 = 1 << 20;
-
-/// A free port. It is below the ephemeral range and never returned twice, so it stays free.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the members must know their ports before they start"
-)]
-pub(crate) fn free_address() -> SocketAddr {
-    static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let mut taken = TAKEN.lock().expect("nothing panics with this lock held");
-    let rng = rng();
-    loop {
-        let port = 10_000 + u16::try_from(rng.next_u64() % 20_000).expect("small");
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        if !taken.contains(&port) && TcpListener::bind(address).is_ok() {
-            taken.insert(port);
-            return address;
-        }
-    }
-}
 
 fn member(id: u16) -> (NodeId, Member) {
     let address = || free_address().to_string();
@@ -185,7 +181,6 @@ fn seams(disk: LimitedFs) -> Seams {
 }
 
 /// Flips a bit in the first block of a table, if it is there and has one.
-#[expect(clippy::disallowed_methods, reason = "what a bad disk does to files")]
 pub(crate) fn flip_bit(path: &Path) -> bool {
     const POSITION: u64 = 20;
     let opened = std::fs::File::options().read(true).write(true).open(path);
@@ -203,7 +198,12 @@ pub(crate) fn flip_bit(path: &Path) -> bool {
 impl TestCluster {
     /// Starts `count` nodes and waits until one leads and all know it.
     pub(crate) fn start(count: u16) -> Self {
-        let cluster = Self::start_with(count, ClusterOptions::default());
+        Self::configured(count, |_| {})
+    }
+
+    /// The same with options that differ from the defaults.
+    pub(crate) fn configured(count: u16, change: impl FnOnce(&mut ClusterOptions)) -> Self {
+        let cluster = Self::start_with(count, ClusterOptions::with(change));
         cluster.wait_for_leader();
         cluster
     }
@@ -240,9 +240,7 @@ impl TestCluster {
             hidden.advertised_client = Some(free_address().to_string());
             cluster.members.insert(hidden.id, hidden.advertised());
         }
-        for at in 0..cluster.nodes.len() {
-            cluster.start_node(at);
-        }
+        cluster.start_all();
         cluster
     }
 
@@ -302,6 +300,11 @@ impl TestCluster {
         test_node.node = Some(node);
     }
 
+    /// Starts all nodes, none of which is running.
+    pub(crate) fn start_all(&mut self) {
+        (0..self.nodes.len()).for_each(|at| self.start_node(at));
+    }
+
     /// Starts a node that must not serve, and returns why it does not.
     pub(crate) fn start_refused(&mut self, at: usize) -> String {
         match self.launch(at) {
@@ -328,13 +331,8 @@ impl TestCluster {
     }
 
     /// Empties the data directory of a node that is not running.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "what an operator does to the files of a node"
-    )]
     pub(crate) fn empty_directory(&self, at: usize) {
-        let directory = self.directory.path().join(&self.nodes[at].member.name);
-        std::fs::remove_dir_all(directory).expect("a stopped node holds no files");
+        std::fs::remove_dir_all(self.directory(at)).expect("a stopped node holds no files");
     }
 
     /// The data directory of a node.
@@ -342,30 +340,9 @@ impl TestCluster {
         self.directory.path().join(&self.nodes[at].member.name)
     }
 
-    /// The number of table files in a node's data directory.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "what an operator sees of the files of a node"
-    )]
-    pub(crate) fn table_count(&self, at: usize) -> usize {
-        let directory = self.directory.path().join(&self.nodes[at].member.name);
-        let files = std::fs::read_dir(directory).expect("the directory can be read");
-        files
-            .filter(|file| {
-                file.as_ref()
-                    .is_ok_and(|file| file.path().extension().is_some_and(|name| name == "sst"))
-            })
-            .count()
-    }
-
     /// The names of the tables of a node.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "what an operator sees of the files of a node"
-    )]
     pub(crate) fn tables(&self, at: usize) -> Vec<String> {
-        let directory = self.directory.path().join(&self.nodes[at].member.name);
-        let files = std::fs::read_dir(directory).expect("the directory can be read");
+        let files = std::fs::read_dir(self.directory(at)).expect("the directory can be read");
         let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
         let is_table = |name: &String| name.split_once('.').is_some_and(|(_, end)| end == "sst");
         names.filter(is_table).collect()
@@ -373,8 +350,7 @@ impl TestCluster {
 
     /// Flips a bit in the first block of a node's table, if any. A second call undoes it.
     pub(crate) fn flip_bit(&self, at: usize, name: &str) -> bool {
-        let directory = self.directory.path().join(&self.nodes[at].member.name);
-        flip_bit(&directory.join(name))
+        flip_bit(&self.directory(at).join(name))
     }
 
     /// Restores a backup into a stopped node's directory, as the first node of a new cluster.
@@ -396,9 +372,13 @@ impl TestCluster {
         restored.map(drop)
     }
 
+    fn running(&self, at: usize) -> &Node {
+        self.nodes[at].node.as_ref().expect("the node runs")
+    }
+
     /// The names of the readiness checks that fail on a running node.
     pub(crate) fn failed_checks(&self, at: usize) -> Vec<&'static str> {
-        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let node = self.running(at);
         let failed = node
             .readiness()
             .checks()
@@ -409,14 +389,14 @@ impl TestCluster {
 
     /// The file in which a running node has found damage.
     pub(crate) fn damaged_file(&self, at: usize) -> Option<String> {
-        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let node = self.running(at);
         Some(node.damage()?.file_name())
     }
 
     /// The number of rows that collections have outside their records, on a running node.
     pub(crate) fn element_count(&self, at: usize) -> usize {
         use kelp_redis::{Direction, layout};
-        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let node = self.running(at);
         let (view, span) = (
             node.raft().state().view(),
             layout::prefix_span(vec![layout::ELEMENT].into()),
@@ -429,25 +409,20 @@ impl TestCluster {
 
     /// The earliest key expiry in a running node's state.
     pub(crate) fn first_deadline(&self, at: usize) -> Option<Deadline> {
-        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let node = self.running(at);
         let view = node.raft().state().view();
         view.first_deadline(Deadline::Clock(StampMillis::default()))
             .expect("the state can be read")
     }
 
     /// Removes the quarantine marker, as an operator does after repairing a disk.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "what an operator does to the files of a node"
-    )]
     pub(crate) fn remove_marker(&self, at: usize) {
-        let directory = self.directory.path().join(&self.nodes[at].member.name);
-        std::fs::remove_file(directory.join("QUARANTINE")).expect("it is there");
+        std::fs::remove_file(self.directory(at).join("QUARANTINE")).expect("it is there");
     }
 
     /// Writes directly to one replica's state, bypassing Raft, as a bug or bad memory would.
     pub(crate) fn falsify(&self, at: usize, key: &str) {
-        let node = self.nodes[at].node.as_ref().expect("it runs");
+        let node = self.running(at);
         let keyspace = node
             .database()
             .unlogged_keyspace("state.0")
@@ -464,7 +439,7 @@ impl TestCluster {
     /// Removes all counts of subscribers from the only replica, as a leader does with those of a node
     /// that it cannot reach.
     pub(crate) fn remove_subscriber_counts(&self, at: usize) {
-        let node = self.nodes[at].node.as_ref().expect("it runs");
+        let node = self.running(at);
         let keyspace = node.database().unlogged_keyspace("state.0");
         let (mut batch, span) = (WriteBatch::new(), kelp_redis::subscribers::span());
         batch.delete_range(span.start, span.end);
@@ -474,8 +449,8 @@ impl TestCluster {
 
     /// Prepares to reset the directory of a quarantined node.
     pub(crate) fn renewal(&self, at: usize) -> Renewal {
-        let directory = self.directory.path().join(&self.nodes[at].member.name);
-        Renewal::prepare(&directory, seams(self.nodes[at].disk.clone())).expect("it is quarantined")
+        Renewal::prepare(&self.directory(at), seams(self.nodes[at].disk.clone()))
+            .expect("it is quarantined")
     }
 
     /// Makes a stopped node the only member, as `kelp recover --unsafe` does.
@@ -490,9 +465,8 @@ impl TestCluster {
     /// The data of a node that is not running.
     fn open_database(&self, at: usize) -> Database {
         let node = &self.nodes[at];
-        let directory = self.directory.path().join(&node.member.name);
         let options = database_options();
-        let database = Database::open(&directory, options, seams(node.disk.clone()));
+        let database = Database::open(&self.directory(at), options, seams(node.disk.clone()));
         database.expect("nobody uses it")
     }
 
@@ -531,7 +505,7 @@ impl TestCluster {
         let options = NodeOptions {
             node: test_node.id,
             cluster: self.authority.cluster(),
-            directory: self.directory.path().join(&test_node.member.name),
+            directory: self.directory(at),
             client: address(&test_node.member.client),
             peer: address(&test_node.member.peer),
             http: address(&test_node.member.http),
@@ -557,11 +531,7 @@ impl TestCluster {
             entries: EntryLimits::default(),
             memory: resident_memory,
         };
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .expect("a runtime can be made");
+        let runtime = runtime();
         let network = NodeNetwork::new(Arc::new(test_node.transport.clone()));
         let resp_cluster = test_node.resp_cluster.map(|address| {
             let listener = runtime.block_on(async { test_node.transport.listen(address).await });
@@ -616,12 +586,35 @@ impl TestCluster {
         }
     }
 
+    /// Stops all nodes gracefully, one after the other.
+    pub(crate) fn stop_all(&mut self) {
+        (0..self.nodes.len()).for_each(|at| self.stop(at));
+    }
+
+    /// Runs `kelp` against the first node, in a new folder.
+    pub(crate) fn kelp(&self) -> Kelp {
+        program().with_endpoints(&self.nodes[0].member.client)
+    }
+
+    /// Writes `key` through a node.
+    pub(crate) fn put(&self, at: usize, key: &str) {
+        let written = runtime().block_on(self.client(at).put(key, "v"));
+        written.expect("executed");
+    }
+
+    /// Reads through a node whether `key` exists.
+    pub(crate) fn has(&self, at: usize, key: &str) -> bool {
+        let found = runtime().block_on(self.client(at).get(key));
+        found.expect("served").is_some()
+    }
+
     /// A client of one node only.
     pub(crate) fn client(&self, at: usize) -> Client {
         self.client_of([at], true)
     }
 
-    /// A client that knows these nodes, and sends writes again when it may.
+    /// A client that knows these nodes, and sends writes again when it may. Only a hang reaches
+    /// its timeout.
     pub(crate) fn client_of(
         &self,
         nodes: impl IntoIterator<Item = usize>,
@@ -631,6 +624,7 @@ impl TestCluster {
         Client::builder()
             .endpoints(nodes.map(|at| self.nodes[at].member.client.clone()))
             .exactly_once(exactly_once)
+            .timeout(TIMEOUT)
             .build()
             .expect("valid endpoints")
     }
@@ -654,7 +648,7 @@ impl TestCluster {
 
     /// The audit records in a running node's state, each as `user: command`.
     pub(crate) fn audit(&self, at: usize) -> Vec<String> {
-        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let node = self.running(at);
         let records = node.raft().state().view().audit_records(0, usize::MAX);
         let records = records.expect("the state can be read").into_iter();
         records
@@ -668,10 +662,18 @@ impl TestCluster {
         Ok(StatusReport::decode(text.as_bytes()).expect("a node's report is valid"))
     }
 
+    /// Waits for a report of a node that satisfies the predicate.
+    pub(crate) async fn report_when(
+        &self,
+        at: usize,
+        holds: impl Fn(&StatusReport) -> bool,
+    ) -> StatusReport {
+        eventually(async || self.report(at).await.ok().filter(&holds)).await
+    }
+
     /// The index of the leader, once all running nodes agree on it.
     pub(crate) fn wait_for_leader(&self) -> usize {
-        let runtime = Runtime::new().expect("a runtime can be made");
-        let leader = runtime.block_on(eventually(async || {
+        let leader = runtime().block_on(eventually(async || {
             let mut leaders = Vec::new();
             for at in (0..self.nodes.len()).filter(|at| self.nodes[*at].node.is_some()) {
                 let report = self.report(at).await.ok()?;
@@ -687,24 +689,11 @@ impl TestCluster {
     }
 }
 
-/// Polls until `ask` returns `Some`.
-pub(crate) async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let asked = async {
-        loop {
-            if let Some(answer) = ask().await {
-                return answer;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, asked)
-        .await
-        .expect("it happens within the time")
-}
-
-/// A runtime for the test itself; nodes have their own.
+/// A runtime for a test or for one node.
 pub(crate) fn runtime() -> Runtime {
-    Runtime::new().expect("a runtime can be made")
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let runtime = builder.worker_threads(1).enable_all().build();
+    runtime.expect("a runtime can be made")
 }
 
 /// Options for a request that may take long.

@@ -148,10 +148,7 @@ fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
 
 #[test]
 fn writes_need_the_feature_version_and_reads_do_not() {
-    let options = ClusterOptions {
-        features: Some(FIRST_RELEASE_FEATURES),
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.features = Some(FIRST_RELEASE_FEATURES));
     let cluster = TestCluster::start_with(1, options);
     runtime().block_on(async {
         assert_eq!(run(&cluster.client(0), "SCARD s").await, "*1 :0");
@@ -224,7 +221,7 @@ fn scans_and_watches_show_collections_only_to_clients_that_ask() -> Result<(), C
     let cluster = TestCluster::start(1);
     runtime().block_on(async {
         let client = cluster.client(0);
-        let start = client.put_with("a", "v", &long_timeout()).await?.revision;
+        let start = client.put("a", "v").await?.revision;
         run(&client, "DEL a; HSET b f v; SET c v; RPUSH d e").await;
         let (hash, list) = (Some(CollectionType::Hash), Some(CollectionType::List));
 

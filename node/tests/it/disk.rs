@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use kelp_client::{Client, ScanOptions};
 use kelp_seams::{Rng as _, SeededRng};
 
-use crate::cluster::{TestCluster, eventually};
+use crate::cluster::{TestCluster, runtime, wait_until};
 
 /// Twice what a memtable holds before it is frozen.
 const VALUES: u64 = 512;
@@ -17,7 +17,7 @@ const READS_AT_ONCE: usize = 64;
 #[test]
 fn what_was_flushed_is_read_through_every_node_also_after_a_restart() {
     let mut cluster = TestCluster::start(3);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
+    let runtime = runtime();
     let records: Vec<(Bytes, Bytes)> = (0..VALUES).map(record).collect();
     runtime.block_on(async {
         for chunk in records.chunks(READS_AT_ONCE) {
@@ -26,15 +26,13 @@ fn what_was_flushed_is_read_through_every_node_also_after_a_restart() {
             assert!(written.iter().all(Result::is_ok), "{written:?}");
         }
         for at in 0..3 {
-            eventually(async || (cluster.table_count(at) > 0).then_some(())).await;
+            wait_until(async || !cluster.tables(at).is_empty()).await;
             assert_reads(&cluster.client(at), &records).await;
         }
     });
+    cluster.stop_all();
     for at in 0..3 {
-        cluster.stop(at);
-    }
-    for at in 0..3 {
-        assert!(cluster.table_count(at) > 0, "tables outlive the process");
+        assert!(!cluster.tables(at).is_empty(), "tables outlive the process");
         cluster.start_node(at);
     }
     cluster.wait_for_leader();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_client::{Client, ClientError, Executed, RequestOptions};
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, eventually, runtime};
 
 /// A timeout long enough for one attempt and short enough for polling.
 fn short_timeout() -> RequestOptions {
@@ -40,32 +40,21 @@ fn a_node_with_a_full_disk_takes_data_that_the_others_have_space_for() {
     cluster.nodes[full].disk.set_free(0);
     runtime().block_on(async {
         // Leadership moves to a node that has disk space.
-        eventually(async || {
-            let report = cluster.report(full).await.ok()?;
-            let leader = report.leader?;
-            (report.disk_full && leader != cluster.nodes[full].id.get()).then_some(())
-        })
-        .await;
+        let id = cluster.nodes[full].id.get();
+        let has_moved = cluster.report_when(full, |report| {
+            report.disk_full && report.leader.is_some_and(|leader| leader != id)
+        });
+        has_moved.await;
         for at in 0..3 {
-            let written = cluster
-                .client(at)
-                .put_with("key", "v", &long_timeout())
-                .await;
+            let written = cluster.client(at).put("key", "v").await;
             written.expect("a majority has space");
         }
         let report = cluster.report(full).await.expect("it answers");
         assert_eq!(report.no_room, None);
-        let deleted = cluster
-            .client(full)
-            .delete_with("key", &long_timeout())
-            .await;
+        let deleted = cluster.client(full).delete("key").await;
         deleted.expect("a delete makes space");
         cluster.nodes[full].disk.set_free(u64::MAX);
-        eventually(async || {
-            let report = cluster.report(full).await.ok()?;
-            (!report.disk_full).then_some(())
-        })
-        .await;
+        cluster.report_when(full, |report| !report.disk_full).await;
     });
 }
 
@@ -73,7 +62,7 @@ fn a_node_with_a_full_disk_takes_data_that_the_others_have_space_for() {
 fn a_majority_of_full_disks_blocks_new_data_but_not_deletes() -> Result<(), ClientError> {
     let cluster = TestCluster::start(3);
     let runtime = runtime();
-    runtime.block_on(cluster.client(0).put_with("key", "v", &long_timeout()))?;
+    runtime.block_on(cluster.client(0).put("key", "v"))?;
     for at in [0, 1] {
         cluster.nodes[at].disk.set_free(0);
     }
@@ -81,8 +70,8 @@ fn a_majority_of_full_disks_blocks_new_data_but_not_deletes() -> Result<(), Clie
         let with_space = cluster.client(2);
         let text = refusal(&with_space).await;
         assert!(text.contains("the disks of n1, n2 are full"), "{text}");
-        assert!(with_space.get_with("key", &long_timeout()).await?.is_some());
-        with_space.delete_with("key", &long_timeout()).await?;
+        assert!(with_space.get("key").await?.is_some());
+        with_space.delete("key").await?;
         let report = cluster.report(2).await?;
         assert!(report.no_room.is_some(), "it says so");
         cluster.nodes[0].disk.set_free(u64::MAX);

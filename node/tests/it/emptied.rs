@@ -1,27 +1,16 @@
 //! A node with an emptied data directory has lost its votes, so the cluster refuses it.
 
-use crate::cluster::{TestCluster, long_timeout};
+use crate::cluster::TestCluster;
 
 /// A write and a read through each node; with them its announcement is applied everywhere.
 fn use_all(cluster: &TestCluster, nodes: &[usize], round: &str) {
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
-        for at in nodes {
-            let key = format!("{round}-{at}");
-            let written = cluster
-                .client(*at)
-                .put_with(&key, "v", &long_timeout())
-                .await;
-            written.expect("executed");
-            for reader in nodes {
-                let found = cluster
-                    .client(*reader)
-                    .get_with(&key, &long_timeout())
-                    .await;
-                assert!(found.expect("served").is_some(), "{key} through {reader}");
-            }
+    for at in nodes {
+        let key = format!("{round}-{at}");
+        cluster.put(*at, &key);
+        for reader in nodes {
+            assert!(cluster.has(*reader, &key), "{key} through {reader}");
         }
-    });
+    }
 }
 
 /// Empties the directory of the node at `at`, and returns why it does not start again.
@@ -60,13 +49,9 @@ fn emptied_node_with_the_lowest_id_founds_no_second_cluster() {
 fn emptied_node_that_starts_before_the_others_is_refused_when_they_are_back() {
     let mut cluster = TestCluster::start(3);
     use_all(&cluster, &[0, 1, 2], "before");
-    for at in 0..3 {
-        cluster.stop(at);
-    }
+    cluster.stop_all();
     cluster.empty_directory(0);
-    cluster.start_node(0);
-    cluster.start_node(1);
-    cluster.start_node(2);
+    cluster.start_all();
     let reason = cluster.wait_for_failure(0);
     assert!(
         reason.contains("node 1 was emptied or replaced"),

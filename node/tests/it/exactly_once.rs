@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, runtime, wait_until};
 
 /// Leaders that are killed while clients count; the others are a majority.
 const KILLS: usize = 2;
@@ -22,7 +22,7 @@ fn additions_across_killed_leaders_and_broken_connections_are_each_counted_once(
             let (ended, counted) = (Arc::clone(&ended), Arc::clone(&counted));
             runtime.spawn(async move {
                 while !ended.load(Ordering::Relaxed) {
-                    let added = client.increment_with("n", 1, &long_timeout()).await;
+                    let added = client.increment("n", 1).await;
                     added.expect("another node knows what became of it");
                     counted.fetch_add(1, Ordering::Relaxed);
                 }
@@ -31,8 +31,8 @@ fn additions_across_killed_leaders_and_broken_connections_are_each_counted_once(
         .collect();
     for _ in 0..KILLS {
         let before = counted.load(Ordering::Relaxed);
-        runtime.block_on(eventually(async || {
-            (counted.load(Ordering::Relaxed) >= before + 20).then_some(())
+        runtime.block_on(wait_until(async || {
+            counted.load(Ordering::Relaxed) >= before + 20
         }));
         let leader = cluster.wait_for_leader();
         cluster.kill(leader);
@@ -43,7 +43,7 @@ fn additions_across_killed_leaders_and_broken_connections_are_each_counted_once(
             client.await.expect("no addition failed");
         }
         let client = cluster.client_of(0..5, true);
-        let sum = client.increment_with("n", 0, &long_timeout()).await;
+        let sum = client.increment("n", 0).await;
         assert_eq!(sum.expect("served").value, counted.load(Ordering::Relaxed));
     });
 }

@@ -8,7 +8,7 @@ use kelp_client::{
 };
 use tokio::time::Instant;
 
-use crate::cluster::{TestCluster, eventually, runtime};
+use crate::cluster::{TestCluster, runtime, wait_until};
 
 const TTL: Duration = Duration::from_millis(700);
 
@@ -41,9 +41,9 @@ fn a_key_disappears_by_itself_and_not_too_early() {
         assert!(lifetime(&b, "k", asked).await >= TTL);
     });
     // Not only hidden: nothing is left of it on any node.
-    runtime().block_on(eventually(async || {
+    runtime().block_on(wait_until(async || {
         let is_swept = |node| cluster.first_deadline(node).is_none();
-        (0..3).all(is_swept).then_some(())
+        (0..3).all(is_swept)
     }));
 }
 

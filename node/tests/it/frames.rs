@@ -3,8 +3,8 @@
 use bytes::BytesMut;
 use kelp_wire::{Hello, Request, Status};
 
-use crate::cluster::TestCluster;
-use crate::raw::{RawConnection, RawReply, get, hello, request};
+use crate::cluster::{TestCluster, runtime};
+use crate::raw::{RawConnection, RawReply, get, hello, put, request};
 
 /// Sends the bytes and returns all replies until the node closes.
 async fn until_close(address: &str, bytes: &[u8]) -> Vec<RawReply> {
@@ -28,7 +28,7 @@ fn frame(opcode: u8, flags: u16, key: &[u8], value_length: u32) -> BytesMut {
 #[test]
 fn each_malformed_stream_gets_one_error_and_is_closed_and_the_node_lives() {
     let cluster = TestCluster::start(1);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
+    let runtime = runtime();
     let address = cluster.nodes[0].member.client.clone();
     let newer = Hello {
         version_min: 2,
@@ -77,24 +77,17 @@ fn each_malformed_stream_gets_one_error_and_is_closed_and_the_node_lives() {
         assert_eq!(errors[0].status, status, "{name}: {replies:?}");
         assert!(errors[0].text().contains(word), "{name}: {replies:?}");
     }
-    runtime.block_on(async {
-        cluster
-            .client(0)
-            .put("k", "v")
-            .await
-            .expect("the node lives");
-    });
+    cluster.put(0, "k");
 }
 
 #[test]
 fn a_bad_request_in_a_sound_frame_leaves_the_connection_open() {
     let cluster = TestCluster::start(1);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
     let mut bytes = frame(0x03, 0, b"", 0);
     bytes.extend_from_slice(&frame(0x66, 0, b"k", 0)[hello().len()..]);
     bytes.extend_from_slice(&frame(0x03, 0, b"k", 0)[hello().len()..]);
     bytes.extend_from_slice(b"the end");
-    let replies = runtime.block_on(until_close(&cluster.nodes[0].member.client, &bytes));
+    let replies = runtime().block_on(until_close(&cluster.nodes[0].member.client, &bytes));
     let statuses: std::collections::BTreeSet<u8> =
         replies.iter().map(|reply| reply.status.to_byte()).collect();
     let expected = [
@@ -110,15 +103,9 @@ fn a_bad_request_in_a_sound_frame_leaves_the_connection_open() {
 #[test]
 fn requests_before_a_half_close_are_answered() {
     let cluster = TestCluster::start(1);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
-    let put = Request::Put {
-        database: 0,
-        key: b"k",
-        value: b"v",
-        options: kelp_wire::WriteOptions::default(),
-    };
+    let runtime = runtime();
     let mut bytes = hello();
-    bytes.extend_from_slice(&request(2, &put));
+    bytes.extend_from_slice(&put(2, b"k", b"v"));
     bytes.extend_from_slice(&get(3, b"k"));
     let whole = bytes.clone();
     bytes.extend_from_slice(&get(4, b"k")[..9]);

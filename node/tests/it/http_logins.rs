@@ -49,10 +49,7 @@ struct Response {
 
 /// Runs `test` on a new site.
 fn on_site(is_http_public: bool, test: impl AsyncFnOnce(&Site)) {
-    let options = ClusterOptions {
-        is_http_public,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.is_http_public = is_http_public);
     let site = Site(TestCluster::start_with(1, options));
     site.0.wait_for_leader();
     runtime().block_on(async {

@@ -42,28 +42,16 @@ pub(crate) fn add(cluster: &TestCluster, at: usize, newcomer: usize) -> ChangeDo
 
 /// Waits until the node at `at` knows `count` voters and no change is in progress.
 pub(crate) fn wait_for_voters(cluster: &TestCluster, at: usize, count: usize) {
-    runtime().block_on(eventually(async || {
-        let report = cluster.report(at).await.ok()?;
+    runtime().block_on(cluster.report_when(at, |report| {
         let voters = report.members.iter().filter(|member| member.voter).count();
-        (voters == count && !report.members_changing && report.leader.is_some()).then_some(())
+        voters == count && !report.members_changing && report.leader.is_some()
     }));
-}
-
-async fn put(cluster: &TestCluster, at: usize, key: &str) {
-    let written = cluster.client(at).put_with(key, "v", &long_timeout()).await;
-    written.expect("executed");
-}
-
-async fn has(cluster: &TestCluster, at: usize, key: &str) -> bool {
-    let found = cluster.client(at).get_with(key, &long_timeout()).await;
-    found.expect("served").is_some()
 }
 
 #[test]
 fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
     let mut cluster = TestCluster::start(3);
-    let runtime = runtime();
-    runtime.block_on(put(&cluster, 0, "before"));
+    cluster.put(0, "before");
     let newcomer = cluster.newcomer(4);
     // Any node accepts the request, not only the leader.
     for (through, other) in [(0, 1), (1, 2)] {
@@ -77,7 +65,7 @@ fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
     assert_eq!(add(&cluster, 1, newcomer).id, 4);
     cluster.start_node(newcomer);
     wait_for_voters(&cluster, newcomer, 4);
-    assert!(runtime.block_on(has(&cluster, newcomer, "before")));
+    assert!(cluster.has(newcomer, "before"));
 
     let leader = cluster.wait_for_leader();
     let id = cluster.nodes[leader].id.get();
@@ -90,12 +78,12 @@ fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
         "{reason}"
     );
     wait_for_voters(&cluster, newcomer, 3);
-    runtime.block_on(eventually(async || {
+    runtime().block_on(eventually(async || {
         let metrics = cluster.client(newcomer).metrics().await.ok()?;
         // The removed peer's metrics disappear, so that they cannot trigger alerts.
         (!metrics.contains(&format!("peer=\"{id}\""))).then_some(())
     }));
-    runtime.block_on(put(&cluster, newcomer, "after"));
+    cluster.put(newcomer, "after");
     let again = cluster.start_refused(leader);
     assert!(again.contains("is not a member"), "{again}");
 }
@@ -116,25 +104,20 @@ fn a_non_member_and_a_node_of_another_cluster_are_refused() {
 }
 
 #[test]
-fn nodes_that_have_all_moved_find_each_other_and_tell_the_cluster() {
+fn nodes_that_have_all_moved_find_each_other_and_notify_the_cluster() {
     let mut cluster = TestCluster::start(3);
-    let runtime = runtime();
-    runtime.block_on(put(&cluster, 0, "before"));
-    for at in 0..3 {
-        cluster.stop(at);
-    }
+    cluster.put(0, "before");
+    cluster.stop_all();
     // One seed address is enough, without its node id.
     cluster.move_to_other_ports(1, Vec::new());
     let seed = vec![cluster.nodes[1].member.peer.clone()];
     cluster.move_to_other_ports(0, seed.clone());
     cluster.move_to_other_ports(2, seed);
-    for at in 0..3 {
-        cluster.start_node(at);
-    }
+    cluster.start_all();
     cluster.wait_for_leader();
-    assert!(runtime.block_on(has(&cluster, 2, "before")));
+    assert!(cluster.has(2, "before"));
     let moved = |at: usize| cluster.nodes[at].member.client.clone();
-    runtime.block_on(eventually(async || {
+    runtime().block_on(eventually(async || {
         let report = cluster.report(0).await.ok()?;
         let reported = report.members.iter().map(|member| member.client.clone());
         (0..3).map(moved).eq(reported).then_some(())
@@ -149,10 +132,7 @@ fn the_leadership_moves_when_an_operator_wants_it() {
     let id = cluster.nodes[next].id.get();
     let lead = RequestedChange::Lead { id: Some(id) };
     assert_eq!(change(&cluster, leader, lead).expect("it moves").id, id);
-    runtime().block_on(eventually(async || {
-        let report = cluster.report(next).await.ok()?;
-        (report.leader == Some(id)).then_some(())
-    }));
+    runtime().block_on(cluster.report_when(next, |report| report.leader == Some(id)));
     let nobody = RequestedChange::Lead { id: Some(9) };
     let refused = change(&cluster, next, nobody).unwrap_err();
     assert!(refused.contains("node 9 is not a voter"), "{refused}");

@@ -1,7 +1,7 @@
 //! An operator's ordinary mistakes and emergencies, with the real program.
 #![expect(
     clippy::disallowed_methods,
-    reason = "what an operator does: changes files and runs commands"
+    reason = "what an operator does: changes files"
 )]
 #![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
@@ -12,14 +12,14 @@ mod ports;
 use std::fs;
 use std::path::PathBuf;
 
-use tempfile::TempDir;
+use kelp_test_kit::Kelp;
 
 use crate::cluster::{TestCluster, free_address};
-use crate::terminal::{Terminal, kelp, piped};
+use crate::terminal::{Terminal, program};
 
 /// A working directory, and the addresses of a node on it.
 struct Host {
-    home: TempDir,
+    kelp: Kelp,
     client: String,
     peer: String,
     http: String,
@@ -30,7 +30,7 @@ impl Host {
     fn new() -> Self {
         let [client, peer, http, resp] = [(); 4].map(|()| free_address().to_string());
         Self {
-            home: tempfile::tempdir().unwrap(),
+            kelp: program().with_long_timeout(),
             client,
             peer,
             http,
@@ -47,18 +47,14 @@ impl Host {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
+        self.kelp.path(name)
     }
 
     /// Runs `kelp`, checks its exit code and a part of its output, and returns all of that.
     #[track_caller]
     fn check(&self, line: &str, exit: i32, says: &str) -> String {
-        let mut command = kelp(self.home.path(), line);
-        command.env("KELP_ENDPOINTS", &self.client);
-        let (code, output, messages) = piped(command, b"");
-        let text = output + &messages;
-        assert!(code == exit && text.contains(says), "{line}: {code} {text}");
-        text
+        let kelp = self.kelp.with_endpoints(&self.client);
+        kelp.check(line, exit, says).text()
     }
 
     #[track_caller]
@@ -82,9 +78,7 @@ impl Host {
              --member id=1,peer={peer},client={client},http={http}",
             self.resp
         );
-        let mut command = kelp(self.home.path(), &line);
-        command.envs(variables.iter().copied());
-        let mut node = Terminal::start(command);
+        let mut node = Terminal::start(self.kelp.with_variables(variables).command(&line));
         let log = node.until("node serves");
         (node, log)
     }
@@ -95,10 +89,10 @@ fn a_misspelt_variable_is_reported_by_the_check_and_by_the_node() {
     let host = Host::new();
     host.certify("ca", "");
     for (flags, exit) in [("--dir data --certs ca1", 0), ("--certs ca1", 2)] {
-        let mut command = kelp(host.home.path(), &format!("config check {flags}"));
-        command.env("KELP_DATA_DIR", "data");
-        let (code, _, messages) = piped(command, b"");
-        assert_eq!(code, exit, "{messages}");
+        let kelp = host.kelp.with_variables(&[("KELP_DATA_DIR", "data")]);
+        let messages = kelp
+            .check(&format!("config check {flags}"), exit, "")
+            .errors;
         assert!(messages.contains("did you mean KELP_DIR?"), "{messages}");
     }
     let (_node, log) = host.start("--dir data --certs ca1", &[("KELP_AUHT", "true")]);

@@ -6,20 +6,13 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 use kelp_seams::{Rng, SeededRng};
-use rustix::process::Signal;
-use tempfile::TempDir;
+use kelp_test_kit::{Kelp, Process, Run, Signal};
 
-use crate::cluster::{
-    ClusterOptions, TestCluster, eventually, free_address, long_timeout, runtime,
-};
-use crate::terminal::{Terminal, kelp, piped};
+use crate::cluster::{ClusterOptions, TestCluster, eventually, free_address, runtime};
+use crate::terminal::{Terminal, program};
 
 /// How a bar is erased.
 const ERASE: &str = "\r\x1b[2K";
-
-fn home() -> TempDir {
-    tempfile::tempdir().expect("a temporary directory can be made")
-}
 
 /// Runs a command with its messages on a terminal. Returns the screen and standard output.
 #[track_caller]
@@ -34,12 +27,16 @@ fn on_terminal(command: Command) -> (String, String) {
 
 /// Runs a command as a script does. Returns standard output and the messages, which have no bar.
 #[track_caller]
-fn in_script(command: Command) -> (String, String) {
-    let (code, output, messages) = piped(command, b"");
-    assert_eq!(code, 0, "{messages}");
+fn in_script(mut command: Command) -> (String, String) {
+    let Run {
+        code,
+        output,
+        errors,
+    } = Run::of(&mut command, b"").expect("it starts");
+    assert_eq!(code, Some(0), "{errors}");
     let is_message = |line: &str| line.starts_with("kelp: ") && !line.contains(['\r', '\x1b']);
-    assert!(messages.lines().all(is_message), "{messages:?}");
-    (output, messages)
+    assert!(errors.lines().all(is_message), "{errors:?}");
+    (output, errors)
 }
 
 #[track_caller]
@@ -50,13 +47,13 @@ fn check_drawn(screen: &str, label: &str, amount: &str) {
 }
 
 /// Imports 300 records, exports them, and takes a backup. Returns the size of the backup.
-fn transfer(home: &TempDir) -> String {
+fn transfer(home: &Kelp) -> String {
     let cluster = TestCluster::start(1);
-    let endpoint = &cluster.nodes[0].member.client;
-    let kelp = |line: &str| kelp(home.path(), &format!("--endpoints {endpoint} {line}"));
+    let home = home.with_endpoints(&cluster.nodes[0].member.client);
+    let kelp = |line: &str| home.command(line);
     let records = (0..300).map(|number| format!("key{number:03}\tvalue\n"));
     let records: String = records.collect();
-    std::fs::write(home.path().join("in.tsv"), &records).expect("it can be written");
+    std::fs::write(home.path("in.tsv"), &records).expect("it can be written");
 
     let (screen, output) = on_terminal(kelp("import in.tsv"));
     check_drawn(&screen, "importing", "3.81 KiB/3.81 KiB");
@@ -77,7 +74,7 @@ fn transfer(home: &TempDir) -> String {
     let noise: Vec<_> = (0..1 << 20)
         .flat_map(|_| rng.next_u64().to_le_bytes())
         .collect();
-    assert_eq!(piped(kelp("put noise -"), &noise).0, 0);
+    assert!(home.run_with_input("put noise -", &noise).is_success());
     assert_eq!(in_script(kelp("backup other")).1, "");
     let (screen, output) = on_terminal(kelp("backup backup -o json"));
     let summary: serde_json::Value = serde_json::from_str(&output).expect("it is JSON");
@@ -95,9 +92,9 @@ fn transfer(home: &TempDir) -> String {
 
 #[test]
 fn import_export_backup_restore_and_a_join_by_snapshot_show_their_bytes() {
-    let home = home();
+    let home = program().with_long_timeout();
     let size = transfer(&home);
-    let kelp = |line: &str| kelp(home.path(), line);
+    let kelp = |line: &str| home.command(line);
     in_script(kelp("certs init --ca-dir ca"));
     for node in [1, 2] {
         let line = format!("certs issue --ca-dir ca --node {node} --host 127.0.0.1 --out c{node}");
@@ -106,7 +103,7 @@ fn import_export_backup_restore_and_a_join_by_snapshot_show_their_bytes() {
     let restore = "restore backup --dir d1 --certs c1";
     let (screen, output) = on_terminal(kelp(restore));
     check_drawn(&screen, "restoring", &format!("{size}/{size}"));
-    std::fs::remove_dir_all(home.path().join("d1")).unwrap();
+    std::fs::remove_dir_all(home.path("d1")).unwrap();
     assert_eq!((output, String::new()), in_script(kelp(restore)));
 
     // A restored node has no log, so a new member needs a snapshot.
@@ -146,8 +143,8 @@ fn import_export_backup_restore_and_a_join_by_snapshot_show_their_bytes() {
 
 #[test]
 fn a_node_that_is_added_to_a_development_cluster_is_followed_until_it_votes() {
-    let home = home();
-    let kelp = |line: &str| kelp(home.path(), line);
+    let home = program().with_long_timeout();
+    let kelp = |line: &str| home.command(line);
     let mut dev = Terminal::start(kelp("dev --nodes 1 --base-port 0 --dir d"));
     dev.until("ready");
     let (screen, output) = on_terminal(kelp("dev node add --dir d"));
@@ -164,60 +161,46 @@ fn a_node_that_is_added_to_a_development_cluster_is_followed_until_it_votes() {
 #[test]
 fn a_learner_is_awaited_without_a_bar_in_a_script() {
     let mut cluster = TestCluster::start(1);
-    let (home, new) = (home(), cluster.newcomer(2));
-    let (endpoint, member) = (&cluster.nodes[0].member.client, &cluster.nodes[new].member);
-    let add = format!("member add {} --client {}", member.peer, member.client);
-    let line = format!("--endpoints {endpoint} {add} --learner --wait -o json");
-    let mut command = kelp(home.path(), &line);
-    let adding = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn();
-    runtime().block_on(eventually(async || {
-        (cluster.report(0).await.ok()?.members.len() == 2).then_some(())
-    }));
-    cluster.start_node(new);
-    let output = adding.unwrap().wait_with_output().unwrap();
-    assert_eq!(
-        String::from_utf8_lossy(&output.stderr),
-        "kelp: node 2 has joined\n"
+    let new = cluster.newcomer(2);
+    let (kelp, member) = (
+        cluster.kelp().with_long_timeout(),
+        &cluster.nodes[new].member,
     );
-    assert!(output.stdout.starts_with(b"{\"id\":2,"));
+    let add = format!("member add {} --client {}", member.peer, member.client);
+    let mut command = kelp.command(&format!("{add} --learner --wait -o json"));
+    let adding = Process::start_piped(&mut command).unwrap();
+    runtime().block_on(cluster.report_when(0, |report| report.members.len() == 2));
+    cluster.start_node(new);
+    let added = adding.finish().unwrap();
+    assert_eq!(added.errors, "kelp: node 2 has joined\n");
+    assert!(added.output.starts_with("{\"id\":2,"));
     let report = runtime().block_on(cluster.report(new)).unwrap();
     assert!(report.applied >= report.members_since && !report.members[new].voter);
 }
 
 #[test]
 fn a_rebuild_shows_its_steps() {
-    let options = ClusterOptions {
-        compared_every: Some(Duration::from_millis(200)),
-        ..ClusterOptions::default()
-    };
+    let options =
+        ClusterOptions::with(|options| options.compared_every = Some(Duration::from_millis(200)));
     let mut cluster = TestCluster::start_with(3, options);
     let leader = cluster.wait_for_leader();
     let wrong = (leader + 1) % 3;
-    runtime().block_on(async {
-        let client = cluster.client(wrong);
-        client.put_with("k", "v", &long_timeout()).await.unwrap();
-        client.get_with("k", &long_timeout()).await.unwrap();
-    });
+    cluster.put(wrong, "k");
+    assert!(cluster.has(wrong, "k"));
     cluster.falsify(wrong, "k");
     cluster.wait_for_failure(wrong);
-    let home = home();
+    let home = program().with_long_timeout();
     let rebuild = |endpoint: &str| {
-        let mut command = kelp(
-            home.path(),
-            &format!("rebuild --endpoints {endpoint} --dir"),
-        );
+        let mut command = home.command(&format!("rebuild --endpoints {endpoint} --dir"));
         command.arg(cluster.directory(wrong));
         command
     };
     let mut unreached = rebuild(&cluster.nodes[wrong].member.client);
     unreached.env("KELP_TIMEOUT", "100ms");
-    let (code, _, messages) = piped(unreached, b"");
+    let run = Run::of(&mut unreached, b"").unwrap();
     assert!(
-        code == 3 && !messages.contains(['\r', '\x1b']),
-        "{messages:?}"
+        run.code == Some(3) && !run.errors.contains(['\r', '\x1b']),
+        "{run:?}"
     );
 
     // The leader refuses while it has heard from the node lately.

@@ -5,18 +5,12 @@ use std::time::Duration;
 
 use kelp_node::members::{RequestedChange, RequestedMember};
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout};
+use crate::cluster::{ClusterOptions, TestCluster, eventually, runtime};
 use crate::membership::{change, change_at, wait_for_voters};
 
 /// Every record goes to a table soon, and no block stays in memory.
 fn cluster() -> TestCluster {
-    let options = ClusterOptions {
-        small_tables: true,
-        ..ClusterOptions::default()
-    };
-    let cluster = TestCluster::start_with(3, options);
-    cluster.wait_for_leader();
-    cluster
+    TestCluster::configured(3, |options| options.small_tables = true)
 }
 
 /// Usually longer than a lookup on a busy machine.
@@ -27,7 +21,7 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
     let client = cluster.client(at);
     let keys: Vec<String> = (0..20).map(|number| format!("key{number}")).collect();
     for key in &keys {
-        let written = client.put_with(key, "v".repeat(500), &long_timeout()).await;
+        let written = client.put(key, "v".repeat(500)).await;
         written.expect("executed");
     }
     let mut damaged = BTreeSet::new();
@@ -55,9 +49,9 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
 }
 
 #[test]
-fn a_leader_with_a_damaged_table_is_fenced_and_the_others_go_on_and_know() {
+fn a_leader_with_a_damaged_table_is_fenced_and_the_others_continue_and_know() {
     let mut cluster = cluster();
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
+    let runtime = runtime();
     let leader = cluster.wait_for_leader();
     let id = cluster.nodes[leader].id.get();
     let (_, damaged) = runtime.block_on(damage(&cluster, leader));
@@ -70,9 +64,9 @@ fn a_leader_with_a_damaged_table_is_fenced_and_the_others_go_on_and_know() {
     runtime.block_on(async {
         for at in &others {
             let client = cluster.client(*at);
-            let found = client.get_with("key0", &long_timeout()).await;
+            let found = client.get("key0").await;
             assert!(found.expect("served").is_some(), "nothing is lost");
-            let written = client.put_with("more", "v", &long_timeout()).await;
+            let written = client.put("more", "v").await;
             written.expect("executed");
             eventually(async || {
                 let report = cluster.report(*at).await.ok()?;
@@ -92,15 +86,14 @@ fn a_leader_with_a_damaged_table_is_fenced_and_the_others_go_on_and_know() {
 #[test]
 fn a_member_that_is_back_on_an_intact_directory_clears_the_alarm() {
     let mut cluster = cluster();
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
+    let runtime = runtime();
     let (damaged, _) = runtime.block_on(damage(&cluster, 2));
     cluster.wait_for_failure(2);
     let knows = async |cluster: &TestCluster, at: usize, knows: bool| {
-        eventually(async || {
-            let report = cluster.report(at).await.ok()?;
-            (report.quarantined.len() == usize::from(knows)).then_some(())
-        })
-        .await;
+        let count = usize::from(knows);
+        cluster
+            .report_when(at, |report| report.quarantined.len() == count)
+            .await;
     };
     runtime.block_on(async {
         knows(&cluster, 0, true).await;
@@ -124,24 +117,16 @@ fn a_member_that_is_back_on_an_intact_directory_clears_the_alarm() {
 
 #[test]
 fn a_diverged_replica_is_detected_and_rebuilt() {
-    let options = ClusterOptions {
-        compared_every: Some(Duration::from_millis(200)),
-        ..ClusterOptions::default()
-    };
+    let options =
+        ClusterOptions::with(|options| options.compared_every = Some(Duration::from_millis(200)));
     let mut cluster = TestCluster::start_with(3, options);
     let leader = cluster.wait_for_leader();
     let wrong = (leader + 1) % 3;
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
-        let client = cluster.client(leader);
-        for key in ["a", "b", "c"] {
-            let written = client.put_with(key, "v", &long_timeout()).await;
-            written.expect("executed");
-        }
-        // The read waits until the node has applied them.
-        let found = cluster.client(wrong).get_with("b", &long_timeout()).await;
-        assert!(found.expect("served").is_some());
-    });
+    for key in ["a", "b", "c"] {
+        cluster.put(leader, key);
+    }
+    // The read waits until the node has applied them.
+    assert!(cluster.has(wrong, "b"));
     cluster.falsify(wrong, "b");
     let reason = cluster.wait_for_failure(wrong);
     assert!(reason.contains("holds other keys or values"), "{reason}");
@@ -161,7 +146,7 @@ fn a_diverged_replica_is_detected_and_rebuilt() {
         "{foreign}"
     );
     let directory = *renewal.id().as_bytes();
-    let copy = runtime.block_on(eventually(async || {
+    let copy = runtime().block_on(eventually(async || {
         let refused = change_at(&cluster, leader, renewed(directory, 0))
             .await
             .unwrap_err();
@@ -174,9 +159,5 @@ fn a_diverged_replica_is_detected_and_rebuilt() {
     renewal.finish().expect("its data is gone");
     cluster.start_node(wrong);
     wait_for_voters(&cluster, wrong, 3);
-    let found = runtime.block_on(async {
-        let client = cluster.client(wrong);
-        client.get_with("b", &long_timeout()).await.expect("served")
-    });
-    assert!(found.is_some(), "it has what the others have");
+    assert!(cluster.has(wrong, "b"), "it has what the others have");
 }

@@ -1,9 +1,10 @@
 //! A client that is not the client library: raw frames over a socket.
 
 use bytes::BytesMut;
+use kelp_test_kit::{Metrics, http, wait_until};
 use kelp_wire::{
-    DecodeResponse, FrameLimits, Hello, ReadOptions, Request, RequestId, Status, decode_response,
-    encode_request,
+    DecodeResponse, FrameLimits, Hello, ReadOptions, Request, RequestId, Status, WriteOptions,
+    decode_response, encode_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -33,6 +34,18 @@ pub(crate) fn get(id: u32, key: &[u8]) -> BytesMut {
         options,
     };
     request(id, &get)
+}
+
+/// A put of `key`.
+pub(crate) fn put(id: u32, key: &[u8], value: &[u8]) -> BytesMut {
+    let options = WriteOptions::default();
+    let put = Request::Put {
+        database: 0,
+        key,
+        value,
+        options,
+    };
+    request(id, &put)
 }
 
 /// The parts of a response that tests check.
@@ -117,26 +130,37 @@ impl RawConnection {
     }
 }
 
-/// The response, with its head, of the HTTP port at `address`.
-pub(crate) async fn page(address: &str, path: &str) -> String {
-    let mut stream = RawConnection::open(address).await.stream;
-    let head = format!("GET {path} HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n");
-    stream
-        .write_all(head.as_bytes())
-        .await
-        .expect("the node reads");
-    let mut page = String::new();
-    stream.read_to_string(&mut page).await.expect("a page");
-    page
-}
-
 /// The value of a metric of the node whose HTTP port is at `address`.
 pub(crate) async fn metric(address: &str, name: &str) -> u64 {
-    let page = page(address, "/metrics").await;
-    let value = page
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value
-        .and_then(|value| value.parse().ok())
-        .expect("the metric is there and a whole number")
+    let metrics = Metrics::scrape(address).await.expect("the node answers");
+    let count = metrics.count(name);
+    count.expect("the metric is there and a whole number")
+}
+
+/// Waits until `/readyz` has this status and contains `part`.
+pub(crate) async fn until_readyz(address: &str, status: u16, part: &str) {
+    wait_until(async || {
+        let page = http::get(address, "/readyz").await.expect("it answers");
+        page.status == status && page.body.contains(part)
+    })
+    .await;
+}
+
+/// Waits until a client that reads nothing is no longer served. Returns the final count of the
+/// metric `served`, and the most bytes that the node held meanwhile.
+pub(crate) async fn until_stalled(address: &str, served: &str) -> (u64, u64) {
+    let (mut before, mut quiet, mut held_max) = (0, 0, 0);
+    wait_until(async || {
+        let now = metric(address, served).await;
+        quiet = if now > 0 && now == before {
+            quiet + 1
+        } else {
+            0
+        };
+        before = now;
+        held_max = held_max.max(metric(address, "kelp_client_held_bytes").await);
+        quiet > 10
+    })
+    .await;
+    (before, held_max)
 }

@@ -1,50 +1,28 @@
 //! Recovery from one node after the permanent loss of the others.
 
-use crate::cluster::{TestCluster, long_timeout, runtime};
+use crate::cluster::{TestCluster, runtime};
 use crate::membership::{add, wait_for_voters};
 
 #[test]
-fn a_survivor_goes_on_alone_and_the_lost_are_not_let_in_again() {
+fn a_survivor_continues_alone_and_the_lost_are_not_let_in_again() {
     let mut cluster = TestCluster::start(3);
-    let runtime = runtime();
-    runtime.block_on(async {
-        for at in 0..3 {
-            let key = format!("key{at}");
-            let written = cluster
-                .client(at)
-                .put_with(key, "value", &long_timeout())
-                .await;
-            written.expect("executed");
-        }
-        // It has them all, too.
-        let found = cluster.client(2).get_with("key1", &long_timeout()).await;
-        assert!(found.expect("served").is_some());
-    });
     for at in 0..3 {
-        cluster.stop(at);
+        cluster.put(at, &format!("key{at}"));
     }
+    // The read waits until the survivor has them all.
+    assert!(cluster.has(2, "key1"));
+    cluster.stop_all();
     let survivor = cluster.recover(2);
     assert_eq!(survivor.members.len(), 3);
     assert_eq!(survivor.node.get(), 3);
     cluster.start_node(2);
     wait_for_voters(&cluster, 2, 1);
-    runtime.block_on(async {
-        let client = cluster.client(2);
-        for at in 0..3 {
-            let key = format!("key{at}");
-            let found = client
-                .get_with(&key, &long_timeout())
-                .await
-                .expect("served");
-            assert!(found.is_some(), "{key}");
-        }
-        let written = client.put_with("new", "value", &long_timeout()).await;
-        let revision = written.expect("executed").revision;
-        assert!(
-            revision.get() > 1 << 48,
-            "the lost may have given away lower ones"
-        );
-    });
+    for at in 0..3 {
+        assert!(cluster.has(2, &format!("key{at}")), "{at}");
+    }
+    let written = runtime().block_on(cluster.client(2).put("new", "value"));
+    let revision = written.expect("executed").revision.get();
+    assert!(revision > 1 << 48, "the lost may have used lower ones");
     // A lost node returns with its old data and contacts the survivor.
     let reason = cluster.start_refused(0);
     assert!(reason.contains("node 1 is not a member"), "{reason}");
@@ -53,6 +31,5 @@ fn a_survivor_goes_on_alone_and_the_lost_are_not_let_in_again() {
     assert_eq!(add(&cluster, 2, newcomer).id, 4);
     cluster.start_node(newcomer);
     wait_for_voters(&cluster, newcomer, 2);
-    let found = runtime.block_on(cluster.client(newcomer).get_with("new", &long_timeout()));
-    assert!(found.expect("served").is_some());
+    assert!(cluster.has(newcomer, "new"));
 }

@@ -28,26 +28,25 @@ mod sync_modes;
 mod transactions;
 mod upgrade;
 mod users;
-mod wire;
+pub(crate) mod wire;
 
 use std::future::Future;
 
 use tokio::runtime::Runtime;
 
-use crate::cluster::TestCluster;
+use crate::cluster::{TestCluster, runtime};
 use wire::Wire;
 
 /// A cluster of one, and a connection to its Redis port.
 fn alone<F: Future<Output = ()>>(test: impl FnOnce(Wire) -> F) {
     let cluster = TestCluster::start(1);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async { test(Wire::open(&cluster.nodes[0].resp).await).await });
+    runtime().block_on(async { test(Wire::open(&cluster.nodes[0].resp).await).await });
 }
 
 /// A cluster of three, and a connection to each node.
 fn on_three(test: impl AsyncFnOnce([Wire; 3], &TestCluster)) {
     let cluster = TestCluster::start(3);
-    crate::cluster::runtime().block_on(async { test(wires(&cluster).await, &cluster).await });
+    runtime().block_on(async { test(wires(&cluster).await, &cluster).await });
 }
 
 /// Connects to each of three nodes, once it takes Redis requests and reaches the others.

@@ -6,10 +6,7 @@ use crate::raw::metric;
 const ENTRIES: u64 = 60;
 
 fn check(udp_blocked: bool) {
-    let options = ClusterOptions {
-        udp_blocked,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.udp_blocked = udp_blocked);
     let mut cluster = TestCluster::start_with(3, options);
     let (dead, runtime) = (cluster.wait_for_leader(), runtime());
     let (survivor, dead_id) = ((dead + 1) % 3, cluster.nodes[dead].id.get());

@@ -1,13 +1,10 @@
 //! A node's reports can be fetched through another node.
 
-use std::path::Path;
-use std::process::Command;
-
 use kelp_client::{ClientError, Executed};
 use kelp_node::reports::{ReportKind, ReportRequest};
 use kelp_node::status_report::StatusReport;
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, eventually, long_timeout, runtime, wait_until};
 
 #[test]
 fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
@@ -60,44 +57,14 @@ fn the_leader_names_who_answers_it_and_each_node_whom_it_reaches() {
     }));
 }
 
-/// Runs the CLI against one endpoint, and returns its output or its error.
-#[expect(clippy::disallowed_methods, reason = "operators use the program")]
-pub(crate) fn operator_sees(
-    cluster: &TestCluster,
-    folder: &Path,
-    line: &str,
-) -> Result<String, String> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
-    command.args(line.split_whitespace()).current_dir(folder);
-    command.env("KELP_ENDPOINTS", &cluster.nodes[0].member.client);
-    let output = command.output().expect("the program starts");
-    let text = |bytes| String::from_utf8(bytes).expect("it speaks in UTF-8");
-    let (printed, said) = (text(output.stdout), text(output.stderr));
-    if output.status.success() {
-        Ok(printed + &said)
-    } else {
-        Err(printed + &said)
-    }
-}
-
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the program writes files")]
 fn a_member_whose_address_is_not_reached_from_here_is_seen_through_another_one() {
-    let options = ClusterOptions {
-        hidden: Some(3),
-        ..ClusterOptions::default()
-    };
-    let cluster = TestCluster::start_with(3, options);
-    cluster.wait_for_leader();
-    let folder = tempfile::tempdir().expect("a temporary directory can be made");
-    let sees = |line: &str| {
-        let seen = operator_sees(&cluster, folder.path(), line);
-        seen.unwrap_or_else(|text| panic!("kelp {line}: {text}"))
-    };
-    // The nodes need a moment to reach each other.
-    runtime().block_on(eventually(async || {
-        operator_sees(&cluster, folder.path(), "status").ok()
-    }));
+    let cluster = TestCluster::configured(3, |options| options.hidden = Some(3));
+    let kelp = cluster.kelp();
+    let sees = |line: &str| kelp.check(line, 0, "").text();
+    // The nodes need some time to reach each other.
+    runtime().block_on(wait_until(async || kelp.run("status").is_success()));
 
     for line in ["status -o json", "member list -o json"] {
         let reported = sees(line);
@@ -119,7 +86,7 @@ fn a_member_whose_address_is_not_reached_from_here_is_seen_through_another_one()
     let slow = sees("slowlog");
     assert!(!slow.contains("does not say"), "{slow}");
     sees("doctor --out findings");
-    let metrics = std::fs::read_to_string(folder.path().join("findings/node3.metrics"));
+    let metrics = std::fs::read_to_string(kelp.path("findings/node3.metrics"));
     let metrics = metrics.expect("it was written");
     assert!(metrics.contains("node=\"3\""), "{metrics}");
 }

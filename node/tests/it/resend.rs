@@ -4,7 +4,7 @@ use kelp_client::{ClientError, Deleted};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, eventually, runtime};
 
 /// A delete that the leader executed, but whose reply does not reach the forwarding follower. It
 /// must report that the key existed; a second execution would not.
@@ -37,7 +37,7 @@ impl Delete {
         transport.hold_replies(leader_address);
         // The node must resend it, not the client.
         let client = cluster.client_of([follower], false);
-        let outcome = runtime.spawn(async move { client.delete_with("k", &long_timeout()).await });
+        let outcome = runtime.spawn(async move { client.delete("k").await });
         runtime.block_on(eventually(async || {
             let found = cluster.client(other).get("k").await.ok()?;
             found.is_none().then_some(())

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, runtime, wait_until};
 
 /// The file that detects a copied directory; a volume rollback preserves it.
 const ORIGIN: &str = "ORIGIN";
@@ -54,20 +54,10 @@ fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64>
         .max()
 }
 
-fn put(cluster: &TestCluster, at: usize, key: &str) {
-    let written = runtime().block_on(cluster.client(at).put_with(key, "v", &long_timeout()));
-    written.expect("executed");
-}
-
-fn has(cluster: &TestCluster, at: usize, key: &str) -> bool {
-    let found = runtime().block_on(cluster.client(at).get_with(key, &long_timeout()));
-    found.expect("served").is_some()
-}
-
 #[test]
 fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     let mut cluster = TestCluster::start(3);
-    put(&cluster, 0, "before");
+    cluster.put(0, "before");
     cluster.stop(2);
     let directory = cluster.directory(2);
     let snapshot = snapshot(&directory);
@@ -75,12 +65,12 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     cluster.start_node(2);
     cluster.wait_for_leader();
     // A busy peer may record the new boot with some delay.
-    runtime().block_on(eventually(async || {
-        (remembered_starts(&cluster, 1, 2) > starts).then_some(())
+    runtime().block_on(wait_until(async || {
+        remembered_starts(&cluster, 1, 2) > starts
     }));
     // Only the first and the last node have it.
     cluster.kill(1);
-    put(&cluster, 0, "acknowledged");
+    cluster.put(0, "acknowledged");
     cluster.stop(2);
     roll_back(&directory, &snapshot);
     cluster.kill(0);
@@ -90,29 +80,27 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     assert!(reason.contains("went back to an earlier state"), "{reason}");
     cluster.start_node(0);
     cluster.wait_for_leader();
-    assert!(has(&cluster, 1, "acknowledged"));
+    assert!(cluster.has(1, "acknowledged"));
 }
 
 #[test]
 fn nodes_all_rolled_back_to_one_point_continue_from_there() {
     let mut cluster = TestCluster::start(3);
-    put(&cluster, 0, "before");
-    let stop = |cluster: &mut TestCluster| (0..3).for_each(|at| cluster.stop(at));
-    stop(&mut cluster);
+    cluster.put(0, "before");
+    cluster.stop_all();
     let directories: Vec<_> = (0..3).map(|at| cluster.directory(at)).collect();
     let snapshots: Vec<_> = directories.iter().map(|one| snapshot(one)).collect();
-    let start = |cluster: &mut TestCluster| (0..3).for_each(|at| cluster.start_node(at));
-    start(&mut cluster);
+    cluster.start_all();
     cluster.wait_for_leader();
-    put(&cluster, 0, "after");
-    stop(&mut cluster);
+    cluster.put(0, "after");
+    cluster.stop_all();
     for (directory, snapshot) in directories.iter().zip(&snapshots) {
         roll_back(directory, snapshot);
     }
-    start(&mut cluster);
+    cluster.start_all();
     cluster.wait_for_leader();
-    assert!(has(&cluster, 1, "before"));
-    assert!(!has(&cluster, 1, "after"));
+    assert!(cluster.has(1, "before"));
+    assert!(!cluster.has(1, "after"));
 }
 
 #[test]

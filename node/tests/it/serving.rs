@@ -3,54 +3,31 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kelp_client::{Executed, ScanOptions, ScanRange};
+use kelp_client::{Executed, RequestOptions, ScanOptions, ScanRange};
 use kelp_node::status_report::ReportedRole;
-use kelp_wire::{ReadOptions, Request, Status, WriteOptions};
+use kelp_wire::{ReadOptions, Request, Status};
 use tokio::task::JoinSet;
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, eventually, runtime};
 use crate::raw::{self, RawConnection};
 
 #[test]
 fn a_write_through_any_node_is_read_through_every_node() {
     let cluster = TestCluster::start(3);
     runtime().block_on(async {
-        for writer in 0..3 {
-            let key = format!("from-{writer}");
-            cluster
-                .client(writer)
-                .put(&key, b"value")
-                .await
-                .expect("the write is executed");
-            for reader in 0..3 {
-                let found = cluster
-                    .client(reader)
-                    .get(&key)
-                    .await
-                    .expect("the read is served");
-                assert_eq!(
-                    found.expect("the key is there").value,
-                    "value",
-                    "{key} through node {reader}"
-                );
+        let clients = [0, 1, 2].map(|at| cluster.client(at));
+        for (at, writer) in clients.iter().enumerate() {
+            let key = format!("from-{at}");
+            writer.put(&key, b"value").await.expect("executed");
+            for (at, reader) in clients.iter().enumerate() {
+                let found = reader.get(&key).await.expect("served");
+                assert_eq!(found.expect("there").value, "value", "{key} through {at}");
             }
         }
-        assert!(
-            cluster
-                .client(0)
-                .delete("from-1")
-                .await
-                .expect("executed")
-                .existed
-        );
-        assert!(
-            !cluster
-                .client(1)
-                .delete("from-1")
-                .await
-                .expect("executed")
-                .existed
-        );
+        for (client, existed) in clients.iter().zip([true, false]) {
+            let deleted = client.delete("from-1").await.expect("executed");
+            assert_eq!(deleted.existed, existed);
+        }
         assert_eq!(cluster.client(2).get("from-1").await.expect("served"), None);
     });
 }
@@ -107,8 +84,12 @@ fn writes_are_refused_without_a_majority_and_resume_with_it() {
     let runtime = runtime();
     cluster.stop(0);
     cluster.stop(1);
+    let brief = RequestOptions {
+        timeout: Some(Duration::from_secs(5)),
+        ..RequestOptions::default()
+    };
     let refused = runtime.block_on(eventually(async || {
-        let error = cluster.client(2).put("k", "v").await.err()?;
+        let error = cluster.client(2).put_with("k", "v", &brief).await.err()?;
         (error.executed() == Executed::No).then(|| error.to_string())
     }));
     assert!(
@@ -120,14 +101,10 @@ fn writes_are_refused_without_a_majority_and_resume_with_it() {
     runtime.block_on(async {
         cluster
             .client(2)
-            .put_with("k", "after", &long_timeout())
+            .put("k", "after")
             .await
             .expect("two of three suffice");
-        let found = cluster
-            .client(1)
-            .get_with("k", &long_timeout())
-            .await
-            .expect("served");
+        let found = cluster.client(1).get("k").await.expect("served");
         assert_eq!(found.expect("there").value, "after");
     });
 }
@@ -165,13 +142,7 @@ fn reads_beside_writes_are_refused_long_before_their_deadline_without_a_majority
             },
         },
     );
-    let put = Request::Put {
-        database: 0,
-        key: b"k",
-        value: b"v",
-        options: WriteOptions::default(),
-    };
-    let put = raw::request(2, &put);
+    let put = raw::put(2, b"k", b"v");
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
         runtime.spawn(ask_until_leaderless(address.clone(), put.clone()));
@@ -206,25 +177,13 @@ fn a_leader_transfers_leadership_before_it_stops() {
 #[test]
 fn everything_survives_a_restart_of_all() {
     let mut cluster = TestCluster::start(3);
-    let runtime = runtime();
-    runtime.block_on(async {
-        let client = cluster.client(0);
-        client.put("k", "v").await.expect("executed");
-    });
-    for at in 0..3 {
-        cluster.stop(at);
-    }
-    for at in 0..3 {
-        cluster.start_node(at);
-    }
+    cluster.put(0, "k");
+    cluster.stop_all();
+    cluster.start_all();
     cluster.wait_for_leader();
-    runtime.block_on(async {
+    runtime().block_on(async {
         for at in 0..3 {
-            let found = cluster
-                .client(at)
-                .get_with("k", &long_timeout())
-                .await
-                .expect("served");
+            let found = cluster.client(at).get("k").await.expect("served");
             assert_eq!(found.expect("there").value, "v");
         }
     });

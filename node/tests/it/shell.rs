@@ -3,13 +3,11 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
-use std::process::Command;
 
-use rustix::process::Signal;
-use tempfile::TempDir;
+use kelp_test_kit::{Kelp, Run, Signal};
 
-use crate::cluster::{TestCluster, free_address, long_timeout, runtime};
-use crate::terminal::{Terminal, kelp, piped};
+use crate::cluster::{TestCluster, free_address, runtime};
+use crate::terminal::{Terminal, program};
 
 /// The editor turns bracketed paste on when it starts to read a line, and off when it has one.
 const READS: &str = "\x1b[?2004h";
@@ -19,34 +17,24 @@ const UP: &str = "\x1b[A";
 
 struct User {
     cluster: TestCluster,
-    home: TempDir,
+    kelp: Kelp,
 }
 
 impl User {
     fn of(node_count: u16) -> Self {
-        Self {
-            cluster: TestCluster::start(node_count),
-            home: tempfile::tempdir().expect("a temporary directory can be made"),
-        }
-    }
-
-    fn kelp(&self, line: &str) -> Command {
-        let mut command = kelp(self.home.path(), line);
-        command.env("KELP_ENDPOINTS", &self.cluster.nodes[0].member.client);
-        command
+        let cluster = TestCluster::start(node_count);
+        let kelp = cluster.kelp().with_long_timeout();
+        Self { cluster, kelp }
     }
 
     fn shell(&self) -> Terminal {
-        let mut shell = Terminal::start(self.kelp("shell"));
+        let mut shell = Terminal::start(self.kelp.command("shell"));
         shell.until(READS);
         shell
     }
 
     fn put(&self, key: &[u8], value: &[u8]) {
-        let written = runtime().block_on(async {
-            let client = self.cluster.client(0);
-            client.put_with(key, value, &long_timeout()).await
-        });
+        let written = runtime().block_on(self.cluster.client(0).put(key, value));
         written.expect("executed");
     }
 }
@@ -151,7 +139,10 @@ fn stored_control_sequences_never_reach_the_terminal() {
         );
     }
     // A script gets the bytes.
-    assert_eq!(piped(user.kelp("shell"), b"get k -o raw").1, hostile);
+    assert_eq!(
+        user.kelp.run_with_input("shell", b"get k -o raw").output,
+        hostile
+    );
 }
 
 #[test]
@@ -162,7 +153,10 @@ fn tab_completes_commands_flags_and_keys_that_read_back_the_same() {
     user.put(b"-x", b"dashed");
     let lines = (0..150).map(|number| format!("put user:{number:03} v\n"));
     let batch = format!("batch\n{}end\n", lines.collect::<String>());
-    assert_eq!(piped(user.kelp("shell"), batch.as_bytes()).0, 0);
+    assert_eq!(
+        user.kelp.run_with_input("shell", batch.as_bytes()).code,
+        Some(0)
+    );
     let shell = &mut user.shell();
 
     shell.send("ge\t");
@@ -183,10 +177,10 @@ fn tab_completes_commands_flags_and_keys_that_read_back_the_same() {
 
 #[test]
 fn without_a_cluster_completion_says_why_and_ctrl_c_cancels_a_command() {
-    let (home, address) = (tempfile::tempdir().unwrap(), free_address());
+    let (kelp, address) = (program(), free_address());
     let line = format!("shell --timeout 100ms --endpoints {address}");
-    assert_eq!(piped(kelp(home.path(), &line), b"get a\n").0, 3);
-    let mut shell = Terminal::start(kelp(home.path(), &line));
+    assert_eq!(kelp.run_with_input(&line, b"get a\n").code, Some(3));
+    let mut shell = Terminal::start(kelp.command(&line));
     check_has(&shell.until(READS), "is a node running");
     shell.send("get a\t");
     shell.until("(no keys: ");
@@ -242,9 +236,9 @@ fn ctrl_c_cancels_a_line_a_block_and_a_watch_and_only_ctrl_d_or_sigterm_ends_the
 fn the_password_is_asked_once_and_the_history_outlives_the_shell_without_one() {
     let user = User::of(1);
     let add = "user add ann --role write --new-password-file -";
-    assert_eq!(piped(user.kelp(add), b"hunter2").0, 0);
+    assert_eq!(user.kelp.run_with_input(add, b"hunter2").code, Some(0));
     let log_in = |password: &str| {
-        let mut shell = Terminal::start(user.kelp("shell --user ann"));
+        let mut shell = Terminal::start(user.kelp.command("shell --user ann"));
         shell.until("password of ann: ");
         shell.send(&format!("{password}\r"));
         shell
@@ -261,12 +255,12 @@ fn the_password_is_asked_once_and_the_history_outlives_the_shell_without_one() {
     enter(&mut shell, "hunter2");
     drop(shell);
 
-    let path = user.home.path().join(".local/state/kelp/history");
+    let path = user.kelp.path(".local/state/kelp/history");
     let saved = "# kelp shell history 1\nuser whoami -o raw\nincr n\n";
     assert_eq!(std::fs::read_to_string(&path).unwrap(), saved);
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(enter(&mut user.shell(), UP), "3\n");
-    let mut unsaved = Terminal::start(user.kelp("shell --no-history"));
+    let mut unsaved = Terminal::start(user.kelp.command("shell --no-history"));
     unsaved.until(READS);
     assert_eq!(enter(&mut unsaved, &format!("{UP}get n")), "3\n");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), saved);
@@ -277,7 +271,7 @@ fn the_shell_continues_when_the_leader_that_it_was_given_is_killed() {
     let mut user = User::of(3);
     let leader = user.cluster.wait_for_leader();
     let endpoint = &user.cluster.nodes[leader].member.client;
-    let mut shell = Terminal::start(user.kelp(&format!("shell --endpoints {endpoint}")));
+    let mut shell = Terminal::start(user.kelp.command(&format!("shell --endpoints {endpoint}")));
     shell.until(READS);
     assert_eq!(enter(&mut shell, "incr counter"), "1\n");
     user.cluster.kill(leader);
@@ -289,30 +283,37 @@ fn the_shell_continues_when_the_leader_that_it_was_given_is_killed() {
 #[test]
 fn piped_lines_print_what_the_commands_print_and_return_the_highest_exit_code() {
     let user = User::of(1);
-    let run = |line: &str, input: &str| piped(user.kelp(line), input.as_bytes());
-    let printed = |code, output: &str, messages: &str| (code, output.into(), messages.into());
+    let run = |line: &str, input: &str| user.kelp.run_with_input(line, input.as_bytes());
+    let printed = |code, output: &str, messages: &str| Run {
+        code: Some(code),
+        output: output.into(),
+        errors: messages.into(),
+    };
     let script = "\u{feff}put a 1\r\n\r\n# note\r\nbatch\r\nput b 2\r\nend\r\nscan";
     assert_eq!(run("shell", script), printed(0, "a\t1\nb\t2\n", ""));
     let utf16 = "\u{feff}get a\r\n"
         .encode_utf16()
         .flat_map(u16::to_le_bytes);
     let utf16: Vec<_> = utf16.collect();
-    assert_eq!(piped(user.kelp("shell"), &utf16), printed(0, "1\n", ""));
+    assert_eq!(
+        user.kelp.run_with_input("shell", &utf16),
+        printed(0, "1\n", "")
+    );
 
     let messages = "kelp: line 1: a quote is not closed\nkelp: line 2: no key 'x'\n";
     let script = "get 'a\nget x\nget a\nexit\nget b\n";
     assert_eq!(run("shell", script), printed(2, "1\n", messages));
-    let (code, output, _) = run("shell --stop-on-error", "get a\nget x\nget b\n");
-    assert_eq!((code, &*output), (1, "1\n"));
-    assert_eq!(run("shell --database 1", "get a\n").0, 1);
+    let Run { code, output, .. } = run("shell --stop-on-error", "get a\nget x\nget b\n");
+    assert_eq!((code, &*output), (Some(1), "1\n"));
+    assert_eq!(run("shell --database 1", "get a\n").code, Some(1));
 
     // Neither a block without its end nor a mistyped one writes anything.
-    assert_eq!(run("shell", "batch\nput c 3\n").0, 2);
-    assert_eq!(run("shell", "batch --wrong\nput c 3\nend\n").0, 2);
+    assert_eq!(run("shell", "batch\nput c 3\n").code, Some(2));
+    assert_eq!(run("shell", "batch --wrong\nput c 3\nend\n").code, Some(2));
     // Nor do the lines after a mistyped choice of the database.
     for wrong in ["use 1 # test", "USE 1", "use 256", "select 1", "exit 1"] {
-        assert_eq!(run("shell", &format!("{wrong}\nput c 3\n")).0, 2);
+        assert_eq!(run("shell", &format!("{wrong}\nput c 3\n")).code, Some(2));
     }
-    assert_eq!(run("get c", "").0, 1);
-    assert!(!user.home.path().join(".local").exists());
+    assert_eq!(run("get c", "").code, Some(1));
+    assert!(!user.kelp.path(".local").exists());
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use kelp_wire::{FEATURE_STOP_NOTICE, Hello, Request, Status};
 use tokio::task::JoinSet;
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, runtime, wait_until};
 use crate::raw::{self, RawConnection};
 
 #[test]
@@ -48,7 +48,7 @@ fn writes_without_a_session_survive_a_rolling_restart() {
         let (acknowledged, is_over) = (Arc::clone(&acknowledged), Arc::clone(&is_over));
         let writer = async move {
             while !is_over.load(Ordering::Relaxed) {
-                client.increment_with("sum", 1, &long_timeout()).await?;
+                client.increment("sum", 1).await?;
                 acknowledged.fetch_add(1, Ordering::Relaxed);
             }
             Ok::<_, kelp_client::ClientError>(())
@@ -60,11 +60,11 @@ fn writes_without_a_session_survive_a_rolling_restart() {
         runtime.block_on(async {
             // A linearizable read shows that each node has caught up.
             for at in 0..3 {
-                let read = cluster.client(at).get_with("sum", &long_timeout()).await;
+                let read = cluster.client(at).get("sum").await;
                 read.expect("served");
             }
-            let writes_go_on = || acknowledged.load(Ordering::Relaxed) > before + 16;
-            eventually(async || writes_go_on().then_some(())).await;
+            let writes_continue = || acknowledged.load(Ordering::Relaxed) > before + 16;
+            wait_until(async || writes_continue()).await;
         });
         cluster.stop(at);
         cluster.start_node(at);
@@ -74,7 +74,7 @@ fn writes_without_a_session_survive_a_rolling_restart() {
         for result in writers.join_all().await {
             result.expect("each write is acknowledged");
         }
-        let sum = cluster.client(0).get_with("sum", &long_timeout()).await;
+        let sum = cluster.client(0).get("sum").await;
         let sum = sum.expect("served").expect("written").value;
         assert_eq!(sum, acknowledged.load(Ordering::Relaxed).to_string());
     });

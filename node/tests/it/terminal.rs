@@ -1,4 +1,4 @@
-//! Runs `kelp` on a pseudo-terminal, or on pipes.
+//! Runs `kelp` on a pseudo-terminal.
 #![expect(
     clippy::disallowed_methods,
     reason = "a user starts the program on a terminal"
@@ -8,44 +8,26 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use kelp_test_kit::{Kelp, Process, Signal, send_signal};
 use nix::fcntl::OFlag;
 use nix::pty::{PtyMaster, grantpt, posix_openpt, ptsname_r, unlockpt};
-use rustix::process::{Pid, Signal, kill_process};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 
 /// Long enough that only a hang reaches it.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// `kelp` with the words of `line`, in `home`, without the options of the user who runs the tests.
-pub(crate) fn kelp(home: &Path, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
-    command.args(line.split_whitespace()).current_dir(home);
-    command.env_clear().env("HOME", home).env("TERM", "xterm");
-    command.env("KELP_TIMEOUT", "60s");
-    command
-}
-
-/// Runs a command on pipes. Returns its exit code, output and messages.
-pub(crate) fn piped(mut command: Command, input: &[u8]) -> (i32, String, String) {
-    command.stdin(Stdio::piped());
-    command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("the program starts");
-    // A program that fails early does not read its input.
-    drop(child.stdin.take().expect("it is piped").write_all(input));
-    let output = child.wait_with_output().expect("it was started");
-    let text = |bytes| String::from_utf8(bytes).expect("it writes UTF-8");
-    let code = output.status.code().expect("it exits by itself");
-    (code, text(output.stdout), text(output.stderr))
+/// The program of this build, in a new folder.
+pub(crate) fn program() -> Kelp {
+    Kelp::new(env!("CARGO_BIN_EXE_kelp")).with_variables(&[("TERM", "xterm")])
 }
 
 /// A process on a terminal of 100 columns. It is killed on drop.
 pub(crate) struct Terminal {
-    child: Child,
+    process: Process,
     master: PtyMaster,
     written: Receiver<Vec<u8>>,
     /// What the process has written, and no call has returned.
@@ -82,7 +64,7 @@ impl Terminal {
         let reader = master.as_fd().try_clone_to_owned().expect("it is open");
         Self {
             written: read_all(reader.into()),
-            child: command.spawn().expect("the program starts"),
+            process: Process::start(&mut command).expect("the program starts"),
             master,
             unread: Vec::new(),
         }
@@ -105,7 +87,7 @@ impl Terminal {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("it is our child");
+        send_signal(self.process.id(), signal).expect("it is our child");
     }
 
     /// Waits for `text`, and returns what came before it.
@@ -141,10 +123,14 @@ impl Terminal {
         let screen = screen_text(&self.unread);
         assert!(Instant::now() < end, "it does not exit: {screen:?}");
         let mut output = String::new();
-        if let Some(mut pipe) = self.child.stdout.take() {
+        if let Some(mut pipe) = self.process.child().stdout.take() {
             pipe.read_to_string(&mut output).expect("it writes UTF-8");
         }
-        (self.child.wait().expect("it was started"), screen, output)
+        (
+            self.process.child().wait().expect("it was started"),
+            screen,
+            output,
+        )
     }
 
     /// False after `end`, or when the process has closed the terminal.
@@ -165,13 +151,6 @@ fn read_all(mut master: File) -> Receiver<Vec<u8>> {
         }
     });
     written
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
 }
 
 fn screen_text(bytes: &[u8]) -> String {

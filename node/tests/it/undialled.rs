@@ -1,6 +1,6 @@
 //! Readiness and status of a node that hears the leader and cannot dial it.
 
-use crate::cluster::{TestCluster, eventually, runtime};
+use crate::cluster::{TestCluster, runtime, wait_until};
 
 #[test]
 fn only_the_node_that_cannot_dial_the_leader_is_unready_and_it_recovers_without_traffic() {
@@ -16,13 +16,13 @@ fn only_the_node_that_cannot_dial_the_leader_is_unready_and_it_recovers_without_
     }
     let has_links = |at| !cluster.failed_checks(at).contains(&"links");
     runtime().block_on(async {
-        eventually(async || (!has_links(mute)).then_some(())).await;
+        wait_until(async || !has_links(mute)).await;
         assert!(has_links(leader) && has_links(other));
         let links = cluster.report(mute).await.expect("it answers").links;
         assert!(links.iter().all(|link| !link.reached), "{links:?}");
         for address in addresses {
             transport.allow_dials(address);
         }
-        eventually(async || cluster.failed_checks(mute).is_empty().then_some(())).await;
+        wait_until(async || cluster.failed_checks(mute).is_empty()).await;
     });
 }

@@ -9,7 +9,7 @@ use kelp_client::{
     Watch, WatchOptions,
 };
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, eventually, runtime};
 
 /// The next non-empty batch of changes, retrying on errors.
 async fn changes(watch: &mut Watch) -> Vec<Change> {
@@ -108,17 +108,16 @@ fn a_copy_that_is_built_by_watching_survives_its_nodes() {
             cluster.stop(node);
         }
         runtime.block_on(async {
-            let long_timeout = long_timeout();
             for number in 0..20 {
                 let key = format!("c/{}", number * 7 % 23);
-                let write = client.put_with(&key, format!("{round}"), &long_timeout);
+                let write = client.put(&key, format!("{round}"));
                 write.await.expect("executed");
                 client
-                    .delete_with(format!("c/{number}"), &long_timeout)
+                    .delete(format!("c/{number}"))
                     .await
                     .expect("executed");
             }
-            let last = client.put_with("c/last", format!("{round}"), &long_timeout);
+            let last = client.put("c/last", format!("{round}"));
             let last = last.await.expect("executed").revision;
             let mut seen = Revision::default();
             while seen < last {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_wire::{Request, Status, WriteOptions};
 
-use crate::cluster::TestCluster;
+use crate::cluster::{TestCluster, runtime};
 use crate::raw::{RawConnection, hello, request};
 
 #[test]
@@ -16,8 +16,7 @@ fn a_write_that_waits_for_a_link_until_its_deadline_is_surely_not_executed() {
     follower.transport.hold_dials(leader_address);
     follower.transport.break_connections(leader_address);
 
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
-    let reply = runtime.block_on(async {
+    let reply = runtime().block_on(async {
         let mut connection = RawConnection::open(&follower.member.client).await;
         connection.send(&hello()).await;
         connection.next().await.expect("the hello is answered");

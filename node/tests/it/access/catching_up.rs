@@ -2,10 +2,12 @@
 
 use kelp_node::members::{ChangeRequest, RequestedChange, RequestedMember};
 use kelp_node::status_report::StatusReport;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use kelp_test_kit::http;
 
 use super::*;
-use crate::cluster::{eventually, runtime};
+use crate::cluster::{eventually, runtime, wait_until};
+use crate::raw::until_readyz;
+use crate::redis::wire::Wire;
 
 const NEW: usize = 1;
 
@@ -56,22 +58,14 @@ async fn outcome(cluster: &TestCluster, who: &As, request: &Request<'_>) -> Stat
     }
 }
 
-/// The first bytes that a port of the new member answers in plaintext.
-async fn reply_start(address: &str, request: &str, length: usize) -> String {
-    let stream = kelp_client::Transport::connect(&TokioTransport, address).await;
-    let (mut stream, mut reply) = (stream.unwrap(), vec![0; length]);
-    stream.write_all(request.as_bytes()).await.unwrap();
-    stream.read_exact(&mut reply).await.unwrap();
-    String::from_utf8(reply).unwrap()
-}
-
-async fn http_status(cluster: &TestCluster, path: &str) -> String {
-    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
-    reply_start(&cluster.nodes[NEW].member.http, &request, 12).await[9..].to_owned()
+async fn http_status(cluster: &TestCluster, path: &str) -> u16 {
+    let page = http::get(&cluster.nodes[NEW].member.http, path).await;
+    page.unwrap().status
 }
 
 async fn redis_allows(cluster: &TestCluster, command: &str) -> bool {
-    reply_start(&cluster.nodes[NEW].resp, &format!("{command}\r\n"), 1).await != "-"
+    let mut wire = Wire::open(&cluster.nodes[NEW].resp).await;
+    !wire.ask(command).await.starts_with('-')
 }
 
 #[test]
@@ -105,10 +99,10 @@ fn a_new_member_of_a_closed_cluster_serves_only_what_the_cluster_allows() {
             http_status(&cluster, "/metrics"),
         );
         assert_eq!(refused, [Status::Unavailable; 7]);
-        assert_eq!((allowed, metrics.as_str()), (vec![false; 4], "503"));
-        assert_eq!(http_status(&cluster, "/livez").await, "200");
+        assert_eq!((allowed, metrics), (vec![false; 4], 503));
+        assert_eq!(http_status(&cluster, "/livez").await, 200);
         let scrape = async || outcome(&cluster, &monitor, &Request::Metrics).await;
-        eventually(async || (scrape().await == Status::Ok).then_some(())).await;
+        wait_until(async || scrape().await == Status::Ok).await;
     });
     assert!(cluster.audit(0).last().unwrap().contains("add"));
 
@@ -130,12 +124,12 @@ fn a_new_member_of_an_open_cluster_is_open_but_keeps_users_to_their_rights() {
         for who in [As::Nobody, certificate("unnamed")] {
             assert_eq!(outcome(&cluster, &who, &Request::Status).await, Status::Ok);
         }
-        assert_eq!(http_status(&cluster, "/metrics").await, "200");
-        eventually(async || {
-            let page = crate::raw::page(&cluster.nodes[NEW].member.http, "/readyz").await;
-            page.contains("until it has copied a snapshot")
-                .then_some(())
-        })
+        assert_eq!(http_status(&cluster, "/metrics").await, 200);
+        until_readyz(
+            &cluster.nodes[NEW].member.http,
+            503,
+            "until it has copied a snapshot",
+        )
         .await;
         let app = certificate("app");
         assert_eq!(
@@ -155,8 +149,8 @@ fn a_node_that_reaches_no_member_reports_and_lets_no_client_observe_others() {
     cluster.start_node(NEW);
     runtime().block_on(async {
         assert_eq!(cluster.report(NEW).await.unwrap().leader, None);
-        assert_eq!(http_status(&cluster, "/metrics").await, "200");
-        assert_eq!(http_status(&cluster, "/readyz").await, "503");
+        assert_eq!(http_status(&cluster, "/metrics").await, 200);
+        assert_eq!(http_status(&cluster, "/readyz").await, 503);
         assert!(redis_allows(&cluster, "PING").await);
         assert!(!redis_allows(&cluster, "SUBSCRIBE c").await);
     });

@@ -7,7 +7,7 @@ use kelp_node::features::FIRST_RELEASE_FEATURES;
 use kelp_wire::{Scan, ScanBound, Watch};
 
 use super::*;
-use crate::cluster::{eventually, runtime};
+use crate::cluster::{ClusterOptions, eventually, runtime};
 
 fn password(user: &str, password: &str) -> As {
     As::Password(user.to_owned(), password.to_owned())
@@ -224,10 +224,7 @@ fn the_switch_is_refused_while_it_would_lock_its_caller_out() {
 
 #[test]
 fn users_wait_for_the_upgrade_and_the_refusal_names_the_old_member() {
-    let options = ClusterOptions {
-        features: Some(FIRST_RELEASE_FEATURES),
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.features = Some(FIRST_RELEASE_FEATURES));
     let mut cluster = TestCluster::start_with(3, options);
     cluster.kill(2);
     cluster.wait_for_leader();

@@ -1,58 +1,27 @@
 //! What `kelp` says about a wrong password, and the users that its flags create.
 #![expect(clippy::disallowed_methods, reason = "what an operator does")]
 
-use std::process::Command;
-
-use tempfile::TempDir;
+use kelp_test_kit::Kelp;
 
 use super::*;
 
-/// Runs `kelp` in a folder of its own, against one node.
-struct Operator {
-    cluster: TestCluster,
-    folder: TempDir,
+/// A node that takes logins, and `kelp` against it.
+fn start() -> (TestCluster, Kelp) {
+    let cluster = start_with_logins(1);
+    let kelp = cluster.kelp().with_long_timeout();
+    (cluster, kelp)
 }
 
-impl Operator {
-    fn start() -> Self {
-        Self {
-            cluster: start_with_logins(1),
-            folder: tempfile::tempdir().unwrap(),
-        }
-    }
-
-    /// The exit code, and the output followed by the messages.
-    fn run(&self, line: &str, variables: &[(&str, &str)]) -> (Option<i32>, String) {
-        let output = Command::new(env!("CARGO_BIN_EXE_kelp"))
-            .args(line.split(' '))
-            .current_dir(&self.folder)
-            .env("KELP_ENDPOINTS", &self.cluster.nodes[0].member.client)
-            .env("KELP_TIMEOUT", "60s")
-            .env("KELP_LOGIN_FILE", "logins.json")
-            .envs(variables.iter().copied())
-            .output()
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat());
-        (output.status.code(), text.unwrap())
-    }
-
-    fn check(&self, line: &str, code: i32, part: &str) {
-        let (found, text) = self.run(line, &[]);
-        assert!(found == Some(code) && text.contains(part), "{line}: {text}");
-    }
-
-    /// Adds a user, and saves its password in a file of its name.
-    fn add(&self, name: &str, rights: &str) {
-        let (code, password) = self.run(&format!("user add {name} {rights} -o raw"), &[]);
-        assert_eq!(code, Some(0), "{password}");
-        std::fs::write(self.folder.path().join(name), password).unwrap();
-    }
+/// Adds a user, and saves its password in a file of its name.
+fn add(kelp: &Kelp, name: &str, rights: &str) {
+    let password = kelp.succeeds(&format!("user add {name} {rights} -o raw"));
+    std::fs::write(kelp.path(name), password).unwrap();
 }
 
 #[test]
 fn a_wrong_password_is_called_wrong_with_its_origin() {
-    let kelp = Operator::start();
-    kelp.add("app", "--role write");
+    let (_cluster, kelp) = start();
+    add(&kelp, "app", "--role write");
     kelp.check("login --user app --password-file app", 0, "logged in");
     kelp.check("user passwd app --user default --password-file app", 0, "");
     let wrong = "login refused: wrong password";
@@ -77,16 +46,16 @@ fn a_wrong_password_is_called_wrong_with_its_origin() {
             "the variable KELP_PASSWORD",
         ),
     ] {
-        let (code, text) = kelp.run(&format!("get k {flags}"), variables);
-        assert_eq!(code, Some(5), "{text}");
-        assert!(text.contains(wrong) && text.contains(origin), "{text}");
+        let kelp = kelp.with_variables(variables);
+        let text = kelp.check(&format!("get k {flags}"), 5, wrong).text();
+        assert!(text.contains(origin), "{text}");
     }
 }
 
 #[test]
 fn the_role_backup_takes_backups_and_does_nothing_else() {
-    let kelp = Operator::start();
-    kelp.add("saver", "--role backup");
+    let (_cluster, kelp) = start();
+    add(&kelp, "saver", "--role backup");
     let saver = "--user saver --password-file saver";
     kelp.check(&format!("backup saved {saver}"), 0, "");
     kelp.check(&format!("backup saved {saver}"), 0, "");
@@ -99,8 +68,12 @@ fn the_role_backup_takes_backups_and_does_nothing_else() {
 
 #[test]
 fn flags_limit_channels_and_databases_until_a_role_replaces_the_rights() {
-    let kelp = Operator::start();
-    kelp.add("shop", "--role write --database 1,2 --channel shop:*");
+    let (_cluster, kelp) = start();
+    add(
+        &kelp,
+        "shop",
+        "--role write --database 1,2 --channel shop:*",
+    );
     let limits = r#""channels":["&shop:*"],"databases":"db=1,2""#;
     kelp.check("user show shop -o json", 0, limits);
     let put = "put k v --user shop --password-file shop";

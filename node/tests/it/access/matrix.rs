@@ -185,10 +185,7 @@ fn txn(compared: &str, then: &[Operation<'_>], otherwise: &[Operation<'_>]) -> R
 }
 
 fn check_matrix(by_certificate: bool) {
-    let options = ClusterOptions {
-        tls_only: by_certificate,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.tls_only = by_certificate);
     let cluster = TestCluster::start_with(1, options);
     runtime().block_on(async {
         // `default` or `legacy`.

@@ -1,7 +1,5 @@
 //! The commands about users and certificates during a rolling upgrade.
 
-use std::process::Command;
-
 use bytes::BytesMut;
 use kelp_client::Transport as _;
 use kelp_node::features::FIRST_RELEASE_FEATURES;
@@ -9,15 +7,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::cluster::runtime;
-
-/// Runs `kelp`. Returns its exit code and its messages.
-#[expect(clippy::disallowed_methods, reason = "what an operator does")]
-pub(super) fn kelp(arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
-    let output = command.args(arguments).output().unwrap();
-    let text = String::from_utf8(output.stderr).unwrap();
-    (output.status.code(), text)
-}
 
 /// Opens a port that answers as release 0.1.0 does: it passes all bytes to the node at `target`,
 /// but misspells the field `access`, which the node then does not know either.
@@ -48,12 +37,8 @@ async fn older_port(target: String) -> String {
 
 #[test]
 fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
-    let options = ClusterOptions {
-        features: Some(FIRST_RELEASE_FEATURES),
-        ..ClusterOptions::default()
-    };
-    let mut cluster = TestCluster::start_with(3, options);
-    cluster.wait_for_leader();
+    let mut cluster =
+        TestCluster::configured(3, |options| options.features = Some(FIRST_RELEASE_FEATURES));
     cluster.stop(2);
     cluster.options.features = None;
     cluster.start_node(2);
@@ -62,8 +47,7 @@ fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
     let older = [0, 1].map(|at| runtime.block_on(older_port(port(at).clone())));
     let check = |command: &str, endpoints: [&str; 2], named: [&str; 2]| {
         let line = format!("{command} --timeout 2s --endpoints {}", endpoints.join(","));
-        let (exit, text) = kelp(&line.split(' ').collect::<Vec<_>>());
-        assert_eq!(exit, Some(3), "{command}: {text}");
+        let text = cluster.kelp().check(&line, 3, "").errors;
         assert!(named.iter().all(|name| text.contains(name)), "{text}");
     };
     let older = [older[0].as_str(), older[1].as_str()];

@@ -5,7 +5,7 @@ use kelp_node::administration::{CertsInfo, CertsRequest};
 use kelp_storage::{BackupFolder, RealFs};
 
 use super::*;
-use crate::cluster::{eventually, runtime};
+use crate::cluster::{ClusterOptions, eventually, runtime};
 
 /// Replaces a cluster of one by a new one from its backup, which `who` takes without a certificate.
 pub(super) fn restore(cluster: &mut TestCluster, who: &As, change: impl Fn(&mut ClusterOptions)) {
@@ -77,10 +77,8 @@ fn kelp_recover_keeps_the_users_and_the_cluster_stays_closed() {
     cluster.stop(2);
     cluster.kill(0);
     cluster.kill(1);
-    let directory = cluster.directory(2);
-    let arguments = ["recover", "--unsafe", "--dir", directory.to_str().unwrap()];
-    let (exit, text) = mixed::kelp(&arguments);
-    assert_eq!(exit, Some(0), "{text}");
+    let recover = format!("recover --unsafe --dir {}", cluster.directory(2).display());
+    cluster.kelp().succeeds(&recover);
     cluster.start_node(2);
     runtime().block_on(check_closed(&cluster, 2, &login));
 }

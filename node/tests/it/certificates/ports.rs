@@ -10,6 +10,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
+use crate::cluster::eventually;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Port {

@@ -12,35 +12,34 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use kelp_storage::{BackupFolder, RealFs};
-use tempfile::TempDir;
+use kelp_test_kit::Kelp;
 
 use crate::cluster::{TestCluster, runtime};
-use crate::reports::operator_sees;
 
 const GOLDEN: &str = include_str!("../../../testdata/v1/collections.jsonl");
 
 /// One node with a key of each type, and a working directory.
 struct Setup {
     cluster: TestCluster,
-    folder: TempDir,
+    program: Kelp,
 }
 
 impl Setup {
     fn new() -> Self {
-        let setup = Self {
-            cluster: TestCluster::start(1),
-            folder: tempfile::tempdir().expect("a temporary directory can be made"),
-        };
+        let cluster = TestCluster::start(1);
+        let program = cluster.kelp().with_long_timeout();
+        let setup = Self { cluster, program };
         setup.import(GOLDEN).expect("the golden file is valid");
         setup
     }
 
     fn kelp(&self, line: &str) -> Result<String, String> {
-        operator_sees(
-            &self.cluster,
-            self.folder.path(),
-            &format!("{line} --timeout 60s"),
-        )
+        let run = self.program.run(line);
+        if run.is_success() {
+            Ok(run.text())
+        } else {
+            Err(run.text())
+        }
     }
 
     fn redis(&self, text: &str) -> String {
@@ -48,7 +47,7 @@ impl Setup {
     }
 
     fn import(&self, text: &str) -> Result<String, String> {
-        fs::write(self.folder.path().join("in.jsonl"), text).expect("it is writable");
+        fs::write(self.program.path("in.jsonl"), text).expect("it is writable");
         self.kelp("import in.jsonl")
     }
 
@@ -57,7 +56,7 @@ impl Setup {
             .kelp(&format!("export out.jsonl {options}"))
             .expect("it is exported");
         assert!(said.starts_with("kelp: exported"), "{said}");
-        fs::read_to_string(self.folder.path().join("out.jsonl")).expect("it was written")
+        fs::read_to_string(self.program.path("out.jsonl")).expect("it was written")
     }
 
     /// Makes each collection longer than a page, and the list longer than a part.
@@ -138,11 +137,7 @@ fn an_export_and_an_import_resume_at_the_start_of_a_collection() {
     let complete = setup.export("");
     let start = complete.find(r#"{"key":"list""#).unwrap();
     let cut = complete.rfind(r#"{"key":"list""#).unwrap();
-    fs::write(
-        setup.folder.path().join("out.jsonl.part"),
-        &complete[..cut + 9],
-    )
-    .unwrap();
+    fs::write(setup.program.path("out.jsonl.part"), &complete[..cut + 9]).unwrap();
     assert!(setup.export("--resume") == complete);
 
     let said = setup.import(&complete[..cut]).unwrap_err();
@@ -181,7 +176,7 @@ fn relay(client: &TcpStream, node: &str, word: &[u8], has_broken: &AtomicBool) -
 
 /// Imports `lines`, and loses the reply to the request that has the word `second`.
 fn import_with_lost_reply(setup: &Setup, lines: &str) -> io::Result<Result<String, String>> {
-    fs::write(setup.folder.path().join("in.jsonl"), lines)?;
+    fs::write(setup.program.path("in.jsonl"), lines)?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     let node = &setup.cluster.nodes[0].member.client;
@@ -237,7 +232,7 @@ fn replayed_commands_with_very_large_replies_do_not_stop_an_import() {
         "*3\r\n$9\r\nRPOPLPUSH\r\n$1\r\nq\r\n$1\r\nq\r\n".repeat(count),
         "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n".to_owned(),
     ];
-    fs::write(setup.folder.path().join("in.aof"), file.concat()).unwrap();
+    fs::write(setup.program.path("in.aof"), file.concat()).unwrap();
     assert_has(
         &setup.kelp("import in.aof").unwrap(),
         "not checked for errors",
@@ -273,7 +268,7 @@ fn a_backup_restores_all_types_scripts_and_functions() {
     setup.kelp("backup copy").unwrap();
     setup.redis("DEL hash list; SCRIPT FLUSH; FUNCTION FLUSH");
 
-    let backup = BackupFolder::new(Arc::new(RealFs), &setup.folder.path().join("copy"));
+    let backup = BackupFolder::new(Arc::new(RealFs), &setup.program.path("copy"));
     setup.cluster.stop(0);
     setup.cluster.change_authority();
     setup.cluster.restore(0, &backup).unwrap();

@@ -4,7 +4,10 @@ mod cluster;
 mod dev;
 mod keys;
 
+use kelp_test_kit::redis_line;
+
 use super::*;
+use crate::cluster::wait_until;
 
 const CLUSTER: &str = "GET /api/v1/cluster";
 const SLOW: &str = "GET /api/v1/slow";
@@ -233,17 +236,9 @@ fn a_session_loses_what_its_user_loses() {
 #[test]
 fn slow_redis_commands_are_listed_with_the_keys_that_the_caller_may_read() {
     on_site(false, async |site| {
-        let mut redis = TokioTransport
-            .connect(&site.0.nodes[0].resp)
-            .await
-            .expect("it is open");
         // A delete of many keys is listed however quick it is.
-        let keys = " b:secret".repeat(2_000);
-        redis
-            .write_all(format!("DEL{keys}\r\n").as_bytes())
-            .await
-            .expect("it is sent");
-        assert_eq!(redis.read_u8().await.expect("it is answered"), b':');
+        let delete = format!("DEL{}", " b:secret".repeat(2_000));
+        assert_eq!(redis_line(&site.0.nodes[0].resp, &delete).unwrap(), ":0");
         site.change(&set_user("r", "+@metrics")).await;
         for (user, key) in [
             ("a", json!("b:secret")),
@@ -280,6 +275,6 @@ fn probes_are_answered_while_the_console_has_all_its_connections() {
         assert_eq!(page().await.outcome(), "503 busy");
         site.plaintext().await.check(None, 200).await;
         connections.pop();
-        eventually(async || (page().await.status == 200).then_some(())).await;
+        wait_until(async || page().await.status == 200).await;
     });
 }

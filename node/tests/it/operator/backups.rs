@@ -140,6 +140,5 @@ fn a_restored_cluster_refuses_the_old_nodes_and_serves_applications_with_the_old
         "start --dir data2 --certs old2 --client {} --peer {} --http {} --join {}",
         other.client, other.peer, other.http, host.peer
     );
-    let (code, _, log) = piped(kelp(host.home.path(), &line), b"");
-    assert!(code == 5 && log.contains("is another cluster"), "{log}");
+    host.kelp.check(&line, 5, "is another cluster");
 }

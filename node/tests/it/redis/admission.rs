@@ -1,10 +1,8 @@
 //! Admission to the Redis port, and the errors that close a connection.
 
-use kelp_node::node::NodeLimits;
-
 use super::*;
-use crate::cluster::{ClusterOptions, eventually};
-use crate::raw::{RawConnection, metric};
+use crate::cluster::{ClusterOptions, wait_until};
+use crate::raw::{RawConnection, metric, until_stalled};
 
 async fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
     let mut wire = Wire::open(address).await;
@@ -16,8 +14,7 @@ async fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
 fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
     let cluster = TestCluster::start(1);
     let address = &cluster.nodes[0].resp;
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let invalid = "-ERR Protocol error: invalid multibulk length";
         let set = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
         let cases = [
@@ -50,17 +47,10 @@ fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
 
 #[test]
 fn a_client_over_the_limit_is_refused_until_another_leaves() {
-    let options = ClusterOptions {
-        limits: NodeLimits {
-            connection_count_max: 2,
-            ..NodeLimits::default()
-        },
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.limits.connection_count_max = 2);
     let cluster = TestCluster::start_with(1, options);
     let node = &cluster.nodes[0];
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let mut first = Wire::open(&node.resp).await;
         assert_eq!(first.ask("PING").await, "PONG");
         let mut second = Wire::open(&node.resp).await;
@@ -71,10 +61,10 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
         let pings = "kelp_resp_commands_total{command=\"ping\"}";
         assert_eq!(metric(&node.member.http, pings).await, 2);
         drop(second);
-        eventually(async || {
+        wait_until(async || {
             let mut wire = Wire::open(&node.resp).await;
             wire.send(b"PING\r\n").await;
-            (wire.next().await.as_deref() == Some("PONG")).then_some(())
+            wire.next().await.as_deref() == Some("PONG")
         })
         .await;
         assert!(first.ask("NOSUCH").await.starts_with("-ERR"));
@@ -84,13 +74,9 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
 
 #[test]
 fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
-    let options = ClusterOptions {
-        tls_only: true,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.tls_only = true);
     let cluster = TestCluster::start_with(1, options);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let replies = until_close(&cluster.nodes[0].resp, b"PING\r\n").await;
         assert_eq!(replies.len(), 1, "{replies:?}");
         assert!(replies[0].contains("speaks TLS only"), "{replies:?}");
@@ -100,18 +86,9 @@ fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
 #[test]
 fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
     const BUDGET: usize = 1 << 20;
-    let options = ClusterOptions {
-        limits: NodeLimits {
-            held_bytes_max: BUDGET,
-            ..NodeLimits::default()
-        },
-        ..ClusterOptions::default()
-    };
-    let cluster = TestCluster::start_with(1, options);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = BUDGET);
     let node = &cluster.nodes[0];
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let mut wire = Wire::open(&node.resp).await;
         let value = vec![b'v'; 100_000];
         wire.send(&wire::encode(&[b"SET", b"k", &value])).await;
@@ -119,19 +96,7 @@ fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
         let gets = 1_000;
         wire.send(&wire::encode(&[b"GET", b"k"]).repeat(gets)).await;
         let served = "kelp_resp_commands_total{command=\"get\"}";
-        let (mut before, mut quiet, mut held_max) = (0, 0, 0);
-        eventually(async || {
-            let now = metric(&node.member.http, served).await;
-            quiet = if now > 0 && now == before {
-                quiet + 1
-            } else {
-                0
-            };
-            before = now;
-            held_max = held_max.max(metric(&node.member.http, "kelp_client_held_bytes").await);
-            (quiet > 10).then_some(())
-        })
-        .await;
+        let (before, held_max) = until_stalled(&node.member.http, served).await;
         assert!(
             before < u64::try_from(gets).expect("small"),
             "{before} served"
@@ -151,18 +116,9 @@ fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
 
 #[test]
 fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
-    let options = ClusterOptions {
-        limits: NodeLimits {
-            held_bytes_max: 1 << 20,
-            ..NodeLimits::default()
-        },
-        ..ClusterOptions::default()
-    };
-    let cluster = TestCluster::start_with(1, options);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = 1 << 20);
     let node = &cluster.nodes[0];
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let mut half = b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$1000000\r\n".to_vec();
         half.resize(400_000, b'v');
         let mut stuck = Vec::new();
@@ -172,8 +128,7 @@ fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
             stuck.push(wire);
         }
         let ahead = "kelp_resp_read_ahead_bytes";
-        eventually(async || (metric(&node.member.http, ahead).await == 3_200_000).then_some(()))
-            .await;
+        wait_until(async || metric(&node.member.http, ahead).await == 3_200_000).await;
         stuck.truncate(4);
         let mut wire = Wire::open(&node.resp).await;
         assert_eq!(wire.ask("SET k v").await, "OK");
@@ -188,8 +143,7 @@ fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
 fn a_web_page_cannot_have_a_browser_write() {
     let cluster = TestCluster::start(1);
     let address = &cluster.nodes[0].resp;
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         for first in ["POST / HTTP/1.1\r\n", "Host: localhost:6379\r\n"] {
             let request = format!("{first}content-length: 20\r\n\r\nSET page 1\r\n");
             let replies = until_close(address, request.as_bytes()).await;
@@ -204,8 +158,7 @@ fn a_web_page_cannot_have_a_browser_write() {
 fn clients_of_another_protocol_hear_that_and_are_counted() {
     let cluster = TestCluster::start(1);
     let node = &cluster.nodes[0];
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let refused = "kelp_client_refused_connections_total{reason=\"protocol\"}";
         assert_eq!(metric(&node.member.http, refused).await, 0);
         // The first byte of a frame of the binary protocol.
@@ -219,7 +172,7 @@ fn clients_of_another_protocol_hear_that_and_are_counted() {
         let hello = [0x16, 3, 1, 0, 5];
         assert_eq!(until_close(&node.resp, &hello).await, [""; 0]);
         // The metric is updated shortly after the connection closes.
-        eventually(async || (metric(&node.member.http, refused).await == 2).then_some(())).await;
+        wait_until(async || metric(&node.member.http, refused).await == 2).await;
         let request = b"SSH-2.0-client\r\n";
         let mut client = RawConnection::open(&node.member.client).await;
         client.send(request).await;

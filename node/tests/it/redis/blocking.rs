@@ -59,7 +59,7 @@ fn stream_readers_and_sorted_set_pops_wake_and_can_be_unblocked() {
 
 #[test]
 fn a_stopping_node_closes_its_blocked_clients() {
-    let (mut cluster, runtime) = (TestCluster::start(1), crate::cluster::runtime());
+    let (mut cluster, runtime) = (TestCluster::start(1), runtime());
     let mut wire = runtime.block_on(blocked(&cluster, "BLPOP q 0", 1));
     let closed = runtime.spawn(async move { wire.next().await });
     cluster.stop(0);

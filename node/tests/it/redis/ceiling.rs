@@ -1,15 +1,13 @@
 //! Clients of both ports that together want more memory than the node's ceiling.
 
-use std::process::Stdio;
-
 use futures_util::future::join_all;
 use kelp_wire::Status;
-use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::wire::encode;
 use super::*;
-use crate::cluster::{ClusterOptions, eventually, runtime};
+use crate::cluster::{ClusterOptions, eventually, runtime, wait_until};
 use crate::raw::{RawConnection, get, hello, metric};
+use crate::terminal::program;
 
 const CLOSED: &str = "kelp_memory_shortages_total{action=\"closed\"}";
 const REPLIES: &str = "kelp_memory_used_bytes{use=\"replies\"}";
@@ -17,10 +15,7 @@ const REPLIES: &str = "kelp_memory_used_bytes{use=\"replies\"}";
 /// The smallest shares: 29 MiB for replies, 18 MiB for input and 7 MiB for subscribers. Below
 /// 512 MiB a node ignores the resident memory, which here is that of all tests.
 fn small_node(test: impl AsyncFnOnce(Wire, &str, &TestCluster)) {
-    let options = ClusterOptions {
-        memory_bytes: Some(256 << 20),
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.memory_bytes = Some(256 << 20));
     let cluster = TestCluster::start_with(1, options);
     runtime().block_on(async {
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;
@@ -42,27 +37,17 @@ async fn silent(count: usize, address: &str, bytes: &[u8]) -> Vec<RawConnection>
 }
 
 async fn wait_until_one_is_closed(http: &str) {
-    eventually(async || (metric(http, CLOSED).await > 0).then_some(())).await;
+    wait_until(async || metric(http, CLOSED).await > 0).await;
 }
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it measures a real process")]
 fn a_process_stays_below_its_ceiling_with_slow_readers() {
-    let folder = tempfile::tempdir().unwrap();
+    let kelp = program().with_variables(&[("KELP_MEMORY", "1GiB")]);
+    let cluster = kelp.start_cluster(2);
+    let node = cluster.node(1).unwrap();
+    let (http, resp) = (&node.http, node.resp.as_ref().unwrap());
     runtime().block_on(async {
-        let mut supervisor = tokio::process::Command::new(env!("CARGO_BIN_EXE_kelp"))
-            .args("dev --dir c --base-port 0 --nodes 2".split(' '))
-            .env("KELP_MEMORY", "1GiB")
-            .current_dir(&folder)
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(supervisor.stdout.take().unwrap()).lines();
-        assert_eq!(lines.next_line().await.unwrap().unwrap(), "ready");
-        let file = std::fs::read_to_string(folder.path().join("c/cluster.json")).unwrap();
-        let node = &file.parse::<serde_json::Value>().unwrap()["nodes"][0];
-        let [http, resp] = ["http", "resp"].map(|port| node[port].as_str().unwrap());
         assert_eq!(metric(http, "kelp_memory_limit_bytes").await, 512 << 20);
 
         let mut wire = Wire::open(resp).await;
@@ -70,7 +55,8 @@ fn a_process_stays_below_its_ceiling_with_slow_readers() {
         let _readers = silent(100, resp, b"MGET big big\r\n").await;
         wait_until_one_is_closed(http).await;
         wire.until("STRLEN big", ":8388608").await;
-        let status = std::fs::read_to_string(format!("/proc/{}/status", node["pid"])).unwrap();
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", node.pid.unwrap())).unwrap();
         let peak = status
             .split_once("VmHWM:")
             .unwrap()
@@ -89,11 +75,11 @@ fn slow_readers_of_the_client_port_are_closed_and_small_gets_are_served() {
         let _readers = silent(12, address, &[hello(), get(2, b"big")].concat()).await;
         let mut other = silent(1, address, &hello()).await.remove(0);
         other.next().await.unwrap();
-        eventually(async || {
+        wait_until(async || {
             other.send(&get(2, b"small")).await;
             assert_eq!(other.next().await.unwrap().status, Status::Ok);
             assert!(metric(http, REPLIES).await < 40 << 20);
-            (metric(http, CLOSED).await > 0).then_some(())
+            metric(http, CLOSED).await > 0
         })
         .await;
         eventually(async || cluster.client(0).get("big").await.ok()).await;
@@ -138,7 +124,7 @@ fn half_sent_requests_are_closed_with_a_reason_when_others_need_their_memory() {
             wire.send(&command[..20_000]).await;
         }
         let input = "kelp_memory_used_bytes{use=\"input\"}";
-        eventually(async || (metric(http, input).await > 16 << 20).then_some(())).await;
+        wait_until(async || metric(http, input).await > 16 << 20).await;
         wire.send(&command).await;
         wire.expect("OK").await;
         let [one, other] = &mut stuck;
@@ -178,7 +164,7 @@ fn a_message_counts_once_and_slow_subscribers_are_closed() {
         }
         assert!(metric(http, CLOSED).await > 0);
         let used = "kelp_memory_used_bytes{use=\"subscribers\"}";
-        eventually(async || (metric(http, used).await == 0).then_some(())).await;
+        wait_until(async || metric(http, used).await == 0).await;
     });
 }
 

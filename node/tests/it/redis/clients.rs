@@ -1,6 +1,7 @@
 //! Commands about other connections, and what the node records of commands.
 
 use super::*;
+use crate::cluster::wait_until;
 
 #[test]
 fn clients_of_other_nodes_are_listed_paused_and_killed() {
@@ -86,10 +87,7 @@ fn a_paused_client_that_leaves_is_closed_and_its_command_is_not_executed() {
         client.start("SET k v; SET k w").await;
         operator.until("CLIENT LIST", "flags=b").await;
         drop(client);
-        crate::cluster::eventually(async || {
-            (!operator.ask("CLIENT LIST").await.contains("flags=b")).then_some(())
-        })
-        .await;
+        wait_until(async || !operator.ask("CLIENT LIST").await.contains("flags=b")).await;
         operator.check("CLIENT UNPAUSE; EXISTS k", "OK; :0").await;
     });
 }

@@ -6,10 +6,7 @@ use crate::cluster::{ClusterOptions, runtime};
 fn start(runtime: &Runtime) -> (TestCluster, [Wire; 2]) {
     let cluster = TestCluster::start_with(
         3,
-        ClusterOptions {
-            cluster_port_count: 2,
-            ..ClusterOptions::default()
-        },
+        ClusterOptions::with(|options| options.cluster_port_count = 2),
     );
     let wires = [0, 1].map(|at| {
         let address = cluster.nodes[at].resp_cluster.expect("it has the port");

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn all_types_and_scripts_survive_a_restart_of_every_node() {
-    let (mut cluster, runtime) = (TestCluster::start(3), crate::cluster::runtime());
+    let (mut cluster, runtime) = (TestCluster::start(3), runtime());
     let script = runtime.block_on(async {
         let [mut wire, ..] = wires(&cluster).await;
         let lines: Vec<_> = (1..=200)

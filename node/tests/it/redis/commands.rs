@@ -1,7 +1,7 @@
 //! Each command and its replies, as Redis gives them.
 
 use super::*;
-use crate::cluster::eventually;
+use crate::cluster::wait_until;
 
 async fn check(wire: &mut Wire, script: &[(&str, &str)]) {
     for (line, expected) in script {
@@ -93,7 +93,7 @@ fn keys_are_given_deadlines() {
         let left = wire.ask("TTL b").await;
         let left: Option<u64> = left.strip_prefix(':').and_then(|left| left.parse().ok());
         assert!(left.is_some_and(|left| left > 100), "{left:?}");
-        eventually(async || (wire.ask("GET c").await == "nil").then_some(())).await;
+        wait_until(async || wire.ask("GET c").await == "nil").await;
         assert_eq!(wire.ask("DBSIZE").await, ":1");
     });
 }

@@ -86,7 +86,7 @@ fn ioredis_connects_with_everything_in_one_pipeline() {
 }
 
 #[test]
-fn clients_of_older_protocols_go_on_with_version_2() {
+fn clients_of_older_protocols_continue_with_version_2() {
     alone(async |mut wire| {
         assert_eq!(
             wire.ask("HELLO 4").await,

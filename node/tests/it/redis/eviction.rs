@@ -1,7 +1,7 @@
 //! `maxmemory` with each policy, and the removal of orphaned rows.
 
 use super::*;
-use crate::cluster::{eventually, runtime};
+use crate::cluster::{eventually, runtime, wait_until};
 
 const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
 
@@ -155,12 +155,7 @@ fn rows_of_a_replaced_collection_are_reclaimed() {
             ":200; :200; OK; v",
         )
         .await;
-        eventually(async || {
-            (0..3)
-                .all(|at| cluster.element_count(at) == 200)
-                .then_some(())
-        })
-        .await;
+        wait_until(async || (0..3).all(|at| cluster.element_count(at) == 200)).await;
         wire.check("LINDEX kept 199; GET lost", "v; v").await;
     });
 }

@@ -3,7 +3,7 @@
 use kelp_node::node::NodeLimits;
 
 use super::*;
-use crate::cluster::{ClusterOptions, eventually, runtime};
+use crate::cluster::{ClusterOptions, runtime, wait_until};
 use crate::raw::metric;
 
 /// More than the buffers of a socket take.
@@ -19,25 +19,20 @@ fn while_overflowing(test: impl AsyncFnOnce(Wire, Wire, &TestCluster)) {
         held_bytes_max: 1 << 20,
         ..NodeLimits::default()
     };
-    let cluster = TestCluster::start_with(
-        1,
-        ClusterOptions {
-            limits,
-            ..ClusterOptions::default()
-        },
-    );
+    let cluster =
+        TestCluster::start_with(1, ClusterOptions::with(|options| options.limits = limits));
     runtime().block_on(async {
         let address = &cluster.nodes[0].resp;
         let (mut wire, mut holder) = (Wire::open(address).await, Wire::open(address).await);
         wire.until("SETRANGE big 8388607 v", ":8388608").await;
         holder.start("MGET big big big big").await;
-        eventually(async || (held_bytes(&cluster).await >= HELD_BYTES).then_some(())).await;
+        wait_until(async || held_bytes(&cluster).await >= HELD_BYTES).await;
         test(wire, holder, &cluster).await;
     });
 }
 
 #[test]
-fn a_large_reply_becomes_an_error_that_tells_the_outcome() {
+fn a_large_reply_becomes_an_error_that_reports_the_outcome() {
     while_overflowing(async |mut wire, _holder, _| {
         let load = "SCRIPT LOAD return(redis.call('mget','big','big'))";
         let sha = wire.ask(load).await.replace('"', "");

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use kelp_client::WatchOptions;
+use kelp_test_kit::Run;
 use serde_json::Value;
 
 use super::*;
 use crate::cluster::{eventually, runtime};
 use crate::raw::metric;
-use crate::reports::operator_sees;
 
 pub(super) async fn failures(http: &str, statuses: &[&str]) -> u64 {
     let mut sum = 0;
@@ -94,7 +94,7 @@ fn failures_of_the_cluster_are_counted_apart_from_mistakes_of_clients() {
 #[test]
 fn top_shows_the_rates_latencies_and_errors_of_redis_clients() {
     let cluster = TestCluster::start(1);
-    let folder = tempfile::tempdir().expect("a temporary directory can be made");
+    let kelp = cluster.kelp();
     let is_shown = |node: &Value| {
         let fields = [
             "/reads_per_second",
@@ -107,10 +107,7 @@ fn top_shows_the_rates_latencies_and_errors_of_redis_clients() {
         let number = |field: &&str| node.pointer(field).and_then(Value::as_f64);
         fields.iter().all(|field| number(field) > Some(0.0))
     };
-    let (load, address) = (
-        Runtime::new().expect("a runtime"),
-        cluster.nodes[0].resp.clone(),
-    );
+    let (load, address) = (runtime(), cluster.nodes[0].resp.clone());
     load.spawn(async move {
         let mut wire = Wire::open(&address).await;
         loop {
@@ -121,7 +118,7 @@ fn top_shows_the_rates_latencies_and_errors_of_redis_clients() {
     });
     runtime().block_on(eventually(async || {
         let line = "top --times 1 --every 200ms -o json";
-        let text = operator_sees(&cluster, folder.path(), line).ok()?;
+        let text = Some(kelp.run(line)).filter(Run::is_success)?.output;
         let nodes: Value = serde_json::from_str(&text).expect("it is JSON");
         is_shown(&nodes[0]).then_some(())
     }));

@@ -1,7 +1,6 @@
 //! Replies in the order of commands, and what a pipeline may rely on.
 
 use super::*;
-use crate::cluster::long_timeout;
 
 /// Commands in one pipeline; enough to span several entries.
 const ROUNDS: usize = 300;
@@ -38,8 +37,7 @@ async fn alternate(wire: &mut Wire) {
 fn a_pipeline_is_answered_in_order_on_the_leader_and_on_a_follower() {
     let cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         for at in [leader, (leader + 1) % 3] {
             let mut wire = Wire::open(&cluster.nodes[at].resp).await;
             assert!(wire.ask("DEL n k").await.starts_with(':'));
@@ -51,8 +49,7 @@ fn a_pipeline_is_answered_in_order_on_the_leader_and_on_a_follower() {
 #[test]
 fn many_keys_are_set_and_deleted_all_at_once() {
     let cluster = TestCluster::start(3);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let writer = async {
             let mut wire = Wire::open(&cluster.nodes[0].resp).await;
             for round in 0..200 {
@@ -82,15 +79,11 @@ fn many_keys_are_set_and_deleted_all_at_once() {
 #[test]
 fn the_binary_protocol_sees_the_same_keys() {
     let cluster = TestCluster::start(1);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let client = cluster.client(0);
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;
         assert_eq!(wire.ask("SET from-redis 1").await, "OK");
-        let found = client
-            .get_with("from-redis", &long_timeout())
-            .await
-            .expect("read");
+        let found = client.get("from-redis").await.expect("read");
         assert_eq!(found.map(|found| found.value.to_vec()), Some(b"1".to_vec()));
         client.put("from-binary", "2").await.expect("executed");
         assert_eq!(wire.ask("INCR from-binary").await, ":3");

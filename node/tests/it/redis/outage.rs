@@ -5,13 +5,10 @@ use std::time::Duration;
 use kelp_node::node::RespOutage;
 
 use super::*;
-use crate::cluster::{ClusterOptions, eventually, runtime};
+use crate::cluster::{ClusterOptions, runtime, wait_until};
 
 fn reconnecting(count: u16) -> TestCluster {
-    let options = ClusterOptions {
-        resp_outage: RespOutage::Reconnect,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.resp_outage = RespOutage::Reconnect);
     TestCluster::start_with(count, options)
 }
 
@@ -121,10 +118,10 @@ fn a_node_that_cannot_serve_is_no_master() {
     let (mut cluster, runtime) = (TestCluster::start(3), runtime());
     let [mut wire, ..] = runtime.block_on(wires(&cluster));
     let mut becomes = |role: &str| {
-        runtime.block_on(eventually(async || {
+        runtime.block_on(wait_until(async || {
             let (info, own) = (wire.ask("INFO").await, wire.ask("ROLE").await);
             let is_in_info = info.contains(&format!("\r\nrole:{role}\r\n"));
-            (is_in_info && own.starts_with(&format!("[\"{role}\""))).then_some(())
+            is_in_info && own.starts_with(&format!("[\"{role}\""))
         }));
     };
     becomes("master");

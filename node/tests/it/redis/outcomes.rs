@@ -19,7 +19,7 @@ fn a_write_that_was_answered_as_not_executed_is_never_executed() {
     let mut cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
     let address = cluster.nodes[leader].resp.clone();
-    let runtime = Runtime::new().expect("a runtime can be made");
+    let runtime = runtime();
     let mut in_doubt = 0;
     let before = runtime.block_on(increment(&address, &mut in_doubt));
     let others = [(leader + 1) % 3, (leader + 2) % 3];

@@ -17,8 +17,7 @@ async fn send_then_read(wire: &mut Wire, pipeline: &[u8], replies: usize) -> Vec
 fn a_pipeline_may_be_longer_than_all_buffers_between_client_and_node() {
     let cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let mut wire = Wire::open(&cluster.nodes[(leader + 1) % 3].resp).await;
         // Writes, then reads whose replies exceed the per-client budget, then writes again.
         let value = vec![b'v'; 100_000];

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cluster::{eventually, runtime};
+use crate::cluster::{eventually, runtime, wait_until};
 use crate::held_syncs::HeldSyncs;
 
 const FILL: &str = "RPUSH l a b c d e; RPUSH b x y; SADD s m; ZADD z 1.5 p 2 q 3 r; RPUSH w j";
@@ -69,8 +69,7 @@ async fn assert_put_back(address: &str) {
     let mut wire = Wire::open(address).await;
     wire.until("SET after 1", "OK").await;
     for (line, contents) in CONTENTS.split("; ").zip(ALL_THERE.split("; ")) {
-        eventually(async || (wire.ask(line).await.replace('"', "") == contents).then_some(()))
-            .await;
+        wait_until(async || wire.ask(line).await.replace('"', "") == contents).await;
     }
 }
 
@@ -113,7 +112,7 @@ fn check_isolated(pops: &str) {
             leader.transport.hold_replies(&node.member.peer);
         }
         assert_eq!(stall.wire.next().await, None);
-        eventually(async || (counted().await > before).then_some(())).await;
+        wait_until(async || counted().await > before).await;
         for node in &cluster.nodes {
             leader.transport.break_connections(&node.member.peer);
         }
@@ -193,12 +192,12 @@ fn a_client_that_only_closes_its_side_gets_the_element_and_one_that_is_gone_does
         let mut other = Wire::open(address).await;
         other.until("RPUSH l a", ":1").await;
         // On a slow machine it counts as gone, and is closed without a reply.
-        eventually(async || {
+        wait_until(async || {
             other.until("LLEN l", ":1").await;
             let mut reading = Wire::open(address).await;
             reading.start("LPOP l").await;
             reading.close_sending_side().await;
-            (reading.rest().await == ["\"a\""]).then_some(())
+            reading.rest().await == ["\"a\""]
         })
         .await;
         other.check("RPUSH l b", ":1").await;

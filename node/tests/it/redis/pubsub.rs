@@ -90,7 +90,7 @@ fn a_cached_key_is_invalidated_once_and_with_noloop_not_by_its_own_write() {
 #[test]
 fn a_subscriber_that_does_not_read_is_closed() {
     let cluster = TestCluster::start(1);
-    crate::cluster::runtime().block_on(async {
+    runtime().block_on(async {
         let (mut slow, mut publisher) = (
             Wire::open(&cluster.nodes[0].resp).await,
             Wire::open(&cluster.nodes[0].resp).await,

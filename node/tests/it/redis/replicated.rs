@@ -7,8 +7,7 @@ use crate::cluster::eventually;
 fn any_node_counts_and_no_increment_is_lost_or_done_twice() {
     const INCREMENTS: usize = 100;
     let cluster = TestCluster::start(3);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let counting = cluster.nodes.iter().map(async |node| {
             let mut wire = Wire::open(&node.resp).await;
             wire.send(&wire::encode(&[b"INCR", b"n"]).repeat(INCREMENTS))
@@ -35,8 +34,7 @@ fn without_a_majority_commands_are_refused_and_info_says_that_it_is_loading() {
     let mut cluster = TestCluster::start(3);
     cluster.kill(1);
     cluster.kill(2);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;
         for line in ["SET k v", "GET k", "FLUSHDB", "SCAN 0"] {
             let reply = eventually(async || {

@@ -35,8 +35,7 @@ async fn fill(wire: &mut Wire, prefix: &str, count: usize) {
 fn every_key_is_found_once_through_changing_nodes_while_others_come_and_go() {
     const KEYS: usize = 500;
     let cluster = TestCluster::start(3);
-    let runtime = Runtime::new().expect("a runtime can be made");
-    runtime.block_on(async {
+    runtime().block_on(async {
         let mut wires = Vec::new();
         for node in &cluster.nodes {
             wires.push(Wire::open(&node.resp).await);
@@ -68,7 +67,7 @@ fn a_scan_whose_node_is_gone_begins_again_and_misses_nothing() {
     let mut cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
     let (gone, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let runtime = Runtime::new().expect("a runtime can be made");
+    let runtime = runtime();
     let cursor = runtime.block_on(async {
         let mut wire = Wire::open(&cluster.nodes[gone].resp).await;
         fill(&mut wire, "key:", KEYS).await;

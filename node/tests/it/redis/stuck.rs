@@ -5,8 +5,8 @@ use std::time::Duration;
 use kelp_wire::{ReadOptions, Request, Scan, Status, Watch};
 
 use super::*;
-use crate::cluster::{eventually, runtime};
-use crate::raw::{self, RawConnection};
+use crate::cluster::{runtime, wait_until};
+use crate::raw::{self, RawConnection, until_readyz};
 
 const DEADLINE: Option<Duration> = Some(Duration::from_millis(300));
 
@@ -31,14 +31,6 @@ fn read_options() -> ReadOptions {
         deadline: DEADLINE,
         ..ReadOptions::default()
     }
-}
-
-async fn until_readyz(address: &str, part: &str) {
-    eventually(async || {
-        let page = raw::page(address, "/readyz").await;
-        page.contains(part).then_some(())
-    })
-    .await;
 }
 
 /// A subscribed, a tracking and a blocked client.
@@ -66,7 +58,7 @@ fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_waiting
     runtime().block_on(async {
         let mut wires = wires(&cluster).await;
         let (node, member) = (&cluster.nodes[at], &cluster.nodes[at].member);
-        until_readyz(&member.http, "200 OK").await;
+        until_readyz(&member.http, 200, "ok").await;
         let waiting = waiting_clients(&node.resp).await;
         executor.hold_apply();
         wires[(at + 1) % 3].check("SET k v", "OK").await;
@@ -90,7 +82,7 @@ fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_waiting
             let reply = in_time(wires[at].ask(line)).await;
             assert!(reply.starts_with("-TRYAGAIN"), "{line}: {reply}");
         }
-        until_readyz(&member.http, "has stopped applying").await;
+        until_readyz(&member.http, 503, "has stopped applying").await;
         let report = cluster.client(at).status().await.unwrap();
         assert!(report.contains(r#""behind":"has stopped"#), "{report}");
         for mut wire in waiting {
@@ -98,20 +90,14 @@ fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_waiting
         }
 
         executor.release();
-        until_readyz(&member.http, "200 OK").await;
+        until_readyz(&member.http, 200, "ok").await;
         wires[at].check("GET k", "v").await;
     });
 }
 
 #[test]
 fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
-    let mut cluster = TestCluster::start_with(
-        1,
-        crate::cluster::ClusterOptions {
-            small_tables: true,
-            ..Default::default()
-        },
-    );
+    let mut cluster = TestCluster::configured(1, |options| options.small_tables = true);
     let executor = cluster.restart_holdable(0);
     runtime().block_on(async {
         let node = &cluster.nodes[0];
@@ -123,10 +109,8 @@ fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
             ..Scan::default()
         });
         // It is served from memory until the key is flushed.
-        eventually(async || {
-            (status_of(&node.member.client, &scan).await == Status::Unavailable).then_some(())
-        })
-        .await;
+        wait_until(async || status_of(&node.member.client, &scan).await == Status::Unavailable)
+            .await;
         // More than a connection passes to the disk at a time.
         wire.start(&["KEYS *"; 10].join("; ")).await;
         for _ in 0..10 {

@@ -168,10 +168,7 @@ fn an_upgrade_counts_earlier_subscribers_and_only_then_takes_channel_rules() {
         oldest: 1,
         newest: ACCESS_FEATURES,
     });
-    let options = ClusterOptions {
-        features: older,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.features = older);
     let (mut cluster, runtime) = (TestCluster::start_with(3, options), runtime());
     cluster.wait_for_leader();
     let upgrade = |cluster: &mut TestCluster, at| {

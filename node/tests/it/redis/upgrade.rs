@@ -15,10 +15,7 @@ fn new_commands_name_the_feature_version_that_they_wait_for() {
         oldest: 1,
         newest: ACCESS_FEATURES,
     });
-    let options = ClusterOptions {
-        features,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.features = features);
     let cluster = TestCluster::start_with(1, options);
     runtime().block_on(async {
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;

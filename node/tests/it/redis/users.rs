@@ -19,10 +19,7 @@ fn no_command(user: &str, command: &str) -> String {
 }
 
 fn with_logins() -> ClusterOptions {
-    ClusterOptions {
-        logins: true,
-        ..ClusterOptions::default()
-    }
+    ClusterOptions::with(|options| options.logins = true)
 }
 
 /// A node, and a connection of its administrator. Other connections need a login.

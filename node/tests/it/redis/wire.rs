@@ -1,18 +1,27 @@
 //! A minimal RESP client.
 
+use std::time::Duration;
+
+use bytes::BytesMut;
 use kelp_client::BoxStream;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use kelp_redis::Reply;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::TestCluster;
+use crate::cluster::{TestCluster, wait_until};
+
+/// An incomplete reply is parsed again after each read, so reads are large and grow with it.
+const READ_BYTES: usize = 64 << 10;
 
 /// One connection.
-pub(super) struct Wire {
-    stream: BufReader<BoxStream>,
+pub(crate) struct Wire {
+    stream: BoxStream,
+    /// What has arrived and is not returned yet.
+    input: BytesMut,
 }
 
 /// The command as clients send it.
-pub(super) fn encode(words: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn encode(words: &[&[u8]]) -> Vec<u8> {
     let mut out = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
         out.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
@@ -33,38 +42,40 @@ async fn connect(address: &str) -> TcpStream {
 }
 
 impl Wire {
-    pub(super) async fn open(address: &str) -> Self {
+    pub(crate) async fn open(address: &str) -> Self {
         Self {
-            stream: BufReader::new(Box::new(connect(address).await)),
+            stream: Box::new(connect(address).await),
+            input: BytesMut::new(),
         }
     }
 
     /// Connects to a node with the client certificate `name`.
-    pub(super) async fn with_certificate(cluster: &TestCluster, at: usize, name: &str) -> Self {
+    pub(crate) async fn with_certificate(cluster: &TestCluster, at: usize, name: &str) -> Self {
         let stream = connect(&cluster.nodes[at].resp).await;
         let stream = cluster.tls_of(at, name).connect(stream).await;
         Self {
-            stream: BufReader::new(Box::new(stream.expect("the certificate is valid"))),
+            stream: Box::new(stream.expect("the certificate is valid")),
+            input: BytesMut::new(),
         }
     }
 
-    pub(super) async fn send(&mut self, bytes: &[u8]) {
+    pub(crate) async fn send(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).await.expect("the node reads");
         self.stream.flush().await.expect("the node reads");
     }
 
-    pub(super) async fn close_sending_side(&mut self) {
+    pub(crate) async fn close_sending_side(&mut self) {
         self.stream.shutdown().await.expect("the socket is open");
     }
 
     /// Sends a command in words and returns its reply as text, see [`Wire::next`].
-    pub(super) async fn ask(&mut self, line: &str) -> String {
+    pub(crate) async fn ask(&mut self, line: &str) -> String {
         self.start(line).await;
         self.next().await.expect("every command has a reply")
     }
 
     /// Sends commands, separated by `; `, in one write.
-    pub(super) async fn start(&mut self, lines: &str) {
+    pub(crate) async fn start(&mut self, lines: &str) {
         let commands = lines
             .split("; ")
             .flat_map(|line| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()));
@@ -72,80 +83,67 @@ impl Wire {
     }
 
     /// Asserts the next replies, separated by `; `, without their quotes.
-    pub(super) async fn expect(&mut self, replies: &str) {
+    pub(crate) async fn expect(&mut self, replies: &str) {
         for expected in replies.split("; ") {
-            let reply = tokio::time::timeout(std::time::Duration::from_mins(1), self.next()).await;
+            let reply = tokio::time::timeout(Duration::from_mins(1), self.next()).await;
             let reply = reply.ok().flatten().map(|reply| reply.replace('"', ""));
             assert_eq!(reply.as_deref(), Some(expected), "in {replies}");
         }
     }
 
-    pub(super) async fn check(&mut self, lines: &str, replies: &str) {
+    pub(crate) async fn check(&mut self, lines: &str, replies: &str) {
         self.start(lines).await;
         self.expect(replies).await;
     }
 
     /// Repeats a command until its reply contains `part`.
-    pub(super) async fn until(&mut self, line: &str, part: &str) {
-        crate::cluster::eventually(async || self.ask(line).await.contains(part).then_some(()))
-            .await;
+    pub(crate) async fn until(&mut self, line: &str, part: &str) {
+        wait_until(async || self.ask(line).await.contains(part)).await;
     }
 
     /// The next reply: `OK`, `-ERR ...`, `:1`, `"bytes"`, `nil`, `[a b]`, `{k: v}`, `(a b)`; `None`
     /// at the end.
-    pub(super) async fn next(&mut self) -> Option<String> {
-        let mut line = Vec::new();
-        let read = self.stream.read_until(b'\n', &mut line).await;
-        if read.expect("an orderly close") == 0 {
-            return None;
+    pub(crate) async fn next(&mut self) -> Option<String> {
+        loop {
+            if let Some(reply) = Reply::take(&mut self.input).expect("a valid reply") {
+                return Some(show(&reply));
+            }
+            self.input.reserve(READ_BYTES.max(self.input.len()));
+            let read = self.stream.read_buf(&mut self.input).await;
+            if read.expect("an orderly close") == 0 {
+                assert!(self.input.is_empty(), "half a reply at the end");
+                return None;
+            }
         }
-        let line = String::from_utf8(line).expect("lines are text");
-        let line = line.strip_suffix("\r\n").expect("lines end in CRLF");
-        let (mark, rest) = line.split_at(1);
-        Some(match mark {
-            "+" => rest.to_owned(),
-            "-" | ":" => line.to_owned(),
-            "_" => "nil".to_owned(),
-            "$" | "*" if rest == "-1" => "nil".to_owned(),
-            "$" | "=" => {
-                let length: usize = rest.parse().expect("a length");
-                let mut bytes = vec![0; length + 2];
-                let read = self.stream.read_exact(&mut bytes).await;
-                read.expect("as many bytes as promised");
-                format!("\"{}\"", String::from_utf8_lossy(&bytes[..length]))
-            }
-            "*" => format!("[{}]", self.several(rest).await.join(" ")),
-            ">" => format!(">[{}]", self.several(rest).await.join(" ")),
-            "~" => format!("({})", self.several(rest).await.join(" ")),
-            "%" => {
-                let count: usize = rest.parse().expect("a count");
-                let values = self.several(&(count * 2).to_string()).await;
-                let pairs: Vec<_> = values
-                    .chunks(2)
-                    .map(|pair| format!("{}: {}", pair[0], pair[1]))
-                    .collect();
-                format!("{{{}}}", pairs.join(", "))
-            }
-            _ => panic!("unknown reply {line}"),
-        })
     }
 
     /// All replies until the node closes.
-    pub(super) async fn rest(&mut self) -> Vec<String> {
+    pub(crate) async fn rest(&mut self) -> Vec<String> {
         let mut replies = Vec::new();
         while let Some(reply) = self.next().await {
             replies.push(reply);
         }
         replies
     }
+}
 
-    async fn several(&mut self, count: &str) -> Vec<String> {
-        let count: usize = count.parse().expect("a count");
-        let mut values = Vec::with_capacity(count);
-        for _ in 0..count {
-            let value = Box::pin(self.next()).await;
-            values.push(value.expect("as many values as promised"));
+fn show(reply: &Reply) -> String {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let all = |items: &[Reply], gap: &str| items.iter().map(show).collect::<Vec<_>>().join(gap);
+    match reply {
+        Reply::Simple(status) => text(status),
+        Reply::Error(error) => format!("-{}", text(error)),
+        Reply::Integer(number) => format!(":{number}"),
+        Reply::Null | Reply::NullArray => "nil".to_owned(),
+        Reply::Bulk(bytes) => format!("\"{}\"", text(bytes)),
+        Reply::Verbatim(format, bytes) => format!("\"{}:{}\"", text(format), text(bytes)),
+        Reply::Array(items) => format!("[{}]", all(items, " ")),
+        Reply::Push(items) => format!(">[{}]", all(items, " ")),
+        Reply::Set(items) => format!("({})", all(items, " ")),
+        Reply::Map(items) => {
+            let pairs: Vec<_> = items.chunks(2).map(|pair| all(pair, ": ")).collect();
+            format!("{{{}}}", pairs.join(", "))
         }
-        values
+        Reply::Double(_) | Reply::Boolean(_) | Reply::BigNumber(_) => format!("{reply:?}"),
     }
 }

@@ -68,10 +68,7 @@ fn a_follower_shows_all_nodes_and_then_the_failover() {
 
 #[test]
 fn a_member_that_dies_before_its_first_heartbeat_arrives_is_down_until_it_is_back() {
-    let options = ClusterOptions {
-        udp_blocked: true,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.udp_blocked = true);
     let mut cluster = TestCluster::start_with(3, options);
     let (runtime, leader) = (runtime(), cluster.wait_for_leader());
     let (follower, killed) = ((leader + 1) % 3, json!(cluster.nodes[leader].id.get()));

@@ -1,85 +1,44 @@
 //! The console of a real `kelp dev`, with its nodes as child processes.
-#![expect(clippy::disallowed_methods, reason = "these tests start processes")]
-
-use std::process::Stdio;
+#![expect(clippy::disallowed_methods, reason = "the tests write a password file")]
 
 use kelp_node::process::ProcessIdentity;
-use rustix::process::Signal;
-use tempfile::TempDir;
-use tokio::process::{Child, Command};
+use kelp_test_kit::{DevCluster, Kelp, Signal};
 
 use super::keys::steady;
 use super::*;
+use crate::terminal::program;
 
-/// A running `kelp dev`. Dropping it kills the supervisor, and so its nodes.
+/// A running `kelp dev`.
 struct Dev {
-    supervisor: Child,
+    cluster: DevCluster,
     /// Of the console.
     address: String,
-    folder: TempDir,
-}
-
-fn kelp(folder: &TempDir, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
-    command.args(line.split(' ')).current_dir(folder);
-    command
-        .env("KELP_TIMEOUT", "60s")
-        .env("KELP_LOGIN_FILE", "logins.json");
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .kill_on_drop(true);
-    command
-}
-
-fn signal(pid: &Value, signal: Signal) {
-    let pid = pid
-        .as_u64()
-        .and_then(|pid| pid.try_into().ok())
-        .expect("a pid");
-    let process = ProcessIdentity::of(pid)
-        .expect("there is /proc")
-        .expect("it runs");
-    process.signal(signal).expect("it is ours");
+    kelp: Kelp,
 }
 
 impl Dev {
-    async fn start(folder: TempDir, nodes: u16) -> Self {
-        let line = format!("dev --dir c --base-port 0 --nodes {nodes}");
-        let mut supervisor = kelp(&folder, &line).spawn().expect("it is built");
-        let mut lines = BufReader::new(supervisor.stdout.take().expect("a pipe")).lines();
-        let mut next = async || lines.next_line().await.expect("text").expect("it starts");
-        assert_eq!(next().await, "ready");
-        let address = next()
-            .await
-            .strip_prefix("console http://")
-            .expect("a URL")
-            .to_owned();
-        let dev = Self {
-            supervisor,
-            address,
-            folder,
-        };
-        assert_eq!(dev.file()["console"], format!("http://{}", dev.address));
-        dev
-    }
-
-    async fn new(nodes: u16) -> Self {
-        Self::start(tempfile::tempdir().expect("a folder can be made"), nodes).await
-    }
-
-    fn file(&self) -> Value {
-        let text = std::fs::read_to_string(self.folder.path().join("c/cluster.json"));
-        text.expect("it exists").parse().expect("JSON")
+    fn start(kelp: Kelp, nodes: u16) -> Self {
+        let cluster = kelp.start_cluster(nodes);
+        let line = cluster.next_line().expect("it names the console");
+        let address = line.strip_prefix("console http://").expect("a URL");
+        assert_eq!(
+            cluster.file().expect("it exists")["console"],
+            format!("http://{address}")
+        );
+        Self {
+            cluster,
+            address: address.to_owned(),
+            kelp,
+        }
     }
 
     /// Runs a command that must succeed.
-    async fn run(&self, line: &str) {
-        let endpoint = self.file()["nodes"][0]["client"].take();
-        let mut command = kelp(&self.folder, line);
-        command.env("KELP_ENDPOINTS", endpoint.as_str().expect("an address"));
-        let output = command.output().await.expect("it is built");
-        assert!(output.status.success(), "{line}: {output:?}");
+    fn run(&self, line: &str) {
+        let endpoint = self.cluster.node(1).expect("it is listed").client;
+        self.kelp
+            .with_endpoints(&endpoint)
+            .with_long_timeout()
+            .succeeds(line);
     }
 
     /// Sends a request such as `GET dev`. Repeats one that a loaded machine leaves unexecuted.
@@ -117,7 +76,7 @@ impl Dev {
     }
 
     /// The leader, once ten more test writes are acknowledged.
-    async fn writes_go_on(&self) -> Value {
+    async fn writes_continue(&self) -> Value {
         let count = |answer: &Value| answer["dev"]["test_writes"]["acknowledged"].as_u64();
         let before = count(&self.shows(|_| true).await).expect("the writes run");
         let has_leader = |answer: &Value| answer["status"]["leader"].is_u64();
@@ -126,33 +85,26 @@ impl Dev {
     }
 
     /// Presses Ctrl-C, and checks that all nodes have ended.
-    async fn interrupt(mut self) -> TempDir {
-        let file = self.file();
-        signal(&json!(self.supervisor.id()), Signal::INT);
-        assert_eq!(
-            self.supervisor.wait().await.expect("a child").code(),
-            Some(130)
-        );
-        for node in file["nodes"].as_array().expect("a list") {
-            let pid = node["pid"].as_u64().and_then(|pid| pid.try_into().ok());
-            assert_eq!(
-                pid.and_then(|pid| ProcessIdentity::of(pid).expect("there is /proc")),
-                None
-            );
+    fn interrupt(mut self) -> Kelp {
+        let nodes = self.cluster.nodes().expect("they are listed");
+        let status = self.cluster.end(Signal::INT).expect("it is our child");
+        assert_eq!(status.code(), Some(130));
+        for pid in nodes.iter().filter_map(|node| node.pid) {
+            assert_eq!(ProcessIdentity::of(pid).expect("there is /proc"), None);
         }
-        assert_eq!(self.file().get("console"), None);
-        self.folder
+        assert_eq!(self.cluster.file().expect("it exists").get("console"), None);
+        self.kelp
     }
 }
 
 #[tokio::test]
 async fn no_write_is_lost_when_leaders_are_killed_and_halted_unless_the_counter_falls() {
-    let dev = Dev::new(3).await;
+    let dev = Dev::start(program(), 3);
     dev.done("POST dev/test-writes/start").await;
     for (fault, cure) in [("kill", "start"), ("halt", "resume")] {
-        let leader = dev.writes_go_on().await;
+        let leader = dev.writes_continue().await;
         dev.done(&format!("POST dev/nodes/{leader}/{fault}")).await;
-        dev.writes_go_on().await;
+        dev.writes_continue().await;
         dev.shows(|answer| answer["node"] != leader && answer["health"] == "degraded")
             .await;
         dev.done(&format!("POST dev/nodes/{leader}/{cure}")).await;
@@ -163,22 +115,22 @@ async fn no_write_is_lost_when_leaders_are_killed_and_halted_unless_the_counter_
     assert!(writes["counter"].as_u64() >= writes["acknowledged"].as_u64());
 
     dev.done("POST dev/test-writes/start").await;
-    dev.writes_go_on().await;
-    dev.run("del kelp-dev/test-writes").await;
+    dev.writes_continue().await;
+    dev.run("del kelp-dev/test-writes");
     let writes = dev.done("POST dev/test-writes/stop").await["test_writes"].take();
     assert_eq!(writes["verdict"], "lost", "{writes}");
 
     // The supervisor does not know of this signal.
     let serving = dev.shows(|_| true).await["node"].take();
-    let index = usize::try_from(serving.as_u64().expect("an id") - 1).expect("it is small");
-    signal(&dev.file()["nodes"][index]["pid"], Signal::STOP);
+    let id = u16::try_from(serving.as_u64().unwrap()).unwrap();
+    dev.cluster.node(id).unwrap().signal(Signal::STOP).unwrap();
     dev.shows(|answer| answer["node"] != serving).await;
-    dev.interrupt().await;
+    dev.interrupt();
 }
 
 #[tokio::test]
 async fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
-    let dev = Dev::new(1).await;
+    let dev = Dev::start(program(), 1);
     let foreign = format!("{PAGE}\nOrigin: http://other.example");
     for (request, headers, outcome) in [
         ("GET /", PAGE, "200"),
@@ -240,16 +192,16 @@ async fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
         Some("attachment; filename=\"a.bin\"")
     );
     for action in ["halt", "resume", "halt"] {
-        dev.run(&format!("dev node {action} 1 --dir c")).await;
+        dev.run(&format!("dev node {action} 1 --dir c"));
     }
     assert_eq!(dev.done("GET dev").await["nodes"][0]["state"], "halted");
 
     let address = dev.address.clone();
-    let folder = dev.interrupt().await;
+    let kelp = dev.interrupt();
     let _taken = TokioTransport
         .listen(address.parse().expect("an address"))
         .await;
-    let dev = Dev::start(folder, 1).await;
+    let dev = Dev::start(kelp, 1);
     assert_ne!(dev.address, address);
     assert_eq!(
         dev.done("POST dev/nodes").await["nodes"][1]["state"],
@@ -257,14 +209,14 @@ async fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
     );
     dev.shows(|answer| answer["status"]["nodes"][1]["state"] == "up")
         .await;
-    dev.interrupt().await;
+    dev.interrupt();
 }
 
 #[tokio::test]
 async fn with_authentication_the_buttons_and_test_writes_need_their_rights() {
-    let dev = Dev::new(1).await;
-    std::fs::write(dev.folder.path().join("password"), PASSWORD).expect("it is writable");
-    let admin = async |line: &str| dev.run(&format!("--certs c/certs/n1 {line}")).await;
+    let dev = Dev::start(program(), 1);
+    std::fs::write(dev.kelp.path("password"), PASSWORD).expect("it is writable");
+    let admin = |line: &str| dev.run(&format!("--certs c/certs/n1 {line}"));
     for (user, rights) in [
         ("o", "operate"),
         ("w", "write"),
@@ -272,8 +224,7 @@ async fn with_authentication_the_buttons_and_test_writes_need_their_rights() {
     ] {
         admin(&format!(
             "user add {user} --role {rights} --new-password-file password"
-        ))
-        .await;
+        ));
     }
     let log_in = async |user, password| {
         let body = json!({"user": user, "password": password});
@@ -283,7 +234,7 @@ async fn with_authentication_the_buttons_and_test_writes_need_their_rights() {
         log_in("nobody", PASSWORD).await.outcome(),
         "401 wrong_login"
     );
-    admin("auth enable").await;
+    admin("auth enable");
     assert_eq!(log_in("o", "wrong").await.outcome(), "401 wrong_login");
     let (operator, writer) = (log_in("o", PASSWORD).await.session(), basic("w"));
     for (headers, request, outcome) in [
@@ -321,5 +272,5 @@ async fn with_authentication_the_buttons_and_test_writes_need_their_rights() {
     assert_eq!(send("GET cluster").await.json()["caller"]["session"], true);
     assert_eq!(send("POST logout").await.status, 200);
     assert_eq!(send("GET cluster").await.outcome(), "401 login_required");
-    dev.interrupt().await;
+    dev.interrupt();
 }

@@ -162,13 +162,15 @@ fn each_command_has_a_row() {
     assert!(missing.is_empty(), "{missing:?}");
 }
 
+/// A connection, and the name of its user.
+struct LoggedIn {
+    name: &'static str,
+    wire: Wire,
+}
+
 /// A refused command is also sent. An allowed one could block, or change the connection.
-async fn check(
-    admin: &mut Wire,
-    (name, wire): &mut (&str, Wire),
-    words: &[&str],
-    is_allowed: bool,
-) {
+async fn check(admin: &mut Wire, user: &mut LoggedIn, words: &[&str], is_allowed: bool) {
+    let LoggedIn { name, wire } = user;
     let command = words.join(" ");
     let reply = admin.ask(&format!("ACL DRYRUN {name} {command}")).await;
     assert_eq!(reply == "OK", is_allowed, "{name}: {command}: {reply}");
@@ -182,10 +184,8 @@ async fn check(
 fn each_command_needs_its_right() {
     closed(with_logins(), async |mut admin, cluster| {
         for (name, rule, granted) in RIGHTS {
-            let mut user = (
-                name,
-                user(&mut admin, cluster, name, &format!("~* {rule}")).await,
-            );
+            let wire = user(&mut admin, cluster, name, &format!("~* {rule}")).await;
+            let mut user = LoggedIn { name, wire };
             for (right, _, words) in rows() {
                 let is_allowed = granted.split(' ').any(|granted| granted == right);
                 check(&mut admin, &mut user, &words, is_allowed).await;
@@ -199,14 +199,15 @@ fn each_command_needs_its_access_to_each_key() {
     closed(with_logins(), async |mut admin, cluster| {
         let mut open = async |name: &'static str, keys: &str| {
             let rules = format!("+@all +@admin {keys}");
-            (name, user(&mut admin, cluster, name, &rules).await)
+            let wire = user(&mut admin, cluster, name, &rules).await;
+            LoggedIn { name, wire }
         };
         let mut limited = open("limited", "%R~r %W~w ~x ~k").await;
         let mut on_all = [open("*r", "%R~*").await, open("*w", "%W~*").await];
         for (_, access, words) in rows() {
             check(&mut admin, &mut limited, &words, access.is_none()).await;
             for user in on_all.iter_mut().filter(|_| access.is_some()) {
-                let is_allowed = access == Some(user.0);
+                let is_allowed = access == Some(user.name);
                 check(&mut admin, user, &words, is_allowed).await;
             }
             for (at, key) in words.iter().enumerate() {

@@ -89,10 +89,7 @@ fn a_node_without_a_leader_reports_but_lets_no_client_affect_others() {
 
 #[test]
 fn a_certificate_is_legacy_as_before_but_not_by_losing_its_user() {
-    let options = ClusterOptions {
-        tls_only: true,
-        ..ClusterOptions::default()
-    };
+    let options = ClusterOptions::with(|options| options.tls_only = true);
     let cluster = TestCluster::start_with(1, options);
     runtime().block_on(async {
         let mut old = Wire::with_certificate(&cluster, 0, "old").await;
