@@ -144,7 +144,7 @@ pub(super) async fn run(
     progress.take_gap();
     cluster.kill(&victims).await?;
     if victims.len() == 1 {
-        wait_until_writes_go_on(progress)
+        wait_until_writes_continue(progress)
             .await
             .with_context(|| format!("{victims:?} killed"))?;
     }
@@ -161,7 +161,7 @@ pub(super) async fn run(
         nodes.wait_until_caught_up(victim, REJOIN_TIMEOUT).await?;
     }
     let rejoin = start.elapsed();
-    wait_until_writes_go_on(progress)
+    wait_until_writes_continue(progress)
         .await
         .with_context(|| format!("{victims:?} restarted"))?;
     Ok(RoundReport {
@@ -177,7 +177,7 @@ pub(super) async fn run(
 }
 
 /// Waits for a write that was acknowledged well after now.
-async fn wait_until_writes_go_on(progress: &Progress) -> Result<()> {
+async fn wait_until_writes_continue(progress: &Progress) -> Result<()> {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     sleep(REPLY_DRAIN_TIME).await;
     let count = progress.count();

@@ -229,7 +229,7 @@ impl Cluster {
             node.start(&self.clock, &self.network);
             let starts = node.starts();
             self.trace
-                .note(now, "node", format_args!("n{id} starts, life {starts}"));
+                .note(now, "node", format_args!("n{id} starts, boot {starts}"));
         }
     }
 

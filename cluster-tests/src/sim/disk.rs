@@ -208,7 +208,7 @@ impl SimDisk {
         view.timeline.resume(now);
         let wakes = std::mem::take(&mut view.wakes);
         drop(view);
-        self.note(format_args!("goes on"));
+        self.note(format_args!("resumes"));
         for wake in wakes {
             wake();
         }
@@ -255,7 +255,7 @@ impl SimDisk {
         }
         drive.capacity = capacity;
         drop(drive);
-        self.note(format_args!("has room for {capacity:?} bytes"));
+        self.note(format_args!("has a capacity of {capacity:?} bytes"));
     }
 
     /// The sum of the lengths of all files, which is what the capacity limits.

@@ -78,7 +78,7 @@ pub enum Failure {
     #[error(transparent)]
     Workload(#[from] Violation),
     /// Too many keys have too many calls for the per-key check.
-    #[error("the run is void: {passed_over} keys were passed over, only {checked} were judged")]
+    #[error("the run is void: {passed_over} keys were passed over, only {checked} were checked")]
     KeysSkipped {
         /// Keys checked.
         checked: u64,

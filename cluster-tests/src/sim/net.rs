@@ -71,7 +71,7 @@ impl Network {
         Arc::new(NodeMesh::new(self.clone(), node, incarnation))
     }
 
-    /// Moves world time to `now` and hands over all that is due, in the order of arrival.
+    /// Moves world time to `now` and delivers all that is due, in the order of arrival.
     pub fn advance(&self, now: Monotonic) {
         self.with(|state| state.advance(now));
     }
@@ -79,7 +79,7 @@ impl Network {
     /// Sets the default network conditions. Packets in flight keep their arrival times.
     pub fn set_profile(&self, profile: NetProfile) {
         self.with(|state| {
-            let note = format_args!("weather {profile:?}");
+            let note = format_args!("conditions {profile:?}");
             state.trace.note(state.now, "net", note);
             state.routes.set_common(profile);
         });
@@ -88,7 +88,7 @@ impl Network {
     /// Overrides the conditions of one route, or restores the default with `None`.
     pub fn set_profile_between(&self, from: Host, to: Host, profile: Option<NetProfile>) {
         self.with(|state| {
-            let note = format_args!("weather {from}>{to} {profile:?}");
+            let note = format_args!("conditions {from}>{to} {profile:?}");
             state.trace.note(state.now, "net", note);
             state.routes.set_own(from, to, profile);
         });

@@ -77,7 +77,7 @@ pub enum FaultKind {
     LateReplies,
     /// Nodes change their addresses before their names do, or the name service is slow or fails.
     Names,
-    /// The followers, the leader or one node stand still for 2 to 10 s, or their disks do.
+    /// The followers, the leader or one node stall for 2 to 10 s, or their disks do.
     LongStall,
     /// Clients send and receive slowly.
     SlowClients,
@@ -177,7 +177,7 @@ pub struct Phases {
     pub chaos: Duration,
     /// Only a majority is healed, and it must make progress.
     pub core: Duration,
-    /// All is healed and traffic goes on.
+    /// All is healed and traffic continues.
     pub calm: Duration,
 }
 

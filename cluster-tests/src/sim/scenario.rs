@@ -30,6 +30,7 @@ use std::time::Duration;
 use kelp_raft::{Inspection, NodeId, Role};
 
 use super::plan::{Phases, Plan};
+use super::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use super::world::World;
 use super::{Cut, Failure, Host, Outcome, Trace};
 
@@ -71,7 +72,7 @@ pub fn all() -> &'static [Scenario] {
         power::ALONE,
         disks::FAILED_SYNC,
         disks::FULL_DISKS,
-        disks::KEPT_ROOM,
+        disks::KEPT_RESERVE,
         disks::STALLED_LEADER,
         slow_commits::SLOW_COMMITS,
         damage::EVERYWHERE,
@@ -218,6 +219,53 @@ fn demand(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), Failure
         return Ok(());
     }
     Err(Failure::Demand(otherwise()))
+}
+
+/// Fails the run unless `core` makes progress throughout `time`, with no gap above `outage_max`.
+fn demand_steady_progress(
+    world: &mut World,
+    core: &[NodeId],
+    time: Duration,
+    outage_max: Duration,
+) -> Result<(), Failure> {
+    let until = world.cluster().now() + time;
+    while world.cluster().now() < until {
+        world.demand_progress(core, outage_max)?;
+    }
+    Ok(())
+}
+
+/// Fails the run unless a node serves within `deadline`; `after` says what happened to it.
+fn demand_serving(
+    world: &mut World,
+    node: NodeId,
+    deadline: Duration,
+    after: &str,
+) -> Result<(), Failure> {
+    let serves = |world: &World| world.cluster().node(node).inside().is_some();
+    demand(world.pass_until(deadline, serves)?, || {
+        format!("node {node} does not serve {deadline:?} after {after}")
+    })
+}
+
+/// Fails the run unless a node applies all entries committed so far within `deadline`.
+fn catch_up(world: &mut World, node: NodeId, deadline: Duration) -> Result<(), Failure> {
+    let end = world.committed().end();
+    let done = world.pass_until(deadline, |world| {
+        let applied = seen(world, node).and_then(|seen| seen.applied);
+        applied.is_some_and(|applied| applied.next() >= end)
+    })?;
+    demand(done, || {
+        let seen = seen(world, node);
+        format!("node {node} has not applied all before {end} within {deadline:?}: {seen:?}")
+    })
+}
+
+/// Runs until so many operations are acknowledged that the run is conclusive.
+fn reach_enough_load(world: &mut World, deadline: Duration) -> Result<(), Failure> {
+    reach(world, deadline, "enough operations to check", |world| {
+        world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
+    })
 }
 
 /// Inspects the replica of a node, if it has one.

@@ -21,6 +21,7 @@ mod counter;
 mod env;
 mod factory;
 mod final_reads;
+mod keyed;
 mod keys;
 mod leases;
 mod lists;
@@ -106,20 +107,20 @@ pub fn all() -> Vec<Arc<dyn Workload>> {
 /// The workloads whose calls are in the history.
 pub(super) fn general() -> Vec<Arc<dyn Workload>> {
     vec![
-        Arc::new(register::Register::new()),
+        Arc::new(register::workload()),
         Arc::new(set::Set::new()),
-        Arc::new(counter::Counter::new()),
-        Arc::new(append::Append::new()),
+        Arc::new(counter::workload()),
+        Arc::new(append::workload()),
         Arc::new(monotonic::Monotonic::new()),
-        Arc::new(scans::Scans::new()),
-        Arc::new(batches::Batches::new()),
+        Arc::new(scans::workload()),
+        Arc::new(batches::workload()),
         Arc::new(retries::Retries::new()),
         Arc::new(pipeline::Pipeline::new()),
-        Arc::new(leases::Leases::new()),
+        Arc::new(leases::workload()),
         Arc::new(mirror::Mirror::new()),
-        Arc::new(bank::Bank::new()),
-        Arc::new(chains::Chains::new()),
-        Arc::new(uploads::Uploads::new()),
+        Arc::new(bank::workload()),
+        Arc::new(chains::workload()),
+        Arc::new(uploads::workload()),
     ]
 }
 

@@ -219,7 +219,7 @@ impl World {
         self.finish()
     }
 
-    /// Heals everything, lets traffic go on for a while, and makes the last checks.
+    /// Heals everything, lets traffic continue for a while, and makes the last checks.
     ///
     /// # Errors
     /// The first failed check.

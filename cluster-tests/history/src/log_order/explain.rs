@@ -39,14 +39,14 @@ impl Checker<'_> {
             let id = skipped.id;
             let first = same.unwrap_or_else(|| "another place".to_owned());
             let reason = format!(
-                "the write was told to be at {at}, but there batch {} of node {} is in the log \
+                "the write was reported at {at}, but there batch {} of node {} is in the log \
                  again; its first and only effect is at {first}",
                 id.batch, id.node
             );
             return self.refuse(&case(Anomaly::AppliedTwice, call, reported, reason));
         }
         if let Some(same) = same {
-            let reason = format!("the write was told to be at {at}, but the log has it at {same}");
+            let reason = format!("the write was reported at {at}, but the log has it at {same}");
             return self.refuse(&case(Anomaly::WrongReply, call, reported, reason));
         }
         let found = self.replay.find(reported);
@@ -69,7 +69,10 @@ impl Checker<'_> {
         other: CallId,
         reported: Revision,
     ) -> Refused {
-        let reason = format!("call {other} was told the same place, {}", place(reported));
+        let reason = format!(
+            "call {other} was given the same position, {}",
+            place(reported)
+        );
         let mut case = case(Anomaly::WrongReply, call, reported, reason);
         case.proof = Some(other);
         self.refuse(&case)
@@ -149,7 +152,7 @@ impl Checker<'_> {
             })
         };
         let reported = format!(
-            "{} was told to hold {}",
+            "{} was reported to hold {}",
             show(&claim.key),
             show_value(claim.value.as_deref())
         );

@@ -37,7 +37,7 @@ impl KeyVersions {
     }
 
     pub(super) fn last(&self) -> &Version {
-        self.versions.last().expect("a life begins with a version")
+        self.versions.last().expect("a key begins with a version")
     }
 
     /// Sets the value from `at` on. Replaces an earlier, never visible write of the same command.

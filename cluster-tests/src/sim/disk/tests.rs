@@ -174,7 +174,7 @@ fn a_frozen_disk_changes_nothing_and_answers_nothing() {
     assert_eq!(
         disk.damage(Damage::BitFlip, DamageTarget::Any),
         None,
-        "the drive is the next life's"
+        "the next boot has the drive"
     );
     assert_eq!(content(&next, "one").unwrap(), b"during");
     assert_eq!(next.list(Path::new(DIRECTORY)).unwrap(), ["one"]);

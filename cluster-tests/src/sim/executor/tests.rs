@@ -52,7 +52,7 @@ fn blocking_work_completes_only_once_its_syncs_are_durable() {
         world.advance(step);
         machine.advance(step);
     }
-    assert!(millis >= 30, "told after {millis} ms");
+    assert!(millis >= 30, "notified after {millis} ms");
     let left = disk.power_cut();
     let file = left.open(&path).unwrap();
     assert_eq!(file.len().unwrap(), 8);

@@ -161,7 +161,7 @@ mod tests {
         assert!(passes(|second| i64::try_from(second).unwrap() * 10));
         assert!(
             passes(|second| if second < 10 { 0 } else { 60_000 }),
-            "wall clocks may have told it"
+            "wall clocks may have shown it"
         );
         assert!(!passes(|second| if second < 30 { 0 } else { 2_000 }));
         assert!(!passes(|second| if second < 30 { 0 } else { -2_000 }));

@@ -8,7 +8,7 @@ use super::{CommittedLog, InvariantViolation, Invariants, Watched};
 
 impl Invariants {
     /// Checks that all that is committed is durable on a majority, as `witness` knows the voters
-    /// or as the newest committed membership does: a change of voters that is under way may be
+    /// or as the newest committed membership does: a change of voters that is in flight may be
     /// known to one of them only.
     pub(super) fn check_majority(&self, witness: NodeId) -> Result<(), InvariantViolation> {
         let Some(last) = self.committed.last() else {

@@ -49,7 +49,7 @@ fn a_group_at_work_passes() {
 #[test]
 fn a_node_that_installs_a_snapshot_passes() {
     let mut fixture = Fixture::new();
-    // Node 3 has an entry of a former leader where the others go on.
+    // Node 3 has an entry of a former leader where the others continue.
     let (stray, second) = (leader(2, 3), leader(3, 2));
     fixture.append(&[3], stray, b"stray");
     for id in [1, 2] {
@@ -95,7 +95,7 @@ fn an_unchanged_node_is_not_looked_into() {
 }
 
 #[test]
-fn a_restarted_leader_that_goes_on_leading_is_found() {
+fn a_restarted_leader_that_keeps_leading_is_found() {
     let mut fixture = Fixture::new();
     fixture.fake(1).incarnation = 2;
     fixture.fake(1).boot = 2;

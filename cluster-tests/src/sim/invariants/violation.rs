@@ -48,7 +48,7 @@ pub enum Order {
 #[non_exhaustive]
 pub enum InvariantViolation {
     /// A restarted node leads in a term again, though it may have lost what it did in it.
-    #[error("node {node} leads as {leader:?} in life {found}, as it did in life {expected}")]
+    #[error("node {node} leads as {leader:?} in boot {found}, as it did in boot {expected}")]
     LedTwice {
         /// The node.
         node: NodeId,

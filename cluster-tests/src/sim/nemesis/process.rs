@@ -17,11 +17,8 @@ pub(super) fn kill(
     rng: &SimRng,
     target: Option<Vec<NodeId>>,
 ) -> Option<Vec<Remedy>> {
-    let nodes = hit(cluster, target.unwrap_or_else(|| some(cluster, rng)))?;
-    for node in &nodes {
-        cluster.kill(*node, Death::Process);
-    }
-    Some(vec![Remedy::Start(nodes)])
+    let nodes = target.unwrap_or_else(|| some(cluster, rng));
+    end(cluster, nodes, Death::Process)
 }
 
 pub(super) fn cut_power(
@@ -29,17 +26,18 @@ pub(super) fn cut_power(
     rng: &SimRng,
     target: Option<Vec<NodeId>>,
 ) -> Option<Vec<Remedy>> {
-    let nodes = hit(cluster, target.unwrap_or_else(|| some(cluster, rng)))?;
-    for node in &nodes {
-        cluster.kill(*node, Death::Power);
-    }
-    Some(vec![Remedy::Start(nodes)])
+    let nodes = target.unwrap_or_else(|| some(cluster, rng));
+    end(cluster, nodes, Death::Power)
 }
 
 pub(super) fn black_out(cluster: &mut Cluster) -> Option<Vec<Remedy>> {
-    let nodes = hit(cluster, cluster.ids())?;
+    end(cluster, cluster.ids(), Death::Power)
+}
+
+fn end(cluster: &mut Cluster, nodes: Vec<NodeId>, death: Death) -> Option<Vec<Remedy>> {
+    let nodes = hit(cluster, nodes)?;
     for node in &nodes {
-        cluster.kill(*node, Death::Power);
+        cluster.kill(*node, death);
     }
     Some(vec![Remedy::Start(nodes)])
 }

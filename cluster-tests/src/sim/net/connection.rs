@@ -75,6 +75,21 @@ pub(super) struct Connection {
     window: usize,
 }
 
+/// An address, and the machine that has it now.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Endpoint {
+    pub(super) host: Host,
+    pub(super) address: SocketAddr,
+}
+
+impl Endpoint {
+    /// A port at the fixed address of a machine.
+    pub(super) fn local(host: Host, port: u16) -> Self {
+        let address = SocketAddr::new(host.address(), port);
+        Self { host, address }
+    }
+}
+
 /// The state of one endpoint.
 struct End {
     host: Host,
@@ -125,12 +140,8 @@ impl Connection {
 
 impl State {
     /// Makes a connection both of whose ends are open.
-    pub(super) fn connect(
-        &mut self,
-        dialler: (Host, SocketAddr),
-        acceptor: (Host, SocketAddr),
-    ) -> ConnectionId {
-        let end = |(host, address)| End {
+    pub(super) fn connect(&mut self, dialler: Endpoint, acceptor: Endpoint) -> ConnectionId {
+        let end = |Endpoint { host, address }| End {
             host,
             address,
             open: true,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::connection::Endpoint;
 use super::routes::Passage;
 use super::schedule::Event;
 use super::state::State;
@@ -37,8 +38,8 @@ pub enum DatagramFault {
 
 /// A datagram in flight.
 pub(super) struct Datagram {
-    from: (Host, SocketAddr),
-    to: (Host, SocketAddr),
+    from: Endpoint,
+    to: Endpoint,
     bytes: Bytes,
     copy: bool,
 }
@@ -58,15 +59,15 @@ impl Socket {
 impl State {
     pub(super) fn send_datagram(
         &mut self,
-        from: (Host, SocketAddr),
-        to: (Host, SocketAddr),
+        from: Endpoint,
+        to: Endpoint,
         bytes: &[u8],
     ) -> io::Result<usize> {
         if bytes.len() > DATAGRAM_BYTES_MAX {
             return Err(io::Error::other("datagram is too large"));
         }
         self.counters.sent += 1;
-        let profile = self.routes.profile(from.0, to.0);
+        let profile = self.routes.profile(from.host, to.host);
         if self.rng.chance(profile.loss_permille) {
             self.counters.lost += 1;
             return Ok(bytes.len());
@@ -104,7 +105,7 @@ impl State {
     }
 
     pub(super) fn datagram_due(&mut self, datagram: Box<Datagram>) {
-        let (from, to) = (datagram.from.0, datagram.to.0);
+        let (from, to) = (datagram.from.host, datagram.to.host);
         match self.routes.passage(from, to) {
             Passage::Open => {}
             Passage::Late => return self.hold(from, to, Event::Datagram(datagram)),
@@ -114,7 +115,7 @@ impl State {
             }
         }
         let host = self.hosts.entry(to).or_default();
-        let socket = host.sockets.get(datagram.to.1.port());
+        let socket = host.sockets.get(datagram.to.address.port());
         let Some(socket) = socket.filter(|socket| socket.waiting.len() < WAITING_MAX) else {
             self.counters.lost += 1;
             return;
@@ -124,7 +125,9 @@ impl State {
         self.trace.note(self.now, "net", note);
         self.counters.delivered += 1;
         self.counters.duplicated += u64::from(datagram.copy);
-        socket.waiting.push_back((datagram.bytes, datagram.from.1));
+        socket
+            .waiting
+            .push_back((datagram.bytes, datagram.from.address));
         self.effects.wake_all(&mut socket.wakers);
     }
 

@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::connection::{ConnectionId, Side};
+use super::connection::{ConnectionId, Endpoint, Side};
 use super::routes::Passage;
 use super::schedule::Event;
 use super::state::State;
@@ -48,8 +48,8 @@ pub(super) enum DialStep {
 
 /// A dial in progress.
 pub(super) struct Dial {
-    from: (Host, SocketAddr),
-    to: (Host, SocketAddr),
+    from: Endpoint,
+    to: Endpoint,
     tries: u32,
     connection: Option<ConnectionId>,
     outcome: Option<Result<ConnectionId, io::ErrorKind>>,
@@ -118,11 +118,11 @@ impl<T: Default> Ports<T> {
 }
 
 impl State {
-    pub(super) fn dial(&mut self, from: Host, to: (Host, SocketAddr)) -> io::Result<DialId> {
+    pub(super) fn dial(&mut self, from: Host, to: Endpoint) -> io::Result<DialId> {
         let port = self.host(from).listeners.take_free()?;
         let id = DialId(self.next_number());
         let dial = Dial {
-            from: (from, SocketAddr::new(from.address(), port)),
+            from: Endpoint::local(from, port),
             to,
             tries: 0,
             connection: None,
@@ -130,7 +130,7 @@ impl State {
             waker: None,
         };
         self.dials.insert(id, dial);
-        let profile = self.routes.profile(from, to.0);
+        let profile = self.routes.profile(from, to.host);
         let mut delay = profile.delay(&self.rng);
         self.counters.sent += 1;
         if self.rng.chance(profile.loss_permille) {
@@ -172,7 +172,7 @@ impl State {
 
     /// Forgets what `host` dialled, whose process is gone.
     pub(super) fn forget_dials(&mut self, host: Host) {
-        let of_host = |(id, dial): (&DialId, &Dial)| (dial.from.0 == host).then_some(*id);
+        let of_host = |(id, dial): (&DialId, &Dial)| (dial.from.host == host).then_some(*id);
         let dials: Vec<_> = self.dials.iter().filter_map(of_host).collect();
         for id in dials {
             if let Some(dial) = self.dials.remove(&id) {
@@ -185,7 +185,7 @@ impl State {
         let Some(dial) = self.dials.get(&id) else {
             return;
         };
-        let (from, to) = (dial.from.0, dial.to.0);
+        let (from, to) = (dial.from.host, dial.to.host);
         let passage = match step {
             DialStep::Arrives => self.routes.passage(from, to),
             DialStep::Answered | DialStep::Refused => self.routes.passage(to, from),
@@ -216,7 +216,7 @@ impl State {
             return;
         };
         let (from, to) = (dial.from, dial.to);
-        let Some(port) = self.host(to.0).listeners.get(to.1.port()) else {
+        let Some(port) = self.host(to.host).listeners.get(to.address.port()) else {
             return self.refuse_dial(id);
         };
         if port.waiting.len() >= BACKLOG_MAX {
@@ -226,13 +226,13 @@ impl State {
         if let Some(dial) = self.dials.get_mut(&id) {
             dial.connection = Some(connection);
         }
-        let host = self.hosts.entry(to.0).or_default();
-        if let Some(port) = host.listeners.get(to.1.port()) {
+        let host = self.hosts.entry(to.host).or_default();
+        if let Some(port) = host.listeners.get(to.address.port()) {
             port.waiting.push_back(connection);
             self.effects.wake_all(&mut port.wakers);
         }
         let number = connection.0;
-        let (from, to) = (from.0, to.0);
+        let (from, to) = (from.host, to.host);
         let note = format_args!("{from}>{to} stream {number} opens");
         self.trace.note(self.now, "net", note);
         let due = self.now + self.routes.delay(&self.rng, to, from);
@@ -243,7 +243,7 @@ impl State {
         let Some(dial) = self.dials.get(&id) else {
             return;
         };
-        let due = self.now + self.routes.delay(&self.rng, dial.to.0, dial.from.0);
+        let due = self.now + self.routes.delay(&self.rng, dial.to.host, dial.from.host);
         self.schedule.at(due, Event::Dial(id, DialStep::Refused));
     }
 

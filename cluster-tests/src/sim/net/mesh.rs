@@ -114,7 +114,11 @@ impl PeerBus for NodeMesh {
     }
 }
 
-type Reply = (InboundCall, Result<Bytes, HandleError>);
+/// A request that the handler has finished.
+struct Reply {
+    call: InboundCall,
+    result: Result<Bytes, HandleError>,
+}
 
 /// The requests of one connection that are being answered.
 #[derive(Default)]
@@ -187,7 +191,7 @@ impl Pump {
             }
         };
         let reply = self.handler.handle(key.from, key.class, bytes);
-        let mut future = reply.map(move |reply| (call, reply)).boxed();
+        let mut future = reply.map(move |result| Reply { call, result }).boxed();
         match future.poll_unpin(context) {
             Poll::Ready(reply) => answer(&self.network, reply),
             Poll::Pending => session.running.push(future),
@@ -195,8 +199,8 @@ impl Pump {
     }
 }
 
-fn answer(network: &Network, (call, reply): Reply) {
-    network.with(|state| state.reply(call, reply.ok()));
+fn answer(network: &Network, reply: Reply) {
+    network.with(|state| state.reply(reply.call, reply.result.ok()));
 }
 
 impl Drop for Pump {

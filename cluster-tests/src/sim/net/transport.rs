@@ -12,7 +12,7 @@ use kelp_client::{BoxStream, Datagrams, Listener, Transport};
 use kelp_raft::NodeId;
 
 use super::Network;
-use super::connection::Side;
+use super::connection::{Endpoint, Side};
 use super::dial::DialId;
 use super::names::node_named;
 use super::state::State;
@@ -87,7 +87,10 @@ impl HostTransport {
 
     async fn open(&self, address: &str) -> io::Result<BoxStream> {
         let address = self.look_up(address).await?;
-        let to = (self.machine(address)?, address);
+        let to = Endpoint {
+            host: self.machine(address)?,
+            address,
+        };
         let id = self.alive(|state| state.dial(self.host, to))?;
         let network = self.network.clone();
         let dialling = Dialling { network, id };
@@ -219,9 +222,11 @@ struct SimDatagrams {
 
 impl Datagrams for SimDatagrams {
     fn try_send_to(&self, datagram: &[u8], target: SocketAddr) -> io::Result<usize> {
-        let host = self.transport.host;
-        let to = (self.transport.machine(target)?, target);
-        let from = (host, SocketAddr::new(host.address(), self.address.port()));
+        let to = Endpoint {
+            host: self.transport.machine(target)?,
+            address: target,
+        };
+        let from = Endpoint::local(self.transport.host, self.address.port());
         self.transport
             .alive(|state| state.send_datagram(from, to, datagram))
     }

@@ -11,10 +11,9 @@ use kelp_seams::{Clock, SeededRng, SystemClock, ThreadExecutor, WallMillis};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, MemFs, Seams, Vfs};
 
 use super::asking::ask;
-use super::{Scenario, demand, isolate, leader, others, reach, reconnect, staged};
+use super::{Scenario, demand, isolate, leader, others, reach_enough_load, reconnect, staged};
 use crate::sim::net::Death;
 use crate::sim::states::{Held, difference, records};
-use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
 use crate::sim::{Cut, Failure, NetProfile};
 
@@ -143,9 +142,7 @@ fn restore(state: &PinnedState) -> Result<(), String> {
 }
 
 fn survivor(world: &mut World) -> Result<(), Failure> {
-    reach(world, LOAD_MAX, "enough to judge", |world| {
-        world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
-    })?;
+    reach_enough_load(world, LOAD_MAX)?;
     world.end_clients();
     let still = world.pass_until(APPLY_TIME_MAX, |world| {
         let end = world.committed().end();

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use kelp_raft::NodeId;
 
-use super::{Scenario, demand, is_out, leader, others, reach, staged};
+use super::{Scenario, demand, is_out, leader, others, reach, reach_enough_load, staged};
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
-use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
 use crate::sim::{
     Damage, DamageMode, DamageTarget, DiskFault, DiskFaultKind, Failure, FileClass, NetProfile,
@@ -72,7 +71,7 @@ pub(super) const COLD_START: Scenario = Scenario {
 /// Reads of a follower's tables or log fail persistently. It must exit, as for corruption.
 pub(super) const UNREADABLE: Scenario = Scenario {
     name: "unreadable-files",
-    about: "a node whose disk does not read must notice it and leave, and the others go on",
+    about: "a node whose disk does not read must notice it and leave, and the others continue",
     prepare: |plan| {
         flushes(plan);
         scrubs(plan);
@@ -86,7 +85,7 @@ const LOAD_MAX: Duration = Duration::from_mins(1);
 /// Rounds of damage.
 const ROUNDS: usize = 4;
 
-/// How long each round goes on after its damage.
+/// How long each round continues after its damage.
 const ROUND: Duration = Duration::from_secs(4);
 
 /// Time limit for a healthy majority to make progress.
@@ -117,9 +116,7 @@ const TABLES_MAX: usize = 1_000;
 
 fn everywhere(world: &mut World) -> Result<(), Failure> {
     let rng = SimRng::new(world.plan().seed).fork("damage");
-    reach(world, LOAD_MAX, "enough to judge", |world| {
-        world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
-    })?;
+    reach_enough_load(world, LOAD_MAX)?;
     let all = world.cluster().ids();
     for _ in 0..ROUNDS {
         for node in &all {
@@ -172,9 +169,7 @@ fn bad_log(world: &mut World) -> Result<(), Failure> {
 }
 
 fn bad_end(world: &mut World) -> Result<(), Failure> {
-    reach(world, LOAD_MAX, "a log that reaches far", |world| {
-        world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
-    })?;
+    reach_enough_load(world, LOAD_MAX)?;
     let first = leader(world)?;
     let node = others(world, first)[0];
     world.cluster_mut().kill(node, Death::Process);

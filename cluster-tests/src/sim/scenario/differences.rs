@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kelp_raft::{Member, MemberChange, NodeId, Record, Revision, StateKey};
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
-use kelp_storage::{Boot, DatabaseId, Keyspace, Renewal, Seams, WriteBatch};
+use kelp_storage::{Keyspace, Renewal, Seams, WriteBatch};
 
 use super::{Scenario, demand, is_out, leader, others, staged};
 use crate::sim::net::Death;
@@ -49,12 +49,18 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     };
     let rest = others(world, node);
     let running = world.cluster().node(node);
-    let directory = running.observe(|inside| {
+    let renewal = running.observe(|inside| {
         write_unlogged(&inside.database.unlogged_keyspace("state.0").ok()?);
-        Some((inside.database.id(), inside.database.boot()))
+        Some(MemberChange::Renew {
+            node,
+            directory: inside.database.id(),
+            boot: inside.database.boot(),
+            member: Member::default(),
+        })
     });
-    let directory = directory.flatten();
-    staged(directory.is_some(), "a record that one node alone holds")?;
+    let Some(renewal) = renewal.flatten() else {
+        return staged(false, "a record that one node alone holds");
+    };
     world.cluster_mut().lose(node);
     let noticed = world.pass_until(UNNOTICED_MAX, |world| is_out(world, node))?;
     demand(noticed, || {
@@ -62,11 +68,7 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     })?;
     world.demand_progress(&rest, OUTAGE_MAX)?;
     world.renewed(node);
-    take_back(
-        world,
-        node,
-        directory.unwrap_or((DatabaseId::from_bytes([0; 16]), Boot::new(0))),
-    )?;
+    take_back(world, node, &renewal)?;
     renew(world, node)?;
     world.cluster_mut().start(node);
     world.settle()?;
@@ -103,11 +105,7 @@ pub(in crate::sim) fn write_unlogged(state: &Keyspace) {
 }
 
 /// Removes the node and adds it again as a learner without data.
-fn take_back(
-    world: &mut World,
-    node: NodeId,
-    (directory, boot): (DatabaseId, Boot),
-) -> Result<(), Failure> {
+fn take_back(world: &mut World, node: NodeId, renewal: &MemberChange) -> Result<(), Failure> {
     let is_back = |world: &World| {
         let statuses = world.cluster().statuses();
         let mut members = statuses.values().map(|status| status.members.get(&node));
@@ -118,14 +116,8 @@ fn take_back(
         if cluster.now().as_nanos() % 500_000_000 == 0
             && let Some(leading) = cluster.leader()
         {
-            let change = MemberChange::Renew {
-                node,
-                directory,
-                boot,
-                member: Member::default(),
-            };
             // A refused change is retried.
-            cluster.change_members(leading, change, CHANGE_TIME_MAX);
+            cluster.change_members(leading, renewal.clone(), CHANGE_TIME_MAX);
         }
         is_back(world)
     })?;
@@ -144,5 +136,5 @@ fn renew(world: &World, node: NodeId) -> Result<(), Failure> {
     };
     let renewal = Renewal::prepare(world.cluster().setup().directory(), seams);
     let renewed = renewal.and_then(Renewal::finish);
-    renewed.map_err(|error| Failure::Demand(format!("the directory cannot begin anew: {error}")))
+    renewed.map_err(|error| Failure::Demand(format!("the directory cannot be reset: {error}")))
 }

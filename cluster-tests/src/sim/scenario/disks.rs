@@ -5,7 +5,10 @@ use std::time::Duration;
 use kelp_raft::{NodeId, Timing};
 
 use super::asking::Reads;
-use super::{Scenario, demand, leader, leads, members, others, reach, successor};
+use super::{
+    Scenario, demand, demand_serving, demand_steady_progress, leader, leads, members, others,
+    reach, successor,
+};
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
 use crate::sim::world::World;
@@ -23,7 +26,7 @@ pub(super) const FAILED_SYNC: Scenario = Scenario {
 /// Fills the disk of one node, then those of a majority, then frees space.
 pub(super) const FULL_DISKS: Scenario = Scenario {
     name: "full-disks",
-    about: "a full majority must not forget anything, and go on once there is room",
+    about: "a full majority must not forget anything, and continue once there is disk space",
     prepare: |plan| {
         register(plan);
         // They run full to the last byte.
@@ -33,7 +36,7 @@ pub(super) const FULL_DISKS: Scenario = Scenario {
 };
 
 /// Full disks on nodes that have a reserve. One node starts with no free space.
-pub(super) const KEPT_ROOM: Scenario = Scenario {
+pub(super) const KEPT_RESERVE: Scenario = Scenario {
     name: "kept-room",
     about: "a store that has filled its disk can neither delete nor start (etcd's and others' runbooks)",
     prepare: |plan| {
@@ -42,13 +45,13 @@ pub(super) const KEPT_ROOM: Scenario = Scenario {
         // A log file must fit into the reserve, as it does with the default sizes.
         plan.knobs.database.wal_file_bytes = 32 << 10;
     },
-    script: kept_room,
+    script: kept_reserve,
 };
 
 /// The leader's disk stalls for 30 s. The other nodes must not wait for it.
 pub(super) const STALLED_LEADER: Scenario = Scenario {
     name: "stalled-leader",
-    about: "a leader whose disk stands still must not keep the cluster from going on",
+    about: "a leader whose disk stalls must not stop the cluster",
     prepare: small_cluster,
     script: stalled_leader,
 };
@@ -57,7 +60,7 @@ pub(super) const STALLED_LEADER: Scenario = Scenario {
 /// that wait for the disk, but reads must not wait.
 pub(super) const STALLED_FOLLOWERS: Scenario = Scenario {
     name: "stalled-followers",
-    about: "reads must not wait for the disks of followers that stand still for half a second",
+    about: "reads must not wait for the disks of followers that stall for half a second",
     prepare: |plan| {
         register(plan);
         plan.knobs.timing = Timing::default();
@@ -146,7 +149,7 @@ fn fail_sync(
 fn gone(world: &mut World, node: NodeId, ends: usize) -> Result<(), Failure> {
     let ended = world.pass_until(OUTAGE_MAX, |world| ends_of(world, node) > ends)?;
     demand(ended, || {
-        format!("the process of node {node} goes on after a sync failed")
+        format!("the process of node {node} continues after a sync failed")
     })
 }
 
@@ -188,12 +191,7 @@ fn back(world: &mut World, node: NodeId) -> Result<(), Failure> {
     world.pass(DRAIN_TIME)?;
     let all = world.cluster().ids();
     world.demand_progress(&all, OUTAGE_MAX)?;
-    let serves = world.pass_until(OUTAGE_MAX, |world| {
-        world.cluster().node(node).inside().is_some()
-    })?;
-    demand(serves, || {
-        format!("node {node} does not serve {OUTAGE_MAX:?} after a sync failed")
-    })
+    demand_serving(world, node, OUTAGE_MAX, "a sync failed")
 }
 
 fn failed_syncs(world: &World, node: NodeId) -> u64 {
@@ -208,10 +206,7 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
     let majority = all.len() / 2 + 1;
     fill(world, &all[..1]);
     full(world, all[0])?;
-    let until = world.cluster().now() + FAULT_TIME;
-    while world.cluster().now() < until {
-        world.demand_progress(&all[1..], OUTAGE_MAX)?;
-    }
+    demand_steady_progress(world, &all[1..], FAULT_TIME, OUTAGE_MAX)?;
     fill(world, &all[..majority]);
     for node in &all[..majority] {
         full(world, *node)?;
@@ -229,19 +224,14 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
     world.demand_progress(&all, OUTAGE_MAX)
 }
 
-fn kept_room(world: &mut World) -> Result<(), Failure> {
+fn kept_reserve(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
     let mut all = others(world, first);
     all.push(first);
     world.cluster_mut().kill(all[0], Death::Process);
     fill(world, &all[..1]);
     world.cluster_mut().start(all[0]);
-    let serves = world.pass_until(OUTAGE_MAX, |world| {
-        world.cluster().node(all[0]).inside().is_some()
-    })?;
-    demand(serves, || {
-        format!("node {} does not start without a free byte", all[0])
-    })?;
+    demand_serving(world, all[0], OUTAGE_MAX, "a start without a free byte")?;
     world.demand_progress(&all[1..], OUTAGE_MAX)?;
     world.cluster_mut().enable_joins();
     fill(world, &all);
@@ -281,7 +271,7 @@ fn fill(world: &World, nodes: &[NodeId]) {
 /// Runs until an operation of the node fails with `ENOSPC`.
 fn full(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let errors = |world: &World| world.cluster().node(node).disk().counters().no_space_errors;
-    let situation = format!("no room on the disk of node {node}");
+    let situation = format!("no space on the disk of node {node}");
     reach(world, STRIKE_MAX, &situation, |world| errors(world) > 0)
 }
 
@@ -292,23 +282,15 @@ fn stalled_leader(world: &mut World) -> Result<(), Failure> {
     let disk = world.cluster().node(old).disk();
     disk.set_stalled(true);
     successor(world, old, FAILOVER_MAX)?;
-    let until = world.cluster().now() + 2 * FAULT_TIME;
-    while world.cluster().now() < until {
-        world.demand_progress(&rest, OUTAGE_MAX)?;
-    }
+    demand_steady_progress(world, &rest, 2 * FAULT_TIME, OUTAGE_MAX)?;
     demand(ends_of(world, old) > ends, || {
         format!(
-            "node {old} goes on though its disk has not answered for {:?}",
+            "node {old} continues though its disk has not answered for {:?}",
             2 * FAULT_TIME
         )
     })?;
     world.cluster().node(old).disk().set_stalled(false);
-    let serves = world.pass_until(OUTAGE_MAX, |world| {
-        world.cluster().node(old).inside().is_some()
-    })?;
-    demand(serves, || {
-        format!("node {old} does not serve {OUTAGE_MAX:?} after its disk went on")
-    })
+    demand_serving(world, old, OUTAGE_MAX, "the stall of its disk ended")
 }
 
 fn stalled_followers(world: &mut World) -> Result<(), Failure> {
@@ -329,13 +311,13 @@ fn stalled_followers(world: &mut World) -> Result<(), Failure> {
                     world.pass(Duration::from_millis(1))?;
                     reads.verify()?;
                     demand(world.cluster().now() < asked + READ_TIME_MAX, || {
-                        format!("no read in {READ_TIME_MAX:?}, disks stand still: {is_stalled}")
+                        format!("no read in {READ_TIME_MAX:?}, disks stalled: {is_stalled}")
                     })?;
                 }
             }
         }
     }
     demand(leads(world, first), || {
-        format!("node {first} has lost its office")
+        format!("node {first} has lost its leadership")
     })
 }

@@ -131,7 +131,7 @@ fn restart_storm(world: &mut World) -> Result<(), Failure> {
     }
     let all = world.cluster().ids();
     let starts = all.iter().map(|node| world.cluster().node(*node).starts());
-    staged(starts.min() > Some(restarts), "starts after each gust")?;
+    staged(starts.min() > Some(restarts), "starts after each kill")?;
     world.demand_progress(&all, BACK_MAX)?;
     let end = world.committed().end();
     let is_behind = |world: &World, node: NodeId| {

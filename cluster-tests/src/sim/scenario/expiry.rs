@@ -14,7 +14,7 @@ use crate::sim::{DiskSpeed, Failure, NetProfile};
 /// restarted its leases at every leader change (etcd-io/etcd#13294).
 pub(super) const CLOCKS_APART: Scenario = Scenario {
     name: "clocks-apart",
-    about: "keys live as long as they were given, whoever leads and whatever wall clocks show",
+    about: "keys live as long as they were given, whichever node leads and whatever wall clocks show",
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.knobs.timing = Timing::default();
@@ -47,7 +47,7 @@ const SET: [i64; 8] = [
 /// Time for the nodes to record their machine clocks in the log.
 const WARM_UP: Duration = Duration::from_secs(3);
 
-/// How long leaders go on dying: one each second.
+/// How long leaders are killed: one each second.
 const STORM: Duration = Duration::from_secs(40);
 
 /// How long all nodes are down, and how long one is frozen.

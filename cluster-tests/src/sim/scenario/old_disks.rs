@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use kelp_raft::NodeId;
 
-use super::{Scenario, demand, is_out, reach, staged};
+use super::{Scenario, demand, is_out, reach, reach_enough_load, staged};
 use crate::sim::disk::VolumeSnapshot;
 use crate::sim::net::Death;
-use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
 use crate::sim::{Damage, DamageMode, DamageTarget, Failure, NetProfile, SimRng};
 
@@ -57,9 +56,7 @@ const NOTICED_MAX: Duration = Duration::from_secs(20);
 
 fn rolled_back(world: &mut World) -> Result<(), Failure> {
     let rng = SimRng::new(world.plan().seed).fork("rollback");
-    reach(world, LOAD_MAX, "enough to judge", |world| {
-        world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
-    })?;
+    reach_enough_load(world, LOAD_MAX)?;
     let mut nodes = world.cluster().ids();
     rng.shuffle(&mut nodes);
     let (old, behind, intact) = (nodes[0], nodes[1], nodes[2]);
@@ -111,9 +108,7 @@ fn take_snapshot(world: &mut World, node: NodeId, rng: &SimRng) -> Result<Volume
 }
 
 fn last_entry(world: &mut World) -> Result<(), Failure> {
-    reach(world, LOAD_MAX, "enough to judge", |world| {
-        world.acknowledged() >= ACKNOWLEDGED_PER_MINUTE_MIN
-    })?;
+    reach_enough_load(world, LOAD_MAX)?;
     let nodes = world.cluster().ids();
     let leader = super::leader(world)?;
     let follower = nodes.iter().copied().find(|node| *node != leader);

@@ -5,7 +5,8 @@ use std::time::Duration;
 use kelp_raft::{LogRetention, NodeId, Term};
 
 use super::{
-    Scenario, demand, isolate, join, leader, leads, others, part, reach, reconnect, seen, staged,
+    Scenario, catch_up, demand, demand_steady_progress, isolate, join, leader, leads, others, part,
+    reach, reconnect, seen, staged,
 };
 use crate::sim::net::Death;
 use crate::sim::world::World;
@@ -94,11 +95,7 @@ fn partial(world: &mut World) -> Result<(), Failure> {
     }
     let core = [bridge, left, right];
     world.demand_progress(&core, OUTAGE_MAX)?;
-    let until = world.cluster().now() + WATCHED;
-    while world.cluster().now() < until {
-        world.demand_progress(&core, OUTAGE_MAX)?;
-    }
-    Ok(())
+    demand_steady_progress(world, &core, WATCHED, OUTAGE_MAX)
 }
 
 const ROUNDS: usize = 3;
@@ -114,7 +111,7 @@ fn power_cut(world: &mut World) -> Result<(), Failure> {
         isolate(world, stale, Cut::Silent);
         for _ in 0..POWER_CUTS {
             world.demand_progress(&[first, unpowered], START_MAX)?;
-            reach(world, START_MAX, "entries under way", |world| {
+            reach(world, START_MAX, "entries in flight", |world| {
                 let seen = seen(world, unpowered);
                 seen.is_some_and(|seen| seen.last > seen.durable.max(seen.committed))
             })?;
@@ -222,7 +219,7 @@ fn slow_follower(world: &mut World) -> Result<(), Failure> {
     watch_kept(world, slow)?;
     let speed = world.cluster().setup().disk_speed();
     world.cluster().node(slow).disk().set_speed(speed);
-    catch_up(world, slow)
+    catch_up(world, slow, START_MAX)
 }
 
 /// How long the load is measured.
@@ -241,7 +238,7 @@ fn slow_link(world: &mut World) -> Result<(), Failure> {
     isolate(world, slow, Cut::Reset);
     world.pass(CHECK_EVERY)?;
     reconnect(world, slow);
-    catch_up(world, slow)
+    catch_up(world, slow, START_MAX)
 }
 
 /// Limits the append bandwidth from each other node to `node`.
@@ -280,18 +277,6 @@ fn watch_kept(world: &mut World, slow: NodeId) -> Result<(), Failure> {
     )
 }
 
-/// Asserts that a node catches up once it is fast again.
-fn catch_up(world: &mut World, slow: NodeId) -> Result<(), Failure> {
-    let end = world.committed().end();
-    let back = world.pass_until(START_MAX, |world| {
-        let applied = seen(world, slow).and_then(|seen| seen.applied);
-        applied.is_some_and(|applied| applied.next() >= end)
-    })?;
-    demand(back, || {
-        format!("node {slow} does not catch up once it is fast")
-    })
-}
-
 /// How many committed entries a node has not applied.
 fn lag_of(world: &World, node: NodeId) -> u64 {
     let applied = seen(world, node).and_then(|seen| seen.applied);
@@ -321,6 +306,6 @@ fn check_kept(world: &World, slow: NodeId, written: u64) -> Result<(), Failure> 
     })?;
     let waiting = world.cluster().network().waiting_bytes(leader, slow);
     demand(waiting <= WAITING_BYTES_MAX, || {
-        format!("leader {leader} has {waiting} bytes on their way to node {slow}")
+        format!("leader {leader} has {waiting} bytes in flight to node {slow}")
     })
 }

@@ -28,7 +28,7 @@ pub(super) const ALONE: Scenario = Scenario {
 const CUTS_MIN: u64 = 10;
 const CUTS_MAX: u64 = 40;
 
-/// How long traffic goes on before a cut, at most.
+/// How long traffic continues before a cut, at most.
 const LOAD_MAX: Duration = Duration::from_millis(1_500);
 
 /// How long a cluster may take from its start until it acknowledges something: elections with the

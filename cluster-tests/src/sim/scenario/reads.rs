@@ -94,7 +94,7 @@ pub(super) const BEFORE_FIRST_ENTRY: Scenario = Scenario {
 /// transfer had invalidated (openraft#1749).
 pub(super) const TRANSFER: Scenario = Scenario {
     name: "transfer-then-read",
-    about: "a leader that hands its office over must not serve stale reads (openraft#1749)",
+    about: "a leader that transfers leadership must not serve stale reads (openraft#1749)",
     prepare: |plan| plan.knobs.nodes = plan.knobs.nodes.max(3),
     script: transfer,
 };
@@ -326,7 +326,7 @@ fn is_ahead(world: &World, leader: NodeId, followers: &[NodeId]) -> bool {
 }
 
 fn transfer(world: &mut World) -> Result<(), Failure> {
-    let mut handed_over = 0;
+    let mut transfers = 0;
     for round in 0..2 * ROUNDS {
         let old = leader(world)?;
         let targets = others(world, old);
@@ -341,10 +341,10 @@ fn transfer(world: &mut World) -> Result<(), Failure> {
             demand(!leads, || {
                 format!("node {old} says that it has handed over, and leads")
             })?;
-            handed_over += 1;
+            transfers += 1;
         }
         demand(reads.served > 0, || format!("node {old} serves no read"))?;
         world.demand_progress(&world.cluster().ids(), ELECTION_MAX)?;
     }
-    staged(handed_over > 0, "an office that is handed over")
+    staged(transfers > 0, "a leadership transfer")
 }

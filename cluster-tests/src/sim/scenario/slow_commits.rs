@@ -67,9 +67,9 @@ fn slow_commits(world: &mut World) -> Result<(), Failure> {
     while world.cluster().now() < until {
         for node in world.cluster().ids() {
             let before = world.acknowledged_at(node);
-            let goes_on =
+            let continues =
                 world.pass_until(PROGRESS_MAX, |world| world.acknowledged_at(node) > before)?;
-            if !goes_on {
+            if !continues {
                 return Err(Failure::Stuck {
                     core: vec![node],
                     deadline: PROGRESS_MAX,

@@ -9,7 +9,8 @@ use kelp_raft::{
 
 use super::asking::ask;
 use super::{
-    Scenario, demand, isolate, leader, leads, others, reach, reconnect, seen, staged, successor,
+    Scenario, catch_up, demand, isolate, leader, leads, others, reach, reconnect, seen, staged,
+    successor,
 };
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
@@ -166,19 +167,6 @@ fn await_purge(world: &mut World, node: NodeId) -> Result<(), Failure> {
     )
 }
 
-/// Asserts that a node applies all entries committed so far.
-fn catch_up(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    let end = world.committed().end();
-    let done = world.pass_until(CATCH_UP_MAX, |world| {
-        let applied = seen(world, node).and_then(|seen| seen.applied);
-        applied.is_some_and(|applied| applied.next() >= end)
-    })?;
-    demand(done, || {
-        let seen = seen(world, node);
-        format!("node {node} has not applied all before {end} within {CATCH_UP_MAX:?}: {seen:?}")
-    })
-}
-
 fn wait_installed(world: &mut World, node: NodeId, count: u64) -> Result<(), Failure> {
     reach(
         world,
@@ -226,7 +214,7 @@ fn divergent_tail(world: &mut World) -> Result<(), Failure> {
         world.cluster_mut().kill(old, Death::Power);
         world.cluster_mut().start(old);
     }
-    catch_up(world, old)
+    catch_up(world, old, CATCH_UP_MAX)
 }
 
 fn in_a_row(world: &mut World) -> Result<(), Failure> {
@@ -243,7 +231,7 @@ fn in_a_row(world: &mut World) -> Result<(), Failure> {
         world.cluster_mut().kill(node, Death::Power);
         world.cluster_mut().start(node);
     }
-    catch_up(world, node)
+    catch_up(world, node, CATCH_UP_MAX)
 }
 
 /// Sets the conditions of all routes to a node.
@@ -270,7 +258,7 @@ fn empty_log(world: &mut World) -> Result<(), Failure> {
         rest.iter().all(is_empty) && rest.iter().any(|other| leads(world, *other))
     })?;
     reconnect(world, node);
-    catch_up(world, node)?;
+    catch_up(world, node, CATCH_UP_MAX)?;
     wait_installed(world, node, 1)?;
     silence(world, false);
     world.demand_progress(&world.cluster().ids(), ELECTION_MAX)
@@ -305,7 +293,7 @@ fn carries(world: &mut World) -> Result<(), Failure> {
     })?;
     world.cluster_mut().kill(node, Death::Process);
     world.cluster_mut().start(node);
-    catch_up(world, node)?;
+    catch_up(world, node, CATCH_UP_MAX)?;
     demand(members_of(world, node).voters == members.voters, || {
         format!("node {node} has other members after its start: {members:?}")
     })?;
@@ -386,7 +374,7 @@ fn new_leader(world: &mut World) -> Result<(), Failure> {
         };
         reconnect(world, node);
         let before = received(world, node);
-        reach(world, CATCH_UP_MAX, "a snapshot on its way", |world| {
+        reach(world, CATCH_UP_MAX, "a snapshot in flight", |world| {
             received(world, node) > before
         })?;
         ask(world, old, move |inside| async move {
@@ -394,12 +382,12 @@ fn new_leader(world: &mut World) -> Result<(), Failure> {
         });
         world.pass(Duration::from_secs(2))?;
         slow_down(world, node, None);
-        catch_up(world, node)?;
+        catch_up(world, node, CATCH_UP_MAX)?;
         if world.count(Fact::LeaderElectedDuringTransfer) > 0 {
             return Ok(());
         }
     }
-    staged(false, "a new leader while a snapshot is on its way")
+    staged(false, "a new leader while a snapshot is in flight")
 }
 
 fn received(world: &World, node: NodeId) -> u64 {
@@ -429,9 +417,9 @@ fn interrupted(world: &mut World) -> Result<(), Failure> {
     slow_down(world, node, None);
     staged(
         world.count(Fact::ReceiverDied) > 0,
-        "a power cut while a snapshot is on its way",
+        "a power cut while a snapshot is in flight",
     )?;
-    catch_up(world, node)
+    catch_up(world, node, CATCH_UP_MAX)
 }
 
 /// Reconnects the node and runs until its snapshot transfer reaches the given point.
@@ -446,7 +434,7 @@ fn await_point(world: &mut World, node: NodeId, point: CutPoint) -> Result<(), F
     reconnect(world, node);
     match point {
         CutPoint::Receiving(millis) => {
-            reach(world, CATCH_UP_MAX, "a snapshot on its way", |world| {
+            reach(world, CATCH_UP_MAX, "a snapshot in flight", |world| {
                 received(world, node) > bytes
             })?;
             world.pass(Duration::from_millis(millis))

@@ -6,9 +6,10 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
+use super::lists;
 use super::process::Process;
-use super::{Violation, Workload, final_reads, lists};
 use crate::history::Operation;
 
 const NAME: &str = "append";
@@ -17,37 +18,19 @@ const PREFIX: &str = "append/";
 /// Lists at a time.
 const KEYS: usize = 2;
 
-pub(super) struct Append {
-    keys: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(
+        NAME,
+        KeyRing::new(PREFIX, KEYS).open_at_most(lists::OPEN_MAX),
+        clients,
+    )
+    .verified_by(|calls| lists::verify(calls, PREFIX))
 }
 
-impl Append {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new(PREFIX, KEYS).open_at_most(lists::OPEN_MAX),
-        }
-    }
-}
-
-impl Workload for Append {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        ClientFactory::new(&env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
-            run(process, self.keys.clone())
-        })
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, |calls| lists::verify(calls, PREFIX))
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    ClientFactory::new(env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
+        run(process, keys.clone())
+    })
 }
 
 async fn run(mut process: Process, keys: KeyRing) {

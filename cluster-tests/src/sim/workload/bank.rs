@@ -8,10 +8,9 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload};
 use crate::history::{Call, Change, Condition, Operation, Outcome, Seen, Step};
 
 const NAME: &str = "bank";
@@ -23,42 +22,19 @@ const BANKS: usize = 2;
 /// Accounts of a bank. All are empty at first, and may be overdrawn.
 const ACCOUNTS: usize = 4;
 
-pub(super) struct Bank {
-    banks: KeyRing,
-}
-
-impl Bank {
-    pub(super) fn new() -> Self {
-        Self {
-            banks: KeyRing::new(PREFIX, BANKS),
-        }
-    }
-}
-
-impl Workload for Bank {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        let mut factory = ClientFactory::new(&env);
-        (0..env.clients())
-            .map(|_| client(factory.kelp(), self.banks.clone()).boxed())
-            .collect()
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        let banks = self.banks.all().into_iter();
-        let observe = |bank: Bytes| Operation::ReadMany {
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new(PREFIX, BANKS), clients)
+        .read_by(|bank| Operation::ReadMany {
             keys: accounts(&bank),
-        };
-        final_reads::ask_all_nodes(NAME, env, banks.map(observe).collect())
-    }
+        })
+        .verified_by(verify)
+}
 
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, verify)
-    }
+fn clients(env: &Env, banks: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    let mut factory = ClientFactory::new(env);
+    (0..env.clients())
+        .map(|_| client(factory.kelp(), banks.clone()).boxed())
+        .collect()
 }
 
 fn accounts(bank: &[u8]) -> Vec<Bytes> {

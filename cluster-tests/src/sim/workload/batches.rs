@@ -8,10 +8,10 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload, range};
+use super::range;
 use crate::history::{Call, Change, Operation, Page, Seen};
 
 const NAME: &str = "batches";
@@ -23,38 +23,16 @@ const GROUPS: usize = 2;
 /// Keys of a group.
 const GROUP_KEYS: usize = 4;
 
-pub(super) struct Batches {
-    groups: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new(PREFIX, GROUPS), clients)
+        .read_by(|group| whole(&group))
+        .verified_by(verify)
 }
 
-impl Batches {
-    pub(super) fn new() -> Self {
-        Self {
-            groups: KeyRing::new(PREFIX, GROUPS),
-        }
-    }
-}
-
-impl Workload for Batches {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        ClientFactory::new(&env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
-            run(process, self.groups.clone())
-        })
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        let groups = self.groups.all().into_iter();
-        final_reads::ask_all_nodes(NAME, env, groups.map(|group| whole(&group)).collect())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, verify)
-    }
+fn clients(env: &Env, groups: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    ClientFactory::new(env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
+        run(process, groups.clone())
+    })
 }
 
 fn keys(group: &[u8]) -> Vec<Bytes> {

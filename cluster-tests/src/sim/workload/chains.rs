@@ -8,10 +8,9 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload};
 use crate::history::{Change, Condition, Operation, Outcome, Seen, Step};
 
 const NAME: &str = "chains";
@@ -22,38 +21,15 @@ const KEYS: usize = 3;
 /// A list of so many bytes gets no more elements.
 const LIST_BYTES_MAX: usize = 1_000;
 
-pub(super) struct Chains {
-    keys: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new("chains/", KEYS), clients)
 }
 
-impl Chains {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new("chains/", KEYS),
-        }
-    }
-}
-
-impl Workload for Chains {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        let mut factory = ClientFactory::new(&env);
-        (0..env.clients())
-            .map(|_| client(factory.kelp(), self.keys.clone()).boxed())
-            .collect()
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, |_| Ok(()))
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    let mut factory = ClientFactory::new(env);
+    (0..env.clients())
+        .map(|_| client(factory.kelp(), keys.clone()).boxed())
+        .collect()
 }
 
 async fn client(mut process: Process, keys: KeyRing) {

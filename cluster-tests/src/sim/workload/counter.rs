@@ -10,10 +10,9 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload};
 use crate::history::{Call, Operation, Seen};
 
 const NAME: &str = "counter";
@@ -22,37 +21,14 @@ const PREFIX: &str = "counter/";
 /// Counters at a time.
 const KEYS: usize = 2;
 
-pub(super) struct Counter {
-    keys: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new(PREFIX, KEYS), clients).verified_by(verify)
 }
 
-impl Counter {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new(PREFIX, KEYS),
-        }
-    }
-}
-
-impl Workload for Counter {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        ClientFactory::new(&env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
-            run(process, self.keys.clone())
-        })
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, verify)
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    ClientFactory::new(env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
+        run(process, keys.clone())
+    })
 }
 
 async fn run(mut process: Process, keys: KeyRing) {

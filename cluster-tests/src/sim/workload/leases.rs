@@ -10,10 +10,9 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload};
 use crate::history::Operation;
 
 const NAME: &str = "leases";
@@ -24,43 +23,15 @@ const KEYS: usize = 4;
 /// The range of TTLs.
 pub(crate) const LIFETIME: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(3)];
 
-pub(super) struct Leases {
-    keys: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new("leases/", KEYS), clients)
 }
 
-impl Leases {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new("leases/", KEYS),
-        }
-    }
-}
-
-impl Workload for Leases {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        let mut factory = ClientFactory::new(&env);
-        (0..env.clients())
-            .map(|_| {
-                factory
-                    .kelp()
-                    .ask_about(self.keys.clone(), generator)
-                    .boxed()
-            })
-            .collect()
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, |_| Ok(()))
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    let mut factory = ClientFactory::new(env);
+    (0..env.clients())
+        .map(|_| factory.kelp().ask_about(keys.clone(), generator).boxed())
+        .collect()
 }
 
 fn generator(process: &mut Process, key: Bytes) -> Operation {

@@ -9,10 +9,9 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload};
 use crate::history::{Condition, Operation};
 
 const NAME: &str = "register";
@@ -23,51 +22,18 @@ const KEYS: usize = 4;
 /// Maximum ages for stale reads.
 const STALE_MILLIS: [u64; 4] = [0, 20, 300, 3_000];
 
-pub(super) struct Register {
-    keys: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new("register/", KEYS), clients)
 }
 
-impl Register {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new("register/", KEYS),
-        }
-    }
-}
-
-impl Workload for Register {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        let mut factory = ClientFactory::new(&env);
-        let mut clients: Vec<_> = (0..env.clients())
-            .map(|_| {
-                factory
-                    .any()
-                    .ask_about(self.keys.clone(), generator)
-                    .boxed()
-            })
-            .collect();
-        let node = *env.rng().pick(env.nodes());
-        clients.push(
-            factory
-                .at(node)
-                .ask_about(self.keys.clone(), stale_read)
-                .boxed(),
-        );
-        clients
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, |_| Ok(()))
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    let mut factory = ClientFactory::new(env);
+    let mut clients: Vec<_> = (0..env.clients())
+        .map(|_| factory.any().ask_about(keys.clone(), generator).boxed())
+        .collect();
+    let node = *env.rng().pick(env.nodes());
+    clients.push(factory.at(node).ask_about(keys.clone(), stale_read).boxed());
+    clients
 }
 
 fn generator(process: &mut Process, key: Bytes) -> Operation {

@@ -7,10 +7,10 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload, range};
+use super::range;
 use crate::history::{Call, Operation, Page, Seen};
 
 const NAME: &str = "scans";
@@ -22,42 +22,22 @@ const GROUP_KEYS: u64 = 12;
 /// A page size larger than a group.
 const GROUP_RECORDS_MAX: u32 = 16;
 
-pub(super) struct Scans {
-    /// Key group prefixes. One is in use at a time, and its keys are retired together.
-    groups: KeyRing,
-}
-
-impl Scans {
-    pub(super) fn new() -> Self {
-        Self {
-            groups: KeyRing::new(PREFIX, 1),
-        }
-    }
-}
-
-impl Workload for Scans {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        ClientFactory::new(&env).all(ClientFactory::any, ClientFactory::kelp, |process| {
-            run(process, self.groups.clone())
+pub(super) fn workload() -> Keyed {
+    // A ring of key group prefixes. One is in use at a time, and its keys are retired together.
+    Keyed::new(NAME, KeyRing::new(PREFIX, 1), clients)
+        .read_by(|group| {
+            Operation::Scan(Page {
+                limit: Some(GROUP_RECORDS_MAX),
+                ..whole(&group)
+            })
         })
-    }
+        .verified_by(verify)
+}
 
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        let pages = self.groups.all().into_iter().map(|group| Page {
-            limit: Some(GROUP_RECORDS_MAX),
-            ..whole(&group)
-        });
-        final_reads::ask_all_nodes(NAME, env, pages.map(Operation::Scan).collect())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, verify)
-    }
+fn clients(env: &Env, groups: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    ClientFactory::new(env).all(ClientFactory::any, ClientFactory::kelp, |process| {
+        run(process, groups.clone())
+    })
 }
 
 fn whole(group: &[u8]) -> Page {

@@ -11,10 +11,9 @@ use futures_util::future::BoxFuture;
 
 use super::env::Env;
 use super::factory::ClientFactory;
-use super::final_reads;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload};
 use crate::history::Operation;
 
 const NAME: &str = "uploads";
@@ -28,46 +27,23 @@ const VALUE_BYTES: [u64; 2] = [4 << 10, 16 << 10];
 /// How long clients wait: less than real ones, and longer than a slow cluster takes.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) struct Uploads {
-    keys: KeyRing,
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new("uploads/", KEYS), clients)
 }
 
-impl Uploads {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new("uploads/", KEYS),
-        }
-    }
-}
-
-impl Workload for Uploads {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        let mut factory = ClientFactory::new(&env);
-        let nodes = env.nodes().iter().cycle();
-        nodes
-            .take(env.clients().into())
-            .map(|node| {
-                factory
-                    .at(*node)
-                    .with_timeout(TIMEOUT)
-                    .ask_about(self.keys.clone(), generator)
-                    .boxed()
-            })
-            .collect()
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, |_| Ok(()))
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    let mut factory = ClientFactory::new(env);
+    let nodes = env.nodes().iter().cycle();
+    nodes
+        .take(env.clients().into())
+        .map(|node| {
+            factory
+                .at(*node)
+                .with_timeout(TIMEOUT)
+                .ask_about(keys.clone(), generator)
+                .boxed()
+        })
+        .collect()
 }
 
 fn generator(process: &mut Process, key: Bytes) -> Operation {

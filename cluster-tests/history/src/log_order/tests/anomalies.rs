@@ -88,7 +88,7 @@ fn a_read_of_an_absent_key_can_be_stale() {
     let mut scenario = Scenario::new();
     scenario.write("a", "1");
     let call = scenario.exchange(read("a"), nothing());
-    scenario.refused(Anomaly::StaleRead, Some(call), "told to hold nothing");
+    scenario.refused(Anomaly::StaleRead, Some(call), "reported to hold nothing");
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn a_revision_belongs_to_one_call() {
     let mut scenario = Scenario::new();
     let at = scenario.write("a", "1");
     let call = scenario.exchange(write("a", "1"), done().at(at));
-    scenario.refused(Anomaly::WrongReply, Some(call), "#0 was told the same");
+    scenario.refused(Anomaly::WrongReply, Some(call), "#0 was given the same");
 }
 
 #[test]

@@ -60,7 +60,11 @@ fn a_scan_shows_nothing_else() {
     check(&[("k/b", "2"), ("k/a", "1")], phantom, "out of order");
     check(&[("k/a", "1"), ("k/a", "1")], phantom, "out of order");
     let stale = Anomaly::StaleRead;
-    check(&[("k/a", "1")], stale, "\"k/b\" was told to hold nothing");
+    check(
+        &[("k/a", "1")],
+        stale,
+        "\"k/b\" was reported to hold nothing",
+    );
     check(&[("k/a", "9"), ("k/b", "2")], Anomaly::DirtyRead, "\"k/a\"");
 }
 

@@ -74,7 +74,7 @@ impl Observed for Places {
 }
 
 #[test]
-fn runs_equal_the_log_whatever_happened_to_it_since_the_last_look() {
+fn runs_equal_the_log_whatever_happened_to_it_since_the_last_check() {
     for seed in 0..300 {
         let rng = SimRng::new(seed);
         let (mut log, mut runs) = (Places::default(), TermRuns::default());

@@ -13,7 +13,7 @@ use super::{Link, LinkKey, Phase, SILENCE};
 use crate::sim::Host;
 
 /// A connection that lived shorter than this counts as a failed dial, as in production.
-const LIFE_MIN: Duration = Duration::from_secs(1);
+const OPEN_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// How long a break may go unnoticed by the end that sends.
 const UNNOTICED_MAX: Duration = Duration::from_secs(1);
@@ -93,7 +93,7 @@ impl State {
             return;
         };
         let lived = self.now.saturating_duration_since(link.opened);
-        link.failures = if lived >= LIFE_MIN {
+        link.failures = if lived >= OPEN_TIME_MIN {
             0
         } else {
             link.failures + 1

@@ -72,13 +72,13 @@ async fn pop(session: &mut Session, link: &mut Link, key: &str) -> Outcome<Vec<I
         return Outcome::Unknown;
     };
     match session.outcome(&replies, taken) {
-        Outcome::Unknown if lives(session, link.node, began).await => Outcome::Refused,
+        Outcome::Unknown if is_still_up(session, link.node, began).await => Outcome::Refused,
         outcome => outcome,
     }
 }
 
 /// Whether the process that got a request at `began` continues after its reply.
-async fn lives(session: &mut Session, node: NodeId, began: u64) -> bool {
+async fn is_still_up(session: &mut Session, node: NodeId, began: u64) -> bool {
     sleep(STOP_TIME_MAX).await;
     !session.env.was_down(node, [began, session.now_millis()])
 }
