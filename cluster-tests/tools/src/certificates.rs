@@ -1,11 +1,11 @@
 //! Makes the certificates of simulated clusters:
 //!
 //! ```text
-//! cargo run -p kelp-cluster-tests --example certificates -- NEW_FOLDER
+//! cargo run -p kelp-test-tools --bin certificates -- NEW_FOLDER
 //! ```
 //!
-//! The folder must not exist yet. Use it to replace `fixtures/certificates`, which this binary is
-//! built with. New keys change every run in wire mode.
+//! The folder must not exist yet. Use it to replace `cluster-tests/fixtures/certificates`, which
+//! the simulator is built with. New keys change every run in wire mode.
 
 use std::path::PathBuf;
 use std::time::Duration;
