@@ -29,6 +29,7 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kelp_raft::{
@@ -131,6 +132,9 @@ pub struct NodeExtras {
     /// The memory ceiling of the process in bytes. Below 1 GiB it also scales down
     /// [`NodeOptions::database`]. With `None`, only [`NodeLimits`] apply.
     pub memory_bytes: Option<u64>,
+    /// For tests: replaces the 10 s in which a client must complete a frame or a login.
+    #[doc(hidden)]
+    pub frame_time_max: Option<Duration>,
     /// Makes the console on the HTTP port; `None` leaves it out.
     #[doc(hidden)]
     pub console: Option<OpenConsole>,

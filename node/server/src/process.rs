@@ -155,6 +155,7 @@ async fn serve(
         is_auth_required: process.auth,
         http_names: process.http_names.clone(),
         memory_bytes: Some(memory_ceiling(process.memory)?),
+        frame_time_max: None,
         console: Some(console),
     };
     let network = NodeNetwork::new(Arc::new(TokioTransport));

@@ -116,6 +116,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) features: Option<kelp_raft::KnownFeatures>,
     /// A snapshot is sent so slowly that its receiver never catches up.
     pub(crate) stalls_snapshots: bool,
+    /// Clients have 2 s instead of 10 s to complete a frame or a login.
+    pub(crate) short_frame_time: bool,
 }
 
 impl ClusterOptions {
@@ -548,6 +550,10 @@ impl TestCluster {
         let mut extras = NodeExtras::default();
         extras.resp_cluster = resp_cluster;
         extras.memory_bytes = self.options.memory_bytes;
+        extras.frame_time_max = self
+            .options
+            .short_frame_time
+            .then_some(Duration::from_secs(2));
         extras.resp_outage = self.options.resp_outage;
         extras.http_names = vec!["console.example".to_owned()];
         let node = runtime.block_on(Node::start_with(options, seams, network, extras));

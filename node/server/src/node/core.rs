@@ -42,6 +42,7 @@ use crate::ports::connections::ConnectionSlots;
 use crate::ports::connections::NodeReports;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
+use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::disk_read::DiskReads;
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
@@ -262,6 +263,7 @@ impl Core {
         stopping: &Arc<AtomicBool>,
         (observer, history): (&Observer, &Arc<History>),
         access: Arc<Access>,
+        extras: &NodeExtras,
     ) -> PortContext {
         let view = Arc::new(NodeView::new(NodeViewParts {
             replica: Arc::clone(&self.replica),
@@ -317,6 +319,7 @@ impl Core {
             budget,
             scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
             slow_log,
+            frame_time_max: extras.frame_time_max.unwrap_or(FRAME_TIME_MAX),
         }
     }
 
@@ -333,7 +336,14 @@ impl Core {
         let (observer, history) = self.start_observer(&options, &seams, &mut writers);
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
         let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
-        let port = self.port_context(&options, &seams, &stopping, (&observer, &history), access);
+        let port = self.port_context(
+            &options,
+            &seams,
+            &stopping,
+            (&observer, &history),
+            access,
+            &extras,
+        );
         let port = Arc::new(port);
         writers.extend(memory::reclaim(&port, &options, &self.vitals));
         let peers = self.links.book();

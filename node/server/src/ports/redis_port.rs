@@ -59,7 +59,6 @@ use tokio::task::JoinSet;
 
 use super::connections::PortContext;
 use super::connections::caller::Caller;
-use super::connections::client_timeouts::FRAME_TIME_MAX;
 use super::connections::connection;
 use super::connections::connection::End;
 use super::connections::connection_slots::{ClientSlot, UnauthenticatedSlot};
@@ -303,7 +302,7 @@ async fn meet_and_serve(
         _ if !tls.allows_plaintext() => HANDSHAKE_TIME_MAX,
         // A plaintext client may stay idle for long before its first command.
         Slot::Client(_) => Duration::MAX,
-        Slot::Unauthenticated(_) => FRAME_TIME_MAX,
+        Slot::Unauthenticated(_) => context.port.frame_time_max,
     };
     let met = tokio::select! {
         met = tokio::time::timeout(time_max, tls.meet(stream)) => met?,

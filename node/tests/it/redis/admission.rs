@@ -12,7 +12,7 @@ async fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
 
 #[test]
 fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
-    let cluster = TestCluster::start(1);
+    let cluster = TestCluster::configured(1, |options| options.short_frame_time = true);
     let address = &cluster.nodes[0].resp;
     runtime().block_on(async {
         let invalid = "-ERR Protocol error: invalid multibulk length";
@@ -31,7 +31,7 @@ fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
             ),
             (
                 "*2\r\n$3\r\nGET\r\n",
-                "-ERR Protocol error: the command was not complete within 10 s",
+                "-ERR Protocol error: the command was not complete within 2 s",
             ),
         ];
         let ends = cases.map(async |(bytes, expected)| {

@@ -33,7 +33,6 @@ use crate::observe::RequestKind;
 use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
-use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::connection::{Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::connections::disk_read::Shortage;
@@ -202,7 +201,7 @@ impl ProtocolSession for Session {
 
     fn too_slow(&mut self, input: &[u8]) {
         let fault = FrameFault::Incomplete {
-            seconds_max: FRAME_TIME_MAX.as_secs(),
+            seconds_max: self.port.frame_time_max.as_secs(),
         };
         self.give_up(&FrameError::within(input, fault));
     }

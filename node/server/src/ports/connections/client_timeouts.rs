@@ -57,14 +57,14 @@ impl ClientTimeouts {
         self.frame_since.is_some() || self.unsent_since.is_some()
     }
 
-    pub(crate) fn overdue(&self, now: Monotonic) -> Option<Overdue> {
+    pub(crate) fn overdue(&self, now: Monotonic, frame_time_max: Duration) -> Option<Overdue> {
         let over = |since: Option<Monotonic>, limit| {
             since.is_some_and(|since| now.saturating_duration_since(since) >= limit)
         };
         if over(self.unsent_since, WRITE_STALL_MAX) {
             return Some(Overdue::Output);
         }
-        over(self.frame_since, FRAME_TIME_MAX).then_some(Overdue::Frame)
+        over(self.frame_since, frame_time_max).then_some(Overdue::Frame)
     }
 }
 
@@ -76,16 +76,20 @@ mod tests {
         Monotonic::from_nanos(seconds * 1_000_000_000)
     }
 
+    fn overdue_at(timeouts: &ClientTimeouts, seconds: u64) -> Option<Overdue> {
+        timeouts.overdue(at(seconds), FRAME_TIME_MAX)
+    }
+
     #[test]
     fn a_frame_that_stays_incomplete_is_overdue_after_ten_seconds() {
         let mut timeouts = ClientTimeouts::default();
         timeouts.watch(true, false, || at(1));
         timeouts.watch(true, false, || at(9));
-        assert_eq!(timeouts.overdue(at(10)), None);
-        assert_eq!(timeouts.overdue(at(11)), Some(Overdue::Frame));
+        assert_eq!(overdue_at(&timeouts, 10), None);
+        assert_eq!(overdue_at(&timeouts, 11), Some(Overdue::Frame));
         timeouts.frame_came();
         timeouts.watch(true, false, || at(11));
-        assert_eq!(timeouts.overdue(at(20)), None);
+        assert_eq!(overdue_at(&timeouts, 20), None);
     }
 
     #[test]
@@ -93,21 +97,21 @@ mod tests {
         let mut timeouts = ClientTimeouts::default();
         timeouts.watch(true, false, || at(0));
         timeouts.watch(false, false, || at(9));
-        assert_eq!(timeouts.overdue(at(100)), None);
+        assert_eq!(overdue_at(&timeouts, 100), None);
         timeouts.watch(true, false, || at(100));
-        assert_eq!(timeouts.overdue(at(109)), None);
-        assert_eq!(timeouts.overdue(at(110)), Some(Overdue::Frame));
+        assert_eq!(overdue_at(&timeouts, 109), None);
+        assert_eq!(overdue_at(&timeouts, 110), Some(Overdue::Frame));
     }
 
     #[test]
     fn unread_output_is_overdue_after_thirty_seconds() {
         let mut timeouts = ClientTimeouts::default();
         timeouts.watch(false, true, || at(0));
-        assert_eq!(timeouts.overdue(at(29)), None);
-        assert_eq!(timeouts.overdue(at(30)), Some(Overdue::Output));
+        assert_eq!(overdue_at(&timeouts, 29), None);
+        assert_eq!(overdue_at(&timeouts, 30), Some(Overdue::Output));
         timeouts.output_was_taken();
         timeouts.watch(false, true, || at(30));
-        assert_eq!(timeouts.overdue(at(59)), None);
+        assert_eq!(overdue_at(&timeouts, 59), None);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! State shared by the client connections of both protocols.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, Executor};
@@ -77,4 +78,6 @@ pub struct PortContext {
     pub(crate) disk_reads: Arc<DiskReads>,
     pub(crate) scan_snapshots: Arc<ScanSnapshots>,
     pub(crate) slow_log: Arc<SlowLog>,
+    /// The time in which a client must complete a frame, or its login.
+    pub(crate) frame_time_max: Duration,
 }

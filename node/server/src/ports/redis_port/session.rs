@@ -55,7 +55,6 @@ use super::state::{ReplyClock, ReplyOrder, Subscribed, Tracking, Transaction};
 use crate::access::Gate;
 use crate::observe::{ReadAhead, RequestKind};
 use crate::ports::connections::caller::Caller;
-use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::connections::lane::Lane;
@@ -319,7 +318,7 @@ impl ProtocolSession for Session {
     fn cut_short(&mut self, _input: &[u8]) {}
 
     fn too_slow(&mut self, _input: &[u8]) {
-        let seconds = FRAME_TIME_MAX.as_secs();
+        let seconds = self.context.port.frame_time_max.as_secs();
         let problem = if self.is_greeted() {
             "ERR Protocol error: the command was not complete"
         } else {

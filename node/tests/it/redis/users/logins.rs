@@ -108,10 +108,14 @@ fn a_connection_without_a_login_has_no_client_slot_and_small_commands() {
 
 #[test]
 fn commands_do_not_extend_the_time_for_a_login() {
-    closed(with_logins(), async |mut admin, cluster| {
+    let options = ClusterOptions {
+        short_frame_time: true,
+        ..with_logins()
+    };
+    closed(options, async |mut admin, cluster| {
         let mut idle = user(&mut admin, cluster, "u", "-@all").await;
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;
-        let late = "-NOAUTH Authentication required within 10 s";
+        let late = "-NOAUTH Authentication required within 2 s";
         wire.until("PING", late).await;
         idle.check("PING", "PONG").await;
     });
