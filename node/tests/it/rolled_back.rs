@@ -106,21 +106,21 @@ fn nodes_all_rolled_back_to_one_point_continue_from_there() {
 #[test]
 fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_back() {
     let mut cluster = TestCluster::start(3);
-    put(&cluster, 0, "before");
-    (0..3).for_each(|at| cluster.stop(at));
+    cluster.put(0, "before");
+    cluster.stop_all();
     let images = [0, 1].map(|at| (at, snapshot(&cluster.directory(at))));
-    (0..3).for_each(|at| cluster.start_node(at));
+    cluster.start_all();
     cluster.wait_for_leader();
-    put(&cluster, 0, "lost");
-    assert!(has(&cluster, 2, "lost"));
+    cluster.put(0, "lost");
+    assert!(cluster.has(2, "lost"));
     cluster.stop(2);
     for (at, image) in &images {
         cluster.kill(*at);
         roll_back(&cluster.directory(*at), image);
     }
     (0..2).for_each(|at| cluster.start_node(at));
-    put(&cluster, 0, "after");
-    assert!(!has(&cluster, 0, "lost"));
+    cluster.put(0, "after");
+    assert!(!cluster.has(0, "lost"));
 
     let reason = cluster.start_refused(2);
     assert!(reason.contains("do not rebuild or remove it"), "{reason}");
@@ -128,6 +128,6 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     (0..2).for_each(|at| cluster.kill(at));
     cluster.recover(2);
     cluster.start_node(2);
-    assert!(has(&cluster, 2, "lost"));
-    assert!(!has(&cluster, 2, "after"));
+    assert!(cluster.has(2, "lost"));
+    assert!(!cluster.has(2, "after"));
 }
