@@ -101,11 +101,13 @@ fn listen(kind: SignalKind) -> Result<Signal, Failure> {
 /// Threads for blocking work, such as writing to a full pipe, so that signals are still handled.
 pub struct BlockingPool(ThreadExecutor);
 
-impl BlockingPool {
-    pub fn new() -> Self {
+impl Default for BlockingPool {
+    fn default() -> Self {
         Self(ThreadExecutor::new(Arc::new(SystemClock::new())))
     }
+}
 
+impl BlockingPool {
     /// Runs `work` on another thread and waits for it.
     pub async fn run<T: Send + 'static>(
         &self,

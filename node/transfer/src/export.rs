@@ -106,7 +106,7 @@ pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
         format,
         has_deadlines: options.deadlines,
         destination: Arc::new(destination),
-        pool: BlockingPool::new(),
+        pool: BlockingPool::default(),
     };
     client_runtime()?.block_on(export.run(client, options.request))
 }

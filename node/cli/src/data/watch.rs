@@ -92,7 +92,7 @@ async fn print(
 ) -> Result<Exit, Failure> {
     let mut left = count.unwrap_or(u64::MAX);
     let mut is_waiting = false;
-    let pool = BlockingPool::new();
+    let pool = BlockingPool::default();
     while left > 0 {
         let (changes, revision) = match watch.try_next_typed().await {
             Ok(next) => next,

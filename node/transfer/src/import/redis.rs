@@ -68,7 +68,7 @@ pub(super) async fn import(source: Source, options: RedisOptions, client: &Clien
     // The worker waits for each reply.
     let (requests, received) = mpsc::channel(1);
     let is_following = Arc::new(AtomicBool::new(false));
-    let (pool, keeps_following) = (BlockingPool::new(), Arc::clone(&is_following));
+    let (pool, keeps_following) = (BlockingPool::default(), Arc::clone(&is_following));
     let work = pool.run(move || {
         let mut cluster = Cluster(requests);
         let mut importer =
