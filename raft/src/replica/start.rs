@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use futures_util::future::BoxFuture;
 use kelp_state::Changes;
 use kelp_storage::{Keyspace, LogNumber};
 use openraft::async_runtime::WatchReceiver;
@@ -45,7 +46,17 @@ impl Raft {
         Self::start_with(options, parts, FixedOptions::default()).await
     }
 
-    pub(crate) async fn start_with(
+    /// An `async fn` is compiled in the crate that awaits it. The box keeps openraft's core in this one.
+    #[inline(never)]
+    pub(crate) fn start_with(
+        options: RaftOptions,
+        parts: RaftParts,
+        fixed: FixedOptions,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::assemble(options, parts, fixed))
+    }
+
+    async fn assemble(
         options: RaftOptions,
         parts: RaftParts,
         fixed: FixedOptions,
@@ -141,17 +152,21 @@ impl Raft {
             unflushed,
             changes,
             status_changes,
-            time: Arc::clone(&time),
+            time,
             known: options.features,
             reads_waited: AtomicU64::new(0),
             changing_members: tokio::sync::Mutex::new(()),
             log_ends: super::members::lag::RecentLogEnds::default(),
         });
-        let raft = Self { inner };
-        tokio::spawn(upkeep::run(raft.clone()));
-        let reads = Arc::clone(&raft.inner.reads);
-        tokio::spawn(clocks::follow_leader(reads, time, raft.status_watch()));
-        Ok(raft)
+        Ok(Self { inner }.with_tasks())
+    }
+
+    /// Starts the tasks that use the whole replica.
+    fn with_tasks(self) -> Self {
+        tokio::spawn(upkeep::run(self.clone()));
+        let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
+        tokio::spawn(clocks::follow_leader(reads, time, self.status_watch()));
+        self
     }
 }
 
