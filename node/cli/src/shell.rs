@@ -69,7 +69,7 @@ pub(super) fn run(
         Ok(found) => target = found,
         // The user may be about to start the cluster.
         Err(failure) if is_prompt && failure.exit == Exit::Unavailable => {
-            terminal::message(failure)
+            terminal::message(failure);
         }
         Err(failure) => return Err(failure),
     }

@@ -10,7 +10,7 @@ use kelp_wire::Status;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 
-use super::metrics::{self, Family};
+use super::metrics;
 use super::requests::{BUCKETS, EXPONENT_MAX, EXPONENT_MIN, OPERATIONS};
 use super::samples::{Samples, count, describe, flag, number};
 use super::traffic::{Durations, RequestKind};

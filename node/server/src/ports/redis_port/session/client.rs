@@ -48,10 +48,10 @@ impl Session {
                 )));
             }
             (ClientCommand::NoEvict, b"on" | b"off") => {
-                self.client.details().no_evict = word == b"on"
+                self.client.details().no_evict = word == b"on";
             }
             (ClientCommand::NoTouch, b"on" | b"off") => {
-                self.client.details().no_touch = word == b"on"
+                self.client.details().no_touch = word == b"on";
             }
             (ClientCommand::Reply, b"on") => self.replies.set_mode(mark.slot, ReplyMode::On),
             (ClientCommand::Reply, b"off") => self.replies.set_mode(mark.slot, ReplyMode::Off),
