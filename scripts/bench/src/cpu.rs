@@ -1,4 +1,4 @@
-//! The processor time of a server, from `/proc`.
+//! The processor time of processes, from `/proc`.
 
 use std::time::Duration;
 
@@ -7,26 +7,49 @@ use anyhow::{Context, Result};
 /// The unit of times in `/proc`: `USER_HZ` is 100 on Linux.
 const TICK: Duration = Duration::from_millis(10);
 
-/// User and system time of a process and of its children, running or ended.
-pub(super) fn used_by(process: u32) -> Result<Duration> {
-    let mut ticks = 0;
-    for entry in std::fs::read_dir("/proc").context("/proc")? {
-        // Not every entry is a process, and a process may end meanwhile.
-        if let Ok(stat) = std::fs::read_to_string(entry?.path().join("stat")) {
-            ticks += ticks_in(&stat, &process.to_string()).unwrap_or(0);
-        }
-    }
-    Ok(TICK * ticks)
+/// User and system time of a process, all its threads together.
+pub(crate) fn of_process(id: u32) -> Result<Duration> {
+    let path = format!("/proc/{id}/stat");
+    let line = std::fs::read_to_string(&path).with_context(|| path.clone())?;
+    Ok(Stat::parse(&line).context(path)?.own)
 }
 
-/// Fields 14 to 17 of `proc_pid_stat(5)`, if the line is that of `process` or of its child.
-fn ticks_in(stat: &str, process: &str) -> Option<u32> {
-    let (id, _) = stat.split_once(' ')?;
-    let after_name: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-    let times = after_name
-        .get(11..15)
-        .filter(|_| id == process || after_name[1] == process)?;
-    times.iter().map(|ticks| ticks.parse::<u32>().ok()).sum()
+/// User and system time of a process and of its children, running or ended.
+pub(crate) fn with_children(id: u32) -> Result<Duration> {
+    let mut time = Duration::ZERO;
+    for entry in std::fs::read_dir("/proc").context("/proc")? {
+        // Not every entry is a process, and a process may end meanwhile.
+        if let Ok(line) = std::fs::read_to_string(entry?.path().join("stat"))
+            && let Some(stat) = Stat::parse(&line)
+            && (stat.id == id || stat.parent == id)
+        {
+            time += stat.own + stat.ended_children;
+        }
+    }
+    Ok(time)
+}
+
+/// A line of `proc_pid_stat(5)`.
+#[derive(Debug, PartialEq, Eq)]
+struct Stat {
+    id: u32,
+    parent: u32,
+    own: Duration,
+    ended_children: Duration,
+}
+
+impl Stat {
+    fn parse(line: &str) -> Option<Self> {
+        // Field 2 is the name, in brackets. It may hold spaces and brackets.
+        let after_name: Vec<&str> = line.rsplit_once(") ")?.1.split(' ').collect();
+        let field = |number: usize| after_name.get(number - 3)?.parse::<u32>().ok();
+        Some(Self {
+            id: line.split_once(' ')?.0.parse().ok()?,
+            parent: field(4)?,
+            own: TICK * field(14)? + TICK * field(15)?,
+            ended_children: TICK * field(16)? + TICK * field(17)?,
+        })
+    }
 }
 
 #[cfg(test)]
@@ -34,11 +57,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_counts_for_itself_and_for_its_parent() {
-        let stat = "7 (a) b) S 5 7 7 0 -1 0 9 9 9 9 1 20 300 4000 9 9";
-        assert_eq!(
-            ["7", "5", "9"].map(|id| ticks_in(stat, id)),
-            [Some(4_321), Some(4_321), None]
-        );
+    fn the_fields_are_counted_from_the_end_of_the_name() {
+        let line = "7 (a) b) S 5 7 7 0 -1 0 9 9 9 9 1 20 300 4000 9 9";
+        let expected = Stat {
+            id: 7,
+            parent: 5,
+            own: TICK * 21,
+            ended_children: TICK * 4_300,
+        };
+        assert_eq!(Stat::parse(line), Some(expected));
     }
 }

@@ -1,29 +1,23 @@
-//! `cargo xtask bench failover`: write downtime after a leader failure or a leadership transfer.
+//! Write downtime after a leader failure or a leadership transfer.
 //!
-//! Three nodes run in network namespaces that the script creates. One client per follower starts a
-//! write every 10 ms, without waiting for replies. Downtime is measured from the fault until a
-//! write that started after it is acknowledged.
-
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the program of a harness reads the clock and starts processes"
-)]
-#![expect(
-    clippy::print_stdout,
-    reason = "the figures go to the person or script that asked"
-)]
+//! Three nodes run in network namespaces that `scripts/bench/failover` creates. One client per
+//! follower starts a write every 10 ms, without waiting for replies. Downtime is measured from the
+//! fault until a write that started after it is acknowledged.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use clap::{Parser, ValueEnum};
+use clap::{Args, ValueEnum};
 use kelp_client::Client;
-use rustix::process::{Pid, Signal};
-use serde::Deserialize;
+use kelp_test_kit::{Process, Signal, output, send_signal};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+use crate::cluster;
+use crate::statistics::Samples;
+use crate::table::Table;
 
 const NODES: u8 = 3;
 
@@ -39,12 +33,8 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// Healthy period before the next fault.
 const CALM: Duration = Duration::from_millis(700);
 
-/// Measures write downtime after a leader fault. Needs the namespaces of `cargo xtask bench failover`.
-#[derive(Parser)]
-struct Arguments {
-    /// Path of the `kelp` binary.
-    #[arg(long)]
-    kelp: PathBuf,
+#[derive(Args)]
+pub(crate) struct Options {
     /// Prefix of the namespace names; the node id is appended.
     #[arg(long)]
     namespaces: String,
@@ -52,8 +42,8 @@ struct Arguments {
     #[arg(long)]
     network: String,
     /// Number of times each fault is injected.
-    #[arg(long, default_value_t = 50)]
-    rounds: usize,
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
     /// Faults to inject, separated by commas; all by default.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Fault>,
@@ -75,15 +65,6 @@ enum Fault {
 }
 
 impl Fault {
-    const ALL: [Self; 6] = [
-        Self::Kill,
-        Self::Halt,
-        Self::Deaf,
-        Self::Mute,
-        Self::Move,
-        Self::Stop,
-    ];
-
     fn about(self) -> &'static str {
         match self {
             Self::Kill => "killed (`SIGKILL`)",
@@ -96,64 +77,64 @@ impl Fault {
     }
 }
 
-/// The part of a node's status that matters here.
-#[derive(Deserialize)]
-struct Report {
-    leader: Option<u16>,
-}
-
+/// The nodes, killed on drop.
 struct Cluster {
-    arguments: Arguments,
+    program: PathBuf,
+    options: Options,
     directory: PathBuf,
-    processes: Vec<Child>,
+    processes: Vec<Process>,
     /// The running `kelp leader move` command.
-    moving: Option<Child>,
+    moving: Option<Process>,
 }
 
 #[tokio::main]
-async fn main() -> Result<()> {
-    let arguments = Arguments::parse();
-    let rounds = arguments.rounds;
-    let mut faults = arguments.faults.clone();
+pub(crate) async fn run(program: &Path, options: Options) -> Result<()> {
+    let rounds = options.rounds;
+    let mut faults = options.faults.clone();
     if faults.is_empty() {
-        faults = Fault::ALL.to_vec();
+        faults = Fault::value_variants().to_vec();
     }
     let temporary = tempfile::tempdir()?;
-    let mut cluster = Cluster::start(arguments, temporary.path())?;
-    println!("| the leader | times | median | 90 % | worst |\n|---|---:|---:|---:|---:|");
+    let mut cluster = Cluster::start(program, options, temporary.path())?;
+    let mut table = Table::new(["the leader", "times", "median", "90 %", "worst"]);
     for fault in faults {
-        let mut times = Vec::with_capacity(rounds);
+        let mut times = Vec::new();
         for _ in 0..rounds {
-            times.push(cluster.measure(fault).await?);
+            // A run takes many minutes, so a failure must not lose the finished rows.
+            let measured = cluster.measure(fault).await;
+            times.push(measured.inspect_err(|_| print!("{table}"))?);
         }
-        times.sort_unstable();
-        let at = |permille: usize| times[(times.len() - 1) * permille / 1000].as_millis();
-        println!(
-            "| {} | {rounds} | {} ms | {} ms | {} ms |",
-            fault.about(),
-            at(500),
-            at(900),
-            at(1000)
-        );
+        let times = Samples::in_milliseconds(times);
+        let at = |percent| format!("{:.0} ms", times.percentile(percent));
+        table.add([
+            fault.about().to_owned(),
+            rounds.to_string(),
+            at(50),
+            at(90),
+            at(100),
+        ]);
+        eprintln!("{fault:?} is done");
     }
+    print!("{table}");
     Ok(())
 }
 
 impl Cluster {
-    fn start(arguments: Arguments, directory: &Path) -> Result<Self> {
+    fn start(program: &Path, options: Options, directory: &Path) -> Result<Self> {
         let mut cluster = Self {
-            arguments,
+            program: program.to_owned(),
+            options,
             directory: directory.to_owned(),
             processes: Vec::new(),
             moving: None,
         };
-        let authority = directory.join("ca");
-        cluster.certs(&["init"], &authority)?;
+        let ca = directory.join("ca");
+        cluster.certs(&["init"], &ca)?;
         for node in 1..=NODES {
             let bundle = cluster.bundle(node);
             let bundle = bundle.to_str().context("a path in words")?;
             let issue = ["issue", "--node", &node.to_string(), "--out", bundle];
-            cluster.certs(&issue, &authority)?;
+            cluster.certs(&issue, &ca)?;
         }
         for node in 1..=NODES {
             let process = cluster.launch(node)?;
@@ -162,13 +143,10 @@ impl Cluster {
         Ok(cluster)
     }
 
-    fn certs(&self, arguments: &[&str], authority: &Path) -> Result<()> {
-        let mut command = Command::new(&self.arguments.kelp);
+    fn certs(&self, arguments: &[&str], ca: &Path) -> Result<()> {
+        let mut command = Command::new(&self.program);
         command.arg("certs").args(arguments);
-        command.arg("--ca-dir").arg(authority);
-        let output = command.output().context("kelp certs")?;
-        ensure!(output.status.success(), "{command:?}: {output:?}");
-        Ok(())
+        output(command.arg("--ca-dir").arg(ca)).map(drop)
     }
 
     fn bundle(&self, node: u8) -> PathBuf {
@@ -176,10 +154,10 @@ impl Cluster {
     }
 
     fn address(&self, node: u8, port: u16) -> String {
-        format!("{}.{node}:{port}", self.arguments.network)
+        format!("{}.{node}:{port}", self.options.network)
     }
 
-    fn launch(&self, node: u8) -> Result<Child> {
+    fn launch(&self, node: u8) -> Result<Process> {
         let members: Vec<String> = (1..=NODES).map(|node| self.address(node, 4801)).collect();
         let log = std::fs::File::options()
             .create(true)
@@ -188,8 +166,8 @@ impl Cluster {
         let mut command = Command::new("ip");
         // `ip` execs its command, so the child process is the node itself.
         command.args(["netns", "exec"]);
-        command.arg(format!("{}{node}", self.arguments.namespaces));
-        command.arg(&self.arguments.kelp).arg("start").arg("--dir");
+        command.arg(format!("{}{node}", self.options.namespaces));
+        command.arg(&self.program).arg("start").arg("--dir");
         command.arg(self.directory.join(format!("data{node}")));
         command.arg("--certs").arg(self.bundle(node));
         command.args(["--insecure", "--join", &members.join(",")]);
@@ -197,7 +175,7 @@ impl Cluster {
             command.args([port, &self.address(node, number)]);
         }
         command.stdin(Stdio::null()).stdout(Stdio::null());
-        Ok(command.stderr(log).spawn()?)
+        Process::start(command.stderr(log))
     }
 
     fn client(&self, node: u8) -> Result<Client> {
@@ -224,8 +202,7 @@ impl Cluster {
         for node in 1..=NODES {
             let client = self.client(node)?;
             client.put(format!("settled/{node}"), "").await?;
-            let report: Report = serde_json::from_str(&client.status().await?)?;
-            leaders.push(report.leader);
+            leaders.push(cluster::leader(&client).await?);
         }
         leaders.dedup();
         match leaders[..] {
@@ -266,18 +243,15 @@ impl Cluster {
 
     fn inject(&mut self, leader: u8, fault: Fault) -> Result<()> {
         match fault {
-            Fault::Kill => {
-                let process = &mut self.processes[usize::from(leader) - 1];
-                process.kill()?;
-                process.wait()?;
-                Ok(())
-            }
+            Fault::Kill => self.processes[usize::from(leader) - 1]
+                .end(Signal::KILL)
+                .map(drop),
             Fault::Halt => self.signal(leader, Signal::STOP),
             Fault::Deaf | Fault::Mute => self.cut(leader, fault, "-A"),
             Fault::Move => {
-                let mut command = Command::new(&self.arguments.kelp);
+                let mut command = Command::new(&self.program);
                 command.args(["leader", "move", "--endpoints", &self.address(leader, 4800)]);
-                self.moving = Some(command.stdout(Stdio::null()).spawn()?);
+                self.moving = Some(Process::start(command.stdout(Stdio::null()))?);
                 Ok(())
             }
             Fault::Stop => self.signal(leader, Signal::TERM),
@@ -287,25 +261,22 @@ impl Cluster {
     fn heal(&mut self, leader: u8, fault: Fault) -> Result<()> {
         match fault {
             Fault::Kill | Fault::Stop => {
-                self.processes[usize::from(leader) - 1].wait()?;
+                self.processes[usize::from(leader) - 1].child().wait()?;
                 self.processes[usize::from(leader) - 1] = self.launch(leader)?;
                 Ok(())
             }
             Fault::Halt => self.signal(leader, Signal::CONT),
             Fault::Deaf | Fault::Mute => self.cut(leader, fault, "-D"),
             Fault::Move => {
-                let moving = self.moving.take().context("nobody asked for a leader")?;
-                let output = moving.wait_with_output()?;
-                ensure!(output.status.success(), "`kelp leader move` failed");
+                let moving = self.moving.take().context("no transfer was started")?;
+                ensure!(moving.finish()?.is_success(), "`kelp leader move` failed");
                 Ok(())
             }
         }
     }
 
     fn signal(&self, node: u8, signal: Signal) -> Result<()> {
-        let id = self.processes[usize::from(node) - 1].id();
-        let id = Pid::from_raw(i32::try_from(id)?).context("process id 0")?;
-        Ok(rustix::process::kill_process(id, signal)?)
+        send_signal(self.processes[usize::from(node) - 1].id(), signal)
     }
 
     /// Adds or removes the iptables rules that isolate `node` in one direction.
@@ -315,26 +286,17 @@ impl Cluster {
             _ => ("OUTPUT", "--destination"),
         };
         for other in (1..=NODES).filter(|other| *other != node) {
-            let address = format!("{}.{other}", self.arguments.network);
-            let namespace = format!("{}{node}", self.arguments.namespaces);
+            let address = format!("{}.{other}", self.options.network);
+            let namespace = format!("{}{node}", self.options.namespaces);
             let rule = [action, chain, side, &address, "--jump", "DROP"];
-            let status = Command::new("ip")
-                .args(["netns", "exec", &namespace, "iptables"])
-                .args(rule)
-                .status()?;
-            ensure!(status.success(), "iptables {rule:?}: {status}");
+            let mut command = Command::new("ip");
+            output(
+                command
+                    .args(["netns", "exec", &namespace, "iptables"])
+                    .args(rule),
+            )?;
         }
         Ok(())
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            // It may have ended already.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
     }
 }
 

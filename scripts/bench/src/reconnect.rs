@@ -1,33 +1,24 @@
-//! `cargo xtask bench reconnect`: how long Redis clients with passwords need after their node is killed.
+//! How long Redis clients with passwords need after their node is killed.
 //!
 //! All clients are connected to the leader of three nodes. When it is killed, they all connect to the
 //! same other node, which has seen none of their passwords, log in and write a key.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the program of a harness opens sockets and reads /proc"
-)]
-#![expect(
-    clippy::print_stdout,
-    reason = "the figures go to the person or script that asked"
-)]
-
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use clap::Parser;
-use futures_util::future::join_all;
-use kelp_client::{Client, RequestOptions};
-use kelp_cluster_tests::{ClusterNode, DevCluster, until};
-use kelp_server::administration::{AccessRequest, Changed};
-use kelp_server::status_report::StatusReport;
+use clap::Args;
+use kelp_client::Client;
+use kelp_test_kit::{ClusterNode, DevCluster, Run, output, poll};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::cluster;
+use crate::statistics::Samples;
 
 /// A client's pause after a failed attempt, as in common libraries.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -35,12 +26,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Far longer than all clients may take.
 const TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Measures how long Redis clients take to log in again after the leader is killed.
-#[derive(Parser)]
-struct Arguments {
-    /// Path of the `kelp` binary.
-    #[arg(long)]
-    kelp: PathBuf,
+#[derive(Args)]
+pub(crate) struct Options {
     /// Number of Redis connections.
     #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..))]
     clients: u32,
@@ -67,30 +54,29 @@ struct RedisClient {
 type Connection = BufReader<TcpStream>;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(program: &Path, options: &Options) -> Result<()> {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     setrlimit(Resource::Nofile, limit).context("cannot raise the limit of open files")?;
     let folder = tempfile::tempdir()?;
-    let cluster = DevCluster::start(&arguments.kelp, &folder.path().join("cluster"))?;
-    let measured = timeout(TIMEOUT, measure(&arguments, &cluster)).await;
+    let cluster = DevCluster::start(program, &folder.path().join("cluster"))?;
+    let measured = timeout(TIMEOUT, measure(options, &cluster)).await;
     measured.context("the clients are not served")??;
     cluster.stop()
 }
 
-async fn measure(arguments: &Arguments, cluster: &DevCluster) -> Result<()> {
+async fn measure(options: &Options, cluster: &DevCluster) -> Result<()> {
     let admin = Client::builder().endpoints([cluster.node(1)?.client]);
     let admin = admin.timeout(TIMEOUT).build()?;
-    let logins = add_users(arguments, &admin).await?;
-    let report = StatusReport::decode(admin.status().await?.as_bytes())?;
-    let leader = cluster.node(report.leader.context("there is no leader")?)?;
+    let logins = add_users(options, cluster)?;
+    let leader = cluster::leader(&admin).await?;
+    let leader = cluster.node(leader.context("there is no leader")?)?;
     let other = cluster.node(leader.id % 3 + 1)?;
-    change(&admin, &AccessRequest::SetAuth { on: true }).await?;
+    output(&mut cluster.command(&["auth", "enable"])?)?;
 
     let (first, second) = (redis_address(&leader)?, redis_address(&other)?);
-    let hosts = (1..=arguments.hosts).cycle();
-    let clients = (0..arguments.clients).zip(hosts.zip(logins.iter().cycle()));
+    let hosts = (1..=options.hosts).cycle();
+    let clients = (0..options.clients).zip(hosts.zip(logins.iter().cycle()));
     let connected = clients.map(|(_, (host, login))| {
         let mut client = RedisClient {
             host: Ipv4Addr::new(127, 0, 0, host),
@@ -100,28 +86,27 @@ async fn measure(arguments: &Arguments, cluster: &DevCluster) -> Result<()> {
         tokio::spawn(async move { (client.connect(first).await, client) })
     });
     let mut moving = Vec::new();
-    for connected in join_all(connected).await {
-        let (connection, client) = connected?;
+    // Collected first, so that all clients connect at once.
+    for connected in connected.collect::<Vec<_>>() {
+        let (connection, client) = connected.await?;
         moving.push(tokio::spawn(client.fail_over(connection, second)));
     }
     let memory_before = resident_memory(&other)?;
     let killed = Instant::now();
     cluster.kill(&[leader.id]).await?;
-    let moved: Vec<_> = join_all(moving)
-        .await
-        .into_iter()
-        .collect::<Result<_, _>>()?;
+    let mut moved = Vec::new();
+    for client in moving {
+        moved.push(client.await?);
+    }
 
-    let mut times: Vec<_> = moved.iter().map(|(_, at, _)| *at - killed).collect();
-    times.sort_unstable();
-    let at = |permille: usize| times[(times.len() - 1) * permille / 1000].as_millis();
+    let times = Samples::in_milliseconds(moved.iter().map(|(_, at, _)| *at - killed));
     println!(
-        "{} clients of {} users are served: the first after {} ms, half after {} ms, all after {} ms",
-        arguments.clients,
-        arguments.users,
-        at(0),
-        at(500),
-        at(1000)
+        "{} clients of {} users are served: the first after {:.0} ms, half after {:.0} ms, all after {:.0} ms",
+        options.clients,
+        options.users,
+        times.percentile(0),
+        times.median(),
+        times.percentile(100)
     );
     let memory = resident_memory(&other)?;
     println!("memory of their new node: {memory_before} before, {memory} after");
@@ -136,32 +121,30 @@ async fn measure(arguments: &Arguments, cluster: &DevCluster) -> Result<()> {
 }
 
 /// Adds the users, and returns the AUTH command of each.
-async fn add_users(arguments: &Arguments, admin: &Client) -> Result<Vec<String>> {
-    let mut logins = Vec::new();
-    for number in 0..arguments.users {
-        let (name, chosen) = (format!("user{number}"), format!("password{number}"));
-        let mut rules = ["on", "~*", "+@all"].map(str::to_owned).to_vec();
+fn add_users(options: &Options, cluster: &DevCluster) -> Result<Vec<String>> {
+    // Users need a feature version, which a new cluster raises by itself.
+    poll("the cluster accepts users", TIMEOUT, || {
         // Authentication cannot be turned on without an administrator.
-        rules.extend((number == 0).then(|| "+@admin".to_owned()));
-        rules.extend((!arguments.generated).then(|| format!(">{chosen}")));
-        let request = AccessRequest::SetUser {
-            name: name.clone(),
-            rules,
-            exists: None,
-            generate_password: arguments.generated,
+        let mut command = cluster.command(&["user", "add", "ann", "--role", "admin"])?;
+        Ok(Run::of(&mut command, b"")?.is_success())
+    })?;
+    let mut logins = Vec::new();
+    for number in 0..options.users {
+        let (name, chosen) = (format!("user{number}"), format!("password{number}"));
+        let mut command = cluster.command(&["user", "add", &name, "--rules", "on ~* +@all"])?;
+        if !options.generated {
+            command.args(["--new-password-file", "-"]);
+        }
+        let added = Run::of(&mut command, chosen.as_bytes())?;
+        ensure!(added.is_success(), "{command:?}: {}", added.text());
+        let password = if options.generated {
+            added.output.trim()
+        } else {
+            &chosen
         };
-        // Users need a feature version, which a new cluster raises by itself.
-        let changed = until(async || change(admin, &request).await.ok()).await;
-        let password = changed.password.unwrap_or(chosen);
         logins.push(format!("AUTH {name} {password}\r\n"));
     }
     Ok(logins)
-}
-
-async fn change(admin: &Client, request: &AccessRequest) -> Result<Changed> {
-    let options = RequestOptions::default();
-    let reply = admin.change_members(&request.encode(), &options).await?;
-    Ok(serde_json::from_str(&reply)?)
 }
 
 fn redis_address(node: &ClusterNode) -> Result<SocketAddr> {

@@ -4,24 +4,21 @@
 //! in alternating order (A B, B A, ...) so that drift in machine speed cancels out. The median is
 //! reported.
 
-mod cpu;
 mod figures;
 mod loads;
 mod options;
 mod servers;
 
+use std::path::Path;
+
 use figures::{Figures, Kind};
-use options::Options;
+pub(crate) use options::Options;
 use servers::Server;
 
 /// Runs the comparison and prints its table.
-pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
-    let Some(options) = Options::read(arguments)? else {
-        print!("{}", options::USAGE);
-        return Ok(());
-    };
-    std::fs::create_dir_all(&options.directory)?;
-    let kelp = Server::start_kelp(&options.kelp, &options.directory)?;
+pub(crate) fn run(program: &Path, options: &Options) -> anyhow::Result<()> {
+    let commands = options.commands()?;
+    let kelp = Server::start_kelp(program, &options.directory)?;
     let redis = Server::start_redis(&options.directory)?;
     let servers = [kelp, redis];
     let mut figures = Figures::default();
@@ -31,9 +28,9 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
                 server.set_sync_mode(sync)?;
             }
             for &pipeline in &options.pipelines {
-                for &command in &options.commands {
+                for &command in &commands {
                     for place in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-                        let sample = servers[place].load(&options, command, pipeline)?;
+                        let sample = servers[place].load(options, command, pipeline)?;
                         figures.add(
                             Kind {
                                 sync: sync.clone(),

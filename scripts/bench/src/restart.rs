@@ -1,29 +1,22 @@
-//! `cargo xtask bench restart`: how long a node with a long log takes to serve again after `kill -9`.
+//! How long a node with a long log takes to serve again after `kill -9`.
 //!
 //! Three nodes, so that the killed one also has to find its leader. The clock runs from the start
 //! of the process until a linearizable read through that node is answered, which is after it has
 //! applied everything that it had acknowledged.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the program of a harness reads the clock and makes folders of its own"
-)]
-#![expect(
-    clippy::print_stdout,
-    reason = "the figures go to the person or script that asked"
-)]
-
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
-use clap::Parser;
+use anyhow::{Result, ensure};
+use clap::Args;
 use kelp_client::Client;
-use kelp_cluster_tests::{ClusterNode, DevCluster, kelp_program};
 use kelp_seams::{Rng as _, SeededRng};
+use kelp_test_kit::{ClusterNode, DevCluster};
 use tokio::task::JoinSet;
+
+use crate::statistics::Samples;
 
 /// Writes in flight while the log is filled.
 const WRITERS: u64 = 256;
@@ -33,12 +26,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
 
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Fills the log, kills one or all nodes with SIGKILL, and measures the restart time.
-#[derive(Parser)]
-struct Arguments {
-    /// Path of the `kelp` binary; by default the one next to this binary.
-    #[arg(long)]
-    kelp: Option<PathBuf>,
+#[derive(Args)]
+pub(crate) struct Options {
     /// Keys and values to write before each kill, in MiB.
     #[arg(long, default_value_t = 256)]
     mib: u64,
@@ -46,7 +35,7 @@ struct Arguments {
     #[arg(long, default_value_t = 1000)]
     value_bytes: usize,
     /// Number of rounds.
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Kill all nodes, and wait until each of them serves again.
     #[arg(long)]
@@ -54,17 +43,15 @@ struct Arguments {
 }
 
 #[tokio::main]
-async fn main() -> Result<()> {
-    let arguments = Arguments::parse();
+pub(crate) async fn run(program: &Path, options: &Options) -> Result<()> {
     let temporary = tempfile::tempdir()?;
-    let program = arguments.kelp.clone().map_or_else(kelp_program, Ok)?;
-    let cluster = DevCluster::start(&program, &temporary.path().join("cluster"))?;
+    let cluster = DevCluster::start(program, &temporary.path().join("cluster"))?;
     let nodes = cluster.nodes()?;
     let mut times = Vec::new();
-    for round in 0..arguments.rounds {
-        fill(&arguments, round, &nodes).await?;
+    for round in 0..options.rounds {
+        fill(options, round, &nodes).await?;
         let victim = usize::try_from(round)? % nodes.len();
-        let victims = if arguments.all {
+        let victims = if options.all {
             &nodes[..]
         } else {
             &nodes[victim..=victim]
@@ -88,23 +75,21 @@ async fn main() -> Result<()> {
         );
         times.push(took);
     }
-    times.sort_unstable();
-    let median = times.get(times.len() / 2).context("no round was run")?;
-    println!("median {} ms", median.as_millis());
+    println!("median {:.0} ms", Samples::in_milliseconds(times).median());
     cluster.stop()
 }
 
 /// Writes as many bytes as were asked for, through all nodes.
-async fn fill(arguments: &Arguments, round: u32, nodes: &[ClusterNode]) -> Result<()> {
+async fn fill(options: &Options, round: u32, nodes: &[ClusterNode]) -> Result<()> {
     let endpoints: Vec<String> = nodes.iter().map(|node| node.client.clone()).collect();
-    let write_count = (arguments.mib << 20) / u64::try_from(arguments.value_bytes)?;
+    let write_count = (options.mib << 20) / u64::try_from(options.value_bytes)?;
     let next = Arc::new(AtomicU64::new(0));
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
         let mut order = endpoints.clone();
         order.rotate_left(usize::try_from(writer)? % endpoints.len());
         let client = Client::builder().endpoints(order).build()?;
-        let (next, value_bytes) = (Arc::clone(&next), arguments.value_bytes);
+        let (next, value_bytes) = (Arc::clone(&next), options.value_bytes);
         let random = SeededRng::new(u64::from(round) << 32 | writer);
         writers.spawn(async move {
             let mut value = vec![0; value_bytes];

@@ -13,7 +13,6 @@
     reason = "a chore talks to the person or the script that called it"
 )]
 
-mod bench_redis;
 mod check;
 mod command;
 mod debian_index;
@@ -48,11 +47,6 @@ enum Task {
         #[arg(value_name = "NAME", trailing_var_arg = true)]
         words: Vec<String>,
     },
-    #[command(hide = true, disable_help_flag = true)]
-    BenchRedis {
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
     /// Runs all of CI. Needs root on Debian, and installs the programs that it uses.
     Ci {
         /// Run all stages despite failures.
@@ -84,7 +78,6 @@ fn run(task: Task) -> Result<()> {
     match task {
         Task::Check { words } => check::run(&words),
         Task::Bench { words } => scripts::BENCHMARKS.run(&words),
-        Task::BenchRedis { words } => bench_redis::run(&words),
         Task::Ci { keep_going } => {
             let flag = keep_going.then(|| "--keep-going".to_owned());
             scripts::replace_process(".ci/run", flag.as_slice())

@@ -17,8 +17,8 @@ pub(crate) struct Script {
 
 /// The programs that `cargo xtask` runs under one task.
 pub(crate) struct Scripts {
-    /// The path of the program of a name, relative to the root.
-    path: fn(&str) -> String,
+    /// The command of a name, as [`replace_process`] takes it.
+    command: fn(&str) -> String,
     scripts: &'static [Script],
 }
 
@@ -28,7 +28,7 @@ const fn script(usage: &'static str, help: &'static str) -> Script {
 
 #[rustfmt::skip]
 pub(crate) const CHECKS: Scripts = Scripts {
-    path: |name| match name {
+    command: |name| match name {
         "chaos" => "scripts/chaos".to_owned(),
         _ => format!("scripts/checks/{name}"),
     },
@@ -57,8 +57,9 @@ pub(crate) const CHECKS: Scripts = Scripts {
 
 #[rustfmt::skip]
 pub(crate) const BENCHMARKS: Scripts = Scripts {
-    path: |name| match name {
+    command: |name| match name {
         "etcd" | "redis" => format!("scripts/bench-{name}"),
+        "reconnect" | "restart" => format!("scripts/bench/run {name}"),
         _ => format!("scripts/bench/{name}"),
     },
     scripts: &[
@@ -90,7 +91,7 @@ impl Scripts {
         let (name, arguments) = words.split_first().context("a name is missing")?;
         let script = self.scripts.iter().find(|script| script.name() == name);
         script.with_context(|| format!("unknown name {name}; --help lists the names"))?;
-        replace_process(&(self.path)(name), arguments)
+        replace_process(&(self.command)(name), arguments)
     }
 }
 
@@ -102,10 +103,13 @@ pub(crate) fn list<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> String
     })
 }
 
-/// Runs the program at `path` in place of this one, so that it gets the signals and sets the exit
-/// code. Returns only an error.
-pub(crate) fn replace_process(path: &str, arguments: &[String]) -> Result<()> {
+/// Runs a program in place of this one, so that it gets the signals and sets the exit code. `line`
+/// has its path, relative to the root, and its first arguments. Returns only an error.
+pub(crate) fn replace_process(line: &str, arguments: &[String]) -> Result<()> {
+    let mut words = line.split(' ');
+    let path = words.next().unwrap_or_default();
     let mut command = Command::new(repository::root()?.join(path));
+    command.args(words);
     // `cargo run` describes xtask in these variables. Some build scripts watch them, and would run
     // again in each build of the program.
     for (name, _) in std::env::vars_os() {
@@ -134,8 +138,10 @@ mod tests {
     fn each_name_has_a_program_and_each_check_has_a_name() {
         let root = repository::root().unwrap();
         let mut named = BTreeSet::new();
-        for Scripts { path, scripts } in [CHECKS, BENCHMARKS] {
-            named.extend(scripts.iter().map(|script| root.join(path(script.name()))));
+        for Scripts { command, scripts } in [CHECKS, BENCHMARKS] {
+            for line in scripts.iter().map(|script| command(script.name())) {
+                named.insert(root.join(line.split(' ').next().unwrap()));
+            }
         }
         for path in &named {
             assert!(is_program(path), "{}", path.display());

@@ -8,18 +8,17 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use h2::client::SendRequest;
 use hdrhistogram::Histogram;
-use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::task::{JoinSet, LocalSet};
 
-use crate::mix::Mix;
-use crate::rpc::{self, Method, Stream};
-use crate::{messages, processes};
+use super::messages;
+use super::mix::Mix;
+use super::rpc::{self, Method, Stream};
+use crate::cpu;
 
 /// Parameters of a run.
-#[derive(Clone)]
+#[derive(Clone, Copy)]
 pub(crate) struct Load {
-    pub(crate) endpoints: Vec<String>,
     pub(crate) mix: Mix,
     pub(crate) connections: usize,
     pub(crate) outstanding: usize,
@@ -49,17 +48,6 @@ impl Outcome {
     )]
     pub(crate) fn operations_per_second(&self) -> f64 {
         self.operations as f64 / self.elapsed.as_secs_f64()
-    }
-
-    pub(crate) fn to_json(&self) -> serde_json::Value {
-        json!({
-            "operations": self.operations,
-            "seconds": self.elapsed.as_secs_f64(),
-            "operations_per_second": self.operations_per_second(),
-            "watched": self.watched,
-            "latency_us": { "p50": self.p50, "p99": self.p99, "max": self.max },
-            "load_cpu_seconds": self.cpu.as_secs_f64(),
-        })
     }
 }
 
@@ -105,7 +93,8 @@ impl Shared {
         } else if kind % 100 < self.mix.reads() {
             (Method::Range, messages::range(key.as_bytes()))
         } else if self.mix.txns() > 0 {
-            let other = self.next_key()?;
+            // etcd refuses a transaction that writes one key twice.
+            let other = std::iter::from_fn(|| self.next_key()).find(|other| *other != key)?;
             let keys = [key.as_bytes(), other.as_bytes()];
             (Method::Txn, messages::transaction(keys, self.value()))
         } else {
@@ -142,24 +131,28 @@ fn random_bytes(count: usize) -> Vec<u8> {
 }
 
 /// Writes every key once.
-pub(crate) fn fill(load: &Load) -> Result<Outcome> {
+pub(crate) fn fill(endpoints: &[String], load: &Load) -> Result<Outcome> {
     let fill = Load {
         mix: Mix::Writes,
         duration: FILL_MAX,
-        ..load.clone()
+        ..*load
     };
-    run_from(&fill, Some(0))
+    run_from(endpoints, &fill, Some(0))
 }
 
 /// Runs the load on this thread; the first request that fails ends it with an error.
-pub(crate) fn run(load: &Load) -> Result<Outcome> {
-    run_from(load, None)
+pub(crate) fn run(endpoints: &[String], load: &Load) -> Result<Outcome> {
+    run_from(endpoints, load, None)
 }
 
-fn run_from(load: &Load, filled: Option<u64>) -> Result<Outcome> {
+fn run_from(endpoints: &[String], load: &Load, filled: Option<u64>) -> Result<Outcome> {
     ensure!(
         load.connections > 0 && load.keys > 0,
         "a load needs connections and keys"
+    );
+    ensure!(
+        load.keys > 1 || load.mix.txns() == 0,
+        "transactions need two keys"
     );
     ensure!(
         load.outstanding.is_multiple_of(load.connections),
@@ -168,7 +161,7 @@ fn run_from(load: &Load, filled: Option<u64>) -> Result<Outcome> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let cpu_before = processes::cpu_time(std::process::id())?;
+    let cpu_before = cpu::of_process(std::process::id())?;
     let start = Instant::now();
     let shared = Rc::new(Shared {
         deadline: start + load.duration,
@@ -181,7 +174,7 @@ fn run_from(load: &Load, filled: Option<u64>) -> Result<Outcome> {
         random: Cell::new(SEED),
         latencies: RefCell::new(Histogram::new(3)?),
     });
-    LocalSet::new().block_on(&runtime, drive(load.clone(), Rc::clone(&shared)))?;
+    LocalSet::new().block_on(&runtime, drive(endpoints, load, Rc::clone(&shared)))?;
     let elapsed = start.elapsed();
     let latencies = shared.latencies.borrow();
     Ok(Outcome {
@@ -191,7 +184,7 @@ fn run_from(load: &Load, filled: Option<u64>) -> Result<Outcome> {
         p99: microseconds(latencies.value_at_quantile(0.99)),
         max: microseconds(latencies.max()),
         watched: shared.watched.get(),
-        cpu: processes::cpu_time(std::process::id())?.saturating_sub(cpu_before),
+        cpu: cpu::of_process(std::process::id())?.saturating_sub(cpu_before),
     })
 }
 
@@ -199,16 +192,16 @@ fn microseconds(nanoseconds: u64) -> f64 {
     Duration::from_nanos(nanoseconds).as_secs_f64() * 1e6
 }
 
-async fn drive(load: Load, shared: Rc<Shared>) -> Result<()> {
+async fn drive(endpoints: &[String], load: &Load, shared: Rc<Shared>) -> Result<()> {
     let mut watchers = JoinSet::new();
-    for endpoint in load.endpoints.iter().cycle().take(load.mix.watchers()) {
+    for endpoint in endpoints.iter().cycle().take(load.mix.watchers()) {
         let connection = connect(endpoint).await?;
         let request = messages::watch(PREFIX.as_bytes());
         let stream = Stream::open(connection, endpoint, Method::Watch, request).await?;
         watchers.spawn_local(watch(stream, Rc::clone(&shared)));
     }
     let mut slots = JoinSet::new();
-    for (number, endpoint) in (0..load.connections).zip(load.endpoints.iter().cycle()) {
+    for (number, endpoint) in (0..load.connections).zip(endpoints.iter().cycle()) {
         let connection = connect(endpoint)
             .await
             .with_context(|| format!("connection {number} to {endpoint}"))?;

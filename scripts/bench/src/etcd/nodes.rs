@@ -1,15 +1,15 @@
 //! Three etcd nodes on this machine, with etcd's own defaults.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use kelp_test_kit::{Process, free_address};
 
-use crate::load::{self, Load};
-use crate::mix::Mix;
-use crate::processes::{self, Process};
+use super::Cluster;
+use super::load::{self, Load, Outcome};
+use super::mix::Mix;
 
 /// From the start of the first process to the first put; etcd needs one or two seconds.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,7 +23,7 @@ pub(crate) struct Etcd {
 impl Etcd {
     /// Starts three nodes with data under `directory` and waits until each accepts a put.
     pub(crate) fn start(directory: &Path) -> Result<Self> {
-        let addresses = free_addresses(6)?;
+        let addresses: [String; 6] = std::array::from_fn(|_| free_address().to_string());
         let (clients, peers) = addresses.split_at(3);
         let cluster: Vec<String> = peers
             .iter()
@@ -37,14 +37,8 @@ impl Etcd {
             let mut command = Command::new("etcd");
             command
                 .args(["--name", &name, "--initial-cluster", &cluster.join(",")])
-                .args([
-                    "--initial-cluster-state",
-                    "new",
-                    "--log-level",
-                    "warn",
-                    "--logger",
-                    "zap",
-                ])
+                .args(["--initial-cluster-state", "new"])
+                .args(["--log-level", "warn", "--logger", "zap"])
                 .arg("--data-dir")
                 .arg(directory.join(&name))
                 .args(["--listen-client-urls", &format!("http://{client}")])
@@ -65,21 +59,9 @@ impl Etcd {
         Ok(etcd)
     }
 
-    pub(crate) fn endpoints(&self) -> Vec<String> {
-        self.endpoints.clone()
-    }
-
-    pub(crate) fn cpu_time(&self) -> Result<Duration> {
-        self.nodes
-            .iter()
-            .map(|node| processes::cpu_time(node.id()))
-            .sum()
-    }
-
     fn wait_until_up(&self) -> Result<()> {
         let start = Instant::now();
         let probe = Load {
-            endpoints: self.endpoints(),
             mix: Mix::Writes,
             connections: self.endpoints.len(),
             outstanding: self.endpoints.len(),
@@ -88,7 +70,7 @@ impl Etcd {
             duration: Duration::from_millis(100),
         };
         loop {
-            match load::run(&probe) {
+            match load::run(&self.endpoints, &probe) {
                 Ok(_) => return Ok(()),
                 Err(error) if start.elapsed() > START_TIMEOUT => {
                     bail!(error.context("etcd does not take puts"))
@@ -99,13 +81,15 @@ impl Etcd {
     }
 }
 
-/// Addresses on loopback that were free a moment ago.
-fn free_addresses(count: usize) -> Result<Vec<String>> {
-    let listeners: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind("127.0.0.1:0"))
-        .collect::<Result<_, _>>()?;
-    listeners
-        .iter()
-        .map(|listener| Ok(listener.local_addr()?.to_string()))
-        .collect()
+impl Cluster for Etcd {
+    fn process_ids(&self) -> Result<Vec<u32>> {
+        Ok(self.nodes.iter().map(Process::id).collect())
+    }
+
+    fn load(&self, load: &Load, fill: bool) -> Result<Outcome> {
+        if fill {
+            load::fill(&self.endpoints, load)?;
+        }
+        load::run(&self.endpoints, load)
+    }
 }

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use crate::Shape;
-use crate::load::Outcome;
-use crate::mix::Mix;
+use super::load::{Load, Outcome};
+use crate::table::Table;
 
 /// The system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,20 +21,30 @@ pub(crate) struct Round {
 }
 
 /// Prints every round, the mean of each system and a line `ratio N`.
-pub(crate) fn print(mix: Mix, outstanding: usize, shape: Shape, rounds: &[Round]) {
+pub(crate) fn print(load: &Load, rounds: &[Round]) {
     println!(
-        "{}: {outstanding} outstanding over {} connections, values of {} bytes, {} s a round",
-        mix.name(),
-        shape.connections,
-        shape.value_bytes,
-        shape.seconds
+        "{}: {} outstanding over {} connections, values of {} bytes, {} s a round",
+        load.mix.name(),
+        load.outstanding,
+        load.connections,
+        load.value_bytes,
+        load.duration.as_secs()
     );
-    println!(
-        "system requests/s  p50 us  p99 us  max us  nodes cpu s  load cpu s  cpu us/request  watched/s"
-    );
+    let mut table = Table::new([
+        "system",
+        "requests/s",
+        "p50 us",
+        "p99 us",
+        "max us",
+        "nodes cpu s",
+        "load cpu s",
+        "cpu us/request",
+        "watched/s",
+    ]);
     for round in rounds {
-        print_round(round);
+        table.add(row(round));
     }
+    print!("{table}");
     let etcd = mean(rounds, System::Etcd);
     let kelp = mean(rounds, System::Kelp);
     println!("etcd {etcd:.0}/s, kelp {kelp:.0}/s");
@@ -46,28 +55,25 @@ pub(crate) fn print(mix: Mix, outstanding: usize, shape: Shape, rounds: &[Round]
     clippy::cast_precision_loss,
     reason = "a figure for people needs no more than 53 bits"
 )]
-fn print_round(
-    Round {
-        system,
-        outcome,
-        nodes_cpu,
-    }: &Round,
-) {
-    let name = match system {
+fn row(round: &Round) -> [String; 9] {
+    let (outcome, nodes_cpu) = (&round.outcome, round.nodes_cpu);
+    let name = match round.system {
         System::Etcd => "etcd",
         System::Kelp => "kelp",
     };
-    let cpu = (*nodes_cpu + outcome.cpu).as_secs_f64() * 1e6 / outcome.operations.max(1) as f64;
+    let cpu = (nodes_cpu + outcome.cpu).as_secs_f64() * 1e6 / outcome.operations.max(1) as f64;
     let watched = outcome.watched as f64 / outcome.elapsed.as_secs_f64();
-    println!(
-        "{name:<6} {:>9.0} {:>7.0} {:>7.0} {:>7.0} {:>12.2} {:>11.2} {cpu:>15.1} {watched:>10.0}",
-        outcome.operations_per_second(),
-        outcome.p50,
-        outcome.p99,
-        outcome.max,
-        nodes_cpu.as_secs_f64(),
-        outcome.cpu.as_secs_f64(),
-    );
+    [
+        name.to_owned(),
+        format!("{:.0}", outcome.operations_per_second()),
+        format!("{:.0}", outcome.p50),
+        format!("{:.0}", outcome.p99),
+        format!("{:.0}", outcome.max),
+        format!("{:.2}", nodes_cpu.as_secs_f64()),
+        format!("{:.2}", outcome.cpu.as_secs_f64()),
+        format!("{cpu:.1}"),
+        format!("{watched:.0}"),
+    ]
 }
 
 /// Requests per second over all rounds of `system` together.

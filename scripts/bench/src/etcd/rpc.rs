@@ -1,6 +1,6 @@
 //! Calls over gRPC on a given HTTP/2 connection.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use bytes::{Buf as _, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
@@ -116,5 +116,11 @@ async fn succeeded(response: ResponseFuture) -> Result<RecvStream> {
         "HTTP status {}",
         response.status()
     );
+    // A call that fails at once has its status in the headers.
+    if let Some(message) = response.headers().get("grpc-message")
+        && !message.is_empty()
+    {
+        bail!("etcd refuses the call: {message:?}");
+    }
     Ok(response.into_body())
 }

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use crate::statistics::Samples;
+use crate::table::Table;
+
 /// One row of the table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
@@ -34,32 +37,36 @@ impl Figures {
 
     /// The medians side by side, and a line `ratio N` for each kind.
     pub(super) fn table(&self) -> String {
-        let mut table = String::from(
-            "pipeline  command      kelp/s     redis/s     ratio  kelp cpu us  redis cpu us  sync\n",
-        );
+        let mut table = Table::new([
+            "pipeline",
+            "command",
+            "kelp/s",
+            "redis/s",
+            "ratio",
+            "kelp cpu us",
+            "redis cpu us",
+            "sync",
+        ]);
         let mut ratios = String::new();
-        for (
-            Kind {
-                sync,
-                pipeline,
-                command,
-            },
-            both,
-        ) in &self.samples
-        {
-            let [kelp, redis] = both
-                .each_ref()
-                .map(|samples| median(samples, |sample| sample.rate));
-            let [kelp_cpu, redis_cpu] = both
-                .each_ref()
-                .map(|samples| median(samples, |sample| sample.cpu_micros));
+        for (kind, both) in &self.samples {
+            let (sync, pipeline, command) = (&kind.sync, kind.pipeline, kind.command);
+            let medians = |figure: fn(&Sample) -> f64| {
+                both.each_ref()
+                    .map(|samples| Samples::of(samples.iter().map(figure)).median())
+            };
+            let [kelp, redis] = medians(|sample| sample.rate);
+            let [kelp_cpu, redis_cpu] = medians(|sample| sample.cpu_micros);
             let ratio = kelp / redis;
-            writeln!(
-                table,
-                "{pipeline:>8}  {command:<8} {kelp:>10.0}  {redis:>10.0}  {ratio:>8.2}  \
-                 {kelp_cpu:>11.1}  {redis_cpu:>12.1}  {sync}"
-            )
-            .expect("strings take all writes");
+            table.add([
+                pipeline.to_string(),
+                command.to_owned(),
+                format!("{kelp:.0}"),
+                format!("{redis:.0}"),
+                format!("{ratio:.2}"),
+                format!("{kelp_cpu:.1}"),
+                format!("{redis_cpu:.1}"),
+                sync.clone(),
+            ]);
             // Scripts that read the lines `ratio` expect synced writes there.
             let suffix = if sync == "always" {
                 String::new()
@@ -72,18 +79,8 @@ impl Figures {
             )
             .expect("strings take all writes");
         }
-        table + &ratios
+        format!("{table}{ratios}")
     }
-}
-
-/// The median; for an even count, the lower of the two middle values.
-fn median(samples: &[Sample], figure: fn(&Sample) -> f64) -> f64 {
-    let mut figures: Vec<f64> = samples.iter().map(figure).collect();
-    figures.sort_by(f64::total_cmp);
-    figures
-        .get(figures.len().saturating_sub(1) / 2)
-        .copied()
-        .unwrap_or(f64::NAN)
 }
 
 /// The names and rates in what `redis-benchmark --csv` prints.
@@ -122,28 +119,14 @@ mod tests {
             pipeline: 1,
             command: "set",
         };
-        for rate in [1.0, 300.0, 200.0] {
-            figures.add(
-                kind.clone(),
-                0,
-                Sample {
-                    rate,
-                    cpu_micros: rate / 10.0,
-                },
-            );
-        }
-        for rate in [100.0, 100.0, 7.0] {
-            figures.add(
-                kind.clone(),
-                1,
-                Sample {
-                    rate,
-                    cpu_micros: rate / 10.0,
-                },
-            );
+        for (place, rates) in [(0, [1.0, 300.0, 200.0]), (1, [100.0, 100.0, 7.0])] {
+            for rate in rates {
+                let cpu_micros = rate / 10.0;
+                figures.add(kind.clone(), place, Sample { rate, cpu_micros });
+            }
         }
         let table = figures.table();
-        assert!(table.contains(" 20.0          10.0  always"), "{table}");
+        assert!(table.contains(" 20.0          10.0  always\n"), "{table}");
         assert!(table.ends_with("ratio 2.000 set pipeline 1\n"), "{table}");
     }
 }
