@@ -8,7 +8,6 @@
 
 mod cluster;
 mod load;
-mod process;
 mod prometheus;
 mod verdict;
 
@@ -16,9 +15,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use kelp_test_kit::output;
 
 use crate::{Page, alerts};
-use cluster::Cluster;
 use prometheus::Prometheus;
 
 /// The load runs this long before the leader is killed.
@@ -33,24 +32,27 @@ const RECOVERY_MAX: Duration = Duration::from_secs(30);
 /// Runs the whole check.
 pub(crate) fn run(root: &Path, kelp: &Path, seconds: u64, pages: &[Page]) -> Result<()> {
     let folder = tempfile::tempdir().context("no temporary folder")?;
-    let cluster = Cluster::start(kelp, &folder.path().join("cluster"))?;
-    let prometheus = Prometheus::start(root, folder.path(), &cluster.http())?;
+    let cluster = cluster::start(kelp, &folder.path().join("cluster"))?;
+    let targets: Vec<_> = cluster.nodes()?.into_iter().map(|node| node.http).collect();
+    let prometheus = Prometheus::start(root, folder.path(), &targets)?;
     let begin = Instant::now();
     let limit = Duration::from_secs(seconds);
     let load = load::start(&cluster, limit)?;
     std::thread::sleep(BEFORE_KILL);
-    let leader = cluster.leader()?;
-    cluster.node("kill", leader)?;
+    let leader = cluster::leader(&cluster)?;
+    cluster.control_node("kill", leader)?;
     std::thread::sleep(DOWN);
-    cluster.node("start", leader)?;
+    cluster.control_node("start", leader)?;
     let backup = folder.path().join("backup");
-    process::output(cluster.command(&["backup"]).arg(&backup))?;
+    output(cluster.command(&["backup"])?.arg(&backup))?;
     prometheus.wait_until_used(limit.saturating_sub(begin.elapsed()))?;
     load.stop()?;
-    prometheus.wait_until_all_up(cluster.http().len(), RECOVERY_MAX)?;
+    prometheus.wait_until_all_up(targets.len(), RECOVERY_MAX)?;
     let rules = alerts::read(root)?;
     prometheus.wait_until_no_alert(&rules, RECOVERY_MAX)?;
-    cluster.check_metrics()?;
+    for target in &targets {
+        cluster::check_metrics(target)?;
+    }
     let window = begin.elapsed();
     let mut faults = verdict::panels(&prometheus, window, pages)?;
     faults.extend(verdict::alerts(&prometheus, window, &rules)?);

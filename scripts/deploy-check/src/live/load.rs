@@ -9,9 +9,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-
-use super::cluster::Cluster;
-use super::process::Process;
+use kelp_test_kit::{DevCluster, Process};
+use serde::Deserialize;
 
 /// Pause between two rounds of the rarer operations.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
@@ -22,6 +21,13 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// A datagram with one valid and one invalid line; see docs/formats/heartbeat.md.
 const TELEMETRY: &[u8] = b"\xa1\x05\x00\x12queue.depth=3\nlies";
 
+/// A node's entry in `cluster.json`.
+#[derive(Deserialize)]
+struct Node {
+    peer: String,
+    resp: Option<String>,
+}
+
 pub(super) struct Load {
     bench: Process,
     others: Vec<JoinHandle<()>>,
@@ -29,20 +35,20 @@ pub(super) struct Load {
 }
 
 /// Puts load on all nodes until stopped; `kelp bench` runs for at most `limit`.
-pub(super) fn start(cluster: &Cluster, limit: Duration) -> Result<Load> {
+pub(super) fn start(cluster: &DevCluster, limit: Duration) -> Result<Load> {
     let limit_text = format!("{}s", limit.as_secs());
-    let mut bench = cluster.command(&["bench", "--clients", "6", "--pipeline", "8"]);
+    let mut bench = cluster.command(&["bench", "--clients", "6", "--pipeline", "8"])?;
     bench.args(["--reads", "50", "--keys", "5000", "--value-bytes", "16KiB"]);
     bench
         .args(["--duration", &limit_text])
         .stdout(Stdio::null());
     let bench = Process::start(&mut bench)?;
     let stop = Arc::new(AtomicBool::new(false));
-    let mut others = vec![rare_operations(cluster, Arc::clone(&stop))];
-    for node in cluster.nodes() {
-        let (address, stopped) = (node.peer.clone(), Arc::clone(&stop));
+    let mut others = vec![rare_operations(cluster, Arc::clone(&stop))?];
+    for node in Vec::<Node>::deserialize(&cluster.file()?["nodes"])? {
+        let (address, stopped) = (node.peer, Arc::clone(&stop));
         others.push(std::thread::spawn(move || telemetry(&address, &stopped)));
-        if let Some(address) = node.resp.clone() {
+        if let Some(address) = node.resp {
             let stopped = Arc::clone(&stop);
             others.push(std::thread::spawn(move || redis(&address, &stopped)));
         }
@@ -70,7 +76,7 @@ impl Load {
 
 /// Scans, deletes, reads of absent keys and a request that is refused, each by the command line.
 /// While a node is down some fail, which is wanted: dashboards show errors.
-fn rare_operations(cluster: &Cluster, stop: Arc<AtomicBool>) -> JoinHandle<()> {
+fn rare_operations(cluster: &DevCluster, stop: Arc<AtomicBool>) -> Result<JoinHandle<()>> {
     let too_long = "k".repeat(40_000);
     let arguments: [&[&str]; 5] = [
         &["put", "one", "1"],
@@ -79,18 +85,18 @@ fn rare_operations(cluster: &Cluster, stop: Arc<AtomicBool>) -> JoinHandle<()> {
         &["del", "one"],
         &["get", &too_long],
     ];
-    let mut commands: Vec<_> = arguments
+    let mut commands = arguments
         .iter()
         .map(|words| cluster.command(words))
-        .collect();
-    std::thread::spawn(move || {
+        .collect::<Result<Vec<_>>>()?;
+    Ok(std::thread::spawn(move || {
         while !stop.load(Ordering::Relaxed) {
             for command in &mut commands {
                 let _ = command.stdout(Stdio::null()).stderr(Stdio::null()).status();
             }
             std::thread::sleep(ROUND_PAUSE);
         }
-    })
+    }))
 }
 
 /// Sends telemetry datagrams to a node, as a local application would.

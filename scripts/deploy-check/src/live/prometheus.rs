@@ -1,14 +1,14 @@
 //! A Prometheus that runs with the configuration of `deploy/prometheus`, on the cluster's ports.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kelp_test_kit::{Process, free_address, http, poll};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
-use super::process::Process;
 use crate::alerts::Alerts;
 
 /// The scrape interval; also the step of range queries.
@@ -55,7 +55,7 @@ impl Prometheus {
         let text = lines.collect::<Vec<_>>().join("\n");
         let configuration = folder.join("prometheus.yml");
         std::fs::write(&configuration, text)?;
-        let address = free_address()?;
+        let address = free_address().to_string();
         let log = std::fs::File::create(folder.join("prometheus.log"))?;
         let mut command = Command::new("prometheus");
         command
@@ -72,16 +72,16 @@ impl Prometheus {
             address,
             _process: process,
         };
-        prometheus.wait("is ready", START_TIME_MAX, || {
-            let ready = ureq::get(format!("http://{}/-/ready", prometheus.address)).call();
-            Ok(ready.is_ok())
+        poll("Prometheus is ready", START_TIME_MAX, || {
+            let ready = http::get_blocking(&prometheus.address, "/-/ready", &[]);
+            Ok(ready.is_ok_and(|page| page.status == 200))
         })?;
         Ok(prometheus)
     }
 
     /// Waits until every node was reached by the last scrape.
     pub(super) fn wait_until_all_up(&self, count: usize, limit: Duration) -> Result<()> {
-        self.wait("sees every node", limit, || {
+        poll("Prometheus sees every node", limit, || {
             let parameters = [("query", "count(up{job=\"kelp\"} == 1)")];
             let answer = self.ask("query", &parameters)?;
             let up = answer["result"][0]["value"][1].as_str().unwrap_or_default();
@@ -91,7 +91,7 @@ impl Prometheus {
 
     /// Waits until compaction and log purge have run and were scraped often enough for a rate.
     pub(super) fn wait_until_used(&self, limit: Duration) -> Result<()> {
-        self.wait("sees compaction and purge", limit, || {
+        poll("Prometheus sees compaction and purge", limit, || {
             let answer = self.ask("query", &[("query", USED)])?;
             Ok(answer["result"]
                 .as_array()
@@ -122,24 +122,6 @@ impl Prometheus {
             );
             std::thread::sleep(POLL);
         }
-    }
-
-    fn wait(
-        &self,
-        what: &str,
-        limit: Duration,
-        condition: impl Fn() -> Result<bool>,
-    ) -> Result<()> {
-        let end = Instant::now() + limit;
-        while !condition()? {
-            ensure!(
-                Instant::now() < end,
-                "{} {what}: not so after {limit:?}",
-                self.address
-            );
-            std::thread::sleep(POLL);
-        }
-        Ok(())
     }
 
     /// The values of each series of an expression over the last `window`.
@@ -176,12 +158,13 @@ impl Prometheus {
 
     /// Calls the HTTP API and returns the `data` field.
     pub(super) fn ask(&self, path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
-        let mut request = ureq::get(format!("http://{}/api/v1/{path}", self.address));
-        for (name, value) in parameters {
-            request = request.query(name, value);
-        }
-        let request = request.config().http_status_as_error(false).build();
-        let text = request.call()?.body_mut().read_to_string()?;
+        let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
+        let pairs = parameters
+            .iter()
+            .map(|(name, value)| format!("{}={}", encode(name), encode(value)));
+        let target = format!("/api/v1/{path}?{}", pairs.collect::<Vec<_>>().join("&"));
+        // An error has its reason in the body.
+        let text = http::get_blocking(&self.address, &target, &[])?.body;
         let mut answer: Value = serde_json::from_str(&text).context(text.clone())?;
         if answer["status"] != "success" {
             bail!("{path} {parameters:?}: {}", answer["error"]);
@@ -195,10 +178,4 @@ fn seconds(window: Duration) -> Result<(String, String)> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
     let start = now.saturating_sub(window).as_secs_f64();
     Ok((start.to_string(), now.as_secs_f64().to_string()))
-}
-
-/// An address that was free a moment ago.
-fn free_address() -> Result<String> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    Ok(listener.local_addr()?.to_string())
 }
