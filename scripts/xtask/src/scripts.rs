@@ -33,6 +33,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         _ => format!("scripts/checks/{name}"),
     },
     scripts: &[
+        script("api [COMMIT]", "The public API of all crates beside that of the last release"),
         script("chaos [OPTIONS]", "Kills real nodes under load; no acknowledged write may be lost"),
         script("clocks [KELP]", "Times to live while the wall clocks jump"),
         script("console [KELP] [OPTIONS]", "The console in a browser"),
