@@ -1,8 +1,8 @@
 //! Lints every file of the repository for problems that the compiler does not see.
 //!
 //! Faults fail the check: left-over markers, ignored tests, machine-specific paths, missing module
-//! docs, broken links and imports that violate the layering. Remarks are only printed: files,
-//! functions and lines over the style's size limits, which are guidelines.
+//! docs, banned words, broken links and imports that violate the layering. Remarks are only printed:
+//! files, functions and lines over the style's size limits, which are guidelines.
 
 mod layers;
 mod lexer;
@@ -10,6 +10,7 @@ mod links;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod words;
 
 use std::path::Path;
 
@@ -32,6 +33,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         };
         let mut findings = rules::findings(&path, &text);
         findings.extend(layers.broken(&path, &text));
+        findings.extend(words::banned(&path, &text));
         if path.extension().is_some_and(|extension| extension == "md") {
             findings.extend(links::broken(root, &path, &text));
         }
