@@ -69,10 +69,10 @@ impl KeysReport {
     /// The counters with their names.
     pub fn named(&self) -> [(&'static str, u64); 5] {
         [
-            ("judged", self.keys),
+            ("checked", self.keys),
             ("beyond the sample", self.beyond_sample),
             ("passed over", self.passed_over),
-            ("calls judged", self.calls),
+            ("calls checked", self.calls),
             ("steps", self.steps),
         ]
     }

@@ -166,7 +166,7 @@ groups:
         expr: increase(kelp_heartbeat_refused_total{reason="mac"}[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Somebody sends node {{ $labels.instance }} of {{ $labels.job }} forged heartbeats"
+          summary: "Node {{ $labels.instance }} of {{ $labels.job }} receives forged heartbeats"
           description: "They name a key of the cluster and have a wrong seal. They have no effect."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpheartbeatsforged"
 
@@ -319,7 +319,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of node {{ $labels.instance }} of {{ $labels.job }} syncs slowly"
-          description: "One sync of a hundred takes longer than {{ $value | humanizeDuration }}. Every write waits for syncs; near the election time the leader loses its office."
+          description: "One sync of a hundred takes longer than {{ $value | humanizeDuration }}. Every write waits for syncs; near the election time the leader loses its leadership."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpslowsync"
 
       - alert: KelpStuckSync

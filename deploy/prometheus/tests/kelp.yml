@@ -436,7 +436,7 @@ tests:
         alertname: KelpLinkCut
         exp_alerts: []
 
-  - name: a stranger on the peer port, and a busy one
+  - name: a foreign node on the peer port, and a busy one
     interval: 1m
     external_labels: { kelp_docs: https://pages.example/kelp }
     input_series:
@@ -637,7 +637,7 @@ tests:
           - exp_labels: { severity: warning, job: kelp, instance: n2 }
             exp_annotations:
               summary: "The disk of node n2 of kelp syncs slowly"
-              description: "One sync of a hundred takes longer than 244.9ms. Every write waits for syncs; near the election time the leader loses its office."
+              description: "One sync of a hundred takes longer than 244.9ms. Every write waits for syncs; near the election time the leader loses its leadership."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpslowsync
 
   - name: a sync that does not end
@@ -885,7 +885,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: kelp, instance: n1, reason: mac }
             exp_annotations:
-              summary: "Somebody sends node n1 of kelp forged heartbeats"
+              summary: "Node n1 of kelp receives forged heartbeats"
               description: "They name a key of the cluster and have a wrong seal. They have no effect."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpheartbeatsforged
 

@@ -4,7 +4,7 @@
 //! The CLI's interface to the local file system. Node data uses `kelp_storage::Vfs` instead.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the command line's door to local files; node data goes through kelp_storage::Vfs"
+    reason = "the command line's access to local files; node data goes through kelp_storage::Vfs"
 )]
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};

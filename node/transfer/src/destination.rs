@@ -5,7 +5,7 @@
 //! (`/dev/stdout`, `>(program)`) is streamed.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the command line's door to local files, as `files`"
+    reason = "the command line's access to local files, as `files`"
 )]
 
 use std::fs::{self, File, Metadata, OpenOptions};

@@ -126,7 +126,7 @@ const fn is_same(left: &str, right: &str) -> bool {
 #[expect(
     clippy::disallowed_methods,
     clippy::print_stderr,
-    reason = "a build with planted bugs is a test's, and whoever called it must see a wrong name"
+    reason = "a build with planted bugs is a test's, and its caller must see a wrong name"
 )]
 fn choose() -> Option<&'static str> {
     let wanted = std::env::var(MUTANT_VARIABLE).ok()?;

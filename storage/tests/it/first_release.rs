@@ -85,7 +85,7 @@ fn use_log(log: &Log) -> Result<(), Box<dyn Error>> {
     };
     log.append(
         vec![entry(1), entry(2), entry(3)],
-        Box::new(move |result| tell.send(result.is_ok()).expect("somebody waits")),
+        Box::new(move |result| tell.send(result.is_ok()).expect("the caller waits")),
     )?;
     assert!(told.recv()?);
     log.truncate_suffix(LogIndex::new(3))?;

@@ -350,7 +350,7 @@ impl MemberList {
             .since
             .map_or_else(|| "-".to_owned(), |since| since.to_string());
         let changing = if self.changing {
-            "; a change of the voters is under way"
+            "; a change of the voters is in progress"
         } else {
             ""
         };

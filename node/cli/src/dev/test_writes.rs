@@ -1,7 +1,7 @@
 //! The console's test writes: a client that increments one key while nodes fail.
 //!
 //! It is an ordinary client. It does not know which nodes are down or halted, so its pauses are
-//! those of an application. `tally` judges the answers.
+//! those of an application. `tally` checks the answers.
 
 mod tally;
 

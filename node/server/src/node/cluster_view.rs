@@ -191,7 +191,7 @@ fn no_leader_text(own: NodeId, members: &BTreeMap<NodeId, Member>, peers: &[Peer
         .map(|(node, member)| format!("{} (node {node}, {})", member.name, member.peer))
         .collect();
     if missing.is_empty() {
-        return "no leader: an election is under way; try again".to_owned();
+        return "no leader: an election is in progress; try again".to_owned();
     }
     let majority = voters.len() / 2 + 1;
     let (missing_count, voter_count, names) = (missing.len(), voters.len(), missing.join(", "));
@@ -331,7 +331,7 @@ mod tests {
         let (fresh, stale) = (Duration::from_millis(100), Duration::from_secs(2));
         assert_eq!(
             text(&[health(2, fresh), health(3, fresh)]),
-            "no leader: an election is under way; try again"
+            "no leader: an election is in progress; try again"
         );
         assert_eq!(
             text(&[health(2, stale)]),

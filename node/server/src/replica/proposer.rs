@@ -258,7 +258,7 @@ impl Proposer {
 
     fn lock(&self) -> MutexGuard<'_, Outbox<Ticket, Ticket>> {
         self.outbox.lock().expect(
-            "a panic inside the outbox leaves writes in doubt, so whoever comes next ends too",
+            "a panic inside the outbox leaves writes in doubt, so the next caller panics too",
         )
     }
 

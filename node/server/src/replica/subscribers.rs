@@ -34,7 +34,7 @@ const MISSED_CHECKS_MAX: u32 = 10;
 /// The pause after an update has failed: a part of an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The subscriptions of this node, on their way into the log.
+/// The subscriptions of this node that are to be written to the log.
 #[derive(Default)]
 pub(crate) struct SubscriberCounts {
     state: Mutex<State>,

@@ -35,7 +35,7 @@ const LIMITS: KeyLimits = KeyLimits {
 pub fn kelp_accepts(history: &History) -> bool {
     match check_keys(history, LIMITS) {
         Ok(report) => {
-            assert_eq!(report.passed_over, 0, "a key was not judged");
+            assert_eq!(report.passed_over, 0, "a key was not checked");
             true
         }
         Err(refused) => {
@@ -88,7 +88,7 @@ fn timed_call(call: &Call, flaw: Flaw) -> Option<TimedCall<Key>> {
         return None;
     }
     let seen = call.reply().map(|reply| reply.seen.clone());
-    let time = |event| i64::try_from(event).expect("a story has few events");
+    let time = |event| i64::try_from(event).expect("a scenario has few events");
     let ended = match &call.end {
         Some(end) if seen.is_some() || flaw == Flaw::UnknownInTime => Some(end.at),
         // It may take effect at any time, so it ends after all other calls.

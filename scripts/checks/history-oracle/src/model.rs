@@ -18,7 +18,7 @@ pub struct KeyCall {
 impl KeyCall {
     fn key(&self) -> Bytes {
         let keys = self.operation.keys();
-        assert_eq!(keys.len(), 1, "a story's calls are about one key each");
+        assert_eq!(keys.len(), 1, "a scenario's calls are about one key each");
         keys[0].clone()
     }
 }
@@ -80,7 +80,7 @@ pub fn execute(held: Option<&Bytes>, operation: &Operation) -> (Option<Seen>, Op
                 Condition::Exists => held.is_some(),
                 Condition::Absent => held.is_none(),
                 Condition::Value(expected) => held.as_ref() == Some(expected),
-                Condition::Revision(_) => panic!("a story knows no revisions"),
+                Condition::Revision(_) => panic!("a scenario knows no revisions"),
             };
             let after = if applies { value.clone() } else { held };
             (Some(Seen::Applied(applies)), after)
@@ -103,9 +103,9 @@ pub fn execute(held: Option<&Bytes>, operation: &Operation) -> (Option<Seen>, Op
         Operation::ReadMany { .. }
         | Operation::Scan(_)
         | Operation::Batch(_)
-        | Operation::Transact { .. } => panic!("a story's calls are about one key each"),
+        | Operation::Transact { .. } => panic!("a scenario's calls are about one key each"),
         Operation::StaleRead { .. } | Operation::Lease { .. } | Operation::Expire { .. } => {
-            panic!("a story knows no time")
+            panic!("a scenario knows no time")
         }
     }
 }

@@ -91,7 +91,7 @@ impl Scenario {
                 Seen::Deleted(count) => Seen::Deleted(1 - *count),
                 Seen::Number(number) => Seen::Number(*number + if up { 1 } else { -1 }),
                 Seen::Done | Seen::Values(_) | Seen::Records { .. } | Seen::Transacted(_) => {
-                    unreachable!("no story holds such an answer here")
+                    unreachable!("no scenario holds such an answer here")
                 }
             };
         }

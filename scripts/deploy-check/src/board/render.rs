@@ -160,7 +160,7 @@ impl Panel {
             Kind::States => json!({ "mode": "fixed", "fixedColor": "text" }),
         };
         fields.insert("color".into(), color);
-        // Green means "good", so a number that nothing judges is not green.
+        // Green means "good", so a number without a threshold is not green.
         let is_judged = !self.thresholds.is_empty() || !self.words.is_empty();
         let base = if is_judged { "green" } else { "text" };
         // Every value below the first threshold, also a negative one, takes the base step.

@@ -67,7 +67,7 @@ fn opened() -> (MemFs, Snapshot, Stage, Database) {
         let payload = vec![u8::try_from(index).unwrap(); 500];
         log.append(vec![entry(index, payload)], must()).unwrap();
         if index == 4 {
-            log.put_vote(b"for somebody", must()).unwrap();
+            log.put_vote(b"for node one", must()).unwrap();
         }
         stage.executor.run_until_idle();
     }
@@ -315,8 +315,8 @@ fn a_vote_that_only_hard_state_holds_is_corruption() {
             .unwrap();
         state(&Stage::new(Arc::new(copy(&disk))))
     };
-    stored(1, b"for somebody").unwrap();
-    corruption(stored(2, b"for somebody").unwrap_err());
+    stored(1, b"for node one").unwrap();
+    corruption(stored(2, b"for node one").unwrap_err());
     corruption(stored(1, b"for another").unwrap_err());
 }
 

@@ -120,7 +120,7 @@ fn a_failure_in_use_names_the_file_and_the_cause() {
 
     let (faults, _stage, database, _keyspace) = running();
     refuse_all(&faults, "IDENTITY*");
-    check(database.bind(b"somebody").unwrap_err(), "IDENTITY");
+    check(database.bind(b"node one").unwrap_err(), "IDENTITY");
 
     let (faults, _stage, database, _keyspace) = running();
     refuse_all(&faults, "MANIFEST*");

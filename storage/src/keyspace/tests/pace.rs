@@ -90,7 +90,7 @@ impl Bench {
         RUNS_JOBS.set(false);
         if !has_stepped {
             let next = self.stage.executor.next_timer();
-            let next = next.expect("somebody will make room");
+            let next = next.expect("a job will end the stall");
             let pause = next.saturating_duration_since(self.now());
             self.stage.clock.advance(pause);
         }

@@ -49,7 +49,7 @@ impl Bench {
                 .unwrap();
             stage.executor.run_until_idle();
         }
-        log.put_vote(b"for somebody", must()).unwrap();
+        log.put_vote(b"for node one", must()).unwrap();
         let keyspace = database.unlogged_keyspace("state").unwrap();
         let bench = Self {
             disk,

@@ -258,7 +258,7 @@ mod tests {
             let after = memory.lines();
             assert_eq!(after.len(), 1);
             assert!(after[0].ends_with(last), "{after:?}");
-            (0..100).for_each(|_| tracing::debug!("what somebody asked for"));
+            (0..100).for_each(|_| tracing::debug!("what a client asked for"));
             assert_eq!(memory.lines().len(), 100);
         });
     }

@@ -30,7 +30,7 @@ const ENTRY_REDIS_WORK_MAX: u64 = 2 * WORK_MAX;
 /// up to this. With one more request, the entry then holds 96 MiB.
 const ENTRY_HELD_BYTES_MAX: usize = 32 << 20;
 
-/// The memory of a row or an event besides its bytes, on its way into the memtable.
+/// The memory of a row or an event besides its bytes, until it is in the memtable.
 const ROW_MEMORY_BYTES: usize = 256;
 
 /// A longer reply is neither stored nor sent by the leader; its node takes it from its own apply.

@@ -159,7 +159,7 @@ fn the_open_sub_batch_collects_while_enough_are_in_flight() {
     let mut attempts = Vec::new();
     for _ in 0..OutboxLimits::default().sent_before_collecting {
         push(&mut outbox, &mut order, "a");
-        attempts.push(outbox.next_to_send().expect("few are under way"));
+        attempts.push(outbox.next_to_send().expect("few are in flight"));
     }
     push(&mut outbox, &mut order, "d");
     push(&mut outbox, &mut order, "e");
@@ -239,7 +239,7 @@ fn only_what_was_refused_and_what_lies_behind_it_is_sent_again() {
     assert_eq!(again, [Some("b".into()), Some("c".into()), None]);
     assert!(
         !outbox.attempt_failed(&attempts[2], AttemptFailure::Unknown),
-        "a later copy is under way"
+        "a later copy is in flight"
     );
     assert!(outbox.next_to_send().is_none());
 }
@@ -389,7 +389,7 @@ fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
         .iter()
         .map(|attempt| &attempt.sub_batch.commands[..])
         .collect();
-    assert_eq!(commands, [&b""[..], b"b"], "what was sent is under way");
+    assert_eq!(commands, [&b""[..], b"b"], "what was sent is in flight");
     assert!(again.iter().all(|attempt| attempt.is_repeated));
 }
 
@@ -454,7 +454,7 @@ fn a_read_piggybacks_on_unsent_writes() {
     assert_eq!(
         outbox.piggyback(&mut order, "r2"),
         Err("r2"),
-        "w2 is under way"
+        "w2 is in flight"
     );
     assert_eq!(outbox.applied(first.sub_batch.id.batch), ["r0", "r1"]);
     assert!(outbox.applied(second.sub_batch.id.batch).is_empty());
@@ -612,5 +612,8 @@ fn numbers_taken_back_are_forgotten_by_their_connection() {
     push(&mut outbox, &mut order, "w5");
     let attempt = outbox.next_to_send().expect("waits");
     assert_eq!(attempt.sub_batch.id.batch, BatchNumber::new(1));
-    assert_eq!(attempt.sub_batch.command_count, 2, "no ride of before cuts");
+    assert_eq!(
+        attempt.sub_batch.command_count, 2,
+        "no earlier piggyback cuts"
+    );
 }
