@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kelp_test_kit::{Process, free_address, http, poll};
+use kelp_test_kit::{Process, free_address, http};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
@@ -72,7 +72,7 @@ impl Prometheus {
             address,
             _process: process,
         };
-        poll("Prometheus is ready", START_TIME_MAX, || {
+        prometheus.wait("is ready", START_TIME_MAX, || {
             let ready = http::get_blocking(&prometheus.address, "/-/ready", &[]);
             Ok(ready.is_ok_and(|page| page.status == 200))
         })?;
@@ -81,7 +81,7 @@ impl Prometheus {
 
     /// Waits until every node was reached by the last scrape.
     pub(super) fn wait_until_all_up(&self, count: usize, limit: Duration) -> Result<()> {
-        poll("Prometheus sees every node", limit, || {
+        self.wait("sees every node", limit, || {
             let parameters = [("query", "count(up{job=\"kelp\"} == 1)")];
             let answer = self.ask("query", &parameters)?;
             let up = answer["result"][0]["value"][1].as_str().unwrap_or_default();
@@ -91,7 +91,7 @@ impl Prometheus {
 
     /// Waits until compaction and log purge have run and were scraped often enough for a rate.
     pub(super) fn wait_until_used(&self, limit: Duration) -> Result<()> {
-        poll("Prometheus sees compaction and purge", limit, || {
+        self.wait("sees compaction and purge", limit, || {
             let answer = self.ask("query", &[("query", USED)])?;
             Ok(answer["result"]
                 .as_array()
@@ -122,6 +122,25 @@ impl Prometheus {
             );
             std::thread::sleep(POLL);
         }
+    }
+
+    /// Polls less often than the test kit does, because each query costs Prometheus time.
+    fn wait(
+        &self,
+        what: &str,
+        limit: Duration,
+        condition: impl Fn() -> Result<bool>,
+    ) -> Result<()> {
+        let end = Instant::now() + limit;
+        while !condition()? {
+            ensure!(
+                Instant::now() < end,
+                "{} {what}: not so after {limit:?}",
+                self.address
+            );
+            std::thread::sleep(POLL);
+        }
+        Ok(())
     }
 
     /// The values of each series of an expression over the last `window`.
