@@ -13,7 +13,7 @@ use tokio::io::{self, AsyncRead, AsyncWrite};
 /// Twice the largest answer, which is the download of a value.
 const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// How much of the request is on its way to the stream.
+/// How much of the request has been passed to the stream.
 const PIPE_BYTES: usize = 64 << 10;
 
 /// Sends `request` and reads the whole response. It has no timeout; drop it to cancel.
