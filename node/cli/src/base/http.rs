@@ -13,7 +13,7 @@ use tokio::io::{self, AsyncRead, AsyncWrite};
 /// Twice the largest answer, which is the download of a value.
 const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// How much of the request has been passed to the stream.
+/// The buffer between hyper and the stream, for the request.
 const PIPE_BYTES: usize = 64 << 10;
 
 /// Sends `request` and reads the whole response. It has no timeout; drop it to cancel.
