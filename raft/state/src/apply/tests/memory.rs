@@ -1,12 +1,13 @@
 //! The limits on the bytes that one entry and one request hold.
 
-use kelp_redis::HELD_BYTES_MAX;
+use kelp_redis::{HELD_BYTES_MAX, Request};
+use kelp_wire::RespVersion;
 
 use super::operations::set;
 use super::redis::{NOW, run, trial};
 use super::*;
 use crate::features::{HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
-use crate::testing::redis::redis;
+use crate::testing::redis::{redis, split};
 
 const MIB: usize = 1 << 20;
 
@@ -55,8 +56,13 @@ fn an_entry_defers_requests_once_it_holds_32_mib() {
 
 #[test]
 fn small_rows_count_with_their_memory() {
-    let members: Vec<_> = (0..25_000).map(|member| member.to_string()).collect();
-    let operations = each(6, &format!("sadd set# {}", members.join(" ")));
+    let add = |number: u8| {
+        let mut command = split(&format!("sadd set{number}"));
+        command.extend((0..25_000_u32).map(|member| member.to_string().into()));
+        let request = Request::command(command, RespVersion::V2).encode();
+        Operation::Redis { request }
+    };
+    let operations: Vec<_> = (0..6).map(add).collect();
     let replica = replica_at(HELD_BYTES_FEATURES);
     assert_eq!(executed_count(&replica, &operations), 5);
 }
