@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kelp_node::administration::AccessRequest;
 use kelp_wire::{ReadOptions, Request, Scan, Status, Watch};
 
 use super::*;
@@ -119,5 +120,41 @@ fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
         }
         executor.release();
         wire.check("KEYS *; PING", "[k]; PONG").await;
+    });
+}
+
+#[test]
+fn backup_steps_and_audit_pages_that_wait_for_the_disk_are_refused_in_time() {
+    let mut cluster = TestCluster::start(1);
+    let executor = cluster.restart_holdable(0);
+    runtime().block_on(async {
+        let (client, address) = (cluster.client(0), &cluster.nodes[0].member.client);
+        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
+        wire.until("SET k v", "OK").await;
+        let begun = eventually(async || client.backup_step("\"begin\"").await.ok()).await;
+        let copy = u64::from_be_bytes(*begun.first_chunk().unwrap());
+        let step = serde_json::json!({"read": {"copy": copy, "file": 0, "offset": 0}});
+        let step = step.to_string();
+        let read = |deadline| Request::Backup {
+            step: step.as_bytes(),
+            deadline,
+        };
+        let page = AccessRequest::Audit {
+            first: 0,
+            last_count: None,
+        };
+        let page = page.encode();
+        let audit = Request::Members {
+            change: page.as_bytes(),
+            deadline: None,
+        };
+        for request in [&read(None), &audit] {
+            assert_eq!(status_of(address, request).await, Status::Ok);
+        }
+        executor.hold_blocking_work();
+        for request in [&read(DEADLINE), &audit] {
+            assert_eq!(status_of(address, request).await, Status::Unavailable);
+        }
+        executor.release();
     });
 }
