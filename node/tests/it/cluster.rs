@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use kelp_client::{Client, ClientError, RequestOptions, Transport as _};
@@ -61,6 +61,22 @@ pub(crate) struct TestNode {
 }
 
 impl TestNode {
+    /// Stops the node's only worker thread, as an overloaded machine does, until the result is dropped.
+    pub(crate) fn pause_tasks(&self) -> mpsc::Sender<()> {
+        let ((resume, resumed), (pause, paused)) = (mpsc::channel(), mpsc::channel());
+        let runtime = self.runtime.as_ref().expect("the node runs");
+        runtime.spawn(async move {
+            pause.send(()).expect("the test waits");
+            resumed.recv().expect_err("nothing is sent");
+        });
+        paused.recv().expect("the task runs");
+        resume
+    }
+
+    pub(crate) fn raft(&self) -> &kelp_raft::Raft {
+        self.node.as_ref().expect("the node runs").raft()
+    }
+
     /// The member entry that it advertises.
     fn advertised(&self) -> Member {
         let client = self

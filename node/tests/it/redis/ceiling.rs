@@ -1,6 +1,7 @@
 //! Clients of both ports that together want more memory than the node's ceiling.
 
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_wire::Status;
 
 use super::wire::encode;
@@ -133,6 +134,33 @@ fn half_sent_requests_are_closed_with_a_reason_when_others_need_their_memory() {
             reply = other.next() => reply.unwrap(),
         };
         assert!(reply.starts_with("-OOM this node closes"), "{reply}");
+    });
+}
+
+#[test]
+fn only_so_many_tls_connections_wait_for_memory_with_their_buffers() {
+    let options = ClusterOptions {
+        memory_bytes: Some(256 << 20),
+        logins: true,
+        ..ClusterOptions::default()
+    };
+    let cluster = TestCluster::start_with(1, options);
+    cluster.wait_for_leader();
+    runtime().block_on(async {
+        // The share for input allows 460 of them.
+        let mut wires = Vec::new();
+        for _ in 0..500 {
+            let mut wire = Wire::with_certificate(&cluster, 0, "admin").await;
+            wire.until("PING", "PONG").await;
+            wires.push(wire);
+        }
+        let command = encode(&[b"SET", b"k", &vec![b'v'; 8 << 20]]);
+        for wire in &mut wires {
+            wire.send(&command[..20_000]).await;
+        }
+        let mut replies: FuturesUnordered<_> = wires.iter_mut().map(Wire::next).collect();
+        let is_refusal = |reply: &str| reply.starts_with("-OOM") && reply.contains("with TLS");
+        while !is_refusal(&replies.next().await.expect("a refusal").unwrap()) {}
     });
 }
 

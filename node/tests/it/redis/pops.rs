@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use kelp_raft::LogIndex;
+
 use super::*;
 use crate::cluster::{eventually, runtime, wait_until};
 use crate::held_syncs::HeldSyncs;
@@ -210,5 +212,33 @@ fn a_client_that_only_closes_its_side_gets_the_element_and_one_that_is_gone_does
         drop(held);
         other.check("SET after 1", "OK").await;
         other.until("LRANGE l 0 -1", "[\"b\"]").await;
+    });
+}
+
+#[test]
+fn an_element_returns_if_its_client_has_closed_while_the_node_did_not_run() {
+    let mut cluster = TestCluster::start(1);
+    let executor = cluster.restart_holdable(0);
+    runtime().block_on(async {
+        let node = &cluster.nodes[0];
+        let (mut other, mut gone) = (Wire::open(&node.resp).await, Wire::open(&node.resp).await);
+        other.until("CONFIG SET maxmemory 0", "OK").await;
+        other.check("RPUSH l a b", ":2").await;
+        executor.hold_apply();
+        gone.start("LPOP l").await;
+        let committed = eventually(async || {
+            let report = cluster.report(0).await.ok()?;
+            (report.committed > report.applied).then_some(report.committed)
+        })
+        .await;
+        // The outcome of the pop and the end of the input then both wait for the connection's task.
+        let paused = node.pause_tasks();
+        drop(gone);
+        executor.release();
+        let applied = || node.raft().state().view().applied().unwrap();
+        eventually(async || (applied().map(LogIndex::get) >= committed).then_some(())).await;
+        drop(paused);
+        other.check("SET after 1", "OK").await;
+        other.until("LRANGE l 0 -1", "[\"a\" \"b\"]").await;
     });
 }

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
 use super::reclaim::Accounts;
@@ -43,6 +43,12 @@ const FULL_READS_DIVISOR: usize = 4;
 /// the timeouts of Redis clients.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// The wait for a long read's turn: the longest deadline of a request.
+const LONG_READ_WAIT_MAX: Duration = Duration::from_mins(1);
+
+/// What TLS buffers for a connection that has stopped reading: one record, encrypted and decrypted.
+const TLS_INPUT_BYTES: usize = 40 << 10;
+
 /// How often the first waiter tries again: about the time to send a large reply.
 const RETRY_PAUSE: Duration = Duration::from_millis(2);
 
@@ -65,6 +71,9 @@ struct Shared {
     /// Held by the first of those that wait for a reservation.
     queue: Mutex<()>,
     long_reads: Semaphore,
+    /// The TLS connections whose input may wait for memory. Their buffers count towards no share,
+    /// because the requests that wait would then keep each other from ever getting theirs.
+    tls_waiters: Arc<Semaphore>,
     accounts: Accounts,
 }
 
@@ -93,6 +102,7 @@ impl Budget {
             shortage: AtomicUsize::new(0),
             queue: Mutex::new(()),
             long_reads: Semaphore::new(plan.long_read_count()),
+            tls_waiters: Arc::new(Semaphore::new(plan.input / TLS_INPUT_BYTES)),
             accounts: Accounts::default(),
         }))
     }
@@ -180,9 +190,14 @@ impl Budget {
         share
     }
 
-    /// Waits until a long read may run. It is refused only if the wait is long and memory is the
-    /// cause; reads that wait for the processor keep their order.
+    /// Waits until a long read may run. It is refused early only if memory is the cause of the
+    /// wait; reads that wait for the processor or the disk keep their order.
     pub(crate) async fn long_read_permit(&self) -> Option<SemaphorePermit<'_>> {
+        let permit = self.long_read_permit_unless_short();
+        timeout(LONG_READ_WAIT_MAX, permit).await.ok().flatten()
+    }
+
+    async fn long_read_permit_unless_short(&self) -> Option<SemaphorePermit<'_>> {
         let mut permit = pin!(self.0.long_reads.acquire());
         loop {
             match timeout(WAIT_MAX, permit.as_mut()).await {
@@ -194,6 +209,11 @@ impl Budget {
                 }
             }
         }
+    }
+
+    /// Lets the input of one more TLS connection wait for memory, unless too many do.
+    pub(super) fn tls_wait_permit(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.0.tls_waiters).try_acquire_owned().ok()
     }
 
     /// Notes that a request lacks `bytes` of this budget.
@@ -336,17 +356,19 @@ pub(super) mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_long_read_is_refused_only_behind_one_that_waits_for_memory() {
+    async fn a_long_read_is_refused_early_only_behind_one_that_waits_for_memory() {
         let budget = smallest();
         let _running = budget.long_read_permit().await.unwrap();
-        let waited = timeout(10 * WAIT_MAX, budget.long_read_permit()).await;
-        assert!(waited.is_err(), "it keeps waiting");
+        let started = Instant::now();
+        assert!(budget.long_read_permit().await.is_none());
+        assert_eq!(started.elapsed(), LONG_READ_WAIT_MAX);
         let lacking = async {
             sleep(WAIT_MAX / 2).await;
             budget.reserve(usize::MAX).await
         };
         let (permit, _) = tokio::join!(budget.long_read_permit(), lacking);
         assert!(permit.is_none());
+        assert!(started.elapsed() < LONG_READ_WAIT_MAX + 2 * WAIT_MAX);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::security::tls::PortStream;
 pub(crate) struct Caller {
     address: SocketAddr,
     name: Option<String>,
+    is_tls: bool,
 }
 
 impl Caller {
@@ -19,6 +20,7 @@ impl Caller {
         Self {
             address,
             name: None,
+            is_tls: false,
         }
     }
 
@@ -31,6 +33,7 @@ impl Caller {
         });
         Self {
             name,
+            is_tls: stream.is_tls(),
             ..Self::at(address)
         }
     }
@@ -39,6 +42,10 @@ impl Caller {
 impl Caller {
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    pub(crate) fn is_tls(&self) -> bool {
+        self.is_tls
     }
 }
 
@@ -58,10 +65,7 @@ mod tests {
     #[test]
     fn a_caller_has_an_address_and_perhaps_a_name() {
         let address = SocketAddr::from(([10, 0, 0, 4], 5_000));
-        let mut caller = Caller {
-            address,
-            name: None,
-        };
+        let mut caller = Caller::at(address);
         assert_eq!(caller.to_string(), "10.0.0.4:5000");
         caller.name = Some("app".to_owned());
         assert_eq!(caller.to_string(), "app at 10.0.0.4:5000");

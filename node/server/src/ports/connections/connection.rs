@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::{Buf, BytesMut};
 use kelp_raft::{ReadError, StateView};
 use kelp_seams::Monotonic;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::PortContext;
 use super::backlog::Backlog;
@@ -70,6 +71,10 @@ pub(crate) trait ProtocolSession {
     /// How much of the output may be written now. With 0, it is asked again at the next tick.
     fn sendable_bytes_max(&self) -> usize {
         usize::MAX
+    }
+    /// Whether the output may hold a reply that must not be written to a client that has closed.
+    fn needs_open_client(&self) -> bool {
+        false
     }
     /// Called when the socket has taken this much of the output.
     fn output_sent(&mut self, _bytes: usize) {}
@@ -161,6 +166,8 @@ enum Event {
     StopAsked,
     /// The access table has changed, or the gate has a verdict.
     Access,
+    /// Its input has no memory, and may not wait for it.
+    CannotWait,
 }
 
 struct Connection<D> {
@@ -174,6 +181,8 @@ struct Connection<D> {
     input_share: InputShare,
     /// Which input waits for memory, and since when.
     starved: Option<(memory::Starved, Monotonic)>,
+    /// Held while that is so on a connection with TLS.
+    tls_wait_permit: Option<OwnedSemaphorePermit>,
     account: Account,
     /// The bytes that follow `input`.
     backlog: Backlog,
@@ -199,6 +208,7 @@ impl<D: ProtocolSession> Connection<D> {
             large_input_bytes: 0,
             input_share: InputShare::new(&port.budget, !backlog.is_allowed()),
             starved: None,
+            tls_wait_permit: None,
             account: Account::open(&port.budget, session.mailbox()),
             session,
             port,
@@ -239,6 +249,9 @@ impl<D: ProtocolSession> Connection<D> {
                 self.input_came();
             }
             Event::RoundEnded(result) => self.session.end_round(result),
+            Event::CannotWait => {
+                self.close_for_memory("too many connections with TLS wait for memory");
+            }
             Event::Tick => self.check_times(),
             Event::StopAsked => {
                 self.draining = true;

@@ -7,6 +7,7 @@ use kelp_redis::{Error, Outcome, Reply, Result};
 
 use super::RedisContext;
 use super::execute::{Call, Executed};
+use super::session::REPLY_TIME_MAX;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
 
@@ -26,7 +27,10 @@ impl RedisContext {
             return Ok(outcome);
         }
         let busy = || shortage_error(Shortage::Busy);
-        let _permit = budget.long_read_permit().await.ok_or_else(busy)?;
+        let time_max = self.outage.time_max(REPLY_TIME_MAX);
+        let permit = tokio::time::timeout(time_max, budget.long_read_permit()).await;
+        let late = |_| Error::of("TRYAGAIN this node is busy with long reads; not executed");
+        let _permit = permit.map_err(late)?.ok_or_else(busy)?;
         let limit = ReadLimit::long(budget);
         let Some(outcome) = self.on_disk(move || trial(limit)).await? else {
             budget.memory().count_refusal();

@@ -190,6 +190,10 @@ impl ProtocolSession for Session {
         self.probed_bytes_max()
     }
 
+    fn needs_open_client(&self) -> bool {
+        !self.slots.undelivered.is_empty()
+    }
+
     fn output_sent(&mut self, bytes: usize) {
         self.note_sent(bytes);
     }

@@ -59,6 +59,18 @@ impl<D: ProtocolSession> Connection<D> {
         reading
     }
 
+    /// Whether the input may wait for memory, if it lacks any. Without TLS, the kernel buffers it.
+    pub(super) fn may_wait(&mut self) -> bool {
+        if self.starved.is_none() || !self.session.caller().is_tls() {
+            self.tls_wait_permit = None;
+            return true;
+        }
+        if self.tls_wait_permit.is_none() {
+            self.tls_wait_permit = self.port.budget.tls_wait_permit();
+        }
+        self.tls_wait_permit.is_some()
+    }
+
     /// Whether a request waits for memory, and not for its client.
     pub(super) fn is_request_starved(&self) -> bool {
         matches!(self.starved, Some((Starved::Request, _)))
@@ -161,7 +173,7 @@ impl<D: ProtocolSession> Connection<D> {
         }
     }
 
-    fn close_for_memory(&mut self, reason: &'static str) {
+    pub(super) fn close_for_memory(&mut self, reason: &'static str) {
         let bytes = self.session.memory_use().reported() + self.input_share.bytes();
         let client = self.session.caller();
         tracing::warn!(%client, bytes, reason, "closing a connection for lack of memory");

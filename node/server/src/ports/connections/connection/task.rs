@@ -7,7 +7,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -42,6 +42,9 @@ const ROUND_PAUSE: Duration = Duration::from_millis(20);
 /// Events after which other tasks get a turn. One pass may answer a megabyte of pipelined commands.
 const PASSES_MAX: usize = 8;
 
+/// The reads before a reply that needs an open client: one for last commands, one for the end.
+const LATE_READS_MAX: usize = 2;
+
 type Round = BoxFuture<'static, Result<StateView, ReadError>>;
 
 /// Serves one connection until it ends; `stop` asks it to answer what is in flight and close.
@@ -60,6 +63,7 @@ where
         stream,
         connection: Connection::new(port, session, unauthenticated),
         round: None,
+        has_yielded: false,
         tick: tokio::time::interval(TICK),
     };
     task.tick
@@ -89,12 +93,17 @@ struct Task<S, D> {
     connection: Connection<D>,
     round: Option<Round>,
     tick: Interval,
+    /// Whether `poll_late_input` has yielded and not read yet.
+    has_yielded: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
     /// Handles events until there is none.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<End>> {
         for _ in 0..PASSES_MAX {
+            if self.connection.session.needs_open_client() {
+                ready!(self.poll_late_input(context))?;
+            }
             let has_sent = self.send(context)?;
             let connection = &mut self.connection;
             if has_sent && connection.has_work_left() {
@@ -123,6 +132,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
         }
         context.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// Reads what has arrived while a reply was made, which may be the end of the input.
+    ///
+    /// A socket whose client has closed still accepts a write. The runtime knows of that close only
+    /// once it has polled its sockets, which it does before it resumes a task that yields.
+    fn poll_late_input(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.connection.input_ended || !self.connection.wants_output() {
+            return Poll::Ready(Ok(()));
+        }
+        if !std::mem::replace(&mut self.has_yielded, true) {
+            ready!(pin!(tokio::task::yield_now()).poll(context));
+        }
+        self.has_yielded = false;
+        for _ in 0..LATE_READS_MAX {
+            match self.poll_receive(context)? {
+                Poll::Ready(event) => self.connection.handle(event),
+                Poll::Pending => break,
+            }
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Input comes last: the other events only finish what earlier input has started.
@@ -189,6 +219,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Event>> {
         let was_timed = self.connection.is_timed();
         let reading = self.connection.prepare_reading();
+        if !self.connection.may_wait() {
+            return Poll::Ready(Ok(Event::CannotWait));
+        }
         if !was_timed && self.connection.is_timed() {
             // It has begun to wait for memory, and the next poll starts the timer for that.
             context.waker().wake_by_ref();
