@@ -139,12 +139,10 @@ fn half_sent_requests_are_closed_with_a_reason_when_others_need_their_memory() {
 
 #[test]
 fn only_so_many_tls_connections_wait_for_memory_with_their_buffers() {
-    let options = ClusterOptions {
-        memory_bytes: Some(256 << 20),
-        logins: true,
-        ..ClusterOptions::default()
-    };
-    let cluster = TestCluster::start_with(1, options);
+    let cluster = TestCluster::configured(1, |options| {
+        options.memory_bytes = Some(256 << 20);
+        options.logins = true;
+    });
     cluster.wait_for_leader();
     runtime().block_on(async {
         // The share for input allows 460 of them.

@@ -236,7 +236,7 @@ fn an_element_returns_if_its_client_has_closed_while_the_node_did_not_run() {
         drop(gone);
         executor.release();
         let applied = || node.raft().state().view().applied().unwrap();
-        eventually(async || (applied().map(LogIndex::get) >= committed).then_some(())).await;
+        wait_until(async || applied().map(LogIndex::get) >= committed).await;
         drop(paused);
         other.check("SET after 1", "OK").await;
         other.until("LRANGE l 0 -1", "[\"a\" \"b\"]").await;
