@@ -143,7 +143,6 @@ fn only_so_many_tls_connections_wait_for_memory_with_their_buffers() {
         options.memory_bytes = Some(256 << 20);
         options.logins = true;
     });
-    cluster.wait_for_leader();
     runtime().block_on(async {
         // The share for input allows 460 of them.
         let mut wires = Vec::new();
