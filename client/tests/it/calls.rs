@@ -5,7 +5,7 @@ use std::time::Duration;
 use kelp_client::{Client, ClientError, Consistency, Executed, RequestOptions};
 use kelp_wire::{Opcode, Response, ResponseFields, Revision, SessionToken, Status};
 
-use crate::network::{Asked, Network, Peer, builder, client};
+use crate::network::{Asked, Network, Peer, builder, one_node};
 
 const TOKEN: SessionToken = SessionToken { index: 9, epoch: 1 };
 
@@ -14,9 +14,7 @@ async fn call<T>(
     call: impl AsyncFnOnce(Client) -> T,
     script: impl AsyncFnOnce(&mut Peer, Asked),
 ) -> T {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let client = client(&network, &["a:1"]);
+    let (client, mut node) = one_node();
     let node = async {
         let mut peer = node.accept().await;
         let asked = peer.next().await;
@@ -38,6 +36,14 @@ async fn respond(peer: &mut Peer, asked: &Asked, status: Status, value: &[u8]) {
         ..Response::new(asked.id, asked.opcode, status)
     };
     peer.send(&response).await;
+}
+
+/// Runs one call that the node answers with this status and value.
+async fn answered<T>(status: Status, value: &[u8], run: impl AsyncFnOnce(Client) -> T) -> T {
+    call(run, async |peer, asked| {
+        respond(peer, &asked, status, value).await;
+    })
+    .await
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,10 +69,9 @@ async fn put_returns_its_revision() {
 
 #[tokio::test(start_paused = true)]
 async fn get_returns_value_and_revision() {
-    let record = call(
-        async |client| client.get("colour").await,
-        async |peer, asked| respond(peer, &asked, Status::Ok, b"green").await,
-    )
+    let record = answered(Status::Ok, b"green", async |client| {
+        client.get("colour").await
+    })
     .await
     .unwrap()
     .unwrap();
@@ -76,10 +81,9 @@ async fn get_returns_value_and_revision() {
 
 #[tokio::test(start_paused = true)]
 async fn get_of_an_absent_key_is_none() {
-    let record = call(
-        async |client| client.get("colour").await,
-        async |peer, asked| respond(peer, &asked, Status::NotFound, b"").await,
-    )
+    let record = answered(Status::NotFound, b"", async |client| {
+        client.get("colour").await
+    })
     .await;
     assert_eq!(record, Ok(None));
 }
@@ -87,29 +91,18 @@ async fn get_of_an_absent_key_is_none() {
 #[tokio::test(start_paused = true)]
 async fn delete_says_whether_the_key_existed() {
     for (status, existed) in [(Status::Ok, true), (Status::NotFound, false)] {
-        let deleted = call(
-            async |client| client.delete("colour").await,
-            async |peer, asked| respond(peer, &asked, status, b"").await,
-        )
-        .await
-        .unwrap();
+        let deleted = answered(status, b"", async |client| client.delete("colour").await)
+            .await
+            .unwrap();
         assert_eq!(deleted.existed, existed);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn echo_and_status_return_the_value() {
-    let echoed = call(
-        async |client| client.echo("hi").await,
-        async |peer, asked| respond(peer, &asked, Status::Ok, b"hi").await,
-    )
-    .await;
+    let echoed = answered(Status::Ok, b"hi", async |client| client.echo("hi").await).await;
     assert_eq!(echoed.unwrap(), "hi");
-    let status = call(
-        async |client| client.status().await,
-        async |peer, asked| respond(peer, &asked, Status::Ok, b"{}").await,
-    )
-    .await;
+    let status = answered(Status::Ok, b"{}", async |client| client.status().await).await;
     assert_eq!(status.unwrap(), "{}");
 }
 
@@ -187,9 +180,7 @@ async fn reply_that_does_not_fit_says_what_was_executed() {
 
 #[tokio::test(start_paused = true)]
 async fn request_over_a_limit_is_not_sent() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let client = client(&network, &["a:1"]);
+    let (client, mut node) = one_node();
     let (error, _peer) = tokio::join!(client.put("", "v"), node.accept());
     assert!(matches!(error, Err(ClientError::Invalid(_))), "{error:?}");
 }

@@ -172,8 +172,7 @@ async fn last_handle_closes_the_connection() {
     drop(connection);
     let pending = twin.try_start(&get(b"k"), soon()).unwrap().unwrap();
     drop(twin);
-    let asked = peer.next().await;
-    peer.answer(&asked, b"still answered").await;
+    peer.answer_next(b"still answered").await;
     assert_eq!(pending.await.unwrap().value, &b"still answered"[..]);
     assert_eq!(peer.next_or_end().await, None);
 }
@@ -205,8 +204,7 @@ async fn large_values_come_back_whole() {
         let asked = peer.next().await;
         let value: Vec<u8> = (0..3_000_000_u32).map(|n| n.to_le_bytes()[0]).collect();
         peer.answer(&asked, &value).await;
-        let asked = peer.next().await;
-        peer.answer(&asked, b"small").await;
+        peer.answer_next(b"small").await;
     });
     let reply = connection.call(&get(b"k"), soon()).await.unwrap();
     assert_eq!(reply.value.len(), 3_000_000);

@@ -5,21 +5,12 @@ use kelp_wire::{Opcode, Status};
 
 use crate::network::{Asked, Network, Node, Peer, builder};
 
-/// Two nodes, of which the first has opened a session, and taken a write that it did not answer.
-struct Fixture {
-    client: Client,
-    a: Node,
-    b: Node,
-}
-
-impl Fixture {
-    fn new() -> Self {
-        let network = Network::new();
-        let (a, b) = (network.node("a:1"), network.node("b:1"));
-        let builder = builder(&network, &["a:1", "b:1"]).exactly_once(true);
-        let client = builder.build().expect("endpoints are sound");
-        Self { client, a, b }
-    }
+/// A client with sessions, and its two nodes.
+fn with_sessions() -> (Client, Node, Node) {
+    let network = Network::new();
+    let builder = builder(&network, &["a:1", "b:1"]).exactly_once(true);
+    let client = builder.build().expect("endpoints are sound");
+    (client, network.node("a:1"), network.node("b:1"))
 }
 
 async fn open_session(peer: &mut Peer) {
@@ -37,11 +28,7 @@ fn number(asked: &Asked) -> &str {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_without_answer_goes_to_the_next_node_under_its_number() {
-    let Fixture {
-        client,
-        mut a,
-        mut b,
-    } = Fixture::new();
+    let (client, mut a, mut b) = with_sessions();
     let nodes = async {
         let mut first = a.accept().await;
         open_session(&mut first).await;
@@ -71,11 +58,7 @@ async fn a_write_without_answer_goes_to_the_next_node_under_its_number() {
 #[tokio::test(start_paused = true)]
 async fn outcome_stays_unknown_until_a_node_reports_it() {
     for last_word in [Status::NoLeader, Status::Refused, Status::SessionExpired] {
-        let Fixture {
-            client,
-            mut a,
-            mut b,
-        } = Fixture::new();
+        let (client, mut a, mut b) = with_sessions();
         let nodes = async {
             let mut first = a.accept().await;
             open_session(&mut first).await;
@@ -100,15 +83,13 @@ async fn outcome_stays_unknown_until_a_node_reports_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_session_is_followed_by_a_new_one() {
-    let Fixture { client, mut a, .. } = Fixture::new();
+    let (client, mut a, _) = with_sessions();
     let node = async {
         let mut peer = a.accept().await;
         open_session(&mut peer).await;
-        let asked = peer.next().await;
-        peer.refuse(&asked, Status::SessionExpired).await;
+        peer.refuse_next(Status::SessionExpired).await;
         open_session(&mut peer).await;
-        let asked = peer.next().await;
-        peer.answer(&asked, b"").await;
+        peer.answer_next(b"").await;
         peer
     };
     let (written, _peer) = tokio::join!(client.put("k", "v"), node);

@@ -7,7 +7,7 @@ use kelp_client::{ClientError, Executed};
 use kelp_wire::{Opcode, RequestId, ResponseFields, Status, encode_error};
 use tokio::time::Instant;
 
-use crate::network::{Network, builder, client};
+use crate::network::{Network, builder, client, one_node, two_nodes};
 
 #[tokio::test(start_paused = true)]
 async fn unreachable_endpoint_is_passed_over() {
@@ -24,17 +24,11 @@ async fn unreachable_endpoint_is_passed_over() {
 #[tokio::test(start_paused = true)]
 async fn surely_unexecuted_write_goes_to_the_next_node() {
     for status in [Status::NoLeader, Status::Unavailable] {
-        let network = Network::new();
-        let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-        let client = client(&network, &["a:1", "b:1"]);
+        let (client, mut a, mut b) = two_nodes();
         let start = Instant::now();
         let nodes = async {
-            let mut first = a.accept().await;
-            let asked = first.next().await;
-            first.refuse(&asked, status).await;
-            let mut second = b.accept().await;
-            let asked = second.next().await;
-            second.answer(&asked, b"").await;
+            let first = a.refuse_first(status).await;
+            let second = b.answer_first(b"").await;
             (first, second)
         };
         let (written, _peers) = tokio::join!(client.put("k", "v"), nodes);
@@ -50,12 +44,9 @@ async fn surely_unexecuted_write_goes_to_the_next_node() {
 #[tokio::test(start_paused = true)]
 async fn only_a_stop_notice_sends_an_unanswered_write_to_the_next_node() {
     for status in [Status::Unavailable, Status::BadRequest] {
-        let network = Network::new();
-        let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-        let client = client(&network, &["a:1", "b:1"]);
+        let (client, mut a, mut b) = two_nodes();
         let nodes = async {
-            let mut first = a.accept().await;
-            first.next().await;
+            let mut first = a.ignore_first().await;
             let (mut last, fields) = (BytesMut::new(), ResponseFields::default());
             let id = RequestId::new(0);
             encode_error(&mut last, id, Opcode::UNKNOWN, status, &fields, "");
@@ -78,17 +69,14 @@ async fn only_a_stop_notice_sends_an_unanswered_write_to_the_next_node() {
 
 #[tokio::test(start_paused = true)]
 async fn overloaded_node_is_asked_again_when_it_said() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let start = Instant::now();
     let node = async {
         let mut peer = a.accept().await;
         let asked = peer.next().await;
         let pause = Some(Duration::from_millis(100));
         peer.refuse_for(&asked, Status::Overloaded, pause).await;
-        let asked = peer.next().await;
-        peer.answer(&asked, b"").await;
+        peer.answer_next(b"").await;
         peer
     };
     let (written, _peer) = tokio::join!(client.put("k", "v"), node);
@@ -100,13 +88,9 @@ async fn overloaded_node_is_asked_again_when_it_said() {
 
 #[tokio::test(start_paused = true)]
 async fn write_whose_outcome_is_unknown_is_never_repeated() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let node = async {
-        let mut peer = a.accept().await;
-        peer.next().await;
-        drop(peer);
+        drop(a.ignore_first().await);
     };
     let (written, ()) = tokio::join!(client.put("k", "v"), node);
     let error = written.unwrap_err();
@@ -120,17 +104,10 @@ async fn write_whose_outcome_is_unknown_is_never_repeated() {
 
 #[tokio::test(start_paused = true)]
 async fn read_is_repeated_after_a_lost_connection() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let nodes = async {
-        let mut peer = a.accept().await;
-        peer.next().await;
-        drop(peer);
-        let mut peer = b.accept().await;
-        let asked = peer.next().await;
-        peer.answer(&asked, b"v").await;
-        peer
+        drop(a.ignore_first().await);
+        b.answer_first(b"v").await
     };
     let (record, _peer) = tokio::join!(client.get("k"), nodes);
     assert_eq!(record.unwrap().unwrap().value, "v");
@@ -138,17 +115,13 @@ async fn read_is_repeated_after_a_lost_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_read_moves_on_after_its_attempt_and_the_node_is_left() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let start = Instant::now();
     let nodes = async {
-        let mut slow = a.accept().await;
-        slow.next().await;
+        let slow = a.ignore_first().await;
         let mut peer = b.accept().await;
         for _ in 0..2 {
-            let asked = peer.next().await;
-            peer.answer(&asked, b"v").await;
+            peer.answer_next(b"v").await;
         }
         (slow, peer)
     };
@@ -167,15 +140,10 @@ async fn slow_read_moves_on_after_its_attempt_and_the_node_is_left() {
 
 #[tokio::test(start_paused = true)]
 async fn node_that_fell_silent_is_left_after_one_failed_write() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let nodes = async {
-        let mut silent = a.accept().await;
-        silent.next().await;
-        let mut peer = b.accept().await;
-        let asked = peer.next().await;
-        peer.answer(&asked, b"").await;
+        let silent = a.ignore_first().await;
+        let peer = b.answer_first(b"").await;
         (silent, peer)
     };
     let calls = async {
@@ -188,14 +156,10 @@ async fn node_that_fell_silent_is_left_after_one_failed_write() {
 
 #[tokio::test(start_paused = true)]
 async fn restarted_node_is_found_again() {
-    let network = Network::new();
-    let mut a = network.node("a:1");
-    let client = client(&network, &["a:1"]);
+    let (client, mut a) = one_node();
     let node = async {
         for _ in 0..2 {
-            let mut peer = a.accept().await;
-            let asked = peer.next().await;
-            peer.answer(&asked, b"").await;
+            let _peer = a.answer_first(b"").await;
         }
     };
     let calls = async {
@@ -241,17 +205,10 @@ async fn fail_fast_client_does_not_wait_for_a_node() {
 
 #[tokio::test(start_paused = true)]
 async fn unknown_outcome_of_a_read_is_tried_again() {
-    let network = Network::new();
-    let mut a = network.node("a:1");
-    let client = client(&network, &["a:1"]);
+    let (client, mut a) = one_node();
     let node = async {
-        let mut peer = a.accept().await;
-        let asked = peer.next().await;
-        peer.refuse(&asked, Status::OutcomeUnknown).await;
-        let mut peer = a.accept().await;
-        let asked = peer.next().await;
-        peer.answer(&asked, b"v").await;
-        peer
+        let _peer = a.refuse_first(Status::OutcomeUnknown).await;
+        a.answer_first(b"v").await
     };
     let (record, _peer) = tokio::join!(client.get("k"), node);
     assert_eq!(record.unwrap().unwrap().value, "v");
@@ -272,9 +229,7 @@ async fn wrong_cluster_is_a_permanent_refusal() {
 
 #[tokio::test(start_paused = true)]
 async fn many_callers_share_one_dial() {
-    let network = Network::new();
-    let mut a = network.node("a:1");
-    let client = client(&network, &["a:1"]);
+    let (client, mut a) = one_node();
     let node = async {
         let peer = a.accept().await;
         tokio::spawn(peer.answer_with_keys());
@@ -295,22 +250,16 @@ async fn many_callers_share_one_dial() {
 
 #[tokio::test(start_paused = true)]
 async fn cluster_without_leader_is_not_redialled_on_each_retry() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let nodes = async {
-        let mut first = a.accept().await;
-        let asked = first.next().await;
-        first.refuse(&asked, Status::NoLeader).await;
+        let mut first = a.refuse_first(Status::NoLeader).await;
         let mut second = b.accept().await;
         for turn in 0..5 {
             let peer = [&mut second, &mut first].into_iter().nth(turn % 2);
             let peer = peer.expect("there are two");
-            let asked = peer.next().await;
-            peer.refuse(&asked, Status::NoLeader).await;
+            peer.refuse_next(Status::NoLeader).await;
         }
-        let asked = first.next().await;
-        first.answer(&asked, b"").await;
+        first.answer_next(b"").await;
         (first, second)
     };
     let (written, _peers) = tokio::join!(client.put("k", "v"), nodes);
@@ -326,8 +275,7 @@ async fn refusal_is_reported_rather_than_a_connect_error() {
     let refuse_all = async {
         let mut peer = a.accept().await;
         loop {
-            let asked = peer.next().await;
-            peer.refuse(&asked, Status::NoLeader).await;
+            peer.refuse_next(Status::NoLeader).await;
         }
     };
     let error = tokio::select! {
@@ -369,23 +317,15 @@ async fn a_refused_write_is_not_tried_again_when_there_is_no_time_for_an_answer(
 
 #[tokio::test(start_paused = true)]
 async fn connection_set_aside_too_long_is_not_reused() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let client = client(&network, &["a:1", "b:1"]);
+    let (client, mut a, mut b) = two_nodes();
     let nodes = async {
-        let mut first = a.accept().await;
-        let asked = first.next().await;
-        first.refuse(&asked, Status::NoLeader).await;
+        let first = a.refuse_first(Status::NoLeader).await;
         let mut second = b.accept().await;
         for _ in 0..2 {
-            let asked = second.next().await;
-            second.answer(&asked, b"").await;
+            second.answer_next(b"").await;
         }
-        let asked = second.next().await;
-        second.refuse(&asked, Status::NoLeader).await;
-        let mut again = a.accept().await;
-        let asked = again.next().await;
-        again.answer(&asked, b"").await;
+        second.refuse_next(Status::NoLeader).await;
+        let again = a.answer_first(b"").await;
         (first, second, again)
     };
     let calls = async {

@@ -5,16 +5,30 @@ use std::time::Duration;
 use kelp_client::{CloseReason, ConnectError, Connection, ConnectionOptions, Login};
 use kelp_wire::{ClusterId, NodeId, Opcode, Response, Status};
 
-use crate::network::{CLUSTER, Network, soon, within};
+use crate::network::{Asked, CLUSTER, Network, Peer, soon, within};
 
 async fn open(network: &Network, options: &ConnectionOptions) -> Result<Connection, ConnectError> {
     Connection::open(network, "a:1", options, soon()).await
 }
 
-#[tokio::test(start_paused = true)]
-async fn hello_carries_cluster_and_login() {
+/// Opens a connection to a node that answers the hello as `script` says.
+async fn open_to(
+    options: &ConnectionOptions,
+    script: impl AsyncFnOnce(&mut Peer, Asked),
+) -> Result<Connection, ConnectError> {
     let network = Network::new();
     let mut node = network.node("a:1");
+    let node = async {
+        let mut peer = node.accept_raw().await;
+        let hello = peer.next().await;
+        script(&mut peer, hello).await;
+        peer
+    };
+    tokio::join!(open(&network, options), node).0
+}
+
+#[tokio::test(start_paused = true)]
+async fn hello_carries_cluster_and_login() {
     let options = ConnectionOptions {
         cluster: Some(CLUSTER),
         login: Some(Login {
@@ -23,34 +37,24 @@ async fn hello_carries_cluster_and_login() {
         }),
         ..ConnectionOptions::default()
     };
-    let script = async {
-        let mut peer = node.accept_raw().await;
-        let hello = peer.next().await;
+    let opened = open_to(&options, async |peer, hello| {
         assert_eq!(hello.opcode, Opcode::Hello);
         assert!(hello.text.contains("ann"), "{}", hello.text);
         assert!(hello.text.contains("cececece"), "{}", hello.text);
         peer.accept_hello(&hello, CLUSTER).await;
-        peer
-    };
-    let (connection, _peer) = tokio::join!(open(&network, &options), script);
-    let connection = connection.unwrap();
+    });
+    let connection = opened.await.unwrap();
     assert_eq!(connection.hello().node, NodeId::new(1));
     assert_eq!(connection.address(), "a:1");
 }
 
 #[tokio::test(start_paused = true)]
 async fn refusal_carries_the_message_of_the_node() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let script = async {
-        let mut peer = node.accept_raw().await;
-        let hello = peer.next().await;
-        peer.refuse(&hello, Status::Refused).await;
-        peer
-    };
     let options = ConnectionOptions::default();
-    let (connection, _peer) = tokio::join!(open(&network, &options), script);
-    let error = connection.unwrap_err();
+    let opened = open_to(&options, async |peer, hello| {
+        peer.refuse(&hello, Status::Refused).await;
+    });
+    let error = opened.await.unwrap_err();
     assert_eq!(error.to_string(), "a:1 refused, refused: as scripted");
 }
 
@@ -72,22 +76,15 @@ async fn node_of_another_cluster_is_refused_by_the_client_too() {
 
 #[tokio::test(start_paused = true)]
 async fn unknown_version_is_refused() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let script = async {
-        let mut peer = node.accept_raw().await;
-        let hello = peer.next().await;
-        let value = [9; 23];
+    let options = ConnectionOptions::default();
+    let opened = open_to(&options, async |peer, hello| {
         let response = Response {
-            value: &value,
+            value: &[9; 23],
             ..Response::new(hello.id, Opcode::Hello, Status::Ok)
         };
         peer.send(&response).await;
-        peer
-    };
-    let options = ConnectionOptions::default();
-    let (connection, _peer) = tokio::join!(open(&network, &options), script);
-    let error = connection.unwrap_err().to_string();
+    });
+    let error = opened.await.unwrap_err().to_string();
     assert!(error.contains("version 9"), "{error}");
 }
 

@@ -89,8 +89,7 @@ async fn abandoned_request_keeps_its_place_until_answered() {
     let asked = peer.next().await;
     let node = async {
         peer.answer(&asked, b"too late").await;
-        let next = peer.next().await;
-        peer.answer(&next, b"in time").await;
+        peer.answer_next(b"in time").await;
     };
     let request = get(b"next");
     let (reply, ()) = tokio::join!(connection.call(&request, soon()), node);
@@ -109,8 +108,7 @@ async fn dropped_waiter_passes_its_turn_on() {
     let mut patient = Box::pin(connection.call(&third, soon()));
     assert!(futures_util::poll!(&mut impatient).is_pending());
     assert!(futures_util::poll!(&mut patient).is_pending());
-    let asked = peer.next().await;
-    peer.answer(&asked, b"").await;
+    peer.answer_next(b"").await;
     held.await.unwrap();
     drop(impatient);
     let node = async {

@@ -25,8 +25,7 @@ fn client_and_node() -> (Client, Node) {
 
 async fn refuse_login(node: &mut Node) {
     let mut peer = node.accept_raw().await;
-    let hello = peer.next().await;
-    peer.refuse(&hello, Status::Refused).await;
+    peer.refuse_next(Status::Refused).await;
 }
 
 fn is_refused(error: &ClientError) -> bool {
@@ -78,9 +77,7 @@ async fn a_login_may_take_longer_than_connecting() {
 async fn a_write_in_flight_when_the_user_is_removed_has_an_unknown_outcome() {
     let (client, mut node) = client_and_node();
     let script = async {
-        let mut peer = node.accept().await;
-        let session = peer.next().await;
-        peer.answer(&session, b"").await;
+        let mut peer = node.answer_first(b"").await;
         peer.next().await;
         drop(peer);
         refuse_login(&mut node).await;

@@ -191,6 +191,27 @@ impl Node {
         Ok(peer)
     }
 
+    /// The next connection, after its first request was answered with `value`.
+    pub(crate) async fn answer_first(&mut self, value: &[u8]) -> Peer {
+        let mut peer = self.accept().await;
+        peer.answer_next(value).await;
+        peer
+    }
+
+    /// The next connection, after its first request was refused.
+    pub(crate) async fn refuse_first(&mut self, status: Status) -> Peer {
+        let mut peer = self.accept().await;
+        peer.refuse_next(status).await;
+        peer
+    }
+
+    /// The next connection, after its first request was read and not answered.
+    pub(crate) async fn ignore_first(&mut self) -> Peer {
+        let mut peer = self.accept().await;
+        peer.next().await;
+        peer
+    }
+
     /// Whether no connection waits.
     pub(crate) fn is_idle(&mut self) -> bool {
         self.arrivals.try_recv().is_err()
@@ -333,6 +354,18 @@ impl Peer {
         self.send(&response).await;
     }
 
+    /// Answers the next request with `ok` and a value.
+    pub(crate) async fn answer_next(&mut self, value: &[u8]) {
+        let asked = self.next().await;
+        self.answer(&asked, value).await;
+    }
+
+    /// Refuses the next request.
+    pub(crate) async fn refuse_next(&mut self, status: Status) {
+        let asked = self.next().await;
+        self.refuse(&asked, status).await;
+    }
+
     pub(crate) async fn refuse(&mut self, asked: &Asked, status: Status) {
         self.refuse_for(asked, status, None).await;
     }
@@ -424,6 +457,19 @@ pub(crate) fn client(network: &Arc<Network>, endpoints: &[&str]) -> Client {
     builder(network, endpoints)
         .build()
         .expect("endpoints are sound")
+}
+
+/// A client, and its only node.
+pub(crate) fn one_node() -> (Client, Node) {
+    let network = Network::new();
+    (client(&network, &["a:1"]), network.node("a:1"))
+}
+
+/// A client, and its two nodes in the order in which it tries them.
+pub(crate) fn two_nodes() -> (Client, Node, Node) {
+    let network = Network::new();
+    let client = client(&network, &["a:1", "b:1"]);
+    (client, network.node("a:1"), network.node("b:1"))
 }
 
 /// A seed whose first number chooses endpoint 0.

@@ -5,7 +5,7 @@ use futures_util::TryStreamExt;
 use kelp_client::{ClientError, ScanOptions, ScanRange};
 use kelp_wire::{Response, Revision, ScanEntry, Status};
 
-use crate::network::{Asked, Network, Peer, client};
+use crate::network::{Asked, Network, Peer, client, one_node, two_nodes};
 
 fn page(keys: &[&str]) -> BytesMut {
     let mut page = BytesMut::new();
@@ -36,9 +36,8 @@ fn names(pages: &[kelp_client::ScanPage]) -> Vec<&[u8]> {
 
 #[tokio::test(start_paused = true)]
 async fn pages_follow_the_cursor_to_the_end() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let scan = client(&network, &["a:1"]).scan(ScanOptions {
+    let (client, mut node) = one_node();
+    let scan = client.scan(ScanOptions {
         range: ScanRange::Between {
             start: Bytes::from_static(b"a"),
             end: Some(Bytes::from_static(b"z")),
@@ -67,9 +66,8 @@ async fn pages_follow_the_cursor_to_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn limit_counts_over_all_pages() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let scan = client(&network, &["a:1"]).scan(ScanOptions {
+    let (client, mut node) = one_node();
+    let scan = client.scan(ScanOptions {
         range: ScanRange::Prefix(Bytes::from_static(b"p")),
         limit: Some(3),
         page_records_max: Some(2),
@@ -117,9 +115,8 @@ async fn limit_of_nothing_asks_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn lost_page_is_read_from_another_node() {
-    let network = Network::new();
-    let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
-    let scan = client(&network, &["a:1", "b:1"]).scan(ScanOptions::default());
+    let (client, mut a, mut b) = two_nodes();
+    let scan = client.scan(ScanOptions::default());
     let script = async {
         let mut peer = a.accept().await;
         let asked = peer.next().await;
@@ -139,9 +136,8 @@ async fn lost_page_is_read_from_another_node() {
 
 /// Answers the second page with `second`, and expects the scan to refuse it.
 async fn check_refused(second: &[u8], cursor: &str, expected: &str) {
-    let network = Network::new();
-    let mut node = network.node("a:1");
-    let mut scan = client(&network, &["a:1"]).scan(ScanOptions {
+    let (client, mut node) = one_node();
+    let mut scan = client.scan(ScanOptions {
         limit: Some(2),
         ..ScanOptions::default()
     });

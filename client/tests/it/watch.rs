@@ -5,15 +5,7 @@ use std::time::Duration;
 use kelp_client::{ClientError, WatchOptions};
 use tokio::time::{Instant, sleep};
 
-use crate::network::{Network, Node, Peer, client};
-
-/// Answers one request for changes, with none.
-async fn answer(node: &mut Node) -> Peer {
-    let mut peer = node.accept().await;
-    let asked = peer.next().await;
-    peer.answer(&asked, b"").await;
-    peer
-}
+use crate::network::{Network, client};
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
@@ -21,7 +13,7 @@ async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
     let network = Network::new();
     let mut node = network.node("a:1");
     let mut watch = client(&network, &["a:1"]).watch(WatchOptions::key("k"));
-    let (first, peer) = tokio::join!(watch.next(), answer(&mut node));
+    let (first, peer) = tokio::join!(watch.next(), node.answer_first(b""));
     let revision = first.unwrap().revision;
     assert_eq!(watch.revision(), Some(revision));
     drop((peer, node));
@@ -34,7 +26,7 @@ async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
     );
     let back = async {
         sleep(OUTAGE).await;
-        answer(&mut network.node("a:1")).await
+        network.node("a:1").answer_first(b"").await
     };
     let (next, _peer) = tokio::join!(watch.next(), back);
     next.unwrap();
