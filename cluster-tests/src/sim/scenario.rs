@@ -261,6 +261,14 @@ fn catch_up(world: &mut World, node: NodeId, deadline: Duration) -> Result<(), F
     })
 }
 
+/// Fails the run unless a node finds its data damaged, lost or different within `deadline`, and exits.
+fn demand_detection(world: &mut World, node: NodeId, deadline: Duration) -> Result<(), Failure> {
+    let has_exited = world.pass_until(deadline, |world| is_out(world, node))?;
+    demand(has_exited, || {
+        format!("node {node} has not noticed within {deadline:?} that its data is bad")
+    })
+}
+
 /// Runs until so many operations are acknowledged that the run is conclusive.
 fn reach_enough_load(world: &mut World, deadline: Duration) -> Result<(), Failure> {
     reach(world, deadline, "enough operations to check", |world| {

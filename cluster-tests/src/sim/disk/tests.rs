@@ -41,9 +41,19 @@ impl Fixture {
         file
     }
 
+    fn fail_once(&self, kind: DiskFaultKind, files: &str) {
+        self.disk.inject(DiskFault::once(kind, files));
+    }
+
     fn advance(&self, millis: u64) {
         self.clock.advance(Duration::from_millis(millis));
     }
+}
+
+/// Overwrites the start of a file with `new`, and syncs it.
+fn write_new(file: &dyn VfsFile) {
+    file.write_at(b"new", 0).unwrap();
+    file.sync_data().unwrap();
 }
 
 fn content(disk: &SimDisk, name: &str) -> Option<Vec<u8>> {
@@ -187,9 +197,7 @@ fn equal_seeds_give_equal_disks_and_traces() {
         fixture.disk.set_speed(DiskSpeed::FAST);
         fixture.durable("0001.sst", &[7; 16_000]);
         let file = fixture.durable("0002.wal", &[8; 16_000]);
-        fixture
-            .disk
-            .inject(DiskFault::once(DiskFaultKind::LostSync, "*.wal"));
+        fixture.fail_once(DiskFaultKind::LostSync, "*.wal");
         file.write_at(&[9; 2_000], 100).unwrap();
         file.sync_data().unwrap_err();
         let io = fixture.disk.begin();

@@ -83,15 +83,15 @@ fn a_node_that_installs_a_snapshot_passes() {
 }
 
 #[test]
-fn an_unchanged_node_is_not_looked_into() {
+fn an_unchanged_node_is_not_read() {
     let mut fixture = Fixture::new();
-    let looks =
-        |fixture: &Fixture| -> u64 { fixture.fakes.values().map(|fake| fake.looks.get()).sum() };
-    let before = looks(&fixture);
+    let reads =
+        |fixture: &Fixture| -> u64 { fixture.fakes.values().map(|fake| fake.reads.get()).sum() };
+    let before = reads(&fixture);
     for _ in 0..100 {
         fixture.check().unwrap();
     }
-    assert_eq!(looks(&fixture), before);
+    assert_eq!(reads(&fixture), before);
 }
 
 #[test]

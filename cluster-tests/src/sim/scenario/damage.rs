@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use kelp_raft::NodeId;
 
-use super::{Scenario, demand, is_out, leader, others, reach, reach_enough_load, staged};
+use super::{
+    Scenario, demand, demand_detection, is_out, leader, others, reach, reach_enough_load, staged,
+};
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
 use crate::sim::world::World;
@@ -161,7 +163,7 @@ fn bad_log(world: &mut World) -> Result<(), Failure> {
         world.demand_progress(&rest, OUTAGE_MAX)?;
         world.pass(ROUND / 8)?;
     }
-    notices(world, node)?;
+    demand_detection(world, node, UNNOTICED_MAX)?;
     // The leader dies too, and the damaged one must not be needed.
     let first = leader(world)?;
     world.cluster_mut().kill(first, Death::Power);
@@ -176,7 +178,7 @@ fn bad_end(world: &mut World) -> Result<(), Failure> {
     let target = DamageTarget::Class(FileClass::Wal);
     corrupt(world, node, Damage::ZeroSector, target)?;
     world.cluster_mut().start(node);
-    notices(world, node)?;
+    demand_detection(world, node, UNNOTICED_MAX)?;
     // Check the reason, because rollback detection by peers would also stop the node.
     let ended = world.cluster().ended().iter();
     let reasons: Vec<_> = ended
@@ -210,7 +212,7 @@ fn cold_start(world: &mut World) -> Result<(), Failure> {
         let is_gone = |world: &World| !world.cluster().node(node).disk().has(&table);
         world.pass_until(UNNOTICED_MAX, |world| is_out(world, node) || is_gone(world))?;
         if is_out(world, node) || !is_gone(world) {
-            notices(world, node)?;
+            demand_detection(world, node, UNNOTICED_MAX)?;
             return world.demand_progress(&rest, OUTAGE_MAX);
         }
     }
@@ -227,7 +229,7 @@ fn unreadable(world: &mut World) -> Result<(), Failure> {
     world.cluster_mut().lose(node);
     let disk = world.cluster().node(node).disk();
     disk.inject(DiskFault::sticky(DiskFaultKind::Read, files));
-    notices(world, node)?;
+    demand_detection(world, node, UNNOTICED_MAX)?;
     world.demand_progress(&rest, OUTAGE_MAX)
 }
 
@@ -236,14 +238,6 @@ fn several_log_files(world: &mut World, node: NodeId) -> Result<(), Failure> {
     reach(world, LOAD_MAX, "a log of several files", |world| {
         let replica = world.cluster().node(node).replica();
         replica.is_some_and(|replica| replica.inspect_work().log_files > 2)
-    })
-}
-
-/// Asserts that the node detects the damage and exits.
-fn notices(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    let found = world.pass_until(UNNOTICED_MAX, |world| is_out(world, node))?;
-    demand(found, || {
-        format!("node {node} has not noticed within {UNNOTICED_MAX:?} what its disk does")
     })
 }
 

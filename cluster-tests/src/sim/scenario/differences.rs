@@ -7,7 +7,7 @@ use kelp_raft::{Member, MemberChange, NodeId, Record, Revision, StateKey};
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
 use kelp_storage::{Keyspace, Renewal, Seams, WriteBatch};
 
-use super::{Scenario, demand, is_out, leader, others, staged};
+use super::{Scenario, demand, demand_detection, leader, others, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Failure, NetProfile};
@@ -62,10 +62,7 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
         return staged(false, "a record that one node alone holds");
     };
     world.cluster_mut().lose(node);
-    let noticed = world.pass_until(UNNOTICED_MAX, |world| is_out(world, node))?;
-    demand(noticed, || {
-        format!("node {node} has not noticed within {UNNOTICED_MAX:?} that it differs")
-    })?;
+    demand_detection(world, node, UNNOTICED_MAX)?;
     world.demand_progress(&rest, OUTAGE_MAX)?;
     world.renewed(node);
     take_back(world, node, &renewal)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_raft::NodeId;
 
-use super::{Scenario, demand, is_out, reach, reach_enough_load, staged};
+use super::{Scenario, demand_detection, reach, reach_enough_load, staged};
 use crate::sim::disk::VolumeSnapshot;
 use crate::sim::net::Death;
 use crate::sim::world::World;
@@ -84,7 +84,7 @@ fn rolled_back(world: &mut World) -> Result<(), Failure> {
         world.pass(rng.duration(Duration::ZERO, Duration::from_secs(2)))?;
     }
     world.pass(ALONE)?;
-    notices(world, old)?;
+    demand_detection(world, old, NOTICED_MAX)?;
     world.cluster_mut().start(intact);
     world.demand_progress(&[behind, intact], OUTAGE_MAX)
 }
@@ -127,13 +127,5 @@ fn last_entry(world: &mut World) -> Result<(), Failure> {
     world.cluster_mut().lose(node);
     world.cluster_mut().kill(node, death);
     world.cluster_mut().start(node);
-    notices(world, node)
-}
-
-/// Asserts that the node detects its data loss and exits.
-fn notices(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    let found = world.pass_until(NOTICED_MAX, |world| is_out(world, node))?;
-    demand(found, || {
-        format!("node {node} takes part although its disk has lost what it acknowledged")
-    })
+    demand_detection(world, node, NOTICED_MAX)
 }

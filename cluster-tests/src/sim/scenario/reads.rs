@@ -339,7 +339,7 @@ fn transfer(world: &mut World) -> Result<(), Failure> {
         read_for(world, &mut reads, old, Duration::from_secs(1))?;
         if let Some((true, leads)) = done.take() {
             demand(!leads, || {
-                format!("node {old} says that it has handed over, and leads")
+                format!("node {old} reports a leadership transfer, and still leads")
             })?;
             transfers += 1;
         }

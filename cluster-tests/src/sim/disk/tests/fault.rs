@@ -45,7 +45,7 @@ fn a_failed_sync_leaves_its_writes_to_be_synced_and_a_lost_one_never_brings_them
         for seed in 0..20 {
             let fixture = Fixture::new(seed);
             let file = fixture.durable("one", b"old");
-            fixture.disk.inject(DiskFault::once(kind, "*"));
+            fixture.fail_once(kind, "*");
             file.write_at(b"new", 0).unwrap();
             assert_eq!(errno(file.sync_data()), Some(5));
             assert_eq!(content(&fixture.disk, "one").unwrap(), b"new");
@@ -64,12 +64,9 @@ fn a_lost_sync_takes_nothing_that_an_earlier_sync_in_flight_had() {
         let fixture = Fixture::new(seed);
         let file = fixture.durable("one", b"old");
         let io = fixture.disk.begin();
-        file.write_at(b"new", 0).unwrap();
-        file.sync_data().unwrap();
+        write_new(&*file);
         file.write_at(b"NEW", 0).unwrap();
-        fixture
-            .disk
-            .inject(DiskFault::once(DiskFaultKind::LostSync, "*"));
+        fixture.fail_once(DiskFaultKind::LostSync, "*");
         assert_eq!(errno(file.sync_data()), Some(5));
         io.finish();
         let next = fixture.disk.power_cut();

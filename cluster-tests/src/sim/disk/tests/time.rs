@@ -6,6 +6,14 @@ const SPEED: DiskSpeed = DiskSpeed {
     ..DiskSpeed::INSTANT
 };
 
+/// A disk of [`SPEED`] with the durable file `one`, which holds `old`.
+fn slow_disk(seed: u64) -> (Fixture, Arc<dyn VfsFile>) {
+    let fixture = Fixture::new(seed);
+    fixture.disk.set_speed(SPEED);
+    let file = fixture.durable("one", b"old");
+    (fixture, file)
+}
+
 fn took(millis: u64) -> IoTime {
     IoTime::Took(Duration::from_millis(millis))
 }
@@ -43,12 +51,9 @@ fn what_is_in_flight_survives_up_to_the_change_that_the_power_cut_found_at_work(
     for (millis, old_bytes, new_bytes, renamed, kept_name) in cases {
         let mut seen = BTreeSet::new();
         for seed in 0..100 {
-            let fixture = Fixture::new(seed);
-            fixture.disk.set_speed(SPEED);
-            let file = fixture.durable("one", b"old");
+            let (fixture, file) = slow_disk(seed);
             let _io = fixture.disk.begin();
-            file.write_at(b"new", 0).unwrap();
-            file.sync_data().unwrap();
+            write_new(&*file);
             let (one, two) = (Fixture::at("one"), Fixture::at("two"));
             fixture.disk.rename(&one, &two).unwrap();
             fixture.disk.sync_dir(Path::new(DIRECTORY)).unwrap();
@@ -72,12 +77,9 @@ fn what_is_in_flight_survives_up_to_the_change_that_the_power_cut_found_at_work(
 #[test]
 fn a_finished_batch_is_durable_whatever_the_clock_says() {
     for seed in 0..50 {
-        let fixture = Fixture::new(seed);
-        fixture.disk.set_speed(SPEED);
-        let file = fixture.durable("one", b"old");
+        let (fixture, file) = slow_disk(seed);
         let io = fixture.disk.begin();
-        file.write_at(b"new", 0).unwrap();
-        file.sync_data().unwrap();
+        write_new(&*file);
         io.finish();
         let next = fixture.disk.power_cut();
         assert_eq!(content(&next, "one").unwrap(), b"new");
@@ -86,12 +88,9 @@ fn a_finished_batch_is_durable_whatever_the_clock_says() {
 
 #[test]
 fn a_kill_discards_changes_that_had_not_started() {
-    let fixture = Fixture::new(1);
-    fixture.disk.set_speed(SPEED);
-    let file = fixture.durable("one", b"old");
+    let (fixture, file) = slow_disk(1);
     let _io = fixture.disk.begin();
-    file.write_at(b"new", 0).unwrap();
-    file.sync_data().unwrap();
+    write_new(&*file);
     file.write_at(b"newest", 0).unwrap();
     fixture.disk.create(&Fixture::at("two")).unwrap();
     fixture.advance(2);
@@ -102,12 +101,9 @@ fn a_kill_discards_changes_that_had_not_started() {
 
 #[test]
 fn a_stalled_disk_lets_nothing_through_until_it_is_released() {
-    let fixture = Fixture::new(1);
-    fixture.disk.set_speed(SPEED);
-    let file = fixture.durable("one", b"old");
+    let (fixture, file) = slow_disk(1);
     let mut before = fixture.disk.begin();
-    file.write_at(b"new", 0).unwrap();
-    file.sync_data().unwrap();
+    write_new(&*file);
     assert_eq!(before.time(), took(5));
     fixture.disk.set_stalled(true);
     let woken = Arc::new(AtomicUsize::new(0));
@@ -141,8 +137,7 @@ fn a_power_cut_during_a_stall_finds_one_change_at_work_and_none_after_it() {
         let file = fixture.durable("one", b"old");
         fixture.disk.set_stalled(true);
         let _io = fixture.disk.begin();
-        file.write_at(b"new", 0).unwrap();
-        file.sync_data().unwrap();
+        write_new(&*file);
         fixture.advance(60_000);
         // The stall also affects the next process.
         let killed = fixture.disk.killed();
@@ -157,32 +152,22 @@ fn a_power_cut_during_a_stall_finds_one_change_at_work_and_none_after_it() {
     assert_eq!(seen, [b"old".to_vec()].into());
 }
 
-#[test]
-fn waiting_sleeps_and_outlasts_a_stall() {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
-    runtime.block_on(async {
-        let fixture = Fixture::new(1);
-        fixture.disk.set_speed(SPEED);
-        let file = fixture.durable("one", b"old");
-        let io = fixture.disk.begin();
-        file.write_at(b"new", 0).unwrap();
-        file.sync_data().unwrap();
-        fixture.disk.set_stalled(true);
-        let start = tokio::time::Instant::now();
-        let disk = fixture.disk.clone();
-        let release = async {
-            tokio::time::sleep(Duration::from_millis(30)).await;
-            disk.set_stalled(false);
-        };
-        tokio::join!(io.wait(), release);
-        assert_eq!(start.elapsed(), Duration::from_millis(30));
-        let io = fixture.disk.begin();
-        file.sync_data().unwrap();
-        io.wait().await;
-        assert_eq!(start.elapsed(), Duration::from_millis(34));
-    });
+#[tokio::test(start_paused = true)]
+async fn waiting_sleeps_and_outlasts_a_stall() {
+    let (fixture, file) = slow_disk(1);
+    let io = fixture.disk.begin();
+    write_new(&*file);
+    fixture.disk.set_stalled(true);
+    let start = tokio::time::Instant::now();
+    let disk = fixture.disk.clone();
+    let release = async {
+        tokio::time::sleep(Duration::from_millis(30)).await;
+        disk.set_stalled(false);
+    };
+    tokio::join!(io.wait(), release);
+    assert_eq!(start.elapsed(), Duration::from_millis(30));
+    let io = fixture.disk.begin();
+    file.sync_data().unwrap();
+    io.wait().await;
+    assert_eq!(start.elapsed(), Duration::from_millis(34));
 }

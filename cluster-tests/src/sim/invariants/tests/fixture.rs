@@ -55,7 +55,7 @@ pub(super) struct Fake {
     pub(super) log: Vec<(EntryTerm, Bytes)>,
     pub(super) fault: Option<String>,
     /// The number of reads of its log.
-    pub(super) looks: Cell<u64>,
+    pub(super) reads: Cell<u64>,
 }
 
 impl Fake {
@@ -89,7 +89,7 @@ impl Fake {
             now,
             log: Vec::new(),
             fault: None,
-            looks: Cell::new(0),
+            reads: Cell::new(0),
         }
     }
 
@@ -160,7 +160,7 @@ impl Observed for Fake {
     }
 
     fn position(&self, at: LogIndex) -> Option<LogPosition> {
-        self.looks.set(self.looks.get() + 1);
+        self.reads.set(self.reads.get() + 1);
         let (term, _) = self.log.get(usize::try_from(at.get()).unwrap())?;
         let is_purged = self.now.purged.is_some_and(|purged| at <= purged.index);
         (!is_purged).then_some(LogPosition {

@@ -39,6 +39,12 @@ impl Drop for Caller {
     }
 }
 
+fn is_pending(future: &mut (impl Future + Unpin), waker: &Waker) -> bool {
+    future
+        .poll_unpin(&mut Context::from_waker(waker))
+        .is_pending()
+}
+
 #[test]
 fn wakers_may_call_the_network_on_wake_and_drop() {
     let world = World::new(1);
@@ -59,16 +65,8 @@ fn wakers_may_call_the_network_on_wake_and_drop() {
     let mut dialling = dialler.connect("n2:4801");
     // Twice, so that each waker takes the place of another.
     for _ in 0..2 {
-        assert!(
-            accepting
-                .poll_unpin(&mut Context::from_waker(&waker()))
-                .is_pending()
-        );
-        assert!(
-            dialling
-                .poll_unpin(&mut Context::from_waker(&waker()))
-                .is_pending()
-        );
+        assert!(is_pending(&mut accepting, &waker()));
+        assert!(is_pending(&mut dialling, &waker()));
     }
     world.network.advance(world.now + Duration::from_millis(10));
     let (mut far, _) = accepting.now_or_never().unwrap().unwrap();
@@ -76,11 +74,7 @@ fn wakers_may_call_the_network_on_wake_and_drop() {
     let mut buffer = [0; 1];
     for _ in 0..2 {
         let mut reading = far.read(&mut buffer).boxed();
-        assert!(
-            reading
-                .poll_unpin(&mut Context::from_waker(&waker()))
-                .is_pending()
-        );
+        assert!(is_pending(&mut reading, &waker()));
     }
     near.write_all(b"x").now_or_never().unwrap().unwrap();
     world.network.advance(world.now + Duration::from_millis(20));

@@ -80,12 +80,17 @@ fn call_in_turn(
     })
 }
 
+/// The same, and runs until the results are there.
+fn replies_of(world: &mut World, count: u32, deadline: Duration) -> Vec<Result<Bytes, BusError>> {
+    let calls = call_in_turn(world, count, deadline);
+    world.finish(calls, DEADLINE)
+}
+
 #[test]
 fn calls_arrive_in_order_and_each_gets_its_reply() {
     let mut world = World::new(1);
     let seen = serve(&mut world, 2);
-    let calls = call_in_turn(&mut world, 300, DEADLINE);
-    let replies = world.finish(calls, DEADLINE);
+    let replies = replies_of(&mut world, 300, DEADLINE);
     for (index, reply) in (0..).zip(replies) {
         assert_eq!(reply, Ok(number(index)));
     }
@@ -102,8 +107,7 @@ fn a_lost_packet_holds_up_the_link_but_no_order_is_broken_while_it_lives() {
         profile.reorder_permille = 60;
         world.network.set_profile(profile);
         let seen = serve(&mut world, 2);
-        let calls = call_in_turn(&mut world, 40, DEADLINE);
-        world.finish(calls, DEADLINE);
+        replies_of(&mut world, 40, DEADLINE);
         let counters = world.network.counters();
         if counters.broken == 0 && counters.retransmitted > 0 && counters.reordered > 0 {
             unbroken += 1;
@@ -120,8 +124,7 @@ fn storms_bring_copies_and_late_requests_and_no_reply_to_a_wrong_call() {
         let mut world = World::new(seed);
         world.network.set_profile(storm(10));
         let seen = serve(&mut world, 2);
-        let calls = call_in_turn(&mut world, 400, DEADLINE);
-        let replies = world.finish(calls, DEADLINE);
+        let replies = replies_of(&mut world, 400, DEADLINE);
         world.run(Duration::from_secs(5));
         let seen = seen.lock().unwrap();
         for (index, reply) in (0..).zip(replies) {
@@ -203,26 +206,22 @@ fn a_silent_cut_stops_requests_and_replies() {
     for (from, to) in [(node(1), node(2)), (node(2), node(1))] {
         let mut world = World::new(1);
         let seen = serve(&mut world, 2);
-        let calls = call_in_turn(&mut world, 3, DEADLINE);
-        world.finish(calls, DEADLINE);
+        replies_of(&mut world, 3, DEADLINE);
         world.network.cut(from, to, Cut::Silent);
-        let calls = call_in_turn(&mut world, 3, Duration::from_secs(1));
-        let replies = world.finish(calls, DEADLINE);
+        let replies = replies_of(&mut world, 3, Duration::from_secs(1));
         assert!(replies.iter().all(|reply| *reply == Err(BusError::Timeout)));
         let forward = seen.lock().unwrap().len() == 6;
         assert_eq!(forward, from == node(2));
         // In the end the connection is given up, and none can be opened.
         world.run(Duration::from_secs(10));
-        let calls = call_in_turn(&mut world, 1, DEADLINE);
-        let replies = world.finish(calls, DEADLINE);
+        let replies = replies_of(&mut world, 1, DEADLINE);
         assert!(
             matches!(replies[0], Err(BusError::Unreachable(_))),
             "{replies:?}"
         );
         world.network.heal_all();
         world.run(Duration::from_secs(3));
-        let calls = call_in_turn(&mut world, 1, DEADLINE);
-        assert_eq!(world.finish(calls, DEADLINE), [Ok(number(0))]);
+        assert_eq!(replies_of(&mut world, 1, DEADLINE), [Ok(number(0))]);
     }
 }
 
@@ -230,11 +229,9 @@ fn a_silent_cut_stops_requests_and_replies() {
 fn requests_of_a_late_cut_come_after_the_heal() {
     let mut world = World::new(1);
     let seen = serve(&mut world, 2);
-    let calls = call_in_turn(&mut world, 1, DEADLINE);
-    world.finish(calls, DEADLINE);
+    replies_of(&mut world, 1, DEADLINE);
     world.network.cut(node(1), node(2), Cut::Late);
-    let calls = call_in_turn(&mut world, 20, Duration::from_secs(1));
-    world.finish(calls, DEADLINE);
+    replies_of(&mut world, 20, Duration::from_secs(1));
     world.run(Duration::from_secs(8));
     assert_eq!(seen.lock().unwrap().len(), 1);
     world.network.heal_all();
@@ -248,8 +245,7 @@ fn requests_of_a_late_cut_come_after_the_heal() {
 fn calls_to_a_killed_process_are_lost_then_unreachable() {
     let mut world = World::new(1);
     let _seen = serve(&mut world, 2);
-    let warm = call_in_turn(&mut world, 1, DEADLINE);
-    world.finish(warm, DEADLINE);
+    replies_of(&mut world, 1, DEADLINE);
     let bus = bus(&world, 1);
     let class = PeerClass::Control;
     let slow = world.spawn(node(1), async move {
@@ -271,19 +267,19 @@ fn calls_to_a_killed_process_are_lost_then_unreachable() {
     // It comes back as a new process.
     let _seen = serve(&mut world, 2);
     world.run(Duration::from_secs(1));
-    let calls = call_in_turn(&mut world, 1, DEADLINE);
-    assert_eq!(world.finish(calls, DEADLINE), [Ok(number(0))]);
+    assert_eq!(replies_of(&mut world, 1, DEADLINE), [Ok(number(0))]);
 }
 
 #[test]
 fn calls_to_an_unpowered_machine_time_out() {
     let mut world = World::new(1);
     let _seen = serve(&mut world, 2);
-    let warm = call_in_turn(&mut world, 1, DEADLINE);
-    world.finish(warm, DEADLINE);
+    replies_of(&mut world, 1, DEADLINE);
     world.kill(node(2), Death::Power);
-    let calls = call_in_turn(&mut world, 1, Duration::from_secs(1));
-    assert_eq!(world.finish(calls, DEADLINE), [Err(BusError::Timeout)]);
+    assert_eq!(
+        replies_of(&mut world, 1, Duration::from_secs(1)),
+        [Err(BusError::Timeout)]
+    );
     let calls = call_in_turn(&mut world, 1, DEADLINE);
     let replies = world.finish(calls, Duration::from_secs(10));
     assert!(matches!(replies[0], Err(BusError::Lost(_))), "{replies:?}");

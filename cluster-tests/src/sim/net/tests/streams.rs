@@ -1,8 +1,9 @@
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use kelp_client::{BoxStream, Listener};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::task::JoinHandle;
 
 use super::{World, address, node, storm};
 use crate::sim::{Cut, Death, Host, SimRng};
@@ -26,6 +27,12 @@ fn connected(world: &mut World, from: Host, to: Host) -> (BoxStream, BoxStream) 
     let dialling = world.spawn(from, async move { transport.connect(&name).await.unwrap() });
     let dialled = world.finish(dialling, TIMEOUT);
     (dialled, world.finish(accepting, TIMEOUT))
+}
+
+/// Starts to dial from the first node.
+fn dial(world: &mut World, address: &'static str) -> JoinHandle<io::Result<BoxStream>> {
+    let transport = world.transport(node(1));
+    world.spawn(node(1), async move { transport.connect(address).await })
 }
 
 fn pattern(length: usize) -> Vec<u8> {
@@ -126,14 +133,12 @@ fn a_dial_waits_out_a_silent_cut_and_fails_in_the_end() {
     let mut world = World::coarse(1);
     let _listener = listener(&mut world, node(2));
     world.network.cut(node(2), node(1), Cut::Silent);
-    let transport = world.transport(node(1));
-    let dialling = world.spawn(node(1), async move { transport.connect("n2:4801").await });
+    let dialling = dial(&mut world, "n2:4801");
     world.run(Duration::from_millis(1500));
     world.network.heal_all();
     assert!(world.finish(dialling, Duration::from_secs(4)).is_ok());
     world.network.cut(node(1), node(2), Cut::Silent);
-    let transport = world.transport(node(1));
-    let dialling = world.spawn(node(1), async move { transport.connect("n2:4801").await });
+    let dialling = dial(&mut world, "n2:4801");
     let error = world.finish(dialling, TIMEOUT).err().unwrap();
     assert_eq!(error.kind(), ErrorKind::TimedOut);
 }
@@ -149,8 +154,7 @@ fn a_reset_cut_breaks_streams_and_refuses_dials_at_once() {
         let error = world.finish(reading, 2 * super::TICK).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ConnectionReset);
     }
-    let transport = world.transport(node(1));
-    let dialling = world.spawn(node(1), async move { transport.connect("n2:4801").await });
+    let dialling = dial(&mut world, "n2:4801");
     let error = world.finish(dialling, 5 * super::TICK).err().unwrap();
     assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
 }
@@ -159,11 +163,7 @@ fn a_reset_cut_breaks_streams_and_refuses_dials_at_once() {
 fn nobody_answers_at_a_port_that_is_closed() {
     let mut world = World::new(1);
     drop(listener(&mut world, node(2)));
-    let transport = world.transport(node(1));
-    let dialling = world.spawn(
-        node(1),
-        async move { transport.connect("10.0.0.2:4801").await },
-    );
+    let dialling = dial(&mut world, "10.0.0.2:4801");
     let error = world.finish(dialling, 5 * super::TICK).err().unwrap();
     assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
 }
@@ -232,8 +232,7 @@ fn streams_of_a_killed_process_end_and_its_ports_refuse() {
             }
         });
         world.finish(writing, Duration::from_secs(1));
-        let transport = world.transport(node(1));
-        let dialling = world.spawn(node(1), async move { transport.connect("n2:4801").await });
+        let dialling = dial(&mut world, "n2:4801");
         let error = world.finish(dialling, 5 * super::TICK).err().unwrap();
         assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
         let again = connected(&mut world, node(1), node(2));
@@ -255,8 +254,7 @@ fn streams_to_an_unpowered_machine_hang_until_restart_or_timeout() {
         near.write_all(b"anybody?").await.unwrap();
         near.read_u8().await
     });
-    let transport = world.transport(node(1));
-    let dialling = world.spawn(node(1), async move { transport.connect("n2:4801").await });
+    let dialling = dial(&mut world, "n2:4801");
     world.run(Duration::from_secs(10));
     assert!(!talking.is_finished());
     assert!(!dialling.is_finished());
