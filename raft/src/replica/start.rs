@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use futures_util::future::BoxFuture;
 use kelp_state::Changes;
 use kelp_storage::{Keyspace, LogNumber};
 use openraft::async_runtime::WatchReceiver;
@@ -31,7 +32,7 @@ use crate::replica::options::{FixedOptions, RaftOptions, RaftParts, raft_config}
 use crate::replica::recovery;
 use crate::rpc::links::Links;
 use crate::rpc::member_clocks::MemberClocks;
-use crate::snapshot::retention::{LogRetention, Retention};
+use crate::snapshot::retention::Retention;
 use crate::snapshot::state_machine::{OpenRaft, StateMachine};
 use crate::snapshot::{Receiver, ReceiverParts, Shipping};
 
@@ -45,7 +46,17 @@ impl Raft {
         Self::start_with(options, parts, FixedOptions::default()).await
     }
 
-    pub(crate) async fn start_with(
+    /// An `async fn` is compiled in the crate that awaits it. The box keeps openraft's core in this one.
+    #[inline(never)]
+    pub(crate) fn start_with(
+        options: RaftOptions,
+        parts: RaftParts,
+        fixed: FixedOptions,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::assemble(options, parts, fixed))
+    }
+
+    async fn assemble(
         options: RaftOptions,
         parts: RaftParts,
         fixed: FixedOptions,
@@ -113,6 +124,17 @@ impl Raft {
             known: options.features,
         });
         let status_changes = watch_status(&raft);
+        let retention = Retention {
+            raft: raft.clone(),
+            log: log.clone(),
+            keyspace,
+            shipping: Arc::clone(&shipping),
+            unflushed: Arc::clone(&unflushed),
+            limits: options.retention,
+            progress: progress.clone(),
+            status_changes: status_changes.clone(),
+        };
+        tokio::spawn(retention.run());
         let inner = Arc::new(Inner {
             raft,
             links,
@@ -136,28 +158,15 @@ impl Raft {
             changing_members: tokio::sync::Mutex::new(()),
             log_ends: super::members::lag::RecentLogEnds::default(),
         });
-        let raft = Self { inner };
-        raft.spawn_tasks(options.retention);
-        Ok(raft)
+        Ok(Self { inner }.with_tasks())
     }
 
-    /// Starts the tasks that run until the core stops.
-    fn spawn_tasks(&self, limits: LogRetention) {
-        let inner = &self.inner;
-        let retention = Retention {
-            raft: inner.raft.clone(),
-            log: inner.log.clone(),
-            keyspace: inner.state.keyspace().clone(),
-            shipping: Arc::clone(&inner.shipping),
-            unflushed: Arc::clone(&inner.unflushed),
-            limits,
-            progress: inner.progress.clone(),
-            status_changes: self.status_watch(),
-        };
-        tokio::spawn(retention.run());
+    /// Starts the tasks that use the whole replica.
+    fn with_tasks(self) -> Self {
         tokio::spawn(upkeep::run(self.clone()));
-        let (reads, time) = (Arc::clone(&inner.reads), Arc::clone(&inner.time));
+        let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
         tokio::spawn(clocks::follow_leader(reads, time, self.status_watch()));
+        self
     }
 }
 
