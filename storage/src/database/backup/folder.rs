@@ -20,6 +20,9 @@ const FILE_NAME: &str = "BACKUP";
 /// The suffix of a file while it is being written.
 const PART_SUFFIX: &str = ".part";
 
+/// The suffix of a complete table that waits for its name, which the earlier backup still uses.
+const WAITING_SUFFIX: &str = ".new";
+
 /// Locked while a backup is being taken.
 const LOCK_NAME: &str = "LOCK";
 
@@ -98,13 +101,13 @@ impl BackupFolder {
         if !self.has_length_of(file)? {
             return Ok(false);
         }
-        let path = self.path.join(&file.name);
+        let path = self.path_of(file).map_err(at(&self.path))?;
         let fault = file.fault(&mut self.open(&path)?).map_err(at(&path))?;
         Ok(fault.is_none())
     }
 
     fn has_length_of(&self, file: &BackupFile) -> Result<bool, BackupError> {
-        let path = self.path.join(&file.name);
+        let path = self.path_of(file).map_err(at(&self.path))?;
         if !self.vfs.exists(&path).map_err(at(&path))? {
             return Ok(false);
         }
@@ -133,7 +136,7 @@ impl BackupFolder {
     /// Commits `backup`, whose files must all be present, and removes files it does not need.
     ///
     /// # Errors
-    /// [`BackupError::Io`]: the previous backup stays current, unless only the removal failed.
+    /// [`BackupError::Io`]: the previous backup stays current, unless only the cleanup failed.
     pub fn seal(&self, backup: &Backup) -> Result<(), BackupError> {
         let path = self.path.join(FILE_NAME);
         let files = backup.files();
@@ -158,6 +161,14 @@ impl BackupFolder {
         written.map_err(at(&part))?;
         self.vfs.rename(&part, &path).map_err(at(&path))?;
         sync_names()?;
+        // Only now may a table of the earlier backup be overwritten.
+        for file in &files {
+            let found = self.path_of(file).map_err(at(&self.path))?;
+            let named = self.path.join(&file.name);
+            if found != named {
+                self.vfs.rename(&found, &named).map_err(at(&named))?;
+            }
+        }
         for name in self.vfs.list(&self.path).map_err(at(&self.path))? {
             let is_needed = name == FILE_NAME
                 || name == LOCK_NAME
@@ -226,15 +237,32 @@ impl BackupFolder {
             path: self.path.join(FILE_NAME),
             fault,
         })?;
-        let placed = files.into_iter();
-        let placed = placed.map(|file| (self.path.join(&file.name), file));
-        for (path, _) in placed.clone() {
+        let mut placed = Vec::with_capacity(files.len());
+        for file in files {
+            let path = self.path_of(&file).map_err(at(&self.path))?;
             if !self.vfs.exists(&path).map_err(at(&path))? {
                 let fault = "it is missing";
                 return Err(BackupError::Damaged { path, fault });
             }
+            placed.push((path, file));
         }
-        Ok(placed.collect())
+        Ok(placed)
+    }
+
+    /// Where `file` is to be read. A database whose disk was rolled back gives the same name to
+    /// other contents, and both backups must be complete until one rename decides between them.
+    pub(super) fn path_of(&self, file: &BackupFile) -> io::Result<PathBuf> {
+        let waiting = self.waiting_path(file);
+        if self.vfs.exists(&waiting)? {
+            return Ok(waiting);
+        }
+        Ok(self.path.join(&file.name))
+    }
+
+    fn waiting_path(&self, file: &BackupFile) -> PathBuf {
+        let BackupFile { name, hash, .. } = file;
+        self.path
+            .join(format!("{name}.{hash:016x}{WAITING_SUFFIX}"))
     }
 
     /// Returns the temporary path for `name`, removing any leftover of an earlier attempt.
@@ -297,7 +325,8 @@ impl CopyingFile {
         Ok(())
     }
 
-    /// Checks length and hash, syncs the copy and gives it its final name.
+    /// Checks length and hash, syncs the copy and gives it its final name. If another file has that
+    /// name, [`BackupFolder::seal`] replaces it.
     ///
     /// # Errors
     /// [`BackupError::Damaged`], [`BackupError::Io`].
@@ -310,9 +339,12 @@ impl CopyingFile {
             });
         }
         self.file.sync_all().map_err(at(&self.part))?;
-        let path = self.folder.path.join(&self.wanted.name);
-        let renamed = self.folder.vfs.rename(&self.part, &path);
-        renamed.map_err(at(&path))?;
+        let folder = &self.folder;
+        let mut path = folder.path_of(&self.wanted).map_err(at(&folder.path))?;
+        if folder.vfs.exists(&path).map_err(at(&path))? {
+            path = folder.waiting_path(&self.wanted);
+        }
+        folder.vfs.rename(&self.part, &path).map_err(at(&path))?;
         self.finished = true;
         Ok(())
     }
@@ -339,7 +371,10 @@ impl Read for Cursor {
 /// Whether backups create files of this name. Other files are never removed.
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
-    let birth = name
+    let waiting = name.strip_suffix(WAITING_SUFFIX);
+    let waiting = waiting.and_then(|stem| stem.rsplit_once('.'));
+    let birth = waiting
+        .map_or(name, |(table, _hash)| table)
         .strip_suffix(TABLE_SUFFIX)
         .and_then(|stem| stem.split_once('-'));
     let is_table = birth.is_some_and(|(origin, number)| {

@@ -104,6 +104,36 @@ fn an_interrupted_backup_keeps_the_previous_one() {
 }
 
 #[test]
+fn a_backup_that_reuses_file_names_leaves_one_complete_backup_wherever_it_fails() {
+    let [first, second] = [["a", "b"], ["c", "d"]].map(|keys| {
+        let catalog = Fixture::new(MemFs::new()).open().unwrap();
+        flush(&catalog, &keys[..1], 1);
+        PinnedVersion::new(flush(&catalog, &keys[1..], 2))
+    });
+    let [old, new] = [&first, &second].map(|pinned| backup_of(pinned).files().unwrap());
+    assert!(old[0].name == new[0].name && old[0] != new[0]);
+    let mut found = Vec::new();
+    for skip in 0.. {
+        let disk = MemFs::new();
+        take(&first, &folder(&disk)).unwrap();
+        let failing = FaultFs::new(Arc::new(disk.clone()));
+        failing.add(FaultRule::once(None, skip, Fault::Errno(ENOSPC)));
+        let broken = BackupFolder::new(Arc::new(failing), Path::new("/backup"));
+        if take(&second, &broken).is_ok() {
+            break;
+        }
+        let backup = folder(&disk).verify().unwrap();
+        let view = folder(&disk).view(&backup).unwrap();
+        found.push(view.get(b"c").unwrap().is_some());
+        take(&second, &folder(&disk)).unwrap();
+        assert_eq!(folder(&disk).verify().unwrap(), backup_of(&second));
+        assert_eq!([count(&disk, "sst"), count(&disk, "new")], [2, 0]);
+    }
+    found.dedup();
+    assert_eq!(found, [false, true], "the earlier backup, then the new one");
+}
+
+#[test]
 fn damage_is_named() {
     let fixture = Fixture::new(MemFs::new());
     let catalog = fixture.open().unwrap();

@@ -31,7 +31,7 @@ impl BackupFolder {
         let dead_files = Arc::default();
         let mut tables = Vec::with_capacity(description.tables.len());
         for (level, meta) in &description.tables {
-            let path = self.path.join(BackupFile::of(meta).name);
+            let path = self.path_of(&BackupFile::of(meta))?;
             let table = Table::open_at(&*self.vfs, &path, meta.clone(), &cache, &dead_files)?;
             tables.push((*level, Arc::new(table)));
         }

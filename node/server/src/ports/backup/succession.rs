@@ -29,7 +29,7 @@ pub(super) fn check_lists(earlier: &Backup, new: &Backup) -> Result<(), Objectio
             earlier.revision, new.revision
         ));
     }
-    // A disk that went back gives its file numbers out again. The copy would overwrite the original.
+    // A disk that went back gives its file numbers out again.
     let kept = earlier.files()?;
     let is_reused = |file: &BackupFile| kept.iter().any(|old| old.name == file.name && old != file);
     if new.files()?.iter().any(is_reused) {
