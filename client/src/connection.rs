@@ -372,7 +372,7 @@ pub enum ConnectError {
         source: std::io::Error,
     },
     /// The TLS handshake failed.
-    #[error("TLS with {address} failed: {}{source}", tls_cause(source))]
+    #[error("TLS with {address} failed: {}", tls_text(source))]
     Tls {
         /// The "host:port" dialled.
         address: String,
@@ -438,16 +438,21 @@ impl ConnectError {
     }
 }
 
-/// The cause that the TLS error does not name. Two CAs of a cluster have the same name, so the
-/// certificate of the unknown one fails with a bad signature.
-fn tls_cause(error: &std::io::Error) -> &'static str {
-    use rustls::CertificateError::{BadSignature, UnknownIssuer};
+/// A TLS error in plain words.
+fn tls_text(error: &std::io::Error) -> String {
+    use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
     match tls_fault(error) {
-        Some(rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer)) => {
+        // Two CAs of a cluster have the same name, so the certificate of the unknown one fails
+        // with a bad signature.
+        Some(rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer)) => format!(
             "no CA that this client trusts has signed the node's certificate (if the cluster has a \
-             new CA, add it to the client's ca.crt): "
+             new CA, add it to the client's ca.crt): {error}"
+        ),
+        // rustls prints the error of a custom verifier in its debug form.
+        Some(rustls::Error::InvalidCertificate(Other(other))) => {
+            format!("invalid peer certificate: {other}")
         }
-        _ => "",
+        _ => error.to_string(),
     }
 }
 

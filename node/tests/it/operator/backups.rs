@@ -129,6 +129,8 @@ fn a_restored_cluster_refuses_the_old_nodes_and_serves_applications_with_the_old
     host.check("--certs new1 audit", 0, &record);
     assert!(!host.run("--certs new1 status").contains(old));
 
+    host.check("--certs old1 get key", 5, "which is another cluster");
+
     // Certificates of the old CA give no rights. A new one works beside the old ca.crt.
     let shown = |stem: &str| format!("--ca old/ca.crt --cert {stem}.crt --key {stem}.key get key");
     host.check(&shown("old2/node"), 5, "login refused");
