@@ -54,6 +54,10 @@ fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64>
         .max()
 }
 
+fn term(cluster: &TestCluster, at: usize) -> u64 {
+    runtime().block_on(cluster.report(at)).expect("served").term
+}
+
 #[test]
 fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     let mut cluster = TestCluster::start(3);
@@ -111,15 +115,24 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     let images = [0, 1].map(|at| (at, snapshot(&cluster.directory(at))));
     cluster.start_all();
     cluster.wait_for_leader();
-    cluster.put(0, "lost");
+    // More entries than the restarts below write.
+    (0..50).for_each(|_| cluster.put(0, "lost"));
     assert!(cluster.has(2, "lost"));
-    cluster.stop(2);
+    // A leadership transfer at the stop may add a term.
+    let last_term = term(&cluster, 2) + 1;
+    (0..3).rev().for_each(|at| cluster.stop(at));
     for (at, image) in &images {
-        cluster.kill(*at);
         roll_back(&cluster.directory(*at), image);
     }
-    (0..2).for_each(|at| cluster.start_node(at));
-    cluster.put(0, "after");
+    // With a later vote than the leader's, the node that returns could be elected itself.
+    loop {
+        (0..2).for_each(|at| cluster.start_node(at));
+        cluster.put(0, "after");
+        if term(&cluster, 0) > last_term {
+            break;
+        }
+        (0..2).for_each(|at| cluster.stop(at));
+    }
     assert!(!cluster.has(0, "lost"));
 
     let reason = cluster.start_refused(2);

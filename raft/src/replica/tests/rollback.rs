@@ -13,6 +13,9 @@ const KEEPER: NodeId = NODES[2];
 /// Enough writes to discard the log with `minimal_retention`.
 const MANY: usize = 300;
 
+/// Above the longest pause between two appends to a node that is down.
+const BACKOFF_MAX: Duration = Duration::from_millis(700);
+
 /// The leaders of one term, before and after the rollback.
 #[derive(Clone, Copy, Debug)]
 struct Leaders {
@@ -88,6 +91,9 @@ async fn check(leaders: Leaders, lost: usize, written: usize) {
     }
     start(&mut cluster, &NODES[..2], leaders.after).await;
     write(&cluster, "new", written).await;
+    // openraft builds an append before its backoff. One from before the first commit shows no
+    // conflict to a node with a greater vote, which would then cause an election.
+    tokio::time::sleep(BACKOFF_MAX).await;
     let leader = cluster.raft(leaders.after).status();
     assert_eq!(leader.term, kept.term, "{case}");
     let needs_snapshot = leader.snapshots.purged > kept.last_log;
