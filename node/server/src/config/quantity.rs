@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Why a quantity could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuantityError {
-    /// No number in front.
+    /// There is no number in front, or one with a fraction.
     #[error("'{0}' does not start with a whole number")]
     Number(String),
     /// The unit is missing or unknown.
@@ -70,7 +70,7 @@ fn split(text: &str) -> Result<(u64, &str), QuantityError> {
         .find(|letter: char| !letter.is_ascii_digit())
         .unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
-    if number.is_empty() {
+    if number.is_empty() || unit.starts_with(['.', ',']) {
         return Err(QuantityError::Number(text.to_owned()));
     }
     match number.parse() {

@@ -25,6 +25,13 @@ fn durations_need_a_unit() {
 }
 
 #[test]
+fn a_fraction_is_not_called_a_missing_unit() {
+    let not_whole = |text: &str| QuantityError::Number(text.to_owned());
+    assert_eq!(parse_duration("1.5s"), Err(not_whole("1.5s")));
+    assert_eq!(parse_bytes("1,5GiB"), Err(not_whole("1,5GiB")));
+}
+
+#[test]
 fn sizes_are_binary() {
     assert_eq!(parse_bytes("512"), Ok(512));
     assert_eq!(parse_bytes("64KiB"), Ok(65_536));
