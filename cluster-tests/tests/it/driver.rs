@@ -1,13 +1,47 @@
 //! The program under test, and clients of its nodes.
 
+use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
 use kelp_client::Client;
 use kelp_server::status_report::StatusReport;
 use kelp_test_kit::{Kelp, eventually, kelp_program};
 
-/// The program of this build, in a new folder.
+/// Tests that run at once, whatever the number of test threads. They are bound by the processor, so
+/// more are not faster, and starved nodes hold elections that the tests do not expect.
+const RUNNING_MAX: usize = 2;
+
+static RUNNING: Mutex<usize> = Mutex::new(0);
+static ENDED: Condvar = Condvar::new();
+
+/// Counts a test as running until its thread ends.
+struct Slot;
+
+impl Slot {
+    fn take() -> Self {
+        let running = RUNNING.lock().expect("counting does not panic");
+        let running = ENDED.wait_while(running, |running| *running >= RUNNING_MAX);
+        *running.expect("counting does not panic") += 1;
+        Self
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        *RUNNING.lock().expect("counting does not panic") -= 1;
+        ENDED.notify_one();
+    }
+}
+
+/// Waits until the calling test may run, see [`RUNNING_MAX`]. A second call returns at once.
+pub(crate) fn wait_for_slot() {
+    thread_local!(static SLOT: Slot = Slot::take());
+    SLOT.with(|_| {});
+}
+
+/// The program of this build, in a new folder. Waits until the calling test may run.
 pub(crate) fn program() -> Kelp {
+    wait_for_slot();
     Kelp::new(kelp_program().expect("it was built before"))
 }
 

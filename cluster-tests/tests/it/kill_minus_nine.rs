@@ -5,11 +5,14 @@ use std::time::Duration;
 use kelp_cluster_tests::chaos::{self, ChaosOptions};
 use kelp_cluster_tests::kelp_program;
 
+use crate::driver::wait_for_slot;
+
 /// Leaders and others, now and then all at once; half of them come back with a torn log.
 const ROUNDS: u32 = 7;
 
 #[tokio::test]
 async fn nothing_acknowledged_is_lost_when_nodes_are_killed_under_load() {
+    wait_for_slot();
     let directory = tempfile::tempdir().unwrap();
     let options = ChaosOptions {
         program: kelp_program().unwrap(),
