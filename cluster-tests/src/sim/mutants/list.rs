@@ -81,7 +81,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "exec_by_last_command",
-        place: "node/server/src/ports/redis_port/session/transaction.rs",
+        place: "node/server/src/ports/redis_port/state/transaction.rs",
         bug: "A transaction that ends with a read runs on a read view, which drops its writes.",
         shows_under: &[],
         finder: "an acknowledged append is lost",
@@ -489,7 +489,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "watch_only_revisions",
-        place: "node/server/src/ports/redis_port/session/transaction.rs",
+        place: "node/server/src/ports/redis_port/state/watched_keys.rs",
         bug: "EXEC does not check whether an absent key was created and removed again.",
         shows_under: &[],
         finder: "EXEC runs after its watched key was created and removed",
