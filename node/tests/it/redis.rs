@@ -30,17 +30,31 @@ mod upgrade;
 mod users;
 pub(crate) mod wire;
 
-use std::future::Future;
-
+use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
 use tokio::runtime::Runtime;
 
-use crate::cluster::{TestCluster, runtime};
+use crate::cluster::{ClusterOptions, TestCluster, runtime};
 use wire::Wire;
 
 /// A cluster of one, and a connection to its Redis port.
-fn alone<F: Future<Output = ()>>(test: impl FnOnce(Wire) -> F) {
-    let cluster = TestCluster::start(1);
-    runtime().block_on(async { test(Wire::open(&cluster.nodes[0].resp).await).await });
+fn alone(test: impl AsyncFnOnce(Wire)) {
+    on_one(ClusterOptions::default(), async |wire, _| test(wire).await);
+}
+
+/// Like `alone`, with options and with access to the node.
+fn on_one(options: ClusterOptions, test: impl AsyncFnOnce(Wire, &TestCluster)) {
+    let cluster = TestCluster::start_with(1, options);
+    cluster.wait_for_leader();
+    runtime().block_on(async { test(Wire::open(&cluster.nodes[0].resp).await, &cluster).await });
+}
+
+/// Nodes that know only the feature versions of release 0.2.0.
+fn release_0_2() -> ClusterOptions {
+    let features = KnownFeatures {
+        oldest: 1,
+        newest: ACCESS_FEATURES,
+    };
+    ClusterOptions::with(|options| options.features = Some(features))
 }
 
 /// A cluster of three, and a connection to each node.

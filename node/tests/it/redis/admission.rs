@@ -1,7 +1,7 @@
 //! Admission to the Redis port, and the errors that close a connection.
 
 use super::*;
-use crate::cluster::{ClusterOptions, wait_until};
+use crate::cluster::wait_until;
 use crate::raw::{RawConnection, metric, until_stalled};
 
 async fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
@@ -67,7 +67,7 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
             wire.next().await.as_deref() == Some("PONG")
         })
         .await;
-        assert!(first.ask("NOSUCH").await.starts_with("-ERR"));
+        first.check_start("NOSUCH", "-ERR").await;
         assert_eq!(metric(&node.member.http, "kelp_resp_errors_total").await, 1);
     });
 }
@@ -91,7 +91,7 @@ fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
     runtime().block_on(async {
         let mut wire = Wire::open(&node.resp).await;
         let value = vec![b'v'; 100_000];
-        wire.send(&wire::encode(&[b"SET", b"k", &value])).await;
+        wire.send_words(&[b"SET", b"k", &value]).await;
         assert_eq!(wire.next().await.as_deref(), Some("OK"));
         let gets = 1_000;
         wire.send(&wire::encode(&[b"GET", b"k"]).repeat(gets)).await;

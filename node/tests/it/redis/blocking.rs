@@ -46,7 +46,7 @@ fn stream_readers_and_sorted_set_pops_wake_and_can_be_unblocked() {
             .check("XADD s 2-1 new 2; DEL t; ZADD z 2 b 1 a", "2-1; :1; :2")
             .await;
         reader.expect("[[s [[2-1 [new 2]]]]]").await;
-        assert!(consumer.next().await.unwrap().starts_with("-NOGROUP"));
+        consumer.expect_start("-NOGROUP").await;
         popper.expect("[z a 1]").await;
         let id = idle.next().await.unwrap();
         there

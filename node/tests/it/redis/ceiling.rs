@@ -6,7 +6,7 @@ use kelp_wire::Status;
 
 use super::wire::encode;
 use super::*;
-use crate::cluster::{ClusterOptions, eventually, runtime, wait_until};
+use crate::cluster::{eventually, wait_until};
 use crate::raw::{RawConnection, get, hello, metric};
 use crate::terminal::program;
 
@@ -17,12 +17,10 @@ const REPLIES: &str = "kelp_memory_used_bytes{use=\"replies\"}";
 /// 512 MiB a node ignores the resident memory, which here is that of all tests.
 fn small_node(test: impl AsyncFnOnce(Wire, &str, &TestCluster)) {
     let options = ClusterOptions::with(|options| options.memory_bytes = Some(256 << 20));
-    let cluster = TestCluster::start_with(1, options);
-    runtime().block_on(async {
-        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
+    on_one(options, async |mut wire, cluster| {
         wire.until("SETRANGE big 8388607 v", ":8388608").await;
         wire.check("SET small 1", "OK").await;
-        test(wire, &cluster.nodes[0].member.http, &cluster).await;
+        test(wire, &cluster.nodes[0].member.http, cluster).await;
     });
 }
 
@@ -92,8 +90,7 @@ fn a_read_that_can_never_fit_is_refused_and_a_smaller_one_is_answered() {
     small_node(async |mut wire, _, _| {
         let script = "EVAL return(redis.call('mget','big','big','big')) 0";
         for command in ["MGET big big big", script] {
-            let reply = wire.ask(command).await;
-            assert!(reply.starts_with("-OOM the request needs"), "{reply:.80}");
+            wire.check_start(command, "-OOM the request needs").await;
         }
         assert!(wire.ask("MGET big big").await.len() > 16 << 20);
     });

@@ -9,7 +9,7 @@ fn clients_of_other_nodes_are_listed_paused_and_killed() {
         client.check("CLIENT SETNAME worker", "OK").await;
         let id = client.ask("CLIENT ID").await;
         let listing = format!("CLIENT LIST ID {}", &id[1..]);
-        assert!(operator.ask(&listing).await.contains("name=worker"));
+        operator.check_part(&listing, "name=worker").await;
         operator.check("CLIENT PAUSE 600000 WRITE", "OK").await;
         client.check("GET k; SET k v", "nil").await;
         operator.until(&listing, "flags=b").await;
@@ -27,35 +27,21 @@ fn replies_can_be_turned_off_and_the_slow_log_hides_passwords() {
     alone(async |mut wire| {
         wire.check("CLIENT REPLY OFF; INCR n; RPUSH l a; CLIENT REPLY ON", "OK")
             .await;
-        wire.check(
-            &format!(
-                "CLIENT REPLY OFF; {}CLIENT REPLY ON",
-                "GET n; ".repeat(10_000)
-            ),
-            "OK",
-        )
-        .await;
+        let reads = "GET n; ".repeat(10_000);
+        let lines = format!("CLIENT REPLY OFF; {reads}CLIENT REPLY ON");
+        wire.check(&lines, "OK").await;
         wire.check("CLIENT REPLY SKIP; INCR n; GET n", "2").await;
         wire.check(
             "CONFIG SET slowlog-log-slower-than 0; AUTH default secret",
             "OK; OK",
         )
         .await;
-        let entry = wire.ask("SLOWLOG GET 1").await;
-        assert!(
-            entry.contains(r#"["AUTH" "(redacted)" "(redacted)"]"#),
-            "{entry}"
-        );
-        assert!(
-            wire.ask("INFO commandstats")
-                .await
-                .contains("cmdstat_incr:calls=2,")
-        );
-        assert!(
-            wire.ask("kelp.configure maxmemory 1")
-                .await
-                .starts_with("-ERR unknown command")
-        );
+        wire.check_part("SLOWLOG GET 1", r#"["AUTH" "(redacted)" "(redacted)"]"#)
+            .await;
+        wire.check_part("INFO commandstats", "cmdstat_incr:calls=2,")
+            .await;
+        wire.check_start("kelp.configure maxmemory 1", "-ERR unknown command")
+            .await;
     });
 }
 
@@ -69,12 +55,8 @@ fn a_write_pause_lets_scripts_without_writes_pass_and_uses_raise_the_frequency()
         .await;
         wire.check("CLIENT PAUSE 600000 WRITE; GET k", "OK; v")
             .await;
-        wire.send(&wire::encode(&[
-            b"EVAL",
-            b"#!lua flags=no-writes\nreturn 7",
-            b"0",
-        ]))
-        .await;
+        wire.send_words(&[b"EVAL", b"#!lua flags=no-writes\nreturn 7", b"0"])
+            .await;
         wire.expect(":7").await;
         wire.until("OBJECT FREQ k", ":6").await;
     });
@@ -101,7 +83,7 @@ fn surplus_arguments_and_impossible_keys_get_the_replies_of_redis() {
         )
         .await;
         wire.check("RPUSH a 1; EXISTS a", ":1; :1").await;
-        wire.send(&wire::encode(&[b"DEL", b"", b"a", &vec![b'k'; 40_000]]))
+        wire.send_words(&[b"DEL", b"", b"a", &vec![b'k'; 40_000]])
             .await;
         wire.expect(":1").await;
     });

@@ -1,13 +1,10 @@
 //! The port for clients of Redis Cluster. Two of three nodes have one.
 
 use super::*;
-use crate::cluster::{ClusterOptions, runtime};
 
 fn start(runtime: &Runtime) -> (TestCluster, [Wire; 2]) {
-    let cluster = TestCluster::start_with(
-        3,
-        ClusterOptions::with(|options| options.cluster_port_count = 2),
-    );
+    let options = ClusterOptions::with(|options| options.cluster_port_count = 2);
+    let cluster = TestCluster::start_with(3, options);
     let wires = [0, 1].map(|at| {
         let address = cluster.nodes[at].resp_cluster.expect("it has the port");
         runtime.block_on(async {
@@ -46,7 +43,7 @@ fn slots_are_divided_among_the_live_nodes() {
             ("INFO", "cluster_enabled:1\r\n"),
             ("HELLO", "\"mode\" \"cluster\""),
         ] {
-            assert!(one.ask(line).await.contains(part), "{line}");
+            one.check_part(line, part).await;
         }
         one.check(
             "READONLY; READWRITE; ASKING; SELECT 0; SELECT 1",
@@ -89,7 +86,7 @@ fn each_node_takes_the_same_change_of_a_library() {
     let load = async |wire: &mut Wire, result: u8| {
         let source =
             format!("#!lua name=l\nredis.register_function('f', function() return {result} end)");
-        wire.send(&wire::encode(&[b"FUNCTION", b"LOAD", source.as_bytes()]))
+        wire.send_words(&[b"FUNCTION", b"LOAD", source.as_bytes()])
             .await;
     };
     let exists = "-ERR Library 'l' already exists";

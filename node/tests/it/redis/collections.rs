@@ -32,7 +32,7 @@ fn all_types_and_scripts_survive_a_restart_of_every_node() {
             wire.check(&format!("EVALSHA {script} 0"), &format!("{popped}"))
                 .await;
             for line in ["GET h", "INCR l", "APPEND x y"] {
-                assert!(wire.ask(line).await.starts_with("-WRONGTYPE"), "{line}");
+                wire.check_start(line, "-WRONGTYPE").await;
             }
         }
     });

@@ -92,15 +92,11 @@ fn clients_of_older_protocols_continue_with_version_2() {
             wire.ask("HELLO 4").await,
             "-NOPROTO unsupported protocol version"
         );
-        let hello = wire.ask("HELLO").await;
-        assert!(hello.contains("\"proto\" :2"), "{hello}");
-        let refused = wire.ask("AUTH secret").await;
-        assert!(
-            refused.starts_with("-ERR AUTH <password> called without"),
-            "{refused}"
-        );
+        wire.check_part("HELLO", "\"proto\" :2").await;
+        wire.check_start("AUTH secret", "-ERR AUTH <password> called without")
+            .await;
         assert_eq!(wire.ask("AUTH default any").await, "OK");
-        assert!(wire.ask("AUTH ann any").await.starts_with("-WRONGPASS"));
+        wire.check_start("AUTH ann any", "-WRONGPASS").await;
         let hello = wire.ask("HELLO 3 AUTH default x SETNAME web").await;
         assert!(
             hello.starts_with('{') && hello.contains("\"role\": \"master\""),

@@ -3,7 +3,6 @@
 use bytes::BytesMut;
 use kelp_wire::{Comparison, Condition, Operation, Request, Status, Transaction, WriteOptions};
 
-use super::wire::encode;
 use super::*;
 use crate::raw::{self, RawConnection};
 
@@ -11,8 +10,7 @@ use crate::raw::{self, RawConnection};
 const LONG: usize = 1 << 20;
 
 async fn set_long(wire: &mut Wire) {
-    wire.send(&encode(&[b"SET", b"long", &vec![b'v'; LONG]]))
-        .await;
+    wire.send_words(&[b"SET", b"long", &vec![b'v'; LONG]]).await;
     wire.expect("OK").await;
 }
 

@@ -1,7 +1,7 @@
 //! `maxmemory` with each policy, and the removal of orphaned rows.
 
 use super::*;
-use crate::cluster::{eventually, runtime, wait_until};
+use crate::cluster::{eventually, wait_until};
 
 const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
 

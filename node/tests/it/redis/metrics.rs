@@ -6,7 +6,7 @@ use kelp_test_kit::Run;
 use serde_json::Value;
 
 use super::*;
-use crate::cluster::{eventually, runtime};
+use crate::cluster::eventually;
 use crate::raw::metric;
 
 pub(super) async fn failures(http: &str, statuses: &[&str]) -> u64 {
@@ -72,7 +72,7 @@ fn failures_of_the_cluster_are_counted_apart_from_mistakes_of_clients() {
     let before = runtime.block_on(async {
         wire.until("SET text word", "OK").await;
         let before = failures(&http, &OF_CLUSTER).await;
-        assert!(wire.ask("LPUSH text x").await.starts_with("-WRONGTYPE"));
+        wire.check_start("LPUSH text x", "-WRONGTYPE").await;
         let invented = "EVAL return{err='CLUSTERDOWN\\32x'} 0";
         assert_eq!(wire.ask(invented).await, "-CLUSTERDOWN x");
         assert_eq!(failures(&http, &["bad_request"]).await, 2);
@@ -83,8 +83,7 @@ fn failures_of_the_cluster_are_counted_apart_from_mistakes_of_clients() {
     cluster.kill(2);
     runtime.block_on(async {
         for command in ["INCR n", "GET n", "EVAL return(1) 0"] {
-            let reply = wire.ask(command).await;
-            assert!(reply.starts_with('-'), "{command}: {reply}");
+            wire.check_start(command, "-").await;
         }
         assert_eq!(failures(&http, &OF_CLUSTER).await, before + 3);
         assert_eq!(failures(&http, &["bad_request"]).await, 2);

@@ -40,7 +40,7 @@ fn a_pipeline_is_answered_in_order_on_the_leader_and_on_a_follower() {
     runtime().block_on(async {
         for at in [leader, (leader + 1) % 3] {
             let mut wire = Wire::open(&cluster.nodes[at].resp).await;
-            assert!(wire.ask("DEL n k").await.starts_with(':'));
+            wire.check_start("DEL n k", ":").await;
             alternate(&mut wire).await;
         }
     });
@@ -78,10 +78,8 @@ fn many_keys_are_set_and_deleted_all_at_once() {
 
 #[test]
 fn the_binary_protocol_sees_the_same_keys() {
-    let cluster = TestCluster::start(1);
-    runtime().block_on(async {
+    on_one(ClusterOptions::default(), async |mut wire, cluster| {
         let client = cluster.client(0);
-        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
         assert_eq!(wire.ask("SET from-redis 1").await, "OK");
         let found = client.get("from-redis").await.expect("read");
         assert_eq!(found.map(|found| found.value.to_vec()), Some(b"1".to_vec()));

@@ -5,19 +5,17 @@ use std::time::Duration;
 use kelp_node::node::RespOutage;
 
 use super::*;
-use crate::cluster::{ClusterOptions, runtime, wait_until};
+use crate::cluster::wait_until;
 
-fn reconnecting(count: u16) -> TestCluster {
-    let options = ClusterOptions::with(|options| options.resp_outage = RespOutage::Reconnect);
-    TestCluster::start_with(count, options)
+fn reconnecting() -> ClusterOptions {
+    ClusterOptions::with(|options| options.resp_outage = RespOutage::Reconnect)
 }
 
 #[test]
 fn commands_wait_for_a_slow_leader_and_an_unknown_outcome_closes_the_connection() {
-    let cluster = reconnecting(1);
-    runtime().block_on(async {
+    on_one(reconnecting(), async |mut wire, cluster| {
         let address = &cluster.nodes[0].resp;
-        let (mut wire, mut other) = (Wire::open(address).await, Wire::open(address).await);
+        let mut other = Wire::open(address).await;
         wire.until("RPUSH l a", ":1").await;
         let held = cluster.nodes[0].disk.syncs.hold();
         wire.start("INCR n; GET n").await;
@@ -52,7 +50,7 @@ fn commands_wait_for_a_slow_leader_and_an_unknown_outcome_closes_the_connection(
 
 #[test]
 fn without_a_leader_commands_get_loading_and_nothing_behind_them_runs() {
-    let mut cluster = reconnecting(3);
+    let mut cluster = TestCluster::start_with(3, reconnecting());
     let runtime = runtime();
     let [mut wire, ..] = runtime.block_on(wires(&cluster));
     let address = cluster.nodes[0].resp.clone();
@@ -68,8 +66,7 @@ fn without_a_leader_commands_get_loading_and_nothing_behind_them_runs() {
             "EVAL return 0",
             "CONFIG SET maxmemory 1",
         ] {
-            let reply = wire.ask(line).await;
-            assert!(reply.starts_with("-LOADING "), "{line}: {reply}");
+            wire.check_start(line, "-LOADING ").await;
             wire.check("PING", "PONG").await;
         }
         let mut piped = Wire::open(&address).await;
@@ -77,8 +74,8 @@ fn without_a_leader_commands_get_loading_and_nothing_behind_them_runs() {
             .send(b"SET k v\r\nPUBLISH c m\r\nCLIENT SETNAME n\r\nINCR n\r\nINC")
             .await;
         for _ in 0..4 {
-            let reply = piped.next().await.expect("it is surely not executed");
-            assert!(reply.starts_with("-LOADING "), "{reply}");
+            // It is surely not executed.
+            piped.expect_start("-LOADING ").await;
         }
         piped
     });
@@ -103,9 +100,7 @@ fn without_a_leader_commands_get_loading_and_nothing_behind_them_runs() {
 
 #[test]
 fn the_errors_of_a_script_are_not_those_of_an_outage() {
-    let cluster = reconnecting(1);
-    runtime().block_on(async {
-        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
+    on_one(reconnecting(), async |mut wire, _| {
         wire.until("RPUSH l a", ":1").await;
         let script = "EVAL redis.call('incr','n');return{err='INDOUBT\\32own'} 0";
         let lines = format!("{script}; {script}; GET n");

@@ -59,17 +59,6 @@ fn a_command_may_name_as_many_keys_as_a_redis_server_takes() {
 }
 
 #[test]
-fn a_command_that_no_log_entry_can_hold_is_refused_in_words() {
-    alone(async |mut wire| {
-        let value = vec![b'v'; 5 << 20];
-        let mset = encode(&[b"MSET", b"a", &value, b"b", &value]);
-        let replies = send_then_read(&mut wire, &mset, 1).await;
-        assert!(replies[0].starts_with("-ERR the keys and values are over"));
-        assert_eq!(wire.ask("EXISTS a b").await, ":0");
-    });
-}
-
-#[test]
 fn a_write_as_long_as_can_be_leaves_those_around_it_alone() {
     alone(async |mut wire| {
         let value = vec![b'v'; 4_700_000];

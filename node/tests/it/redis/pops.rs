@@ -5,7 +5,7 @@ use std::time::Duration;
 use kelp_raft::LogIndex;
 
 use super::*;
-use crate::cluster::{eventually, runtime, wait_until};
+use crate::cluster::{eventually, wait_until};
 use crate::held_syncs::HeldSyncs;
 
 const FILL: &str = "RPUSH l a b c d e; RPUSH b x y; SADD s m; ZADD z 1.5 p 2 q 3 r; RPUSH w j";

@@ -33,11 +33,7 @@ fn subscribers_on_all_nodes_get_each_message_once_and_in_order() {
         }
         publisher.check("SPUBLISH news shard", ":1").await;
         other.expect("[smessage news shard]").await;
-        assert!(
-            one.ask("GET k")
-                .await
-                .starts_with("-ERR Can't execute 'get'")
-        );
+        one.check_start("GET k", "-ERR Can't execute 'get'").await;
         one.check(
             "PING; UNSUBSCRIBE; GET k",
             "[pong ]; [unsubscribe news :0]; nil",
@@ -89,12 +85,8 @@ fn a_cached_key_is_invalidated_once_and_with_noloop_not_by_its_own_write() {
 
 #[test]
 fn a_subscriber_that_does_not_read_is_closed() {
-    let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let (mut slow, mut publisher) = (
-            Wire::open(&cluster.nodes[0].resp).await,
-            Wire::open(&cluster.nodes[0].resp).await,
-        );
+    on_one(ClusterOptions::default(), async |mut slow, cluster| {
+        let mut publisher = Wire::open(&cluster.nodes[0].resp).await;
         slow.ask("SUBSCRIBE c").await;
         let message = wire::encode(&[b"PUBLISH", b"c", &vec![b'x'; 4 << 20]]);
         for _ in 0..24 {

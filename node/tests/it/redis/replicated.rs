@@ -45,7 +45,6 @@ fn without_a_majority_commands_are_refused_and_info_says_that_it_is_loading() {
             assert!(reply.contains("2 of 3 voters do not answer"), "{reply}");
         }
         assert_eq!(wire.ask("PING").await, "PONG");
-        let info = wire.ask("INFO").await;
-        assert!(info.contains("\r\nloading:1\r\n"), "{info}");
+        wire.check_part("INFO", "\r\nloading:1\r\n").await;
     });
 }

@@ -104,20 +104,14 @@ fn patterns_types_and_databases_narrow_a_scan() {
         assert_eq!(count(&mut wire, "MATCH a:* TYPE string").await, 20);
         assert_eq!(count(&mut wire, "TYPE list").await, 0);
         let long = format!("SCAN 0 MATCH {}", "a".repeat(2_000));
-        assert!(
-            wire.ask(&long)
-                .await
-                .starts_with("-ERR a pattern has at most")
-        );
+        wire.check_start(&long, "-ERR a pattern has at most").await;
         let (cursor, keys) = page(&mut wire, "SCAN 0").await;
         assert_eq!(keys.len(), 10);
         // A cursor from another database is not valid in this one.
         assert_eq!(wire.ask("SELECT 1").await, "OK");
         assert_eq!(wire.ask("SET only v").await, "OK");
         let (cursor, keys) = page(&mut wire, &format!("SCAN {cursor}")).await;
-        assert_eq!(
-            (cursor.as_str(), &keys[..]),
-            ("0", &["only".to_owned()][..])
-        );
+        assert_eq!(cursor, "0");
+        assert_eq!(keys, ["only"]);
     });
 }

@@ -6,7 +6,7 @@ use kelp_node::administration::AccessRequest;
 use kelp_wire::{ReadOptions, Request, Scan, Status, Watch};
 
 use super::*;
-use crate::cluster::{eventually, runtime, wait_until};
+use crate::cluster::{eventually, wait_until};
 use crate::raw::{self, RawConnection, until_readyz};
 
 const DEADLINE: Option<Duration> = Some(Duration::from_millis(300));

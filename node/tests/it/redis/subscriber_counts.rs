@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kelp_node::members::RequestedChange;
-use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
 use kelp_storage::{BackupFolder, RealFs};
 
 use super::*;
-use crate::cluster::{ClusterOptions, runtime};
 
 const PUBLISH: &str = "EVAL return(redis.call('publish','news','m')) 0";
 
@@ -106,8 +104,7 @@ fn without_a_majority_no_subscription_is_acknowledged() {
     cluster.kill((leader + 1) % 3);
     cluster.kill((leader + 2) % 3);
     runtime.block_on(async {
-        let reply = publisher.ask("SUBSCRIBE other").await;
-        assert!(reply.starts_with("-TRYAGAIN"), "{reply}");
+        publisher.check_start("SUBSCRIBE other", "-TRYAGAIN").await;
         assert_eq!(publisher.next().await, None);
     });
 }
@@ -164,12 +161,7 @@ fn a_restored_cluster_has_no_subscribers() {
 
 #[test]
 fn an_upgrade_counts_earlier_subscribers_and_only_then_takes_channel_rules() {
-    let older = Some(KnownFeatures {
-        oldest: 1,
-        newest: ACCESS_FEATURES,
-    });
-    let options = ClusterOptions::with(|options| options.features = older);
-    let (mut cluster, runtime) = (TestCluster::start_with(3, options), runtime());
+    let (mut cluster, runtime) = (TestCluster::start_with(3, release_0_2()), runtime());
     cluster.wait_for_leader();
     let upgrade = |cluster: &mut TestCluster, at| {
         cluster.stop(at);
@@ -183,8 +175,9 @@ fn an_upgrade_counts_earlier_subscribers_and_only_then_takes_channel_rules() {
         let [_, mut publisher, _] = wires(&cluster).await;
         let subscriber = subscriber(&cluster, 0).await;
         publisher.check(PUBLISH, ":0").await;
-        let refused = publisher.ask("ACL SETUSER u resetchannels").await;
-        assert!(refused.contains("need feature version 9"), "{refused}");
+        publisher
+            .check_part("ACL SETUSER u resetchannels", "need feature version 9")
+            .await;
         (publisher, subscriber)
     });
     upgrade(&mut cluster, 2);

@@ -59,11 +59,8 @@ fn a_transaction_that_adds_data_is_discarded_if_the_store_has_become_full() {
     on_three(async |[mut here, mut there, _], _| {
         here.check("MULTI; SET k v", "OK; QUEUED").await;
         there.check("CONFIG SET maxmemory 1", "OK").await;
-        assert!(
-            here.ask("EXEC")
-                .await
-                .starts_with("-EXECABORT Transaction discarded because of: OOM")
-        );
+        here.check_start("EXEC", "-EXECABORT Transaction discarded because of: OOM")
+            .await;
         here.check("MULTI; GET k; EXEC", "OK; QUEUED; [nil]").await;
     });
 }

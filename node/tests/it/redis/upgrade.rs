@@ -1,9 +1,6 @@
 //! The commands of release 0.3.0, before and after a cluster reaches their feature version.
 
-use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
-
 use super::*;
-use crate::cluster::{ClusterOptions, runtime};
 use crate::collections::wait_for_refusal;
 
 const NEW_COMMANDS: &str =
@@ -11,28 +8,20 @@ const NEW_COMMANDS: &str =
 
 #[test]
 fn new_commands_name_the_feature_version_that_they_wait_for() {
-    let features = Some(KnownFeatures {
-        oldest: 1,
-        newest: ACCESS_FEATURES,
-    });
-    let options = ClusterOptions::with(|options| options.features = features);
-    let cluster = TestCluster::start_with(1, options);
-    runtime().block_on(async {
-        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
+    on_one(release_0_2(), async |mut wire, cluster| {
         wire.until("CONFIG SET maxmemory 0", "OK").await;
         for line in NEW_COMMANDS.split("; ") {
-            let reply = wire.ask(line).await;
             let start = "-TRYAGAIN this command needs feature version 9";
-            assert!(reply.starts_with(start), "{line}: {reply}");
+            wire.check_start(line, start).await;
         }
-        wait_for_refusal(&cluster, "DELIFEQ k v", "feature version 9").await;
+        wait_for_refusal(cluster, "DELIFEQ k v", "feature version 9").await;
         wire.check("XADD s 1 acked v; EXISTS k d", "1-0; :0").await;
     });
 }
 
 #[test]
 fn a_new_cluster_takes_them_from_its_start() {
-    alone(|mut wire| async move {
+    alone(async |mut wire| {
         wire.check(NEW_COMMANDS, ":1; :1; 1-0; [[s [[1-0 [f v]]]]]; :1")
             .await;
     });

@@ -8,11 +8,12 @@ mod revocation;
 mod scope;
 
 use super::*;
-use crate::cluster::{ClusterOptions, runtime};
 
 const NO_LOGIN: &str = "-NOAUTH Authentication required.";
 const WRONG_LOGIN: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
 const NO_KEY: &str = "-NOPERM No permissions to access a key";
+const IN_SCRIPT: &str = "-ERR ACL failure in script";
+const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";
 
 fn no_command(user: &str, command: &str) -> String {
     format!("-NOPERM User {user} has no permissions to run the '{command}' command")
@@ -131,18 +132,15 @@ fn a_command_needs_its_own_right_whatever_opcode_it_has() {
 fn transactions_and_scripts_have_the_rights_of_their_user() {
     closed(with_logins(), async |mut admin, cluster| {
         let mut wire = user(&mut admin, cluster, "u", "+@all ~a:*").await;
-        let aborted = "-EXECABORT Transaction discarded because of previous errors.";
-        let replies = format!("OK; QUEUED; {NO_KEY}; {aborted}");
+        let replies = format!("OK; QUEUED; {NO_KEY}; {ABORTED}");
         wire.check("MULTI; SET a:1 v; SET b:1 v; EXEC", &replies)
             .await;
         let replies = format!("{NO_KEY}; OK; QUEUED; nil");
         wire.check("WATCH b:1; MULTI; SET a:1 v; EXEC", &replies)
             .await;
         for call in ["'get','b:1'", "'set','b:1','v'"] {
-            let reply = wire
-                .ask(&format!("EVAL return(redis.call({call})) 0"))
-                .await;
-            assert!(reply.starts_with("-ERR ACL failure in script"), "{reply}");
+            let line = format!("EVAL return(redis.call({call})) 0");
+            wire.check_start(&line, IN_SCRIPT).await;
         }
         wire.check("EVAL return(redis.call('incr','a:2')) 0", ":1")
             .await;

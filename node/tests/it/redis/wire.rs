@@ -64,6 +64,11 @@ impl Wire {
         self.stream.flush().await.expect("the node reads");
     }
 
+    /// Sends one command whose words may have any bytes.
+    pub(crate) async fn send_words(&mut self, words: &[&[u8]]) {
+        self.send(&encode(words)).await;
+    }
+
     pub(crate) async fn close_sending_side(&mut self) {
         self.stream.shutdown().await.expect("the socket is open");
     }
@@ -94,6 +99,24 @@ impl Wire {
     pub(crate) async fn check(&mut self, lines: &str, replies: &str) {
         self.start(lines).await;
         self.expect(replies).await;
+    }
+
+    /// Asserts how the next reply starts.
+    pub(crate) async fn expect_start(&mut self, start: &str) {
+        let reply = self.next().await.expect("every command has a reply");
+        assert!(reply.starts_with(start), "{reply:.200} is not {start}...");
+    }
+
+    /// Asserts how the reply to a command starts.
+    pub(crate) async fn check_start(&mut self, line: &str, start: &str) {
+        let reply = self.ask(line).await;
+        assert!(reply.starts_with(start), "{line:.200}: {reply:.200}");
+    }
+
+    /// Asserts that the reply to a command contains `part`.
+    pub(crate) async fn check_part(&mut self, line: &str, part: &str) {
+        let reply = self.ask(line).await;
+        assert!(reply.contains(part), "{line}: no {part} in {reply}");
     }
 
     /// Repeats a command until its reply contains `part`.

@@ -50,9 +50,9 @@ fn the_other_subcommands_answer_as_in_redis() {
             "ACL GENPASS 4097",
             "ACL CAT a b",
         ] {
-            assert!(wire.ask(command).await.starts_with("-ERR"), "{command}");
+            wire.check_start(command, "-ERR").await;
         }
-        assert!(wire.ask("ACL CAT").await.contains("\"operate\""));
+        wire.check_part("ACL CAT", "\"operate\"").await;
         let passwords = [wire.ask("ACL GENPASS").await, wire.ask("ACL GENPASS").await];
         assert_ne!(passwords[0], passwords[1]);
         assert_eq!(passwords[0].trim_matches('"').len(), 64);
@@ -86,7 +86,7 @@ fn the_log_has_the_refusals_of_all_ports_and_no_unknown_name() {
             "AUTH hunter2 x",
             "AUTH admin x",
         ] {
-            assert!(wire.ask(command).await.starts_with('-'));
+            wire.check_start(command, "-").await;
         }
         admin.check("ACL SETUSER default on -@all", "OK").await;
         assert!(cluster.client(0).delete("a").await.is_err());

@@ -175,8 +175,7 @@ async fn check(admin: &mut Wire, user: &mut LoggedIn, words: &[&str], is_allowed
     let reply = admin.ask(&format!("ACL DRYRUN {name} {command}")).await;
     assert_eq!(reply == "OK", is_allowed, "{name}: {command}: {reply}");
     if !is_allowed {
-        let reply = wire.ask(&command).await;
-        assert!(reply.contains("NOPERM"), "{name}: {command}: {reply}");
+        wire.check_part(&command, "NOPERM").await;
     }
 }
 

@@ -14,7 +14,7 @@ fn listings_have_only_readable_keys() {
     };
     closed(options, async |mut admin, cluster| {
         admin.check(KEYS, "OK").await;
-        assert!(admin.ask("INFO keyspace").await.contains("db0:keys=9"));
+        admin.check_part("INFO keyspace", "db0:keys=9").await;
         let node = &cluster.nodes[0];
         let cluster_mode = node.resp_cluster.expect("it has the port").to_string();
         for address in [&node.resp, &cluster_mode] {

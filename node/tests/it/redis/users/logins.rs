@@ -1,7 +1,5 @@
 //! AUTH, HELLO, RESET and `requirepass`, and the limits before a login.
 
-use kelp_node::node::NodeLimits;
-
 use super::*;
 
 #[test]
@@ -25,19 +23,15 @@ fn hello_applies_its_login_and_all_its_options_or_none() {
     closed(with_logins(), async |mut admin, cluster| {
         admin.check("ACL SETUSER u on >p", "OK").await;
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;
-        let reply = wire.ask("HELLO 3").await;
-        assert!(reply.starts_with("-NOAUTH HELLO must be called"), "{reply}");
+        wire.check_start("HELLO 3", "-NOAUTH HELLO must be called")
+            .await;
         wire.check("HELLO 3 SETNAME n AUTH u no", WRONG_LOGIN).await;
         let replies = format!("-ERR Syntax error in HELLO option 'X'; {NO_LOGIN}");
         wire.check("HELLO 3 AUTH u p X; PING", &replies).await;
-        assert!(
-            wire.ask("HELLO 3 AUTH u p SETNAME n")
-                .await
-                .starts_with('{')
-        );
+        wire.check_start("HELLO 3 AUTH u p SETNAME n", "{").await;
         let commands = "CLIENT GETNAME; SELECT 1; CLIENT SETINFO LIB-NAME l; ECHO e";
         wire.check(commands, "n; OK; OK; e").await;
-        assert!(wire.ask("CLIENT INFO").await.contains(" user=u "));
+        wire.check_part("CLIENT INFO", " user=u ").await;
         let mut wire = user(&mut admin, cluster, "v", "+@all").await;
         let replies = "OK; -ERR Command not allowed inside a transaction; OK; v";
         wire.check("MULTI; AUTH u p; DISCARD; ACL WHOAMI", replies)
@@ -78,14 +72,8 @@ fn requirepass_is_the_password_of_default_on_all_nodes() {
 
 #[test]
 fn a_connection_without_a_login_has_no_client_slot_and_small_commands() {
-    let limits = NodeLimits {
-        connection_count_max: 2,
-        ..NodeLimits::default()
-    };
-    let options = ClusterOptions {
-        limits,
-        ..with_logins()
-    };
+    let mut options = with_logins();
+    options.limits.connection_count_max = 2;
     closed(options, async |mut admin, cluster| {
         let address = &cluster.nodes[0].resp;
         let mut waiting = [Wire::open(address).await, Wire::open(address).await];

@@ -56,12 +56,10 @@ fn a_follower_that_has_not_applied_a_revocation_serves_neither_reads_nor_writes(
         leader.transport.break_connections(&follower.member.peer);
         admin.check("ACL SETUSER u resetkeys", "OK").await;
         reader.start("GET k").await;
-        let written = writer.ask("SET k new").await;
-        assert!(written.starts_with('-'), "{written}");
+        writer.check_start("SET k new", "-").await;
         leader.transport.allow_dials(&follower.member.peer);
 
-        let read = reader.next().await.expect("a reply");
-        assert!(read.starts_with('-'), "{read}");
+        reader.expect_start("-").await;
         reader.until("GET k", NO_KEY).await;
         admin.check("GET k", "old").await;
     });
@@ -76,14 +74,9 @@ fn a_node_without_a_leader_reports_but_lets_no_client_affect_others() {
     cluster.kill((at + 2) % 3);
     runtime.block_on(async {
         for command in ["PUBLISH c m", "SUBSCRIBE c", "MONITOR", "CLIENT KILL ID 9"] {
-            let reply = admin.ask(command).await;
-            assert!(
-                reply.starts_with("-TRYAGAIN no leader"),
-                "{command}: {reply}"
-            );
+            admin.check_start(command, "-TRYAGAIN no leader").await;
         }
-        let report = admin.ask("MEMORY DOCTOR").await;
-        assert!(report.contains("This node stores"), "{report}");
+        admin.check_part("MEMORY DOCTOR", "This node stores").await;
     });
 }
 
@@ -103,6 +96,6 @@ fn a_certificate_is_legacy_as_before_but_not_by_losing_its_user() {
         // It is not part of the logged request, where it would be refused.
         old.check("MULTI; SET k v; ACL HELP", "OK; QUEUED; QUEUED")
             .await;
-        assert!(old.ask("EXEC").await.contains("SETUSER"));
+        old.check_part("EXEC", "SETUSER").await;
     });
 }

@@ -4,7 +4,6 @@ use super::*;
 
 const NO_CHANNEL: &str = "-NOPERM No permissions to access a channel";
 const NO_DATABASE: &str = "-NOPERM No permissions to access database";
-const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";
 
 #[test]
 fn a_user_has_only_its_channels() {
@@ -22,8 +21,8 @@ fn a_user_has_only_its_channels() {
         }
         let replies = format!("OK; {NO_CHANNEL}; {ABORTED}");
         wire.check("MULTI; PUBLISH pay m; EXEC", &replies).await;
-        let script = wire.ask("EVAL redis.call('publish','pay','m') 0").await;
-        assert!(script.starts_with("-ERR ACL failure in script"), "{script}");
+        wire.check_start("EVAL redis.call('publish','pay','m') 0", IN_SCRIPT)
+            .await;
         let replies = ":0; [psubscribe shop:* :1]";
         wire.check("PUBLISH shop:1 m; PSUBSCRIBE shop:*", replies)
             .await;
@@ -79,8 +78,9 @@ fn a_user_has_only_its_databases() {
             .await;
         let info = wire.ask("INFO keyspace").await;
         assert!(info.contains("db1:") && !info.contains("db0:"), "{info}");
-        let described = admin.ask("ACL GETUSER u").await;
-        assert!(described.contains(r#""databases" "db=1,2""#), "{described}");
+        admin
+            .check_part("ACL GETUSER u", r#""databases" "db=1,2""#)
+            .await;
 
         wire.start("BLPOP q 0").await;
         admin.until("INFO clients", "blocked_clients:1").await;
@@ -97,7 +97,7 @@ fn only_a_rule_that_names_select_forbids_it() {
         wire.check("SELECT 1", "OK").await;
         admin.check("ACL SETUSER u -select", "OK").await;
         wire.check("SELECT 2", &no_command("u", "select")).await;
-        let script = wire.ask("EVAL redis.call('select',2) 0").await;
-        assert!(script.starts_with("-ERR ACL failure in script"), "{script}");
+        wire.check_start("EVAL redis.call('select',2) 0", IN_SCRIPT)
+            .await;
     });
 }
