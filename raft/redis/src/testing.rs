@@ -20,11 +20,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::collection::Collection;
 use crate::layout::{owner_of, record_key};
 use crate::{
-    Context, Direction, Environment, MemoryStore, Outcome, Overlay, RELEASE_0_3_FEATURES, Reply,
-    Request, Result, Rows, Settings, Span, Store, Value,
+    Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay, RELEASE_0_3_FEATURES,
+    Reply, Request, Result, Rows, Settings, Span, Store, Value,
 };
 
 /// Executes commands on a store in memory, and counts their reads and writes.
+#[derive(Clone)]
 pub(crate) struct Server {
     pub(crate) store: MemoryStore,
     pub(crate) environment: Environment,
@@ -48,12 +49,65 @@ impl Server {
         }
     }
 
+    /// A server that stores a collection of more than `count` elements in rows.
+    pub(crate) fn with_inline_count_max(count: usize) -> Self {
+        let mut server = Self::new();
+        server.environment.inline_count_max = count;
+        server
+    }
+
     /// Runs a command line with the quoting of redis-cli. Line ends in the RESP reply become spaces.
     pub(crate) fn run(&mut self, line: &str) -> String {
-        let reply = self.call(split(line)).reply.encode(self.version);
+        let reply = self.outcome(line).reply.encode(self.version);
         String::from_utf8_lossy(&reply)
             .trim_end()
             .replace("\r\n", " ")
+    }
+
+    /// Asserts the reply to a command line, as `run` returns it.
+    #[track_caller]
+    pub(crate) fn check(&mut self, line: &str, reply: &str) {
+        assert_eq!(self.run(line), reply, "{line:.200}");
+    }
+
+    #[track_caller]
+    pub(crate) fn check_start(&mut self, line: &str, start: &str) {
+        let reply = self.run(line);
+        assert!(reply.starts_with(start), "{line:.200}: {reply:.200}");
+    }
+
+    pub(crate) fn outcome(&mut self, line: &str) -> Outcome {
+        self.call(split(line))
+    }
+
+    /// The reply to a command line that returns a string.
+    pub(crate) fn bulk(&mut self, line: &str) -> Bytes {
+        match self.outcome(line).reply {
+            Reply::Bulk(bytes) => bytes,
+            other => panic!("{line}: {other:?}"),
+        }
+    }
+
+    /// Sets `notify-keyspace-events`.
+    pub(crate) fn notify(&mut self, classes: &[u8]) {
+        let mut settings = Settings::default();
+        settings.set(b"notify-keyspace-events", classes).unwrap();
+        self.work(|context| settings.save(context));
+    }
+
+    /// Runs a command line, and returns the payloads of the messages that it publishes.
+    pub(crate) fn messages(&mut self, line: &str) -> Vec<Bytes> {
+        let events = self.outcome(line).events.into_iter();
+        let payloads = events.filter_map(|event| match event {
+            Event::Message { payload, .. } => Some(payload),
+            _ => None,
+        });
+        payloads.collect()
+    }
+
+    /// Runs `work` in the place of a command, and returns its reply.
+    pub(crate) fn work(&mut self, work: impl FnOnce(&mut Context<'_>) -> Result<Reply>) -> Reply {
+        self.with(|context| context.run(work)).reply
     }
 
     pub(crate) fn call(&mut self, arguments: Vec<Bytes>) -> Outcome {
@@ -185,6 +239,14 @@ pub(crate) fn split(line: &str) -> Vec<Bytes> {
     arguments.from(0).map(Bytes::copy_from_slice).collect()
 }
 
+pub(crate) fn transaction(commands: Vec<Vec<Bytes>>) -> Request {
+    Request {
+        is_transaction: true,
+        commands,
+        ..Request::command(Vec::new(), RespVersion::V2)
+    }
+}
+
 /// Asserts that the replies to `lines` equal those of redis-server, in both protocols and both
 /// layouts. `normalize` receives each line and removes from its reply what Redis leaves unspecified.
 pub(crate) fn assert_as_recorded(
@@ -236,20 +298,12 @@ pub(crate) fn assert_as_recorded_at(
         let mut server = Server {
             version: versions[round],
             features,
-            ..Server::new()
+            ..Server::with_inline_count_max(inline_count_max)
         };
-        server.environment.inline_count_max = inline_count_max;
         let mut differences = Vec::new();
         for (at, line) in (round * lines.len()..).zip(lines) {
-            let reply = normal(
-                line,
-                server
-                    .call(split(line))
-                    .reply
-                    .encode(server.version)
-                    .freeze(),
-                server.version,
-            );
+            let encoded = server.outcome(line).reply.encode(server.version);
+            let reply = normal(line, encoded.freeze(), server.version);
             if !hash(&reply).eq(recorded[2 * at..][..2].iter().copied()) && differences.len() < 12 {
                 let (own, theirs) = (format!("{reply:?}"), format!("{:?}", live.get(at)));
                 differences.push(format!(

@@ -23,8 +23,7 @@ fn examples() -> impl Iterator<Item = Vec<Bytes>> {
 }
 
 fn fixture(inline_count_max: usize) -> Server {
-    let mut server = Server::new();
-    server.environment.inline_count_max = inline_count_max;
+    let mut server = Server::with_inline_count_max(inline_count_max);
     server.environment.work_max = WORK_MAX;
     for line in include_str!("../testdata/fixture.txt").lines() {
         for number in 0..if line.contains('#') { 3 } else { 1 } {

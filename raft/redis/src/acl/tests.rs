@@ -27,6 +27,10 @@ fn words(command: &str) -> Vec<Bytes> {
         .collect()
 }
 
+fn eval(script: &str) -> Vec<Bytes> {
+    vec!["eval".into(), script.to_owned().into(), "0".into()]
+}
+
 fn allows(rules: &str, command: &str) -> bool {
     let command = words(command);
     let spec = table::resolve(&command).unwrap();
@@ -143,7 +147,6 @@ fn rules_that_cannot_be_checked_are_refused() {
 
 #[test]
 fn scripts_and_listings_have_the_rights_of_their_caller() {
-    let eval = |script: &str| vec!["eval".into(), script.to_owned().into(), "0".into()];
     for (command, expected) in [
         (eval("return redis.call('get', 'a')"), "$1 1 "),
         (

@@ -33,10 +33,8 @@ fn sizes_are_those_of_memory_usage() {
         (3, bytes)
     );
     for (name, key) in ["a", "b", "c"].into_iter().zip(keys) {
-        assert_eq!(
-            server.run(&format!("MEMORY USAGE {name} SAMPLES 0")),
-            format!(":{}", key.bytes)
-        );
+        let line = format!("MEMORY USAGE {name} SAMPLES 0");
+        server.check(&line, &format!(":{}", key.bytes));
     }
 }
 
@@ -83,7 +81,7 @@ fn only_unchanged_keys_of_the_lowest_ranks_are_evicted() {
     server.run("kelp.configure maxmemory 1 maxmemory-policy allkeys-lru");
     server.run("SET c new");
     assert_eq!(server.call(command).reply, Reply::Integer(1));
-    assert_eq!(server.run("KEYS *"), "*2 $1 a $1 c");
+    server.check("KEYS *", "*2 $1 a $1 c");
     server.assert_no_orphans();
 }
 
@@ -99,5 +97,5 @@ fn without_revisions_a_changed_key_is_evicted_if_the_policy_allows_it() {
     let mut command = split("kelp.evict 1 volatile-ttl");
     command.extend(candidates.into_batches(u64::MAX).flatten());
     server.call(command);
-    assert_eq!(server.run("KEYS *"), "*2 $1 a $1 c");
+    server.check("KEYS *", "*2 $1 a $1 c");
 }

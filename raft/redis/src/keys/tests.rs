@@ -2,15 +2,15 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::layout::{Global, expiry_key};
-use crate::testing::{Random, Server, assert_as_recorded, sort_items, split};
-use crate::{Deadline, Event, Request, Settings, stored_cursor};
+use crate::testing::{Random, Server, assert_as_recorded, sort_items, split, transaction};
+use crate::{Deadline, Event, stored_cursor};
 
 /// Runs lines of the form `command => reply`.
 #[track_caller]
 pub(crate) fn check(server: &mut Server, script: &str) {
     for line in script.trim().lines() {
         let (command, reply) = line.trim().split_once(" => ").unwrap();
-        assert_eq!(server.run(command), reply, "{command}");
+        server.check(command, reply);
     }
 }
 
@@ -74,16 +74,13 @@ fn random_commands_match_redis() {
             ],
         ),
     ];
-    assert_as_recorded(
-        "keys",
-        &Random::new(1).lines(4_000, &templates, &words),
-        |line, reply| {
-            hide_time(line, reply);
-            if line.starts_with("keys") {
-                sort_items(reply, 1);
-            }
-        },
-    );
+    let lines = Random::new(1).lines(4_000, &templates, &words);
+    assert_as_recorded("keys", &lines, |line, reply| {
+        hide_time(line, reply);
+        if line.starts_with("keys") {
+            sort_items(reply, 1);
+        }
+    });
 }
 
 #[test]
@@ -107,9 +104,8 @@ fn only_absolute_deadlines_follow_the_date() {
 
 #[test]
 fn commands_send_the_notifications_of_redis() {
-    let (mut server, mut settings) = (Server::new(), Settings::default());
-    settings.set(b"notify-keyspace-events", b"KAn").unwrap();
-    server.with(|context| context.run(|context| settings.save(context)));
+    let mut server = Server::new();
+    server.notify(b"KAn");
     for (line, expected) in [
         ("set a 1 ex 9", "new set expire"),
         ("getex a persist", "persist"),
@@ -121,22 +117,14 @@ fn commands_send_the_notifications_of_redis() {
         ("swapdb 0 1", ""),
         ("expire a 0", "del"),
     ] {
-        let names = server
-            .call(split(line))
-            .events
-            .into_iter()
-            .filter_map(|event| match event {
-                Event::Message { payload, .. } => Some(payload),
-                _ => None,
-            });
-        assert!(names.eq(expected.split_whitespace()), "{line}");
+        let expected: Vec<_> = expected.split_whitespace().collect();
+        assert_eq!(server.messages(line), expected, "{line}");
     }
 }
 
 #[test]
 fn copies_within_one_transaction_do_not_share_rows() {
-    let mut server = Server::new();
-    server.environment.inline_count_max = 1;
+    let mut server = Server::with_inline_count_max(1);
     let lines = [
         "sadd a 1 2",
         "sadd b 3 4 5",
@@ -144,11 +132,7 @@ fn copies_within_one_transaction_do_not_share_rows() {
         "rename a b",
         "swapdb 0 1",
     ];
-    let request = Request {
-        is_transaction: true,
-        commands: lines.map(split).into(),
-        ..Request::command(Vec::new(), server.version)
-    };
+    let request = transaction(lines.map(split).into());
     server.with(|context| context.execute(&request));
     check(&mut server, "sort b => *3 $1 3 $1 4 $1 5");
     server.database = 1;
@@ -213,7 +197,7 @@ fn flush_lists_up_to_a_thousand_keys() {
         let mut server = server_with_keys("k", count);
         server.run(&format!("rpush list {}", "x ".repeat(200)));
         server.run("copy k0 k0 db 1");
-        let outcome = server.call(split("flushdb"));
+        let outcome = server.outcome("flushdb");
         assert_eq!(outcome.events[0], Event::Flushed { lists_keys });
         assert_eq!(
             (server.cost.1, outcome.events.len(), server.store.rows.len()),
@@ -243,9 +227,8 @@ fn memory_usage_is_the_size_of_the_rows() {
         .sum();
     for (options, reads) in [("", 6), ("samples 0", 201)] {
         let arguments = split(&format!("memory usage list {options}"));
-        let outcome =
-            server.with(|context| context.run(|context| object::usage(context, &arguments)));
-        assert_eq!((outcome.reply, server.cost.0), (Reply::count(bytes), reads));
+        let reply = server.work(|context| object::usage(context, &arguments));
+        assert_eq!((reply, server.cost.0), (Reply::count(bytes), reads));
     }
 }
 

@@ -113,8 +113,7 @@ fn saved_files_hold_what_their_commands_wrote() {
 #[test]
 fn dump_returns_what_was_restored_in_both_layouts() {
     for inline_count_max in [1, 128] {
-        let mut server = Server::new();
-        server.environment.inline_count_max = inline_count_max;
+        let mut server = Server::with_inline_count_max(inline_count_max);
         for (_, kind, elements) in read_file(REDIS_8).unwrap() {
             assert_eq!(
                 restore(&mut server, encode_payload(kind, &elements)),
@@ -254,7 +253,7 @@ fn dump_reads_no_elements_if_it_cannot_encode_all() {
     let mut server = Server::new();
     server.run(&format!("rpush k{}", " a".repeat(1_000)));
     server.environment.work_max = 150_000;
-    assert!(server.call(split("dump k")).is_over_budget);
+    assert!(server.outcome("dump k").is_over_budget);
     assert_eq!(server.cost, (1, 0));
 }
 

@@ -3,7 +3,7 @@
 mod recorded;
 
 use super::cache::{self, Digest};
-use crate::testing::{Server, split};
+use crate::testing::{Server, split, transaction};
 
 fn is_stored(server: &mut Server, source: &str) -> bool {
     server.run(&format!("script exists {}", Digest::of(source.as_bytes()))) == "*1 :1"
@@ -36,11 +36,7 @@ fn commands_and_steps_count_towards_the_budget() {
     ] {
         let mut server = Server::new();
         server.environment.work_max = 100_000;
-        assert!(
-            server
-                .call(split(&format!("eval \"{code}\" 0")))
-                .is_over_budget
-        );
+        assert!(server.outcome(&format!("eval \"{code}\" 0")).is_over_budget);
         assert!(server.store.rows.is_empty());
     }
 }
@@ -49,7 +45,7 @@ fn commands_and_steps_count_towards_the_budget() {
 fn formatting_a_fraction_costs_steps_even_if_the_command_is_unknown() {
     let [whole, fraction, large] = ["10000", "0.125", "1e300"].map(|number| {
         let line = format!("eval 'redis.pcall(1, {number})' 0");
-        Server::new().call(split(&line)).work
+        Server::new().outcome(&line).work
     });
     assert_eq!([fraction, large], [whole + 160; 2]);
 }
@@ -73,8 +69,8 @@ fn an_error_table_without_a_message_is_reported() {
 fn a_known_script_causes_no_write() {
     let mut server = Server::new();
     for line in ["eval 'return 1' 0", "script load 'return 1'"] {
-        assert!(server.call(split(line)).needs_log);
-        assert!(!server.call(split(line)).needs_log);
+        assert!(server.outcome(line).needs_log);
+        assert!(!server.outcome(line).needs_log);
         assert_eq!(server.cost, (1, 0));
     }
 }
@@ -127,7 +123,7 @@ fn the_cache_affects_neither_reply_nor_work() {
         cache::clear();
         let [cold, warm, other_seed] = [1, 1, 2].map(|seed| {
             server.environment.seed = seed;
-            let outcome = server.call(split(&line));
+            let outcome = server.outcome(&line);
             (outcome.reply, outcome.work)
         });
         assert_eq!(cold, warm);
@@ -148,10 +144,8 @@ fn compiling_is_charged_once_unless_the_scripts_exceed_the_cache() {
         })
         .collect();
     let work_per_source_byte = [2, 20].map(|script_count| {
-        let mut request = crate::Request::command(Vec::new(), server.version);
-        request.is_transaction = true;
         let cycle = calls[..script_count].iter().cycle();
-        request.commands = cycle.take(30).cloned().collect();
+        let request = transaction(cycle.take(30).cloned().collect());
         server.with(|context| context.execute(&request)).work / SOURCE_BYTES as u64
     });
     assert_eq!(work_per_source_byte, [2 * 16 + 28, 30 * 16]);
@@ -190,9 +184,7 @@ fn a_dump_restores_the_same_rows() {
             r##"function load "#!lua name={name}\nredis.register_function('{name}', redis.log)""##
         ));
     }
-    let crate::Reply::Bulk(payload) = source.call(split("function dump")).reply else {
-        panic!("no payload")
-    };
+    let payload = source.bulk("function dump");
     target.call(vec!["function".into(), "restore".into(), payload]);
     assert_eq!(target.store.rows.len(), 6);
     assert_eq!(source.store, target.store);

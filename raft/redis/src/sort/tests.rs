@@ -48,11 +48,8 @@ fn keys_are_the_source_and_the_last_destination() {
 fn unsorted_page_reads_only_its_elements() {
     let mut server = Server::new();
     server.run(&format!("rpush list {} b a", "x ".repeat(1_000)));
-    assert_eq!(
-        server.run("sort list by nosort desc limit 0 2"),
-        "*2 $1 a $1 b"
-    );
+    server.check("sort list by nosort desc limit 0 2", "*2 $1 a $1 b");
     assert!(server.cost.0 <= 5, "{:?}", server.cost);
     let huge = format!("sort list alpha {}", "get # ".repeat(10_000));
-    assert!(server.call(split(&huge)).is_over_budget);
+    assert!(server.outcome(&huge).is_over_budget);
 }

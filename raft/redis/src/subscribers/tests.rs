@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::testing::{Server, split};
-use crate::{RELEASE_0_3_FEATURES, Request};
+use crate::RELEASE_0_3_FEATURES;
+use crate::testing::Server;
 
 /// A node that sends its updates to a server.
 #[derive(Default)]
@@ -75,19 +75,12 @@ fn a_script_counts_the_subscribers_of_all_nodes() {
 fn below_their_feature_version_the_counts_are_not_read() {
     let mut server = Server::new();
     two_nodes(&mut server);
-    let mut run = |line: &str| {
-        let request = Request::command(split(line), server.version);
-        server.with(|context| {
-            context
-                .at_features(RELEASE_0_3_FEATURES - 1)
-                .execute(&request)
-        })
-    };
-    let published = run("publish news m");
+    server.features = RELEASE_0_3_FEATURES - 1;
+    let published = server.outcome("publish news m");
     // The work that release 0.2.0 charges.
     assert_eq!((published.reply, published.work), (Reply::Integer(0), 475));
     let refusal = "ERR This Redis command is not allowed from script";
-    let counted = run("eval \"return redis.pcall('pubsub', 'numsub', 'news')\" 0");
+    let counted = server.outcome("eval \"return redis.pcall('pubsub', 'numsub', 'news')\" 0");
     assert_eq!(counted.reply, Reply::Error(refusal.into()));
 }
 
@@ -112,13 +105,13 @@ fn a_new_boot_and_a_removal_take_only_the_counts_of_their_node() {
     let mut server = Server::new();
     let [_, mut second] = two_nodes(&mut server);
     Node::with(1, &[(Topic::Channel, "other")]).report(&mut server);
-    assert_eq!(server.run("publish news m"), ":2");
+    server.check("publish news m", ":2");
 
     let outdated = Listed::load(&server.store).unwrap()[1].removal();
     second.tally.add(Topic::Channel, &"news".into());
     second.report(&mut server);
     assert_eq!(server.call(outdated).reply, Reply::Integer(0));
-    assert_eq!(server.run("publish news m"), ":3");
+    server.check("publish news m", ":3");
 
     for listed in Listed::load(&server.store).unwrap() {
         assert_eq!(server.call(listed.removal()).reply, Reply::Integer(1));
@@ -162,10 +155,10 @@ fn patterns_over_the_limits_count_as_matching_and_fail_no_script() {
     let patterns = [format!("long{long}"), format!("slow{slow}")];
     let patterns = patterns.each_ref().map(|own| (Topic::Pattern, &own[..]));
     Node::with(1, &patterns).report(&mut server);
-    assert_eq!(server.run("publish longer m"), ":1");
-    assert_eq!(server.run("publish slower m"), ":0");
+    server.check("publish longer m", ":1");
+    server.check("publish slower m", ":0");
     let channel = format!("slow{}", "a".repeat(10_000));
-    assert_eq!(server.run(&format!("publish {channel} m")), ":1");
+    server.check(&format!("publish {channel} m"), ":1");
 }
 
 proptest! {

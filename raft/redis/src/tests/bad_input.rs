@@ -117,11 +117,8 @@ fn for_each_example(
             (0..generator.examples.len()).flat_map(|index| (0..rounds * count).map(move |_| index))
         {
             let version = generator.random.pick(&[RespVersion::V2, RespVersion::V3]);
-            let mut server = Server {
-                store: fixture.store.clone(),
-                version,
-                ..fixture
-            };
+            let mut server = fixture.clone();
+            server.version = version;
             let mut history = Vec::new();
             if catch_unwind(AssertUnwindSafe(|| {
                 case(&mut server, &mut generator, index, &mut history);
@@ -280,10 +277,7 @@ fn no_command_reveals_or_changes_a_key_that_its_user_may_not_use() {
                 rights.apply(&[b"~", &key[..]].concat()).unwrap();
             }
             let request = Request::command(command.clone(), server.version);
-            let [mut with, mut without] = [(); 2].map(|()| Server {
-                store: server.store.clone(),
-                ..*server
-            });
+            let [mut with, mut without] = [server.clone(), server.clone()];
             let dump = |server: &mut Server| server.call(vec!["dump".into(), secret.clone()]).reply;
             let before = dump(&mut with);
             without.call(vec!["del".into(), secret.clone()]);

@@ -25,14 +25,7 @@ fn sorted_set(count: u64) -> Server {
 fn stream(count: u64) -> Server {
     let mut server = Server::new();
     for id in 1..=count {
-        let words = [
-            "xadd".into(),
-            "k".into(),
-            id.to_string(),
-            "f".into(),
-            "v".into(),
-        ];
-        server.call(words.map(Bytes::from).into());
+        server.run(&format!("xadd k {id} f v"));
     }
     server
 }
@@ -41,7 +34,7 @@ fn stream(count: u64) -> Server {
 fn assert_refused(server: &mut Server, cases: &[(&str, usize)]) {
     server.environment.work_max = SMALL_WORK_MAX;
     for (line, reads_max) in cases {
-        assert!(server.call(split(line)).is_over_budget, "{line}");
+        assert!(server.outcome(line).is_over_budget, "{line}");
         let (reads, writes) = server.cost;
         assert!(reads <= *reads_max, "{line}: {reads} reads");
         assert_eq!(writes, 0, "{line}");
@@ -61,22 +54,19 @@ fn long_range_is_removed_if_few_members_stay() {
     ] {
         server.store = full.clone();
         server.environment.work_max = SMALL_WORK_MAX;
-        assert_eq!(
-            server.run(line),
-            format!(":{}", removed.end - removed.start)
-        );
+        server.check(line, &format!(":{}", removed.end - removed.start));
         server.assert_no_orphans();
         let kept: Vec<_> = (0..removed.start).chain(removed.end..6_000).collect();
         let names = kept.iter().map(|score| format!("m{score:05}").into());
-        let found = server.call(split("zrange k 0 -1")).reply;
+        let found = server.outcome("zrange k 0 -1").reply;
         assert_eq!(found, Reply::bulks(names), "{line}");
         for (rank, score) in kept.iter().enumerate() {
             let found = server.run(&format!("zrank k m{score:05}"));
             assert_eq!(found, format!(":{rank}"));
         }
-        assert_eq!(server.run("zscore k m03000"), "$-1");
-        assert_eq!(server.run("ttl k"), ":100");
-        assert_eq!(server.run("object encoding k"), "$8 skiplist");
+        server.check("zscore k m03000", "$-1");
+        server.check("ttl k", ":100");
+        server.check("object encoding k", "$8 skiplist");
     }
 }
 
@@ -84,23 +74,23 @@ fn long_range_is_removed_if_few_members_stay() {
 fn long_range_is_removed_one_by_one_if_many_or_large_members_stay() {
     let mut server = sorted_set(7_000);
     let full = server.store.clone();
-    assert_eq!(server.run("zremrangebyrank k 10 4209"), ":4200");
-    assert_eq!(server.run("zrange k 9 10"), "*2 $6 m00009 $6 m04210");
+    server.check("zremrangebyrank k 10 4209", ":4200");
+    server.check("zrange k 9 10", "*2 $6 m00009 $6 m04210");
 
     server.store = full;
     let mut command = split("zadd k -1");
     command.push(vec![b'x'; 4 << 20].into());
     server.call(command);
     server.environment.work_max = WORK_MAX / 16;
-    assert_eq!(server.run("zremrangebyscore k 0 inf"), ":7000");
-    assert_eq!(server.run("zcard k"), ":1");
+    server.check("zremrangebyscore k 0 inf", ":7000");
+    server.check("zcard k", ":1");
 }
 
 #[test]
 fn popping_a_whole_set_is_one_range_delete() {
     let mut server = server_with("sadd k", 2_000, |name| name.to_string());
     server.environment.work_max = SMALL_WORK_MAX;
-    assert!(server.run("spop k 2000").starts_with("*2000 "));
+    server.check_start("spop k 2000", "*2000 ");
     assert_eq!(server.cost.1, 2);
     assert!(server.store.rows.is_empty());
 }
@@ -119,7 +109,7 @@ fn trimming_a_stream_by_id_reads_only_the_few_entries_that_stay() {
         ("xtrim k minid 12000", 11_999),
     ] {
         server.store = full.clone();
-        assert_eq!(server.run(line), format!(":{removed}"));
+        server.check(line, &format!(":{removed}"));
         assert!(server.cost.0 < 400, "{line}");
         let stays = server.run("xrange k - +");
         assert!(stays.starts_with(&format!("*{}", 11_999 - removed)));
@@ -169,7 +159,7 @@ fn lists_streams_and_databases_refuse_what_cannot_fit() {
 fn reply_does_not_keep_the_block_of_a_small_value() {
     let mut server = Server::new();
     server.run("set k small");
-    let reply = server.call(split("get k")).reply;
+    let reply = server.outcome("get k").reply;
     assert_eq!(reply, Reply::bulk("small"));
     assert!(server.store.rows.values().all(Bytes::is_unique));
 }
@@ -186,7 +176,7 @@ fn large_removals_have_their_golden_work_and_rows() {
         (stream(10_001), "xtrim k minid 9000"),
     ]
     .map(|(mut server, line)| {
-        let work = server.call(split(line)).work;
+        let work = server.outcome(line).work;
         let parts = server.store.rows.iter().flat_map(<[_; 2]>::from);
         (
             work,

@@ -64,7 +64,7 @@ fn info_in_a_script_has_only_replicated_fields() {
     let line = "eval \"return redis.call('info', unpack(ARGV))\" 0 memory REPLICATION clients";
     let text = "# Memory\r\nmaxmemory:1000000\r\nmaxmemory_policy:allkeys-lru\r\n\r\n\
         # Replication\r\nrole:master\r\nconnected_slaves:0\r\n";
-    assert_eq!(fixture(128).call(split(line)).reply, Reply::bulk(text));
+    assert_eq!(fixture(128).outcome(line).reply, Reply::bulk(text));
     let version = "eval \"return redis.call('info'):match('redis_version:(%S+)')\" 0";
     assert_eq!(fixture(128).run(version), "$5 7.4.0");
     assert!(before_0_3().run(line).contains("not allowed from script"));
@@ -136,9 +136,7 @@ fn a_repeated_change_of_a_library_is_recognised() {
         command("delete", "l".into()),
     );
     server.call(load.clone());
-    let Reply::Bulk(payload) = server.call(split("function dump")).reply else {
-        panic!("no payload")
-    };
+    let payload = server.bulk("function dump");
     let commands = [
         load,
         command("load", library(2).into()),
@@ -163,7 +161,7 @@ fn delifeq_removes_only_an_equal_string() {
     let mut server = fixture(128);
     let replies = ["delifeq n 1", "delifeq n 10", "delifeq n 10"].map(|line| server.run(line));
     assert_eq!(replies, [":0", ":1", ":0"]);
-    assert!(server.run("delifeq h 1").starts_with("-WRONGTYPE"));
+    server.check_start("delifeq h 1", "-WRONGTYPE");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use kelp_wire::RespVersion;
 use super::{examples, fixture};
 use crate::context::{ROW_WORK, SEEK_WORK};
 use crate::layout::join;
-use crate::testing::{Random, Server};
+use crate::testing::{Random, Server, transaction};
 use crate::{Context, Direction, Outcome, Overlay, Request, Result, Rows, ScanCache, Span, Store};
 
 /// How often a transaction repeats its command.
@@ -88,11 +88,7 @@ fn every_command_is_charged_for_live_rows_and_passes_deleted_ones_once() {
             overlay.set(key.clone(), None);
         }
         for command in examples().filter(|command| command[0] != "pfselftest") {
-            let request = Request {
-                is_transaction: true,
-                commands: vec![command.clone(); REPEAT_COUNT],
-                ..Request::command(Vec::new(), RespVersion::V2)
-            };
+            let request = transaction(vec![command.clone(); REPEAT_COUNT]);
             let engine = Engine {
                 rows: &rows,
                 cache: (!are_pending).then(ScanCache::default),

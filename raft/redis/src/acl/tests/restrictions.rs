@@ -1,6 +1,7 @@
 //! Rules about channels, databases, the commands that need no right, and those that Kelp lacks.
 
 use super::*;
+use crate::testing::{split, transaction};
 
 fn check(rules: &str, database: u8, command: &str) -> bool {
     let (rights, command) = (rights(&format!("~* +@all {rules}")), words(command));
@@ -9,10 +10,6 @@ fn check(rules: &str, database: u8, command: &str) -> bool {
     let first = command.get(1).cloned().unwrap_or_default();
     assert!(is_allowed || !rights.surely_allow_in(database, spec, &first));
     is_allowed
-}
-
-fn eval(script: &str) -> Vec<Bytes> {
-    vec!["eval".into(), script.to_owned().into(), "0".into()]
 }
 
 #[test]
@@ -75,7 +72,7 @@ fn a_command_needs_each_database_that_it_uses() {
 fn no_data_command_with_keys_runs_in_another_database() {
     let own = rights("~* +@all +@admin db=9");
     for line in include_str!("../../../testdata/examples.txt").lines() {
-        let command = crate::testing::split(line);
+        let command = split(line);
         if let Ok(spec) = table::resolve(&command)
             && !["scripting", "pubsub", "connection"].contains(&spec.group)
             && !["time", "pfselftest"].contains(&spec.name)
@@ -108,11 +105,7 @@ fn scripts_and_transactions_follow_their_database_and_their_channels() {
         assert!(reply.starts_with(expected), "{command:?}: {reply}");
     }
     let check = |commands: &str| {
-        let request = Request {
-            is_transaction: true,
-            commands: commands.split("; ").map(words).collect(),
-            ..Request::command(Vec::new(), RespVersion::V2)
-        };
+        let request = transaction(commands.split("; ").map(words).collect());
         rights("+@all ~* db=1 &a").check_request_in(0, &request)
     };
     assert_eq!(check("select 1; get k; publish a m"), Ok(()));

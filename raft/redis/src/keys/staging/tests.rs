@@ -47,7 +47,7 @@ fn contents(server: &mut Server) -> Vec<Reply> {
         server.database = database;
         replies.extend(
             [format!("lrange {key} 0 -1"), format!("pttl {key}")]
-                .map(|line| server.call(split(&line)).reply),
+                .map(|line| server.outcome(&line).reply),
         );
     }
     replies
@@ -73,7 +73,7 @@ fn staged_command_takes_effect_in_its_last_step() {
         }
         assert_eq!(
             step(&mut staged, &mut state, line),
-            Some(direct.call(split(line)).reply)
+            Some(direct.outcome(line).reply)
         );
         assert!(
             is_try_again(step(&mut staged, &mut state, line)),
@@ -171,15 +171,13 @@ fn costs_are_bounded_for_any_size() {
         let mut server = Server::new();
         let members = (0..stored).map(|index| format!("m{index}").into());
         server.call(split("sadd a").into_iter().chain(members).collect());
-        server.with(|context| {
-            context.run(|context| {
-                let mut set = Collection::open_or_new(context, &"a".into(), Kind::Set)?;
-                set.count = count;
-                set.save(context, None).map(|()| Reply::Null)
-            })
+        server.work(|context| {
+            let mut set = Collection::open_or_new(context, &"a".into(), Kind::Set)?;
+            set.count = count;
+            set.save(context, None).map(|()| Reply::Null)
         });
         for (line, cost) in costs {
-            let outcome = server.call(split(line));
+            let outcome = server.outcome(line);
             assert_eq!(outcome.is_over_budget, count > 100 && line == "rename a b");
             assert_eq!(server.cost, cost, "{line} with {count}");
         }
@@ -203,20 +201,15 @@ fn every_change_of_rows_changes_the_revision() {
         "rpush l a b",
         "lset l 0 a|b",
     ];
-    let mut server = Server::new();
-    server.environment.inline_count_max = 1;
+    let mut server = Server::with_inline_count_max(1);
     server.run("xadd s 1 f v");
     server.run("xadd s 2 f v");
     let revisions = |server: &mut Server| {
         ["s", "h", "z", "l"].map(|key| {
-            server
-                .with(|context| {
-                    context.run(|context| {
-                        let found = context.lookup(key.as_bytes())?;
-                        last_change(context, &key.into(), found.as_ref()).map(Reply::count)
-                    })
-                })
-                .reply
+            server.work(|context| {
+                let found = context.lookup(key.as_bytes())?;
+                last_change(context, &key.into(), found.as_ref()).map(Reply::count)
+            })
         })
     };
     for line in Random::new(1).lines(1_000, &templates, &[("ID", &["1|2"])]) {
@@ -261,7 +254,7 @@ fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
         .rows
         .get(&record_key(0, key.as_bytes()))
         .cloned();
-    let outcome = server.call(split(&format!("zunion 1 {key} withscores")));
+    let outcome = server.outcome(&format!("zunion 1 {key} withscores"));
     let value = record.map(|record| Value::decode(record).unwrap());
     let rows = value
         .and_then(|value| Collection::rows_of(0, key.as_bytes(), &value).unwrap())
@@ -293,10 +286,7 @@ fn staged_result_equals_the_direct_one() {
         "zrangestore D z (0.1 inf byscore limit 3 500",
     ] {
         let line = template.replace('D', &key);
-        let [mut staged, mut direct] = [(); 2].map(|()| Server {
-            store: inputs.store.clone(),
-            ..inputs
-        });
+        let [mut staged, mut direct] = [inputs.clone(), inputs.clone()];
         let mut state = Bytes::new();
         assert_eq!(step(&mut staged, &mut state, &line), None, "{template}");
         assert!(
@@ -305,7 +295,7 @@ fn staged_result_equals_the_direct_one() {
         );
         assert_eq!(orphans(&staged).len(), 0);
         let reply = (0..10).find_map(|_| step(&mut staged, &mut state, &line));
-        assert_eq!(reply, Some(direct.call(split(&line)).reply), "{template}");
+        assert_eq!(reply, Some(direct.outcome(&line).reply), "{template}");
         assert!(
             is_try_again(step(&mut staged, &mut state, &line)),
             "a repeated step"
@@ -353,16 +343,12 @@ fn result_over_the_budget_replaces_its_own_input_in_steps() {
     server.call(split("sadd a").into_iter().chain(members).collect());
     server.environment.work_max = 16 << 20;
     let line = "zunionstore a 1 a";
-    assert!(server.call(split(line)).is_over_budget);
+    assert!(server.outcome(line).is_over_budget);
     assert_eq!(
         (0..4).find_map(|_| step(&mut server, &mut state, line)),
         Some(Reply::Integer(15_000))
     );
-    assert_eq!(server.run("zrank a m9998"), ":14998");
-    assert!(
-        server
-            .run("kelp.stage '' sunionstore b a")
-            .starts_with("-WRONGTYPE")
-    );
+    server.check("zrank a m9998", ":14998");
+    server.check_start("kelp.stage '' sunionstore b a", "-WRONGTYPE");
     server.assert_no_orphans();
 }

@@ -78,13 +78,10 @@ fn write_beyond_the_longest_string_changes_nothing() {
         "setbit k 800 1",
         "bitfield k set u8 0 1 incrby i64 4294967295 1",
     ] {
-        assert_eq!(
-            server.run(line),
-            "-ERR string exceeds maximum allowed size (100 bytes)"
-        );
+        server.check(line, "-ERR string exceeds maximum allowed size (100 bytes)");
         assert!(server.store.rows.is_empty());
     }
-    assert_eq!(server.run("setbit k 799 1"), ":0");
+    server.check("setbit k 799 1", ":0");
 }
 
 #[test]
@@ -101,5 +98,5 @@ fn only_changes_are_written_and_they_keep_the_deadline() {
         assert_eq!(server.cost, (1, writes), "{line}");
     }
     server.pass_millis(11);
-    assert_eq!(server.run("bitcount k"), ":0");
+    server.check("bitcount k", ":0");
 }

@@ -101,7 +101,7 @@ fn any_score_is_a_point_on_the_map() {
             score.parse().unwrap()
         )));
         server.run(&format!("zadd g {score} a"));
-        assert_eq!(server.run("geodist g a a"), "$6 0.0000");
+        server.check("geodist g a a", "$6 0.0000");
         assert!(server.run("georadiusbymember g a 0 m").starts_with('*'));
     }
 }

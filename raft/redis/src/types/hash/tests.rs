@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::Deadline;
 use crate::layout::expiry_key;
-use crate::testing::{Random, Server, assert_as_recorded, sort_items, split};
+use crate::testing::{Random, Server, assert_as_recorded, sort_items};
 
 fn compare(name: &str, templates: &[&str]) {
     let long = "n".repeat(5_000);
@@ -91,7 +91,7 @@ fn tick(server: &mut Server) {
             .remove(&expiry_key(deadline, 0, b"h"))
             .is_some()
         {
-            server.with(|context| context.run(|context| context.sweep(b"h").map(|()| Reply::Null)));
+            server.work(|context| context.sweep(b"h").map(|()| Reply::Null));
         }
     }
 }
@@ -110,7 +110,7 @@ fn fields_expire_as_in_a_model() {
         server.environment.inline_count_max = inline_count_max;
         for now in 0..2_000 {
             model.retain(|_, date: &mut Option<usize>| date.is_none_or(|date| date > now));
-            assert_eq!(server.run("hlen h"), format!(":{}", model.len()));
+            server.check("hlen h", &format!(":{}", model.len()));
             assert!(
                 !sweeps || server.cost == (1, 0),
                 "a sweep was not scheduled"
@@ -168,19 +168,15 @@ fn a_read_view_hides_expired_fields_and_keeps_the_revision() {
     let written = server.environment.revision;
     server.environment.is_replicated = false;
     server.environment.asked_at += 1;
-    assert!(server.call(split("hlen h")).saw_overdue);
+    assert!(server.outcome("hlen h").saw_overdue);
     server.environment.clock += 1;
-    let outcome = server.call(split("hlen h"));
+    let outcome = server.outcome("hlen h");
     assert_eq!(
         (outcome.reply, outcome.needs_log),
         (Reply::Integer(1), false)
     );
-    let revision =
-        |context: &mut Context<'_>| Ok(Reply::count(context.lookup(b"h")?.unwrap().revision));
-    assert_eq!(
-        server.with(|context| context.run(revision)).reply,
-        Reply::count(written)
-    );
+    let revision = server.work(|context| Ok(Reply::count(context.lookup(b"h")?.unwrap().revision)));
+    assert_eq!(revision, Reply::count(written));
 }
 
 /// A hash with the field `kept`, and with more expired ones than a request can remove.
@@ -214,10 +210,7 @@ fn many_expired_fields_are_hidden_and_do_not_block_the_others() {
         (scan, ":2"),
     ] {
         for is_replicated in [true, false] {
-            let mut server = Server {
-                store: backlog.store.clone(),
-                ..backlog
-            };
+            let mut server = backlog.clone();
             server.environment.is_replicated = is_replicated;
             let last = lines
                 .split("; ")
@@ -236,7 +229,7 @@ fn a_field_that_replaces_an_expired_one_outlives_the_sweep() {
     for _ in 0..3 {
         tick(&mut server);
     }
-    assert_eq!(server.run("hget h 7"), "$3 new");
+    server.check("hget h 7", "$3 new");
     assert_eq!((server.run("hlen h").as_str(), server.cost), (":2", (1, 0)));
 }
 
@@ -244,7 +237,7 @@ fn a_field_that_replaces_an_expired_one_outlives_the_sweep() {
 fn below_version_9_a_lookup_removes_all_expired_fields() {
     let mut server = with_backlog();
     server.features = crate::RELEASE_0_3_FEATURES - 1;
-    assert!(server.call(split("hget h kept")).is_over_budget);
+    assert!(server.outcome("hget h kept").is_over_budget);
     server.environment.work_max = crate::WORK_MAX;
     server.run("hget h kept");
     assert!(server.cost.1 > 5_000);
@@ -259,15 +252,14 @@ fn point_commands_of_hashes_and_sets_have_constant_costs() {
             server.run(&format!("hset h {name} 1"));
             server.run(&format!("sadd s {name}"));
         }
-        let resize = |context: &mut Context<'_>| {
+        server.work(|context| {
             for (key, kind) in [("h", Kind::Hash), ("s", Kind::Set)] {
                 let mut collection = Collection::open_or_new(context, &key.into(), kind)?;
                 collection.count = count;
                 collection.save(context, None)?;
             }
             Ok(Reply::Null)
-        };
-        server.with(|context| context.run(resize));
+        });
         for (lines, expected) in [
             (
                 "hset h x 1,hincrby h 1 1,hdel h 2,sadd s x,srem s 2",

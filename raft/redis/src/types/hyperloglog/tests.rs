@@ -91,10 +91,7 @@ fn neighbouring_registers_agree_with_an_array() {
         }
         pfselftest(context, &[])
     };
-    assert_eq!(
-        Server::new().with(|context| context.run(check)).reply,
-        Reply::ok()
-    );
+    assert_eq!(Server::new().work(check), Reply::ok());
 }
 
 #[test]

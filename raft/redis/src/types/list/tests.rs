@@ -10,14 +10,8 @@ use crate::{Deadline, Event, Kind};
 static KEY: Bytes = Bytes::from_static(b"k");
 
 fn prepare(server: &mut Server, work: impl FnOnce(&mut Context<'_>) -> Result<()>) {
-    let outcome = server.with(|context| context.run(|context| work(context).map(|()| Reply::ok())));
-    assert_eq!(outcome.reply, Reply::ok());
-}
-
-fn server_with_rows() -> Server {
-    let mut server = Server::new();
-    server.environment.inline_count_max = 0;
-    server
+    let reply = server.work(|context| work(context).map(|()| Reply::ok()));
+    assert_eq!(reply, Reply::ok());
 }
 
 /// The list of the numbers below `count`. Only the rows near the ends and the middle are stored.
@@ -134,7 +128,7 @@ fn long_list_with_holes_agrees_with_a_vector() {
         server.run(&line);
         for length in [1, 2, 5, if step % 10 == 0 { 9_000 } else { 50 }] {
             let start = random.below(model.len() + 1).saturating_sub(length);
-            let found = server.call(split(&format!("lrange k {start} {}", start + length - 1)));
+            let found = server.outcome(&format!("lrange k {start} {}", start + length - 1));
             assert!(
                 found.reply == Reply::bulks(model[start..].iter().take(length).cloned()),
                 "step {step}: {line}"
@@ -179,14 +173,14 @@ fn costs_do_not_grow_with_the_length() {
 fn reading_too_many_elements_fails_before_the_first() {
     let mut server = numbers(10_000_000);
     for line in ["lrange k 0 -1", "rpop k 9999999"] {
-        assert!(server.call(split(line)).is_over_budget);
+        assert!(server.outcome(line).is_over_budget);
         assert_eq!(server.cost, (1, 0));
     }
 }
 
 #[test]
 fn element_that_stays_does_not_accumulate_holes() {
-    let mut server = server_with_rows();
+    let mut server = Server::with_inline_count_max(0);
     server.run("lpush k stays 0");
     for job in 1..=3_000 {
         server.run(&format!("lpush k {job}"));
@@ -208,7 +202,7 @@ fn blocking_commands_wait_for_their_sources() {
         ("blmove a b left left 2", "a"),
         ("brpoplpush a b 2", "a"),
     ] {
-        let outcome = Server::new().call(split(line));
+        let outcome = Server::new().outcome(line);
         assert_eq!(
             (outcome.reply, outcome.needs_log),
             (Reply::NullArray, false)
@@ -223,11 +217,10 @@ fn blocking_commands_wait_for_their_sources() {
 
 #[test]
 fn move_checks_the_type_first_keeps_the_deadline_and_notifies_in_order() {
-    let (mut server, deadline) = (server_with_rows(), Some(Deadline::Date(1 << 50)));
+    let mut server = Server::with_inline_count_max(0);
+    let deadline = Some(Deadline::Date(1 << 50));
+    server.notify(b"KA");
     prepare(&mut server, |context| {
-        let mut settings = context.environment.settings;
-        settings.set(b"notify-keyspace-events", b"KA")?;
-        settings.save(context)?;
         context.set_string(b"text", None, b"x", None)?;
         let mut collection = Collection::replacing(context, &KEY, Kind::List)?;
         fill(context, &mut collection, vec![vec![0; 8_192].into()])?;
@@ -235,13 +228,13 @@ fn move_checks_the_type_first_keeps_the_deadline_and_notifies_in_order() {
         collection.deadline = deadline;
         collection.save(context, None)
     });
-    assert!(server.run("rpoplpush k text").starts_with("-WRONGTYPE"));
+    server.check_start("rpoplpush k text", "-WRONGTYPE");
     for (line, expected) in [
         ("rpoplpush k k", "lpush rpop"),
         ("lmove k b left right", "rpush lpop del"),
     ] {
         let mut names = Vec::new();
-        for event in server.call(split(line)).events {
+        for event in server.outcome(line).events {
             match event {
                 Event::Message { payload, .. } => names.push(payload),
                 Event::Changed {
@@ -258,7 +251,7 @@ fn move_checks_the_type_first_keeps_the_deadline_and_notifies_in_order() {
 
 #[test]
 fn rows_have_the_documented_format() {
-    let mut server = server_with_rows();
+    let mut server = Server::with_inline_count_max(0);
     server.run("rpush k a bb c");
     server.run("lrem k 1 bb");
     let rows: Vec<_> = server.store.rows.iter().collect();

@@ -9,7 +9,7 @@ use crate::collection::Collection;
 use crate::collection::members::NAME_BYTES_MAX;
 use crate::number::{format_float, parse_float};
 use crate::testing::{Random, Server, assert_as_recorded, split};
-use crate::{Event, Kind, Reply};
+use crate::{Kind, Reply};
 
 const WORDS: &[(&str, &[&str])] = &[
     ("KEY", &["x|y|z"]),
@@ -163,7 +163,7 @@ fn printed_scores_of_every_exponent_read_back() {
 #[test]
 fn pop_of_absent_keys_blocks() {
     for line in ["bzpopmin a b 2", "bzpopmax a b 2", "bzmpop 2 2 a b min"] {
-        let blocked = Server::new().call(split(line)).blocked.unwrap();
+        let blocked = Server::new().outcome(line).blocked.unwrap();
         assert_eq!(
             (blocked.keys, blocked.timeout),
             (split("a b"), Some(Duration::from_secs(2)))
@@ -195,15 +195,13 @@ fn long_members_stay_complete_and_distinct() {
     let mut server = Server::new();
     let names = [0, 1, 2, 200_000].map(|extra| "n".repeat(NAME_BYTES_MAX + extra));
     for (rank, name) in names.iter().enumerate() {
-        assert_eq!(server.run(&format!("zadd k 0 {name}")), ":1");
+        server.check(&format!("zadd k 0 {name}"), ":1");
         server.run(&format!("zincrby k {rank} {name}"));
-        assert_eq!(server.run(&format!("zrank k {name}")), format!(":{rank}"));
+        server.check(&format!("zrank k {name}"), &format!(":{rank}"));
     }
     for (score, name) in names.iter().enumerate() {
-        assert_eq!(
-            server.run("zpopmin k"),
-            format!("*2 ${} {name} $1 {score}", name.len())
-        );
+        let popped = format!("*2 ${} {name} $1 {score}", name.len());
+        server.check("zpopmin k", &popped);
     }
     assert!(server.store.rows.is_empty());
 }
@@ -237,9 +235,7 @@ fn other_types_scans_and_samples_are_as_in_redis() {
 #[test]
 fn changes_are_notified_in_order() {
     let mut server = Server::new();
-    let mut settings = server.environment.settings;
-    settings.set(b"notify-keyspace-events", b"KA").unwrap();
-    server.with(|context| context.run(|context| settings.save(context)));
+    server.notify(b"KA");
     for (line, expected) in [
         ("geoadd k 1 1 a 2 2 b", "zadd"),
         ("georadius k 1 1 1 km store out", "georadiusstore"),
@@ -248,15 +244,7 @@ fn changes_are_notified_in_order() {
         ("zinterstore out 2 k none", "del"),
         ("zmpop 1 k max count 2", "zpopmax del"),
     ] {
-        let names = server
-            .call(split(line))
-            .events
-            .into_iter()
-            .filter_map(|event| match event {
-                Event::Message { payload, .. } => Some(payload),
-                _ => None,
-            });
-        assert_eq!(names.collect::<Vec<_>>(), split(expected));
+        assert_eq!(server.messages(line), split(expected));
     }
 }
 
@@ -269,26 +257,23 @@ fn fill_sorts_members_and_refuses_duplicates_and_nan() {
         ("b".to_owned(), f64::NAN, refused.clone()),
         ("a".to_owned(), 0.0, refused),
     ] {
-        let outcome = Server::new().with(|context| {
-            context.run(|context| {
-                let mut set = Collection::replacing(context, &"k".into(), Kind::SortedSet)?;
-                super::fill(
-                    context,
-                    &mut set,
-                    vec![("a".into(), 1.0), (name.into(), score)],
-                )?;
-                assert_eq!(super::read_all(context, &set)?[1].0, "a");
-                Ok(Reply::simple(super::encoding(&set)))
-            })
+        let reply = Server::new().work(|context| {
+            let mut set = Collection::replacing(context, &"k".into(), Kind::SortedSet)?;
+            super::fill(
+                context,
+                &mut set,
+                vec![("a".into(), 1.0), (name.into(), score)],
+            )?;
+            assert_eq!(super::read_all(context, &set)?[1].0, "a");
+            Ok(Reply::simple(super::encoding(&set)))
         });
-        assert_eq!(outcome.reply, expected);
+        assert_eq!(reply, expected);
     }
 }
 
 #[test]
 fn stored_rows_match_the_golden_file() {
-    let mut server = Server::new();
-    server.environment.inline_count_max = 2;
+    let mut server = Server::with_inline_count_max(2);
     server.run("zadd inline 1 a -1 b");
     server.run("zadd apart -inf a 23827 23827 1e9 c");
     let rows = server

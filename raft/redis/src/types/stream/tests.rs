@@ -9,7 +9,7 @@ use super::record::Stream;
 use super::*;
 use crate::layout::{element_prefix, join};
 use crate::testing::{Server, split};
-use crate::{Context, Event, Kind, Reply, Settings, StreamId, StreamImage};
+use crate::{Context, Event, Kind, Reply, StreamId, StreamImage};
 
 static KEY: Bytes = Bytes::from_static(b"s");
 
@@ -25,9 +25,7 @@ fn server_with(count: u64) -> Server {
 }
 
 fn within(server: &mut Server, work: impl FnOnce(&mut Context<'_>) -> Result<()>) -> Reply {
-    server
-        .with(|context| context.run(|context| work(context).map(|()| Reply::ok())))
-        .reply
+    server.work(|context| work(context).map(|()| Reply::ok()))
 }
 
 fn cost(server: &mut Server, line: &str) -> (usize, usize) {
@@ -87,7 +85,7 @@ fn approximate_trimming_is_one_range_delete_per_chunk() {
                 cost(&mut server, &format!("xadd s {trim} {id} f v")),
                 expected
             );
-            assert_eq!(server.run("xlen s"), format!(":{}", 300 + id % 100));
+            server.check("xlen s", &format!(":{}", 300 + id % 100));
         }
     }
 }
@@ -95,10 +93,10 @@ fn approximate_trimming_is_one_range_delete_per_chunk() {
 #[test]
 fn approximate_trimming_has_a_default_limit() {
     let mut server = server_with(10_350);
-    assert_eq!(server.run("xtrim s maxlen ~ 0"), ":10000");
+    server.check("xtrim s maxlen ~ 0", ":10000");
     assert_eq!(cost(&mut server, "xtrim s maxlen 2"), (3, 2));
-    assert_eq!(server.run("xdel s 10348 10350"), ":1");
-    assert_eq!(server.run("xtrim s minid ~ 10350"), ":1");
+    server.check("xdel s 10348 10350", ":1");
+    server.check("xtrim s minid ~ 10350", ":1");
 }
 
 #[test]
@@ -124,18 +122,18 @@ fn lower_bounds_follow_removals_in_any_order() {
 #[test]
 fn automatic_ids_follow_the_clock_and_never_go_back() {
     let mut server = Server::new();
-    assert_eq!(server.run("xadd s * f v"), "$15 1800000000000-0");
+    server.check("xadd s * f v", "$15 1800000000000-0");
     server.environment.unix_offset = -5;
-    assert_eq!(server.run("xadd s * f v"), "$15 1800000000000-1");
+    server.check("xadd s * f v", "$15 1800000000000-1");
     server.pass_millis(7);
-    assert_eq!(server.run("xadd s * f v"), "$15 1800000000002-0");
+    server.check("xadd s * f v", "$15 1800000000002-0");
     server.run(&format!("xsetid s 1900000000000-{}", u64::MAX));
-    assert_eq!(server.run("xadd s * f v"), "$15 1900000000001-0");
+    server.check("xadd s * f v", "$15 1900000000001-0");
 }
 
 #[test]
 fn blocked_read_is_retried_after_the_ids_that_it_saw() {
-    let outcome = server_with(3).call(split("xread block 50 streams s $ $ $"));
+    let outcome = server_with(3).outcome("xread block 50 streams s $ $ $");
     assert!(!outcome.needs_log);
     let blocked = outcome.blocked.unwrap();
     assert_eq!(
@@ -154,14 +152,14 @@ fn waiting_consumer_writes_once_a_second_and_wakes_no_reader() {
     let mut server = server_with(0);
     for (millis, needs_log) in [(0, true), (1, false), (999, false), (1, true), (500, false)] {
         server.pass_millis(millis);
-        let outcome = server.call(split("xreadgroup group g new block 0 streams s >"));
+        let outcome = server.outcome("xreadgroup group g new block 0 streams s >");
         assert_eq!((outcome.needs_log, outcome.events), (needs_log, Vec::new()));
         let blocked = outcome.blocked.unwrap();
         assert_eq!((blocked.wakes_on_removal, blocked.timeout), (true, None));
     }
     assert!(
         server
-            .call(split("xreadgroup group g new streams s >"))
+            .outcome("xreadgroup group g new streams s >")
             .needs_log
     );
 }
@@ -172,7 +170,7 @@ fn moving_or_destroying_a_group_wakes_readers() {
     server.run("xreadgroup group g c streams s >");
     for line in ["xgroup setid s g 0", "xgroup destroy s g"] {
         assert!(matches!(
-            server.call(split(line)).events[..],
+            server.outcome(line).events[..],
             [Event::Changed { .. }]
         ));
     }
@@ -193,7 +191,7 @@ fn image_keeps_everything_and_an_inconsistent_one_changes_nothing() {
     let (mut server, long) = (server_with(5), "n".repeat(5_000));
     server.run(&format!("xgroup create s {long} 1 entriesread 1"));
     server.run(&format!("xreadgroup group {long} {long} streams s >"));
-    assert_eq!(server.run(&format!("xack s {long} 3")), ":1");
+    server.check(&format!("xack s {long} 3"), ":1");
     server.run("xreadgroup group g c count 3 streams s >");
     server.run("xdel s 2 5");
     server.pass_millis(9);
@@ -261,9 +259,8 @@ fn rows_have_the_documented_layout() {
 
 #[test]
 fn only_changes_send_notifications() {
-    let (mut server, mut settings) = (server_with(3), Settings::default());
-    settings.set(b"notify-keyspace-events", b"Kt").unwrap();
-    within(&mut server, |context| settings.save(context).map(drop));
+    let mut server = server_with(3);
+    server.notify(b"Kt");
     let cases: [(&str, &[&str]); 12] = [
         ("xadd s maxlen 3 4 f v", &["xadd", "xtrim"]),
         ("xtrim s maxlen 3", &[]),
@@ -282,15 +279,7 @@ fn only_changes_send_notifications() {
         ("xgroup destroy s h", &["xgroup-destroy"]),
     ];
     for (line, expected) in cases {
-        let names = server
-            .call(split(line))
-            .events
-            .into_iter()
-            .filter_map(|event| match event {
-                Event::Message { payload, .. } => Some(payload),
-                _ => None,
-            });
-        assert_eq!(names.collect::<Vec<_>>(), expected, "{line}");
+        assert_eq!(server.messages(line), expected, "{line}");
     }
 }
 
@@ -300,13 +289,8 @@ fn released_entries_survive_a_dump_and_leave_with_their_group() {
     for line in ["xadd k 1 f v", "xadd k 2 f v", "xgroup create k g 0"] {
         server.run(line);
     }
-    assert_eq!(
-        server.run("xnack k g fail ids 2 1 2 retrycount 3 force"),
-        ":2"
-    );
-    let Reply::Bulk(payload) = server.call(split("dump k")).reply else {
-        panic!("no payload")
-    };
+    server.check("xnack k g fail ids 2 1 2 retrycount 3 force", ":2");
+    let payload = server.bulk("dump k");
     server.call([split("restore copy 0"), vec![payload]].concat());
     let claimed = server.run("xautoclaim copy g c 100000 0 justid");
     assert_eq!(claimed, "*3 $3 0-0 *2 $3 1-0 $3 2-0 *0");

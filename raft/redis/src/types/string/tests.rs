@@ -106,7 +106,7 @@ fn oversized_work_changes_nothing() {
         "lcs long long",
         "mset a 1 '' 1",
     ] {
-        assert!(server.run(line).starts_with("-ERR"), "{line}");
+        server.check_start(line, "-ERR");
         assert_eq!(server.cost.1, 0, "{line}");
     }
 }

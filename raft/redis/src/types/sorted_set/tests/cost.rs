@@ -82,7 +82,7 @@ fn hundred_members_cost_one_record() {
 #[test]
 fn ten_million_members_cost_few_rows() {
     let mut server = Server::new();
-    server.with(|context| context.run(write_large));
+    server.work(write_large);
     check(
         &mut server,
         &[

@@ -86,7 +86,7 @@ fn ranks_agree_with_a_model_while_counters_are_added_and_removed() {
     let mut count_max = 0;
     for step in 0..400 {
         change(&mut server, &mut model, &mut random, &pool);
-        assert_eq!(server.run("zcard k"), format!(":{}", model.len()));
+        server.check("zcard k", &format!(":{}", model.len()));
         count_max = count_max.max(model.len());
         for _ in 0..model.len().min(2) {
             let [low, high] = [(); 2].map(|()| random.below(model.len()));
@@ -105,11 +105,7 @@ fn ranks_agree_with_a_model_while_counters_are_added_and_removed() {
                     Reply::bulks([name(from)]),
                 ),
             ] {
-                assert_eq!(
-                    server.call(crate::testing::split(&line)).reply,
-                    expected,
-                    "{step}: {line}"
-                );
+                assert_eq!(server.outcome(&line).reply, expected, "{step}: {line}");
             }
         }
         if step % 40 == 0 {
