@@ -13,6 +13,12 @@ const SMALL: RunOptions = RunOptions {
     seed: 0,
 };
 
+/// The same memory, and enough steps to fill it.
+const SMALL_AND_LONG: RunOptions = RunOptions {
+    steps_max: 10_000_000,
+    ..SMALL
+};
+
 type Outcome = std::result::Result<String, Limit>;
 
 fn interpreter() -> Lua {
@@ -40,23 +46,14 @@ fn run(options: &RunOptions, source: &str) -> Outcome {
 }
 
 fn assert_exceeds(options: &RunOptions, limit: Limit, sources: &[&str]) {
-    for (source, catcher) in sources.iter().zip(
-        [
-            "pcall(f)",
-            "xpcall(f, type)",
-            "coroutine.resume(coroutine.create(f))",
-        ]
-        .iter()
-        .cycle(),
-    ) {
-        assert_eq!(
-            run(
-                options,
-                &format!("local function f(...) {source} end {catcher}")
-            ),
-            Err(limit),
-            "{source}"
-        );
+    let catchers = [
+        "pcall(f)",
+        "xpcall(f, type)",
+        "coroutine.resume(coroutine.create(f))",
+    ];
+    for (source, catcher) in sources.iter().zip(catchers.iter().cycle()) {
+        let caught = format!("local function f(...) {source} end {catcher}");
+        assert_eq!(run(options, &caught), Err(limit), "{source}");
     }
 }
 
@@ -84,10 +81,7 @@ fn the_step_limit_holds_in_loops_and_library_functions() {
 #[test]
 fn the_memory_limit_holds_for_every_kind_of_object() {
     assert_exceeds(
-        &RunOptions {
-            steps_max: 10_000_000,
-            ..SMALL
-        },
+        &SMALL_AND_LONG,
         Limit::Memory,
         &[
             "string.rep('abc', 2e9)",
@@ -137,6 +131,7 @@ fn the_deepest_source_compiles_within_the_deepest_call() {
             result = select(2, loadstring(source, '=s')) or 'compiled'
         end})
         return t.x or result";
+    let options = RunOptions::default();
     for (start, open, middle, close) in [
         ("return ", "(", "1", ")"),
         ("return ", "{a=", "1", "}"),
@@ -156,14 +151,8 @@ fn the_deepest_source_compiles_within_the_deepest_call() {
     ] {
         let [shallow, .., deep] = [20, 98, 197, 5000].map(|depth| {
             let source = [start, &open.repeat(depth), middle, &close.repeat(depth)].concat();
-            run_in(
-                &mut interpreter(),
-                &RunOptions::default(),
-                script,
-                source.as_bytes(),
-            )
-            .0
-            .unwrap()
+            let (outcome, _) = run_in(&mut interpreter(), &options, script, source.as_bytes());
+            outcome.unwrap()
         });
         assert_eq!(
             [shallow, deep],
@@ -185,11 +174,8 @@ fn long_chains_and_deep_data_need_no_recursion() {
         "local t, n = cmsgpack.unpack(('\\145'):rep(3e4) .. '\\192'), 0
          collectgarbage() while t do t, n = t[1], n + 1 end return n",
     ] {
-        assert_eq!(
-            run(&RunOptions::default(), source).unwrap(),
-            "30000",
-            "{source}"
-        );
+        let outcome = run(&RunOptions::default(), source);
+        assert_eq!(outcome.unwrap(), "30000", "{source}");
     }
 }
 
@@ -197,28 +183,15 @@ fn long_chains_and_deep_data_need_no_recursion() {
 fn garbage_with_cycles_does_not_count_towards_the_limit() {
     let source =
         "for i = 1, 1e4 do local t = {('x'):rep(1e3)} t.f = function() return t end end return 1";
-    assert_eq!(
-        run(
-            &RunOptions {
-                steps_max: 10_000_000,
-                ..SMALL
-            },
-            source
-        )
-        .unwrap(),
-        "1"
-    );
+    assert_eq!(run(&SMALL_AND_LONG, source).unwrap(), "1");
 }
 
 #[test]
 fn the_captures_of_earlier_replacements_do_not_count_towards_the_limit() {
-    let options = RunOptions {
-        steps_max: 10_000_000,
-        ..SMALL
-    };
     for replacement in ["'%1'", "{a = 'b'}", "string.upper"] {
         let source = format!("return #('a'):rep(5e4):gsub('(.)', {replacement})");
-        assert_eq!(run(&options, &source), Ok("50000".into()), "{replacement}");
+        let outcome = run(&SMALL_AND_LONG, &source);
+        assert_eq!(outcome, Ok("50000".into()), "{replacement}");
     }
 }
 
