@@ -58,9 +58,18 @@ impl NodeCall {
 
     /// KEYS, within the slots of this node.
     pub(super) async fn own_keys(self) -> Result<Reply> {
-        let view = self.view().await?;
+        let UserView { view, rights } = self.view().await?;
+        let pattern = Glob::new(&self.arguments[1]);
+        let slots = self.context.own_slots();
+        let filter = move |limit| {
+            let mut reply = keys(&view, &rights, 0, &pattern, limit)?;
+            if let Some(Reply::Array(keys)) = &mut reply {
+                keys.retain(|key| matches!(key, Reply::Bulk(key) if slots.contains(&slot_of(key))));
+            }
+            Ok(reply)
+        };
         self.context
-            .own_keys(view, Glob::new(&self.arguments[1]))
+            .within_memory(|reply: &Reply| reply, filter)
             .await
     }
 
@@ -81,18 +90,6 @@ impl NodeCall {
 }
 
 impl RedisContext {
-    async fn own_keys(&self, UserView { view, rights }: UserView, pattern: Glob) -> Result<Reply> {
-        let slots = self.own_slots();
-        let filter = move |limit| {
-            let mut reply = keys(&view, &rights, 0, &pattern, limit)?;
-            if let Some(Reply::Array(keys)) = &mut reply {
-                keys.retain(|key| matches!(key, Reply::Bulk(key) if slots.contains(&slot_of(key))));
-            }
-            Ok(reply)
-        };
-        self.within_memory(|reply: &Reply| reply, filter).await
-    }
-
     /// Like DBSIZE, this is an estimate in a large database.
     async fn count_keys(
         &self,

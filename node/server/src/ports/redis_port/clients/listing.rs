@@ -105,15 +105,8 @@ impl Clients {
 impl Client {
     /// Client libraries parse the fields about Redis' buffers, so they are present and 0.
     pub(crate) fn line(&self, now: Monotonic) -> String {
-        let (
-            Self {
-                id,
-                address,
-                listener,
-                ..
-            },
-            unsent,
-        ) = (self, self.inbox_bytes());
+        let (id, address, listener) = (self.id, self.address, self.listener);
+        let unsent = self.inbox_bytes();
         let details = self.details();
         let Details {
             name,

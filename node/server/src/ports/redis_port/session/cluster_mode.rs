@@ -47,9 +47,7 @@ impl Session {
         listing: impl Future<Output = Result<Reply>> + Send + 'static,
     ) {
         let reply = encoded(listing, self.version);
-        self.alone(mark, reply, move |session, reply| {
-            session.answer_encoded(mark, reply);
-        });
+        self.reply_alone(mark, reply, Self::answer_encoded);
     }
 
     /// FUNCTION LOAD, RESTORE and DELETE. A cluster client sends them to every node and expects each
@@ -70,9 +68,7 @@ impl Session {
             let reply = context.on_disk(check).await?;
             Ok(reply.map_or(executed, |reply| call.answered(&reply)))
         };
-        self.alone(mark, work, move |session, result| {
-            session.executed(mark, result);
-        });
+        self.reply_alone(mark, work, Self::executed);
     }
 
     /// Whether a message is a keyspace notification that another node delivers, or that names a key

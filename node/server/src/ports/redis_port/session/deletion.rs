@@ -92,11 +92,10 @@ impl Session {
     }
 
     fn delete_piece(&mut self, mark: Mark) {
-        let piece = self.deletion.as_ref().and_then(|deletion| {
-            let piece = deletion.pieces.front()?.clone();
-            Some((deletion.database, piece))
-        });
-        if let Some((database, piece)) = piece {
+        if let Some(deletion) = &self.deletion
+            && let Some(piece) = deletion.pieces.front()
+        {
+            let (database, piece) = (deletion.database, piece.clone());
             self.submit(mark, database, &[OperationRef::Batch(piece.borrow())]);
         }
     }

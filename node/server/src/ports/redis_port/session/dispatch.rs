@@ -241,9 +241,7 @@ impl Session {
             Route::Staged => {
                 let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
                 let stored = async move { context.store(&call).await };
-                self.alone(mark, stored, move |session, result| {
-                    session.executed(mark, result);
-                });
+                self.reply_alone(mark, stored, Self::executed);
             }
             Route::Direct(direct) => self.run_directly(mark, command, direct, arguments),
             // MULTI does not wait for earlier commands, so a transaction can be pipelined. WATCH and
@@ -257,9 +255,7 @@ impl Session {
             // It may change the connection or report on it, so the earlier commands finish first.
             Route::Node(node) => self.after_earlier(mark, move |session| {
                 let reply = session.node_command(mark, command, node, arguments);
-                session.alone(mark, reply, move |session, reply| {
-                    session.answer_encoded(mark, reply);
-                });
+                session.reply_alone(mark, reply, Self::answer_encoded);
             }),
         }
     }
@@ -289,9 +285,7 @@ impl Session {
             DirectCommand::ObjectFrequency => {
                 let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
                 let frequency = async move { context.frequency(&call).await };
-                self.alone(mark, frequency, move |session, result| {
-                    session.answer(mark, result);
-                });
+                self.reply_alone(mark, frequency, Self::answer);
             }
             DirectCommand::Ping if self.only_receives() && arguments.len() <= 2 => {
                 let text = arguments.get(1).cloned().unwrap_or_default();

@@ -152,9 +152,7 @@ impl Session {
             let executed = context.execute_for(&call, Purpose::Pop(&client)).await;
             guarded(context, call, executed)
         };
-        self.alone(mark, work, move |session, result| {
-            session.finish_pop(mark, result);
-        });
+        self.reply_alone(mark, work, Self::finish_pop);
     }
 
     fn finish_pop(&mut self, mark: Mark, result: Result<(PutBack, Executed)>) {

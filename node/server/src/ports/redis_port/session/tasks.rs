@@ -82,6 +82,18 @@ impl Session {
         });
     }
 
+    /// Like `alone`, for work whose result only needs a `reply`.
+    pub(super) fn reply_alone<T: Send + 'static>(
+        &mut self,
+        mark: Mark,
+        work: impl Future<Output = T> + Send + 'static,
+        reply: fn(&mut Self, Mark, T),
+    ) {
+        self.alone(mark, work, move |session, result| {
+            reply(session, mark, result);
+        });
+    }
+
     /// Runs `work` beside other commands. If it is ready at once, it needs no task.
     pub(super) fn spawn<T: Send + 'static>(
         &mut self,

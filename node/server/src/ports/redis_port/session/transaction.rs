@@ -176,9 +176,7 @@ impl Session {
     }
 
     fn transaction_call(&self, queue: &[Queued], watched: Option<&WatchedKeys>) -> Arc<Call> {
-        let in_request = queue
-            .iter()
-            .filter(|queued| queued.node_command().is_none());
+        let in_request = queue.iter().filter(|queued| !queued.is_of_node());
         let commands = in_request.map(|queued| {
             self.track(queued.command, &queued.arguments);
             queued.arguments.clone()
@@ -233,8 +231,6 @@ impl Session {
             }
             out
         };
-        self.alone(mark, joined, move |session, reply| {
-            session.answer_encoded(mark, reply);
-        });
+        self.reply_alone(mark, joined, Self::answer_encoded);
     }
 }

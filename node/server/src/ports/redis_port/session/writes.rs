@@ -40,11 +40,8 @@ impl Session {
 
     pub(super) fn try_on_view(&mut self, mark: Mark, call: Arc<Call>) {
         let context = Arc::clone(&self.context);
-        self.alone(
-            mark,
-            async move { context.execute(&call).await },
-            move |session, result| session.executed(mark, result),
-        );
+        let work = async move { context.execute(&call).await };
+        self.reply_alone(mark, work, Self::executed);
     }
 
     /// Takes the outcome of [`Session::propose`].

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_redis::command::Command;
-use kelp_redis::route::{NodeCommand, Route};
+use kelp_redis::route::Route;
 use kelp_redis::{Error, Result};
 use kelp_seams::mutant;
 
@@ -172,12 +172,9 @@ impl Queued {
         }
     }
 
-    /// Set if the node executes it after the request, of which it is no part.
-    pub(crate) fn node_command(&self) -> Option<NodeCommand> {
-        match self.command.route {
-            Route::Node(node) => Some(node),
-            _ => None,
-        }
+    /// Whether the node executes it after the request, of which it is no part.
+    pub(crate) fn is_of_node(&self) -> bool {
+        matches!(self.command.route, Route::Node(_))
     }
 }
 
