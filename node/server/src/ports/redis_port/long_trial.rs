@@ -7,7 +7,7 @@ use kelp_redis::{Error, Outcome, Reply, Result};
 
 use super::RedisContext;
 use super::execute::{Call, Executed};
-use super::session::REPLY_TIME_MAX;
+use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
 

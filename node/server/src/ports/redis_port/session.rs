@@ -191,7 +191,7 @@ impl ProtocolSession for Session {
     }
 
     fn needs_open_client(&self) -> bool {
-        !self.slots.undelivered.is_empty()
+        !self.replies.undelivered().is_empty()
     }
 
     fn output_sent(&mut self, bytes: usize) {
