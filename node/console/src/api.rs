@@ -162,7 +162,7 @@ impl Api {
         let address = self.parts.address;
         // Browsers connect to 0.0.0.0 as to loopback, but do not protect it like loopback.
         names.extend((!address.ip().is_unspecified()).then(|| address.to_string()));
-        let mut members = self.parts.node.ranges.first().raft.status().members;
+        let mut members = self.parts.node.replica.raft.status().members;
         if let Some(own) = members.remove(&self.parts.node.node) {
             names.extend([own.http, own.client, own.peer]);
         }

@@ -11,7 +11,6 @@ pub(crate) mod leadership;
 mod maintenance;
 pub(crate) mod proposer;
 pub(crate) mod quarantine;
-pub(crate) mod ranges;
 pub(crate) mod reclaim;
 pub(crate) mod rollback;
 pub(crate) mod subscribers;

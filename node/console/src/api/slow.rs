@@ -29,7 +29,7 @@ pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
 
 async fn collect(api: &Api) -> SlowRequests {
     let own = api.parts.node.node.get();
-    let members = api.parts.node.ranges.first().raft.status().members;
+    let members = api.parts.node.replica.raft.status().members;
     let others = members.keys().map(|id| id.get()).filter(|id| *id != own);
     let logs = join_all(others.map(|node| async move {
         let report = ReportKind::SlowLog;

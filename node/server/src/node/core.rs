@@ -56,7 +56,6 @@ use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
 use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
 use crate::replica::quarantine::{Alarms, Fence};
-use crate::replica::ranges::Ranges;
 use crate::replica::rollback::{Gate, GatedBus};
 use crate::replica::subscribers::SubscriberParts;
 use crate::replica::{apply_lag, eviction, reclaim};
@@ -293,7 +292,7 @@ impl Core {
         PortContext {
             node: options.node,
             cluster: options.cluster,
-            ranges: Ranges::new(Arc::clone(&self.replica)),
+            replica: Arc::clone(&self.replica),
             access,
             view,
             members: self.members.clone(),

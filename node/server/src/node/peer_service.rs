@@ -26,7 +26,7 @@ pub(super) use group::GroupService;
 
 /// Dispatches peer requests by group and kind.
 pub(super) struct PeerService {
-    /// Currently the only group, with its id.
+    /// The node's Raft group, with its id.
     pub(super) group: (GroupId, GroupService),
     pub(super) redis: Arc<Registry>,
     pub(super) alarms: Arc<Alarms>,

@@ -144,8 +144,7 @@ impl RedisContext {
         address: SocketAddr,
         outage: Outage,
     ) -> Self {
-        port.ranges
-            .first()
+        port.replica
             .raft
             .listen(Arc::<Registry>::downgrade(&peers.registry));
         Self {
@@ -173,7 +172,7 @@ impl RedisContext {
     }
 
     fn replica(&self) -> &Arc<Replica> {
-        self.port.ranges.first()
+        &self.port.replica
     }
 
     fn registry(&self) -> &Registry {

@@ -26,7 +26,6 @@ use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::{PortContext, Share};
 use crate::ports::members::Answer;
-use crate::replica::Replica;
 
 /// How long a request without a deadline waits for a change.
 const WAIT_DEFAULT: Duration = Duration::from_secs(10);
@@ -169,7 +168,7 @@ impl WatchJob {
         drop(changes);
         let reserved = self.port.budget.reserve(bytes).await;
         *share = Some(reserved.ok_or(Fault::NoMemory)?);
-        let changes = self.replica().raft.changes();
+        let changes = self.port.replica.raft.changes();
         Ok(changes.read_typed(&self.watched, after, bytes)?)
     }
 
@@ -187,14 +186,8 @@ impl WatchJob {
         checked.map_err(Fault::Refused)
     }
 
-    fn replica(&self) -> &Replica {
-        self.port
-            .ranges
-            .of(self.watched.database, &self.watched.key)
-    }
-
     async fn changed(&self) -> Result<(Vec<TypedChange>, Revision), Fault> {
-        let changes = self.replica().raft.changes();
+        let changes = self.port.replica.raft.changes();
         let Some(after) = self.after else {
             // A new watch: return the revision after which the client sees all changes.
             let through = self.confirmed(self.wait).await?;
@@ -223,7 +216,7 @@ impl WatchJob {
 
     /// A revision that includes everything that is committed by now.
     async fn confirmed(&self, deadline: Duration) -> Result<Revision, ReadError> {
-        let raft = &self.replica().raft;
+        let raft = &self.port.replica.raft;
         let until = Instant::now() + deadline;
         let point = raft.read_index(deadline).await?;
         let left = until.saturating_duration_since(Instant::now());

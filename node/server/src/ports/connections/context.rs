@@ -16,8 +16,8 @@ use crate::observe::{Observer, RequestMetrics};
 use crate::ports::backup::BackupService;
 use crate::ports::client_port::ScanSnapshots;
 use crate::ports::members::MemberService;
+use crate::replica::Replica;
 use crate::replica::disk_space::DiskSpace;
-use crate::replica::ranges::Ranges;
 
 /// Cluster information that is included in refusals.
 pub struct Hints {
@@ -62,7 +62,7 @@ impl Reports for NodeReports {
 pub struct PortContext {
     pub node: NodeId,
     pub cluster: ClusterId,
-    pub ranges: Ranges,
+    pub replica: Arc<Replica>,
     pub access: Arc<Access>,
     pub view: Arc<dyn ClusterView>,
     pub members: MemberService,

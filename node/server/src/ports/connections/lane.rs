@@ -92,7 +92,6 @@ enum Held<M, R> {
 }
 
 pub(crate) struct Lane<M, R> {
-    /// The only group. With several groups, a connection would have one lane for each.
     replica: Arc<Replica>,
     disk_reads: Arc<DiskReads>,
     mailbox: Arc<Mailbox>,
@@ -124,7 +123,7 @@ pub(crate) struct Lane<M, R> {
 impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn new(port: &PortContext) -> Self {
         Self {
-            replica: Arc::clone(port.ranges.first()),
+            replica: Arc::clone(&port.replica),
             disk_reads: Arc::clone(&port.disk_reads),
             mailbox: Arc::default(),
             order: ConnectionOrder::default(),

@@ -145,7 +145,7 @@ pub(crate) async fn run(port: Arc<PortContext>, resident: fn() -> Option<u64>) {
     let ceiling = plan.ceiling.filter(|_| plan.is_sufficient());
     let tight_from = ceiling.map(|ceiling| (ceiling / 100 * TIGHT_PERCENT) as u64);
     let (mut was_tight, mut unclaimed_checks) = (false, 0);
-    let raft = &port.ranges.first().raft;
+    let raft = &port.replica.raft;
     raft.limit_unclaimed_replies(plan.unclaimed_reply_bytes_max());
     loop {
         let (now, resident) = (port.clock.monotonic(), resident());

@@ -139,7 +139,7 @@ fn served(Answer { status, text }: Answer) -> Served {
 /// The refusal of a request whose audit record was not written. Without a leader it names the
 /// voters that do not answer, as that of any other request does.
 fn unrecorded(port: &PortContext, actor: Actor, error: AccessError) -> (Status, String) {
-    if matches!(error, AccessError::Unavailable(_)) && port.ranges.first().leadership.is_lost() {
+    if matches!(error, AccessError::Unavailable(_)) && port.replica.leadership.is_lost() {
         return (Status::NoLeader, port.view.hints().no_leader_text.clone());
     }
     let Answer { status, text } = answer_of(&port.access, actor, error);

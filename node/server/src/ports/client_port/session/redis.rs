@@ -96,7 +96,7 @@ impl Session {
             return self.finished(mark, status);
         }
         let pending_request = self.lane.pending_request(mark);
-        let replica = Arc::clone(self.port.ranges.first());
+        let replica = Arc::clone(&self.port.replica);
         let budget = self.port.budget.clone();
         tokio::spawn(async move {
             let mut share = budget.share();

@@ -119,7 +119,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             }
             if self.round.is_none() && connection.session.wants_round() {
                 connection.session.begin_round();
-                self.round = Some(start_round(connection.port.ranges.first()));
+                self.round = Some(start_round(&connection.port.replica));
             }
             match self.poll_event(context)? {
                 Poll::Ready(event) => self.connection.handle(event),
