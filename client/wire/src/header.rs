@@ -47,8 +47,9 @@ impl RequestHeader {
     #[inline]
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         pack(
-            [self.magic, self.opcode],
-            self.flags.to_be_bytes(),
+            self.magic,
+            self.opcode,
+            self.flags,
             self.id,
             self.key_bytes,
             self.extra_bytes,
@@ -108,8 +109,9 @@ impl ResponseHeader {
     #[inline]
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         pack(
-            [self.magic, self.opcode],
-            [self.status, self.flags],
+            self.magic,
+            self.opcode,
+            u16::from_be_bytes([self.status, self.flags]),
             self.id,
             self.key_bytes,
             self.extra_bytes,
@@ -129,19 +131,21 @@ fn frame_bytes(key_bytes: u16, extra_bytes: u16, value_bytes: u32) -> u64 {
 }
 
 fn pack(
-    [magic, opcode]: [u8; 2],
-    [third, fourth]: [u8; 2],
+    magic: u8,
+    opcode: u8,
+    flags: u16,
     id: RequestId,
     key_bytes: u16,
     extra_bytes: u16,
     value_bytes: u32,
 ) -> [u8; HEADER_BYTES] {
+    let [f0, f1] = flags.to_be_bytes();
     let [i0, i1, i2, i3] = id.get().to_be_bytes();
     let [k0, k1] = key_bytes.to_be_bytes();
     let [e0, e1] = extra_bytes.to_be_bytes();
     let [v0, v1, v2, v3] = value_bytes.to_be_bytes();
     [
-        magic, opcode, third, fourth, i0, i1, i2, i3, k0, k1, e0, e1, v0, v1, v2, v3,
+        magic, opcode, f0, f1, i0, i1, i2, i3, k0, k1, e0, e1, v0, v1, v2, v3,
     ]
 }
 

@@ -266,7 +266,8 @@ impl Observer {
             Arc::clone(&requests),
             Arc::clone(&resp),
             Arc::clone(&connections),
-            [Arc::clone(&certificate), Arc::clone(&backup)],
+            Arc::clone(&certificate),
+            Arc::clone(&backup),
         );
         let registered = registry.register(Box::new(collector));
         registered.expect("family names are distinct, as a test asserts");

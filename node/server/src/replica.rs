@@ -85,7 +85,8 @@ impl Replica {
         own_write::execute(
             &self.proposer,
             &*self.clock,
-            (self.logged(credential), command),
+            self.logged(credential),
+            command,
             deadline,
         )
         .await
@@ -99,8 +100,14 @@ impl Replica {
         deadline: Monotonic,
         awaits_outcome: bool,
     ) -> Option<QueuedWrite> {
-        let command = (self.logged(credential), command);
-        QueuedWrite::new(&self.proposer, command, deadline, awaits_outcome)
+        let credential = self.logged(credential);
+        QueuedWrite::new(
+            &self.proposer,
+            credential,
+            command,
+            deadline,
+            awaits_outcome,
+        )
     }
 
     /// Before the feature version of users, all have all rights and commands carry no credential.

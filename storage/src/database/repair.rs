@@ -299,8 +299,8 @@ fn save_log(
             }
             let batch = DecodedBatch::decode(payload);
             for (place, operations) in batch.into_iter().flat_map(|batch| batch.parts) {
-                if let Some(known) = keyspaces.get_mut(&place.keyspace) {
-                    apply(known, place, operations)?;
+                if let Some((keyspace, last)) = keyspaces.get_mut(&place.keyspace) {
+                    apply(keyspace, last, place, operations)?;
                 }
             }
             Ok(())
@@ -327,7 +327,8 @@ enum Stop {
 
 /// Writes the part of a batch, unless the tables have it.
 fn apply(
-    (keyspace, last): &mut (Keyspace, SequenceNumber),
+    keyspace: &Keyspace,
+    last: &mut SequenceNumber,
     place: BatchPlace,
     operations: Vec<Operation>,
 ) -> Result<(), Stop> {

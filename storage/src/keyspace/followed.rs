@@ -14,6 +14,7 @@ use crate::entries::batch::Operation;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::wal::tail::TailRecord;
 use crate::tables::catalog::NamedVersion;
+use crate::tables::version::Version;
 
 /// All keyspaces that the catalog or the log has named.
 #[derive(Default)]
@@ -49,8 +50,8 @@ struct Part {
 impl FollowedKeyspaces {
     /// Takes the next version of a keyspace; `None` if it was dropped.
     pub(crate) fn set_version(&mut self, id: KeyspaceId, version: Option<NamedVersion>) {
-        if let Some(version) = version {
-            self.known.entry(id).or_default().set_version(version);
+        if let Some((name, version)) = version {
+            self.known.entry(id).or_default().set_version(name, version);
             self.unchecked.push(id);
         } else {
             self.known.remove(&id);
@@ -141,7 +142,7 @@ impl Followed {
         flushed.map_or(SequenceNumber::ZERO, |(_, version)| version.last_sequence())
     }
 
-    fn set_version(&mut self, (name, version): NamedVersion) {
+    fn set_version(&mut self, name: Arc<str>, version: Arc<Version>) {
         let last = version.last_sequence();
         if last != self.last_flushed() {
             self.unflushed.retain(|part| part.last > last);

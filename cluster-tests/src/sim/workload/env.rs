@@ -146,7 +146,7 @@ impl Env {
     }
 
     /// Whether `node` had no serving process at about these milliseconds of the run.
-    pub(super) fn was_down(&self, node: NodeId, [from, to]: [u64; 2]) -> bool {
+    pub(super) fn was_down(&self, node: NodeId, from: u64, to: u64) -> bool {
         let down = self.shared.down.lock();
         let down = down.unwrap_or_else(PoisonError::into_inner);
         let seconds = down.get(&node);

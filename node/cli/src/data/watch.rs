@@ -5,7 +5,9 @@ use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use clap::Args;
-use kelp_client::{Change, ClientError, Revision, Status, Typed, Watch, WatchOptions, WatchedKeys};
+use kelp_client::{
+    Change, ClientError, CollectionType, Revision, Status, Watch, WatchOptions, WatchedKeys,
+};
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::json_bytes::JsonBytes;
 use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
@@ -122,7 +124,9 @@ async fn print(
         }
         let wanted = usize::try_from(left).unwrap_or(usize::MAX);
         let lines = changes.iter().take(wanted);
-        let lines: Vec<String> = lines.map(|change| typed_line(change, format)).collect();
+        let lines: Vec<String> = lines
+            .map(|(change, collection)| typed_line(change, *collection, format))
+            .collect();
         left -= u64::try_from(lines.len()).expect("a length of memory fits");
         if !lines.is_empty() {
             let written = pool.run(move || terminal::data(lines.concat().as_bytes()));
@@ -133,7 +137,7 @@ async fn print(
     Ok(Exit::Done)
 }
 
-fn typed_line((change, collection): &Typed<Change>, output: OutputFormat) -> String {
+fn typed_line(change: &Change, collection: Option<CollectionType>, output: OutputFormat) -> String {
     match (collection, output) {
         (None, _) => line(change, output),
         (Some(kind), OutputFormat::Json) => {

@@ -125,7 +125,11 @@ impl ClusterView for NodeView {
                 .collect(),
             members_since: status.members_since.map(kelp_raft::LogIndex::get),
             members_changing: status.members_are_changing,
-            members: status.members.into_iter().map(reported_member).collect(),
+            members: status
+                .members
+                .into_iter()
+                .map(|(node, member)| reported_member(node, member))
+                .collect(),
             heartbeats: self
                 .parts
                 .heartbeats
@@ -280,7 +284,7 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn reported_member((node, member): (NodeId, Member)) -> ReportedMember {
+fn reported_member(node: NodeId, member: Member) -> ReportedMember {
     ReportedMember {
         id: node.get(),
         name: member.name,

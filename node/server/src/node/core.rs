@@ -21,6 +21,7 @@ use super::readiness::Readiness;
 use super::startup::client_ports::ClientPorts;
 use super::startup::disk::DiskWatch;
 use super::startup::ports::Ports;
+use super::startup::quarantine::QuarantineParts;
 use super::startup::{bootstrap, certificates, disk, memory, quarantine, replica};
 use super::vital::VitalTasks;
 use super::write_failure::WriteFailure;
@@ -46,7 +47,7 @@ use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::disk_read::DiskReads;
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
-use crate::ports::redis_port::{Outage, Registry};
+use crate::ports::redis_port::{Outage, RedisListener, Registry};
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
 use crate::replica::discovery::{Refusal, SearchParts, search};
@@ -111,17 +112,13 @@ impl Core {
             resp,
             addresses,
         } = Ports::open(options, transport.as_ref()).await?;
-        let links = open_links(
-            options,
-            (&database, boot),
-            peer_tls,
-            (Arc::clone(&transport), mesh.as_ref()),
-            seams,
-        )?;
+        let mesh = mesh.as_ref();
+        let links = open_links(options, &database, boot, peer_tls, &transport, mesh, seams)?;
         let proposer = Arc::new(Proposer::new(options.node, boot, OutboxLimits::default()));
         let gate = Arc::new(Gate::new());
-        let parts = (&database, &links, &gate, &proposer);
-        let raft = replica::start(options, seams, parts, watcher, &memory.plan).await?;
+        let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(&gate));
+        let plan = &memory.plan;
+        let raft = replica::start(options, seams, &database, bus, &proposer, watcher, plan).await?;
         let vitals = VitalTasks::new();
         let disks = replica::exchange(options, seams, &database, &raft, &links, &gate, &vitals)?;
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
@@ -131,15 +128,16 @@ impl Core {
         let disk = DiskWatch::start(options, seams, &raft, &links, reserve, &database, &vitals);
         let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);
         let alarms = Arc::new(Alarms::new(options.node));
-        let fence = quarantine::start(
-            (options.node, boot),
-            &database,
-            &raft,
-            &links,
-            &alarms,
-            &clock,
-            &vitals,
-        );
+        let parts = QuarantineParts {
+            node: options.node,
+            boot,
+            database: &database,
+            raft: &raft,
+            links: &links,
+            alarms: &alarms,
+            clock: &clock,
+        };
+        let fence = quarantine::start(&parts, &vitals);
         let certificates = certificates::start(options, seams, &raft, &links);
         let group = GroupService {
             messages: raft.handler(),
@@ -165,8 +163,8 @@ impl Core {
         }
         let peers = PeerServer::start(peer, &links, service)
             .map_err(StartError::listen(Port::Peer, options.peer))?;
-        let own = (boot, addresses.peer);
-        let heartbeats = heartbeats(options, own, &database, &raft, &links, seams);
+        let own = addresses.peer;
+        let heartbeats = heartbeats(options, boot, own, &database, &raft, &links, seams);
         let heartbeats = Arc::new(Heartbeats::new(heartbeats, Arc::clone(&transport)));
         bootstrap::run(options, &raft, &links).await?;
         let replica = Replica::new(GROUP, raft, proposer, packer, clock, options.timing);
@@ -260,9 +258,9 @@ impl Core {
         options: &NodeOptions,
         seams: &Seams,
         stopping: &Arc<AtomicBool>,
-        (observer, history): (&Observer, &Arc<History>),
+        observer: &Observer,
+        history: &Arc<History>,
         access: Arc<Access>,
-        extras: &NodeExtras,
     ) -> PortContext {
         let view = Arc::new(NodeView::new(NodeViewParts {
             replica: Arc::clone(&self.replica),
@@ -318,7 +316,7 @@ impl Core {
             budget,
             scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
             slow_log,
-            frame_time_max: extras.frame_time_max.unwrap_or(FRAME_TIME_MAX),
+            frame_time_max: FRAME_TIME_MAX,
         }
     }
 
@@ -335,14 +333,8 @@ impl Core {
         let (observer, history) = self.start_observer(&options, &seams, &mut writers);
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
         let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
-        let port = self.port_context(
-            &options,
-            &seams,
-            &stopping,
-            (&observer, &history),
-            access,
-            &extras,
-        );
+        let mut port = self.port_context(&options, &seams, &stopping, &observer, &history, access);
+        port.frame_time_max = extras.frame_time_max.unwrap_or(port.frame_time_max);
         let port = Arc::new(port);
         writers.extend(memory::reclaim(&port, &options, &self.vitals));
         let peers = self.links.book();
@@ -363,7 +355,9 @@ impl Core {
             resp: self
                 .resp
                 .zip(self.addresses.resp)
-                .map(|(listener, address)| (listener, options.resp_tls, address)),
+                .map(|(listener, address)| {
+                    RedisListener::standalone(listener, options.resp_tls, address)
+                }),
             resp_cluster: extras.resp_cluster,
             outage: Outage::new(extras.resp_outage, Arc::clone(&readiness)),
             context: port,
@@ -445,7 +439,8 @@ fn start_packer(
 
 fn heartbeats(
     options: &NodeOptions,
-    (boot, address): (Boot, SocketAddr),
+    boot: Boot,
+    address: SocketAddr,
     database: &Database,
     raft: &Raft,
     links: &PeerLinks,
@@ -474,9 +469,11 @@ fn heartbeats(
 
 fn open_links(
     options: &NodeOptions,
-    (database, boot): (&Database, Boot),
+    database: &Database,
+    boot: Boot,
     tls: PeerTls,
-    (transport, mesh): (Arc<dyn Transport>, Option<&Arc<dyn PeerMesh>>),
+    transport: &Arc<dyn Transport>,
+    mesh: Option<&Arc<dyn PeerMesh>>,
     seams: &Seams,
 ) -> Result<PeerLinks, StartError> {
     let peer_options = PeerOptions {
@@ -487,7 +484,7 @@ fn open_links(
     };
     let links = PeerLinks::start(
         peer_options,
-        transport,
+        Arc::clone(transport),
         tls,
         Arc::clone(&seams.clock),
         Arc::clone(&seams.rng),

@@ -54,7 +54,8 @@ impl NodeCollector {
         requests: Arc<RequestMetrics>,
         resp: Arc<RespMetrics>,
         connections: Arc<ConnectionMetrics>,
-        [certificate, backup]: [Arc<AtomicU64>; 2],
+        certificate: Arc<AtomicU64>,
+        backup: Arc<AtomicU64>,
     ) -> Self {
         Self {
             descriptions: metrics::ALL.iter().map(describe).collect(),

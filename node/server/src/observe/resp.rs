@@ -100,7 +100,8 @@ impl RespMetrics {
     /// Counts finished commands by index; out of range means unknown. Refusals are not timed.
     pub(crate) fn finished(
         &self,
-        (command, kind): (usize, RequestKind),
+        command: usize,
+        kind: RequestKind,
         result: CommandResult,
         elapsed: Duration,
         count: u64,

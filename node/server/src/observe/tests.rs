@@ -267,13 +267,15 @@ fn refusals_have_no_duration() {
     }
     let resp = observer.resp();
     resp.finished(
-        (0, RequestKind::Write),
+        0,
+        RequestKind::Write,
         CommandResult::Failure,
         Duration::from_secs(1),
         1,
     );
     resp.finished(
-        (0, RequestKind::Write),
+        0,
+        RequestKind::Write,
         CommandResult::Refusal,
         Duration::ZERO,
         1,

@@ -116,12 +116,20 @@ fn links_with(
     number: u16,
     wall: WallMillis,
 ) -> PeerLinks {
-    let identity = (directory(number), all_known());
-    links_of(identity, limits, transport, bundle, number, wall)
+    links_of(
+        directory(number),
+        all_known(),
+        limits,
+        transport,
+        bundle,
+        number,
+        wall,
+    )
 }
 
 fn links_of(
-    (directory, known): (DatabaseId, Known),
+    directory: DatabaseId,
+    known: Known,
     limits: PeerLimits,
     transport: Arc<dyn Transport>,
     bundle: &Bundle,

@@ -51,7 +51,8 @@ impl Certificates {
     /// Puts the decisions in the node's state into effect, before any connection is accepted.
     pub(crate) fn new(
         material: TlsMaterial,
-        (group, raft): (GroupId, Raft),
+        group: GroupId,
+        raft: Raft,
         bus: Arc<dyn PeerBus>,
         seams: Seams,
     ) -> Arc<Self> {

@@ -1,7 +1,7 @@
 //! Fetches the expiry of each exported key separately, because scan pages do not include it.
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use kelp_client::{Client, ClientError, RequestOptions, ScanRecord, Typed};
+use kelp_client::{Client, ClientError, CollectionType, RequestOptions, ScanRecord, Typed};
 use kelp_command::Failure;
 use kelp_seams::{Clock as _, SystemClock};
 
@@ -28,15 +28,18 @@ impl Deadlines {
     /// Adds each record's expiry, in Unix milliseconds by this host's clock. A record that changed
     /// after the scan is read again, and a deleted one is omitted.
     pub(super) async fn of(&self, records: Vec<Typed<ScanRecord>>) -> Result<Vec<Found>, Failure> {
-        let asked = records.into_iter().map(|record| self.ask(record));
+        let asked = records
+            .into_iter()
+            .map(|(record, collection)| self.with_expiry(record, collection));
         let found = stream::iter(asked).buffered(REQUESTS_MAX);
         let found = found.try_filter_map(|found| std::future::ready(Ok(found)));
         found.try_collect().await
     }
 
-    async fn ask(
+    async fn with_expiry(
         &self,
-        (mut record, mut collection): Typed<ScanRecord>,
+        mut record: ScanRecord,
+        mut collection: Option<CollectionType>,
     ) -> Result<Option<Found>, Failure> {
         let failed = |error: ClientError| Failure::from(&error);
         let head = self.client.head(&record.key, &self.request).await;

@@ -84,12 +84,7 @@ impl DeletedRuns {
     }
 
     /// Records that a scan at `sequence` and `time` found no live key in `start..end`.
-    pub(crate) fn add(
-        &self,
-        (start, end): (Bytes, Bytes),
-        sequence: SequenceNumber,
-        time: WallMillis,
-    ) {
+    pub(crate) fn add(&self, start: Bytes, end: Bytes, sequence: SequenceNumber, time: WallMillis) {
         if start.len().max(end.len()) > KEY_BYTES_MAX {
             return;
         }
@@ -234,7 +229,7 @@ mod tests {
     /// A cache that tracks puts from operation 10 on.
     fn wanted() -> DeletedRuns {
         let runs = DeletedRuns::default();
-        runs.add(run("a", "z"), at(1), NOW);
+        runs.add("a".into(), "z".into(), at(1), NOW);
         assert_eq!(runs.find(b"b", at(1), NOW), None, "nobody took note");
         runs.note(&puts(&["0"]), at(10));
         runs
@@ -243,9 +238,9 @@ mod tests {
     #[test]
     fn a_run_holds_from_the_state_on_in_which_it_was_found() {
         let runs = wanted();
-        runs.add(run("b", "d"), at(8), NOW);
+        runs.add("b".into(), "d".into(), at(8), NOW);
         assert_eq!(runs.find(b"c", at(20), NOW), None, "too old to be known");
-        runs.add(run("b", "d"), at(12), NOW);
+        runs.add("b".into(), "d".into(), at(12), NOW);
         assert_eq!(runs.find(b"b", at(12), NOW), Some(run("b", "d")));
         assert_eq!(runs.find(b"c", at(30), NOW), Some(run("b", "d")));
         assert_eq!(runs.find(b"c", at(11), NOW), None);
@@ -259,7 +254,7 @@ mod tests {
     #[test]
     fn a_value_cuts_a_run_also_when_it_was_put_before_the_run_was_known() {
         let runs = wanted();
-        runs.add(run("b", "g"), at(12), NOW);
+        runs.add("b".into(), "g".into(), at(12), NOW);
         runs.note(&puts(&["c"]), at(13));
         for (key, expected) in [
             ("b", Some(run("b", "c"))),
@@ -269,24 +264,24 @@ mod tests {
             assert_eq!(runs.find(key.as_bytes(), at(13), NOW), expected, "{key}");
         }
         runs.note(&puts(&["m"]), at(14));
-        runs.add(run("k", "p"), at(13), NOW);
+        runs.add("k".into(), "p".into(), at(13), NOW);
         assert_eq!(runs.find(b"l", at(14), NOW), Some(run("k", "m")));
         assert_eq!(runs.find(b"m", at(14), NOW), None);
         // A later scan that saw the key deleted restores the run.
-        runs.add(run("k", "p"), at(15), NOW);
+        runs.add("k".into(), "p".into(), at(15), NOW);
         assert_eq!(runs.find(b"m", at(15), NOW), Some(run("k", "p")));
     }
 
     #[test]
     fn runs_that_meet_become_one() {
         let runs = wanted();
-        for (found, sequence) in [
+        for ((start, end), sequence) in [
             (run("b", "d"), 12),
             (run("f", "h"), 13),
             (run("x", "y"), 13),
             (run("d", "g"), 14),
         ] {
-            runs.add(found, at(sequence), NOW);
+            runs.add(start, end, at(sequence), NOW);
         }
         assert_eq!(runs.find(b"b", at(14), NOW), Some(run("b", "h")));
         assert_eq!(runs.find(b"x", at(13), NOW), Some(run("x", "y")));
@@ -295,7 +290,7 @@ mod tests {
     #[test]
     fn writers_stop_tracking_when_no_scan_benefits() {
         let runs = wanted();
-        runs.add(run("b", "d"), at(12), NOW);
+        runs.add("b".into(), "d".into(), at(12), NOW);
         for sequence in (13..).take(UNUSED_PUTS_MAX + 1) {
             runs.note(&puts(&["0"]), at(sequence));
         }

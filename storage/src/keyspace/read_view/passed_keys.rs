@@ -86,7 +86,7 @@ impl PassedKeys {
             Direction::Forward => (first, last),
             Direction::Reverse => (last, first),
         };
-        let run = (smallest.clone(), successor(largest));
-        self.runs.add(run, self.sequence, self.time);
+        let (start, end) = (smallest.clone(), successor(largest));
+        self.runs.add(start, end, self.sequence, self.time);
     }
 }

@@ -130,7 +130,7 @@ impl Lists {
         steps.map(|(list, _)| *list).collect()
     }
 
-    fn seen(&self, (transaction, step): Place) -> Option<&Seen> {
+    fn seen(&self, transaction: usize, step: usize) -> Option<&Seen> {
         self.transactions[transaction].call.reply()?.get(step)
     }
 
@@ -142,7 +142,7 @@ impl Lists {
             for (step, (_, element)) in steps.filter(|(_, (of, _))| *of == list) {
                 if let Some(id) = element {
                     appends.insert(*id, ((index, step), transaction));
-                } else if let Some(Seen::Elements(read)) = self.seen((index, step)) {
+                } else if let Some(Seen::Elements(read)) = self.seen(index, step) {
                     reads.push(((index, step), read));
                 }
             }
@@ -164,7 +164,8 @@ impl Lists {
             .filter_map(|id| Some(appends.remove(id)?.0))
             .collect();
         for (length, writer) in (1..).zip(&writers) {
-            if matches!(self.seen(*writer), Some(Seen::Length(seen)) if *seen != length) {
+            if matches!(self.seen(writer.0, writer.1), Some(Seen::Length(seen)) if *seen != length)
+            {
                 let transaction = &self.transactions[writer.0];
                 return Err(format!(
                     "an append did not return length {length}: {transaction:?}"

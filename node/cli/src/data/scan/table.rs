@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use kelp_client::{Scan, ScanOptions, ScanRecord, Typed};
+use kelp_client::{CollectionType, Scan, ScanOptions, ScanRecord, Typed};
 use kelp_command::{Exit, Failure, terminal, words};
 use kelp_transfer::import::progress::counted;
 use kelp_transfer::record::escape;
@@ -59,7 +59,10 @@ struct Table {
 impl Table {
     /// Keys are complete and quoted, so that they can be copied into a command. Values are cut.
     fn rows(&mut self, page: &[Typed<ScanRecord>]) -> String {
-        let mut rows: Vec<_> = page.iter().map(|record| self.cells(record)).collect();
+        let mut rows: Vec<_> = page
+            .iter()
+            .map(|(record, collection)| self.cells(record, *collection))
+            .collect();
         if self.key_columns == 0 && !rows.is_empty() {
             rows.insert(0, ("KEY".to_owned(), "VALUE".to_owned()));
         }
@@ -81,7 +84,7 @@ impl Table {
         text
     }
 
-    fn cells(&self, (record, collection): &Typed<ScanRecord>) -> (String, String) {
+    fn cells(&self, record: &ScanRecord, collection: Option<CollectionType>) -> (String, String) {
         let value = if let Some(kind) = collection {
             format!("({})", kind.name())
         } else {

@@ -123,8 +123,8 @@ async fn service_behind(gate: Arc<Gate>) -> PeerService {
     let authority = Authority::generate(cluster, &*clock, &rng).unwrap();
     let bundle = authority.issue_node(&NodeRequest::local(node), &*clock, &rng);
     let material = TlsMaterial::from_bundle(&bundle.unwrap(), default_provider(), clock.clone());
-    let own = (GROUP, raft.clone());
-    let certificates = Certificates::new(material.unwrap(), own, Arc::new(NoPeers), seams);
+    let bus = Arc::new(NoPeers);
+    let certificates = Certificates::new(material.unwrap(), GROUP, raft.clone(), bus, seams);
     let group = GroupService {
         messages: raft.handler(),
         raft,

@@ -20,7 +20,7 @@ pub(crate) fn start(
     links: &PeerLinks,
 ) -> Arc<Certificates> {
     let (material, bus) = (options.material.clone(), Arc::new(links.clone()));
-    Certificates::new(material, (GROUP, raft.clone()), bus, seams.clone())
+    Certificates::new(material, GROUP, raft.clone(), bus, seams.clone())
 }
 
 /// Follows the state and the files from here on.

@@ -1,6 +1,5 @@
 //! Starts the client port and the Redis port.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kelp_client::Listener;
@@ -19,8 +18,8 @@ use crate::security::tls::PortTls;
 
 pub(crate) struct ClientPorts {
     pub(crate) client: (Box<dyn Listener>, PortTls),
-    /// The Redis port and its bound address, if enabled.
-    pub(crate) resp: Option<(Box<dyn Listener>, PortTls, SocketAddr)>,
+    /// The Redis port, if enabled.
+    pub(crate) resp: Option<RedisListener>,
     pub(crate) resp_cluster: Option<RedisListener>,
     pub(crate) outage: Outage,
     pub(crate) context: Arc<PortContext>,
@@ -38,8 +37,7 @@ impl ClientPorts {
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
         let mut ports = Vec::new();
-        let standalone = self.resp.map(RedisListener::standalone);
-        let listeners: Vec<_> = standalone.into_iter().chain(self.resp_cluster).collect();
+        let listeners: Vec<_> = self.resp.into_iter().chain(self.resp_cluster).collect();
         if let Some(address) = listeners.first().map(|first| first.mode.address) {
             let peers = RedisPeers {
                 links: self.links,

@@ -11,16 +11,27 @@ use crate::node::vital::VitalTasks;
 use crate::peer::PeerLinks;
 use crate::replica::quarantine::{Alarms, Fence, FenceParts, PassOnParts, pass_on};
 
+pub(crate) struct QuarantineParts<'a> {
+    pub(crate) node: NodeId,
+    pub(crate) boot: Boot,
+    pub(crate) database: &'a Database,
+    pub(crate) raft: &'a Raft,
+    pub(crate) links: &'a PeerLinks,
+    pub(crate) alarms: &'a Arc<Alarms>,
+    pub(crate) clock: &'a Arc<dyn Clock>,
+}
+
 /// Watches the local database for corruption and relays the notices of other nodes.
-pub(crate) fn start(
-    (node, boot): (NodeId, Boot),
-    database: &Database,
-    raft: &Raft,
-    links: &PeerLinks,
-    alarms: &Arc<Alarms>,
-    clock: &Arc<dyn Clock>,
-    vitals: &VitalTasks,
-) -> Arc<Fence> {
+pub(crate) fn start(parts: &QuarantineParts<'_>, vitals: &VitalTasks) -> Arc<Fence> {
+    let QuarantineParts {
+        node,
+        boot,
+        database,
+        raft,
+        links,
+        alarms,
+        clock,
+    } = *parts;
     let bus = Arc::new(links.clone()) as Arc<dyn PeerBus>;
     let fence = Arc::new(Fence::new(database));
     let parts = FenceParts {

@@ -16,11 +16,12 @@ use crate::replica::rollback::{Exchange, ExchangeParts, Gate, GatedBus, PeerPosi
 pub(crate) async fn start(
     options: &NodeOptions,
     seams: &Seams,
-    (database, links, gate, proposer): (&Database, &PeerLinks, &Arc<Gate>, &Arc<Proposer>),
+    database: &Database,
+    bus: GatedBus,
+    proposer: &Arc<Proposer>,
     watcher: Option<ReplicaWatcher>,
     plan: &MemoryPlan,
 ) -> Result<Raft, StartError> {
-    let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(gate));
     let parts = RaftParts {
         database: database.clone(),
         seams: seams.clone(),

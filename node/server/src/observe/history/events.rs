@@ -125,26 +125,25 @@ impl EventLog {
     pub(super) fn observe(&mut self, mut facts: Facts, now_ms: u64) {
         let own = facts.own;
         let known = self.known.take().unwrap_or_else(|| {
-            self.add(Scope::Shared, now_ms, ("started", own), "has started");
+            self.add(Scope::Shared, now_ms, "started", own, "has started");
             Facts::default()
         });
         self.silence_unheard(&mut facts, now_ms);
         self.peers(&known, &facts, now_ms);
         if facts.is_leader_lost && !known.is_leader_lost {
-            self.add(Scope::Local, now_ms, ("no_leader", own), "hears no leader");
+            self.add(Scope::Local, now_ms, "no_leader", own, "hears no leader");
         }
         if let Some((term, leader)) = facts.leader.filter(|_| facts.leader != known.leader) {
             let text = format!("leads in term {term}");
-            self.add(Scope::Shared, now_ms, ("leader", leader), &text)
-                .id = format!("leader-{term}");
+            self.add(Scope::Shared, now_ms, "leader", leader, &text).id = format!("leader-{term}");
         }
         self.members(&known, &facts, now_ms);
         for warning in facts.warnings.symmetric_difference(&known.warnings) {
             let (scope, node, [begins, ends]) = warning.describe(own);
             if facts.warnings.contains(warning) {
-                self.add(scope, now_ms, ("warning", node), begins);
+                self.add(scope, now_ms, "warning", node, begins);
             } else {
-                self.add(scope, now_ms, ("resolved", node), ends);
+                self.add(scope, now_ms, "resolved", node, ends);
             }
         }
         facts.leader = facts.leader.or(known.leader);
@@ -186,10 +185,10 @@ impl EventLog {
             match (known.silent.contains_key(&node), facts.silent.get(&node)) {
                 (false, Some(age_ms)) => {
                     let at_ms = now_ms.saturating_sub(BACKDATING_MAX_MS.min(*age_ms));
-                    self.add(Scope::Local, at_ms, ("down", node), "does not answer");
+                    self.add(Scope::Local, at_ms, "down", node, "does not answer");
                 }
                 (true, None) => {
-                    self.add(Scope::Local, now_ms, ("up", node), "answers again");
+                    self.add(Scope::Local, now_ms, "up", node, "answers again");
                 }
                 _ => {}
             }
@@ -210,18 +209,12 @@ impl EventLog {
                 (_, Some(false)) => "is a learner",
             };
             let id = format!("member-{}-{node}", facts.members_since);
-            self.add(Scope::Shared, now_ms, ("member", *node), text).id = id;
+            self.add(Scope::Shared, now_ms, "member", *node, text).id = id;
         }
     }
 
     /// Adds an event whose text follows "node N ", with an id that no other event has.
-    fn add(
-        &mut self,
-        scope: Scope,
-        at_ms: u64,
-        (kind, node): (&str, u16),
-        text: &str,
-    ) -> &mut Event {
+    fn add(&mut self, scope: Scope, at_ms: u64, kind: &str, node: u16, text: &str) -> &mut Event {
         if self.events.len() == EVENT_COUNT_MAX {
             self.events.pop_front();
         }

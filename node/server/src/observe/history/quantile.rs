@@ -5,7 +5,8 @@
 /// Bucket `i` ends at 2^(`exponent_first` + `i`) nanoseconds, and the first begins at zero. Within
 /// a bucket, durations are taken as evenly spread, as Prometheus does. `None` without events.
 pub(super) fn quantile_us(
-    (before, after): (&[u64], &[u64]),
+    before: &[u64],
+    after: &[u64],
     exponent_first: u32,
     percent: u8,
 ) -> Option<u64> {
@@ -35,7 +36,7 @@ mod tests {
 
     #[test]
     fn a_quantile_is_interpolated_among_the_new_events() {
-        let check = |after: &[u64], percent| quantile_us((&[7, 0, 0], after), 20, percent);
+        let check = |after: &[u64], percent| quantile_us(&[7, 0, 0], after, 20, percent);
         assert_eq!(check(&[7, 0, 0], 50), None);
         assert_eq!(check(&[9, 0, 0], 50), Some(525));
         assert_eq!(check(&[7, 4, 0], 50), Some(1_573));
@@ -54,7 +55,7 @@ mod tests {
             }
             micros.sort_unstable();
             let exact = micros[(micros.len() * usize::from(percent)).div_ceil(100) - 1];
-            let found = quantile_us((&[0; BUCKETS], &counts), EXPONENT_MIN, percent).unwrap();
+            let found = quantile_us(&[0; BUCKETS], &counts, EXPONENT_MIN, percent).unwrap();
             prop_assert!((exact / 2..=exact * 2).contains(&found), "{found} {exact}");
         }
     }

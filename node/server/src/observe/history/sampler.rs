@@ -158,12 +158,12 @@ impl Between<'_> {
 
     fn latency(&self, kinds: &[RequestKind], percent: u8) -> Option<u64> {
         let [before, now] = [self.before, self.now].map(|at| at.traffic.durations(kinds).buckets);
-        quantile_us((&before, &now), EXPONENT_MIN, percent)
+        quantile_us(&before, &now, EXPONENT_MIN, percent)
     }
 
     fn sync(&self, percent: u8) -> Option<u64> {
         let [before, now] = [self.before, self.now].map(|at| &at.storage.wal_sync_histogram[..]);
-        quantile_us((before, now), 0, percent)
+        quantile_us(before, now, 0, percent)
     }
 }
 
@@ -209,9 +209,9 @@ mod tests {
         ] {
             finish(status);
         }
-        let (resp, read) = (observer.resp(), (0, RequestKind::Read));
-        resp.finished(read, CommandResult::Success, took, 4);
-        resp.finished(read, CommandResult::Refusal, took, 2);
+        let (resp, read) = (observer.resp(), RequestKind::Read);
+        resp.finished(0, read, CommandResult::Success, took, 4);
+        resp.finished(0, read, CommandResult::Refusal, took, 2);
         let mut now = Reading::of(&observer);
         for (millis, expected) in [(1_030, [10, 6, 4]), (1_990, [5, 3, 2])] {
             now.at = before.at + Duration::from_millis(millis);
@@ -236,8 +236,8 @@ mod tests {
         for opcode in [Opcode::Watch, Opcode::Backup, Opcode::Members] {
             requests.request_finished(opcode, Status::Ok, long);
         }
-        resp.finished((0, RequestKind::Write), CommandResult::Success, medium, 1);
-        resp.finished((0, RequestKind::Wait), CommandResult::Success, long, 1);
+        resp.finished(0, RequestKind::Write, CommandResult::Success, medium, 1);
+        resp.finished(0, RequestKind::Wait, CommandResult::Success, long, 1);
         for status in [Status::NoLeader, Status::OutcomeUnknown, Status::BadRequest] {
             resp.count_cause(status);
         }

@@ -8,7 +8,7 @@ const ANOTHER: DatabaseId = DatabaseId::from_bytes([99; 16]);
 fn replaced(authority: &Authority, number: u16, known: Known) -> PeerLinks {
     let (limits, transport) = (PeerLimits::default(), Arc::new(TokioTransport));
     let bundle = node_bundle(authority, number);
-    links_of((ANOTHER, known), limits, transport, &bundle, number, START)
+    links_of(ANOTHER, known, limits, transport, &bundle, number, START)
 }
 
 fn emptied(authority: &Authority, number: u16) -> PeerLinks {

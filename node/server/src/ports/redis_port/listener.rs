@@ -42,7 +42,9 @@ impl RedisListener {
     }
 
     pub(crate) fn standalone(
-        (listener, tls, address): (Box<dyn Listener>, PortTls, SocketAddr),
+        listener: Box<dyn Listener>,
+        tls: PortTls,
+        address: SocketAddr,
     ) -> Self {
         Self {
             listener,

@@ -45,11 +45,18 @@ pub(crate) struct Outage {
     progress: Mutex<Progress>,
 }
 
+/// How far the log is committed and applied.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Position {
+    committed: Option<LogIndex>,
+    applied: Option<LogIndex>,
+}
+
 /// The log position that late commands have seen last.
 #[derive(Default)]
 struct Progress {
     /// The last committed entry that this node has, and the last applied one.
-    position: (Option<LogIndex>, Option<LogIndex>),
+    position: Position,
     changed: Option<Monotonic>,
     checked: Option<Monotonic>,
 }
@@ -119,7 +126,7 @@ impl RedisContext {
 }
 
 impl Progress {
-    fn note(&mut self, position: (Option<LogIndex>, Option<LogIndex>), now: Monotonic) {
+    fn note(&mut self, position: Position, now: Monotonic) {
         self.checked = Some(now);
         if std::mem::replace(&mut self.position, position) != position {
             self.changed = Some(now);
@@ -127,7 +134,7 @@ impl Progress {
     }
 
     fn justifies_wait(&self, since: Monotonic, now: Monotonic) -> bool {
-        let (committed, applied) = self.position;
+        let Position { committed, applied } = self.position;
         let pause_max = if applied < committed {
             APPLY_PAUSE_MAX
         } else {
@@ -139,10 +146,13 @@ impl Progress {
 }
 
 /// While an apply is stuck, commits are no progress for this node's clients.
-fn position_of(status: &RaftStatus) -> (Option<LogIndex>, Option<LogIndex>) {
+fn position_of(status: &RaftStatus) -> Position {
     let next = status.applied.map_or(0, |applied| applied.get() + 1);
     let committed = status.committed.min(status.last_log);
-    (committed.min(Some(LogIndex::new(next))), status.applied)
+    Position {
+        committed: committed.min(Some(LogIndex::new(next))),
+        applied: status.applied,
+    }
 }
 
 #[cfg(test)]
@@ -153,8 +163,11 @@ mod tests {
         Monotonic::from_nanos(seconds * 1_000_000_000)
     }
 
-    fn position(committed: u64, applied: u64) -> (Option<LogIndex>, Option<LogIndex>) {
-        (Some(LogIndex::new(committed)), Some(LogIndex::new(applied)))
+    fn position(committed: u64, applied: u64) -> Position {
+        Position {
+            committed: Some(LogIndex::new(committed)),
+            applied: Some(LogIndex::new(applied)),
+        }
     }
 
     #[test]

@@ -21,11 +21,7 @@ pub(super) struct Gather {
 
 impl Gather {
     /// Whether to yield once more, given the `open` writes and `all` writes without an outcome.
-    pub(super) fn should_yield(
-        &mut self,
-        (open, all): (usize, usize),
-        is_sole_voter: bool,
-    ) -> bool {
+    pub(super) fn should_yield(&mut self, open: usize, all: usize, is_sole_voter: bool) -> bool {
         let has_grown = std::mem::replace(&mut self.open, open) < open;
         self.idle_yields = if has_grown { 0 } else { self.idle_yields + 1 };
         // With peers, several sub-batches in flight matter more than large ones.
@@ -59,7 +55,7 @@ mod tests {
         let mut gather = Gather::default();
         gather.expect(3);
         assert_eq!(
-            [1, 1, 2, 3].map(|open| gather.should_yield((open, open), true)),
+            [1, 1, 2, 3].map(|open| gather.should_yield(open, open, true)),
             [true, true, true, false]
         );
     }
@@ -70,7 +66,7 @@ mod tests {
         gather.expect(50);
         let mut yields = || {
             (0..1_000)
-                .take_while(|_| gather.should_yield((1, 1), true))
+                .take_while(|_| gather.should_yield(1, 1, true))
                 .count()
         };
         assert_eq!([yields(), yields()], [IDLE_YIELDS_MAX, 0]);

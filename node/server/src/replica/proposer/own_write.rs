@@ -21,7 +21,8 @@ impl QueuedWrite {
     /// Queues `command`; `None` if the proposer is full. See [`Ticket::awaits_outcome`].
     pub(crate) fn new(
         proposer: &Proposer,
-        (credential, command): (Credential, &Command),
+        credential: Credential,
+        command: &Command,
         deadline: Monotonic,
         awaits_outcome: bool,
     ) -> Option<Self> {
@@ -60,7 +61,8 @@ impl QueuedWrite {
 pub(crate) async fn execute(
     proposer: &Proposer,
     clock: &dyn Clock,
-    (credential, command): (Credential, &Command),
+    credential: Credential,
+    command: &Command,
     deadline: Duration,
 ) -> WriteOutcome {
     match queue(proposer, credential, command, clock.monotonic() + deadline) {
@@ -76,7 +78,7 @@ pub(crate) fn queue(
     command: &Command,
     deadline: Monotonic,
 ) -> Option<oneshot::Receiver<WriteOutcome>> {
-    QueuedWrite::new(proposer, (credential, command), deadline, false).map(|write| write.completion)
+    QueuedWrite::new(proposer, credential, command, deadline, false).map(|write| write.completion)
 }
 
 struct OwnWrite {

@@ -79,10 +79,11 @@ impl Sender {
         let mut outbox = self.replica.proposer.lock();
         self.gather
             .expect(std::mem::take(&mut outbox.write_count_peak));
-        outbox.is_due()
-            && self
-                .gather
-                .should_yield(outbox.write_counts(), outbox.is_sole_voter)
+        if !outbox.is_due() {
+            return false;
+        }
+        let (open, all) = outbox.write_counts();
+        self.gather.should_yield(open, all, outbox.is_sole_voter)
     }
 
     fn submit_waiting(&mut self) {

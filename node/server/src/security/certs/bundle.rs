@@ -64,8 +64,9 @@ impl Bundle {
     pub fn read(directory: &Path, kind: BundleKind) -> Result<Self, CertsError> {
         let (authority, certificate, key) = bundle_paths(directory, kind);
         let authority_pem = files::read_public(&authority)?;
-        let pair = layout::find_pair(directory, &[kind]).unwrap_or((certificate, key));
-        let (certificate_pem, key_pem) = layout::read_pair(&pair)?;
+        let (certificate, key) =
+            layout::find_pair(directory, &[kind]).unwrap_or((certificate, key));
+        let (certificate_pem, key_pem) = layout::read_pair(&certificate, &key)?;
         Ok(Self {
             kind,
             authority_pem,

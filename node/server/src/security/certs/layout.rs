@@ -35,7 +35,9 @@ impl DirectoryFiles {
         let pair = find_pair(directory, kinds);
         Ok(Self {
             authorities: files::read_optional(&directory.join(AUTHORITY_CERTIFICATE_FILE))?,
-            pair: pair.as_ref().map(read_pair).transpose()?,
+            pair: pair
+                .map(|(certificate, key)| read_pair(&certificate, &key))
+                .transpose()?,
             revocation_lists: files::read_optional(&directory.join(REVOCATION_LIST_FILE))?,
         })
     }
@@ -73,7 +75,7 @@ pub fn certificate_in(path: &Path) -> PathBuf {
     pair.map_or_else(|| path.to_owned(), |(certificate, _)| certificate)
 }
 
-pub(super) fn read_pair((certificate, key): &Pair) -> Result<(String, String), CertsError> {
+pub(super) fn read_pair(certificate: &Path, key: &Path) -> Result<(String, String), CertsError> {
     let certificate_pem = files::read_public(certificate)?;
     let key_pem = files::read_key(key)?;
     let pending = pending_certificate(certificate, &key_pem)?;

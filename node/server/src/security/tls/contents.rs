@@ -47,13 +47,13 @@ impl Contents {
     ) -> Result<Self, TlsError> {
         let (node, outside) = (&texts.node, &texts.outside);
         let own = node.pair.as_ref();
-        let own = own.ok_or_else(|| unusable("", "certificate", "there is none"))?;
+        let (certificate, key) = own.ok_or_else(|| unusable("", "certificate", "there is none"))?;
         let outside_pair = outside.pair.as_ref();
         let mut contents = Self {
-            own: Certified::parse(own, "", provider)?,
+            own: Certified::parse(certificate, key, "", provider)?,
             listed: issuers(node.authorities.as_deref(), "", provider)?,
             outside: outside_pair
-                .map(|pair| Certified::parse(pair, OUTSIDE, provider))
+                .map(|(certificate, key)| Certified::parse(certificate, key, OUTSIDE, provider))
                 .transpose()?,
             outside_listed: issuers(outside.authorities.as_deref(), OUTSIDE, provider)?,
             revocation_lists: Arc::default(),
@@ -88,7 +88,8 @@ impl Contents {
 impl Certified {
     /// Reads a certificate with its intermediates, and a key in PKCS#1, SEC1 or PKCS#8 form.
     pub(super) fn parse(
-        (certificate, key): &(String, String),
+        certificate: &str,
+        key: &str,
         place: &str,
         provider: &CryptoProvider,
     ) -> Result<Self, TlsError> {

@@ -129,8 +129,7 @@ impl TlsMaterial {
     /// The certificate is another node's, does not match its key, or fails verification against the
     /// trusted CAs. The current one stays in use.
     pub fn renew(&self, bundle: &Bundle) -> Result<Arc<CertificateSummary>, TlsError> {
-        let pair = (bundle.certificate_pem.clone(), bundle.key_pem.clone());
-        let own = Certified::parse(&pair, "", &self.provider)?;
+        let own = Certified::parse(&bundle.certificate_pem, &bundle.key_pem, "", &self.provider)?;
         self.replace(|current| Contents {
             own,
             ..current.clone()

@@ -79,15 +79,15 @@ impl Replay {
             }
             (b"function" | b"script", _) => importer.write(0, command),
             (b"move", [key, to]) => {
-                importer.transfer((self.database, key), (database_number(to)?, key), true)
+                importer.transfer(self.database, key, database_number(to)?, key, true)
             }
             (b"rename" | b"renamenx", [key, to]) if key != to => {
-                importer.transfer((self.database, key), (self.database, to), true)
+                importer.transfer(self.database, key, self.database, to, true)
             }
             (b"copy", [key, to, options @ ..]) => {
                 let named = options.windows(2).rfind(|pair| is(&pair[0], "db"));
                 let database = named.map_or(Ok(self.database), |pair| database_number(&pair[1]))?;
-                importer.transfer((self.database, key), (database, to), false)
+                importer.transfer(self.database, key, database, to, false)
             }
             _ => match importer.select(self.database) {
                 Some(database) => importer.apply(database, command),
@@ -226,8 +226,10 @@ impl Importer<'_> {
     /// Applies a COPY, MOVE or RENAME that succeeded on the source. Either side may not be imported.
     fn transfer(
         &mut self,
-        (from, key): (u64, &Bytes),
-        (to, new_key): (u64, &Bytes),
+        from: u64,
+        key: &Bytes,
+        to: u64,
+        new_key: &Bytes,
         is_move: bool,
     ) -> Result<()> {
         let from = self.select(from);

@@ -80,5 +80,5 @@ async fn pop(session: &mut Session, link: &mut Link, key: &str) -> Outcome<Vec<I
 /// Whether the process that got a request at `began` continues after its reply.
 async fn is_still_up(session: &mut Session, node: NodeId, began: u64) -> bool {
     sleep(STOP_TIME_MAX).await;
-    !session.env.was_down(node, [began, session.now_millis()])
+    !session.env.was_down(node, began, session.now_millis())
 }

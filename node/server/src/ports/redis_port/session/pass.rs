@@ -123,7 +123,8 @@ impl Session {
                     .finished(spec, finished.result, elapsed, count);
             }
             self.context.metrics.finished(
-                (label_of(spec), finished.kind),
+                label_of(spec),
+                finished.kind,
                 finished.result,
                 elapsed,
                 count,
