@@ -3,48 +3,46 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{NodeSettings, Reader, StartSettings};
+use super::{NodeSettings, StartSettings, ValueReader};
 
 /// The shortest heartbeat: below it, the timers of a busy machine alone start elections.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(10);
 /// The longest election timeout: above it, an operator would take the cluster for dead.
 const ELECTION_MAX: Duration = Duration::from_mins(1);
 
-impl Reader<'_> {
-    pub(super) fn check_addresses(&mut self, settings: &StartSettings) {
-        let StartSettings { node, health, .. } = settings;
-        let mut listeners = vec![
-            ("client", node.client),
-            ("peer", node.peer),
-            ("http", node.http),
-        ];
-        listeners.extend(node.resp.map(|address| ("resp", address)));
-        listeners.extend(
-            settings
-                .resp_cluster
-                .map(|address| ("resp-cluster", address)),
-        );
-        listeners.extend(health.map(|address| ("health", address)));
-        for (index, (option, address)) in listeners.iter().enumerate() {
-            let same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;
-            if let Some((other, _)) = listeners.iter().take(index).find(same) {
-                self.problem(option, format!("{address} is also the {other} address"));
-            }
+pub(super) fn check_addresses(values: &mut ValueReader<'_>, settings: &StartSettings) {
+    let StartSettings { node, health, .. } = settings;
+    let mut listeners = vec![
+        ("client", node.client),
+        ("peer", node.peer),
+        ("http", node.http),
+    ];
+    listeners.extend(node.resp.map(|address| ("resp", address)));
+    listeners.extend(
+        settings
+            .resp_cluster
+            .map(|address| ("resp-cluster", address)),
+    );
+    listeners.extend(health.map(|address| ("health", address)));
+    for (index, (option, address)) in listeners.iter().enumerate() {
+        let same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;
+        if let Some((other, _)) = listeners.iter().take(index).find(same) {
+            values.problem(option, format!("{address} is also the {other} address"));
         }
     }
+}
 
-    pub(super) fn check_timing(&mut self, settings: &NodeSettings) {
-        if settings.heartbeat < HEARTBEAT_MIN {
-            self.problem("heartbeat", format!("less than {HEARTBEAT_MIN:?}"));
-        }
-        if settings.election_min < settings.heartbeat * 2 {
-            self.problem("election-min", "less than twice the heartbeat");
-        }
-        if settings.election_max <= settings.election_min {
-            self.problem("election-max", "not above election-min");
-        }
-        if settings.election_max > ELECTION_MAX {
-            self.problem("election-max", format!("more than {ELECTION_MAX:?}"));
-        }
+pub(super) fn check_timing(values: &mut ValueReader<'_>, settings: &NodeSettings) {
+    if settings.heartbeat < HEARTBEAT_MIN {
+        values.problem("heartbeat", format!("less than {HEARTBEAT_MIN:?}"));
+    }
+    if settings.election_min < settings.heartbeat * 2 {
+        values.problem("election-min", "less than twice the heartbeat");
+    }
+    if settings.election_max <= settings.election_min {
+        values.problem("election-max", "not above election-min");
+    }
+    if settings.election_max > ELECTION_MAX {
+        values.problem("election-max", format!("more than {ELECTION_MAX:?}"));
     }
 }
