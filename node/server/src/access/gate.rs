@@ -180,12 +180,14 @@ impl Gate {
         &mut self,
         check: impl Fn(&Rights) -> Result<RightsCheck, MissingRight>,
     ) -> Verdict {
+        // First, because the table of a starting node may lack users that the cluster has.
         if self.is_starting
             && let Some(verdict) = self.hold_back(&check)
         {
             return verdict;
         }
         let verdict = match self.user.as_ref().map(|user| check(&user.rights)) {
+            // The later check uses a table that is new enough, so this one needs no round.
             Some(Ok(RightsCheck::Repeated)) if self.is_noted => return Verdict::Allowed,
             Some(Ok(RightsCheck::Repeated)) => Verdict::Allowed,
             Some(Ok(RightsCheck::Final)) => self.allow_if_newest(),
@@ -222,6 +224,7 @@ impl Gate {
         if name == b"default" && !self.peer.allows_anonymous && self.is_open_legacy() {
             return Verdict::Allowed;
         }
+        // Taken, so that the next login is checked against its own password.
         let waited = self
             .waited
             .take_if(|waited| matches!(waited, Waited::Login(_)));
@@ -234,6 +237,7 @@ impl Gate {
         let table = self.access.table();
         self.is_noted |= result.is_ok();
         let verdict = match result {
+            // The user or the password may have been removed while the hash was computed.
             Ok(credential) if self.access.user_of(&table, &credential).is_some() => {
                 self.login = Some(credential);
                 self.resolve();
@@ -280,6 +284,8 @@ impl Gate {
         if self.has_table_changed() {
             return Poll::Ready(());
         }
+        // The clone has seen the same table as `tables`, so a change since the check above still
+        // ends the wait.
         let change = self.change.get_or_insert_with(|| {
             let mut tables = self.tables.clone();
             let changed = async move {
@@ -298,6 +304,7 @@ impl Gate {
     /// Runs `decide` or `log_in` to its end, for a port that serves one request at a time.
     pub async fn settle(&mut self, decide: impl Fn(&mut Self) -> Verdict) -> Result<(), Refusal> {
         loop {
+            // In each pass, since a round may have brought a newer table.
             self.refresh();
             match decide(self) {
                 Verdict::Allowed => return Ok(()),
@@ -365,12 +372,14 @@ impl Gate {
     /// Finds the credential and the user in the newest table.
     fn resolve(&mut self) {
         let table = Arc::clone(&self.tables.borrow_and_update());
+        // That wait was for the table just taken, and would report it as a change again.
         self.change = None;
         let certificate = self.peer.certificate.as_deref();
         let is_revoked = certificate.is_some_and(|certificate| {
             let revoked = &table.trust().revoked;
             revoked.contains_key(&SerialId::of(&certificate.serial))
         });
+        // Before the user is looked up, so that a password cannot outlast a revoked certificate.
         self.is_ended |= is_revoked;
         let credential = self.login.or_else(|| match certificate {
             Some(certificate) => self.credential_of(certificate, &table),
@@ -445,6 +454,7 @@ impl Gate {
             return Verdict::Refused(refusal);
         }
         match self.waited {
+            // Only now is it certain that no acknowledged change has granted the right.
             Some(Waited::Confirmed) => Verdict::Refused(refusal),
             Some(Waited::Unconfirmed { is_final: true }) if has_nothing => {
                 Verdict::Refused(refusal)

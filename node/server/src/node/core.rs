@@ -101,10 +101,13 @@ impl Core {
             watcher,
         } = network;
         let peer_tls = PeerTls::new(&options.material, options.cluster, options.node)?;
+        // Before the database, which may need the reserved space to open.
         let reserve = disk::reserve(options, seams);
         let database = open_database(options, seams, &reserve)?;
         // Persisted after the rollback check. Nothing numbered with it is sent before that.
         let boot = database.boot().next();
+        // Bound before the replica starts, so that a taken address fails the start early. Clients
+        // are not accepted until `open_ports`.
         let Ports {
             client,
             peer,
@@ -114,6 +117,7 @@ impl Core {
         } = Ports::open(options, transport.as_ref()).await?;
         let mesh = mesh.as_ref();
         let links = open_links(options, &database, boot, peer_tls, &transport, mesh, seams)?;
+        // Before the replica, which reports every applied entry to it.
         let proposer = Arc::new(Proposer::new(options.node, boot, OutboxLimits::default()));
         let gate = Arc::new(Gate::new());
         let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(&gate));
@@ -138,6 +142,7 @@ impl Core {
             clock: &clock,
         };
         let fence = quarantine::start(&parts, &vitals);
+        // Before the peer server, so that stored revocations hold for its first connection.
         let certificates = certificates::start(options, seams, &raft, &links);
         let group = GroupService {
             messages: raft.handler(),
@@ -166,6 +171,7 @@ impl Core {
         let own = addresses.peer;
         let heartbeats = heartbeats(options, boot, own, &database, &raft, &links, seams);
         let heartbeats = Arc::new(Heartbeats::new(heartbeats, Arc::clone(&transport)));
+        // After the peer server: founding members ask each other, and all must be able to answer.
         bootstrap::run(options, &raft, &links).await?;
         let replica = Replica::new(GROUP, raft, proposer, packer, clock, options.timing);
         Ok(Self {
@@ -374,6 +380,7 @@ impl Core {
         let own = options.node;
         let gate = Arc::clone(&self.gate);
         let heartbeats = tokio::spawn(async move {
+            // Heartbeats carry the boot number, which is durable only once the gate is open.
             gate.opened().await;
             tokio::join!(heartbeats.run(), watch_clocks(&heartbeats, own));
         });

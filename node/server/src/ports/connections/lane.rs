@@ -200,6 +200,8 @@ impl<M: Copy, R> Lane<M, R> {
             encode(buffer);
             credential.attach(buffer, start);
         };
+        // A write passes no held request. It also waits for the round of an earlier read of its
+        // keys, whose view could otherwise contain it.
         let encode = if self.held.is_empty() && !self.is_in_round(footprint) {
             match self.submit(mark, footprint, deadline, encode) {
                 Ok(()) => return,
@@ -242,6 +244,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     fn take(&mut self, job: ReadJob<M, R>) {
+        // A held request may be a write that this read must see, so the read queues behind it.
         let held = if self.held.is_empty() {
             self.place(job)
         } else {
@@ -364,6 +367,7 @@ impl<M: Copy, R> Lane<M, R> {
                     None => continue,
                 },
             };
+            // Later requests were never compared with this one, so none of them may pass it.
             self.held.push_front(held);
             return;
         }
@@ -388,6 +392,8 @@ impl<M: Copy, R> Lane<M, R> {
             Held::Read(job) => keep(job.mark, job.deadline, LaneRefusal::LateRead),
             Held::Write(write) => keep(write.mark, write.deadline, LaneRefusal::LateWrite),
         });
+        // These keep their slots: the proposer still has their tokens, and its message would
+        // otherwise reach the next request in that slot.
         for (_, job) in self.piggybacked.iter_mut().filter(|(_, job)| !job.answered) {
             job.answered = !keep(job.mark, job.deadline, LaneRefusal::LateRead);
             self.answered_count += usize::from(job.answered);
@@ -435,6 +441,8 @@ impl<M: Copy, R> Lane<M, R> {
         let token = self.writes.insert(Submitted { mark, footprint });
         let mut ticket = self.ticket(token);
         ticket.awaits_outcome = (self.is_pop)(&mark);
+        // A piggybacked read gets its view at the end of its sub-batch, so a later write to its
+        // keys must go into the next one.
         let after_reads = self.is_piggybacked(footprint) && !mutant!("join_ridden_batch");
         let proposer = &self.replica.proposer;
         let queued = proposer.write(&mut self.order, after_reads, deadline, ticket, encode);
@@ -453,6 +461,8 @@ impl<M: Copy, R> Lane<M, R> {
     /// Piggybacks a read on unsent writes or adds it to the next round. Returns it if it must wait.
     fn place(&mut self, job: ReadJob<M, R>) -> Option<ReadJob<M, R>> {
         let footprint = job.footprint;
+        // Behind a read of its keys that waits for a round, it must not piggyback: that round could
+        // end with a newer view than the one of this later read.
         let job = if job.asks || self.is_in_round(footprint) {
             job
         } else {
@@ -463,6 +473,8 @@ impl<M: Copy, R> Lane<M, R> {
             }
             self.piggybacked.remove(token)
         };
+        // A round covers only what is committed when it starts. So it must start after the earlier
+        // writes to these keys have ended, and after the earlier reads have their views.
         if self.is_written(footprint) || self.is_piggybacked(footprint) {
             return Some(job);
         }

@@ -1,4 +1,7 @@
 //! Recent slow requests of both protocols, and recent cluster changes and bulk deletes.
+//!
+//! This log serves `kelp slowlog` and the console. SLOWLOG has its own in the Redis port, because
+//! Redis clients set its threshold and length, reset it, and expect whole commands with ids.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

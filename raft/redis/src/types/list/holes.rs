@@ -33,12 +33,14 @@ impl List {
         if distance == 0 || self.hole_count() == 0 {
             return Ok(from.at(positions, distance));
         }
+        // At most all holes lie before the element, which bounds the blocks to read.
         let (reachable, _) = from.split(positions, distance + self.hole_count() + 1);
         // Holes are counted from that end inward, because each can move the element past the next.
         for block in self.blocks(context, &reachable, from) {
             let block = block?;
             let innermost = from.at(&block.positions(), BLOCK_POSITIONS - 1);
             let beyond = distance + block.count();
+            // The element is in this block even after all of its holes, so only some may count.
             if beyond <= from.distance(positions, innermost) {
                 for hole in from.inward().order(block.holes()) {
                     distance += u64::from(from.distance(positions, hole) <= distance);
@@ -119,6 +121,7 @@ impl List {
         from: End,
     ) -> impl Iterator<Item = Result<Block>> {
         let (first, others) = from.split(&block_numbers(positions), 1);
+        // Lazy, so that a search that ends in the first block starts no scan.
         let rows = once_with(move || self.scan(context, HOLES, &others, from.inward()));
         let others = rows
             .flatten()
