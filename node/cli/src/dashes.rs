@@ -20,20 +20,20 @@ const HINT: &str =
     "a key or value that begins with a dash comes behind --, as in kelp put -- KEY VALUE";
 
 /// A command line that was not understood, or a request for help.
-pub(super) struct Refusal {
+pub(super) struct ParseError {
     pub(super) error: clap::Error,
     /// Advice to append to the error.
     pub(super) hint: Option<&'static str>,
 }
 
-impl From<clap::Error> for Refusal {
+impl From<clap::Error> for ParseError {
     fn from(error: clap::Error) -> Self {
         Self { error, hint: None }
     }
 }
 
 /// Parses a command line whose first argument is the binary's name.
-pub(super) fn parse(grammar: &Command, arguments: &[OsString]) -> Result<ArgMatches, Refusal> {
+pub(super) fn parse(grammar: &Command, arguments: &[OsString]) -> Result<ArgMatches, ParseError> {
     let error = match grammar.clone().try_get_matches_from(arguments) {
         Ok(matches) => return Ok(matches),
         Err(error) => error,
@@ -70,7 +70,7 @@ pub(super) fn parse(grammar: &Command, arguments: &[OsString]) -> Result<ArgMatc
         _ => error,
     };
     let hint = Some(HINT);
-    Err(Refusal { error, hint })
+    Err(ParseError { error, hint })
 }
 
 /// A grammar in which positionals may begin with a dash, even `--help`. `as_text` also disables
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
     use crate::command;
 
-    fn parsed(words: &[&str]) -> Result<Vec<OsString>, Refusal> {
+    fn parsed(words: &[&str]) -> Result<Vec<OsString>, ParseError> {
         let words: Vec<_> = words.iter().map(OsString::from).collect();
         parse(&command(), &words).map(|matches| positionals(&command(), &matches))
     }

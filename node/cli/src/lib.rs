@@ -28,7 +28,7 @@ mod transfer;
 use access::{audit, auth, login, user};
 pub use base::{ClientArgs, OutputFormat};
 use cluster::{doctor, leader, member, slowlog, status, top};
-use dashes::Refusal;
+use dashes::ParseError;
 use data::{batch, cas, del, expire, get, incr, persist, put, scan, ttl, txn, watch};
 use host::{certs, config, debug, health, rebuild, recover, restore, start};
 use kelp_command::{Environment, Exit, Failure, terminal};
@@ -177,7 +177,7 @@ fn process_environment(variable: &str) -> Option<String> {
 fn run(arguments: impl IntoIterator<Item = OsString>, environment: Environment<'_>) -> Exit {
     let arguments: Vec<_> = arguments.into_iter().collect();
     let parsed = dashes::parse(&command(), &arguments)
-        .and_then(|matches| Cli::from_arg_matches(&matches).map_err(Refusal::from));
+        .and_then(|matches| Cli::from_arg_matches(&matches).map_err(ParseError::from));
     let cli = match parsed {
         Ok(cli) => cli,
         Err(refusal) => return refuse(&refusal),
@@ -244,7 +244,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
 }
 
 /// Prints the requested help, or a one-line usage error.
-fn refuse(refusal: &Refusal) -> Exit {
+fn refuse(refusal: &ParseError) -> Exit {
     let error = &refusal.error;
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match error.print() {

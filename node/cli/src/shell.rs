@@ -26,7 +26,7 @@ use prompt::Prompt;
 
 use super::base::ClientArgs;
 use super::base::connection::Target;
-use super::dashes::{self, Refusal};
+use super::dashes::{self, ParseError};
 use super::{Cli, Command, command, dispatch, refuse};
 
 #[derive(Debug, Args)]
@@ -108,7 +108,7 @@ enum Request {
     /// A client command with its name.
     Run(String, Box<Cli>),
     /// A usage error, or the help of a command.
-    Refused(Refusal),
+    Refused(ParseError),
 }
 
 impl Shell<'_> {

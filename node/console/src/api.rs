@@ -25,7 +25,7 @@ use axum::response::{IntoResponse, Response};
 use cluster::Collected;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{Action, Denial, Rights};
-use kelp_server::access::{Gate, Refusal, RightsCheck};
+use kelp_server::access::{AccessGate, AccessRefusal, RightsCheck};
 use kelp_server::ports::connections::PortContext;
 use kelp_server::ports::http::{CHALLENGE, Client, Console, ConsoleParts};
 use rounds::Rounds;
@@ -47,13 +47,13 @@ const TLS_ONLY: &str = "this port needs https, because it does not listen on loo
 pub(crate) struct Endpoint {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
-    pub(crate) needs: Needs,
+    pub(crate) needs: Precondition,
     pub(crate) handler: fn(Call) -> BoxFuture<'static, Result<Response, ApiError>>,
 }
 
 /// What is checked before a handler runs.
 #[derive(Clone, Copy)]
-pub(crate) enum Needs {
+pub(crate) enum Precondition {
     /// Nothing. The gate has only the identity of the connection.
     Nothing,
     /// This right.
@@ -67,7 +67,7 @@ pub(crate) enum Needs {
 pub(crate) struct Call {
     pub(crate) request: Guarded,
     /// The caller: by Basic credentials, a session cookie or a certificate.
-    pub(crate) gate: Gate,
+    pub(crate) gate: AccessGate,
     /// The parts of the node, as the client ports have them.
     pub(crate) node: Arc<PortContext>,
     api: Arc<Api>,
@@ -76,7 +76,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Decides on the request like [`Gate::decide`], and waits for the verdict.
+    /// Decides on the request like [`AccessGate::decide`], and waits for the verdict.
     pub(crate) async fn check(
         &mut self,
         check: impl Fn(&Rights) -> Result<RightsCheck, Denial>,
@@ -88,7 +88,7 @@ impl Call {
         verdict.map_err(|refusal| self.refused(&refusal))
     }
 
-    pub(crate) fn refused(&self, refusal: &Refusal) -> ApiError {
+    pub(crate) fn refused(&self, refusal: &AccessRefusal) -> ApiError {
         ApiError::refused(refusal, self.gate.user_name())
     }
 }
@@ -187,16 +187,16 @@ impl Api {
         };
         let mut call = Call {
             request,
-            gate: Gate::new(&self.parts.node.access, client.peer.clone()),
+            gate: AccessGate::new(&self.parts.node.access, client.peer.clone()),
             node: Arc::clone(&self.parts.node),
             api: Arc::clone(self),
             is_tls: client.is_tls,
             has_session: false,
         };
-        if !matches!(endpoint.needs, Needs::Nothing) {
+        if !matches!(endpoint.needs, Precondition::Nothing) {
             login::identify(&mut call).await?;
         }
-        if let Needs::Right(action) = endpoint.needs {
+        if let Precondition::Right(action) = endpoint.needs {
             call.check(|rights| rights.check(action).map(|()| RightsCheck::Final))
                 .await?;
         }

@@ -3,7 +3,7 @@
 use axum::http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kelp_server::access::Refusal;
+use kelp_server::access::AccessRefusal;
 use kelp_wire::Executed;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -61,14 +61,18 @@ impl ApiError {
     }
 
     /// The error for a refusal of a client of `user`.
-    pub fn refused(refusal: &Refusal, user: &str) -> Self {
+    pub fn refused(refusal: &AccessRefusal, user: &str) -> Self {
         let message = refusal.text(user);
         match refusal {
-            Refusal::NoLogin => Self::new(StatusCode::UNAUTHORIZED, "login_required", message),
-            Refusal::WrongLogin => Self::new(StatusCode::UNAUTHORIZED, "wrong_login", message),
-            Refusal::Denied(_) => Self::forbidden("denied", message),
-            Refusal::Unconfirmed => Self::unavailable(message),
-            Refusal::Busy => Self::busy(message),
+            AccessRefusal::NoLogin => {
+                Self::new(StatusCode::UNAUTHORIZED, "login_required", message)
+            }
+            AccessRefusal::WrongLogin => {
+                Self::new(StatusCode::UNAUTHORIZED, "wrong_login", message)
+            }
+            AccessRefusal::Denied(_) => Self::forbidden("denied", message),
+            AccessRefusal::Unconfirmed => Self::unavailable(message),
+            AccessRefusal::Busy => Self::busy(message),
         }
     }
 }

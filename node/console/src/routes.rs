@@ -5,68 +5,68 @@
 use axum::http::Method;
 use kelp_redis::acl::Action;
 
-use crate::api::{Endpoint, Needs, cluster, keys, login, slow};
+use crate::api::{Endpoint, Precondition, cluster, keys, login, slow};
 
 /// The JSON API. Its requests pass the guard first.
 pub(crate) static ENDPOINTS: &[Endpoint] = &[
     Endpoint {
         method: Method::GET,
         path: "/api/v1/cluster",
-        needs: Needs::Right(Action::Status),
+        needs: Precondition::Right(Action::Status),
         handler: |call| Box::pin(cluster::get(call)),
     },
     Endpoint {
         method: Method::GET,
         path: "/api/v1/slow",
-        needs: Needs::Right(Action::SlowLog),
+        needs: Precondition::Right(Action::SlowLog),
         handler: |call| Box::pin(slow::get(call)),
     },
     Endpoint {
         method: Method::POST,
         path: "/api/v1/login",
-        needs: Needs::Nothing,
+        needs: Precondition::Nothing,
         handler: |call| Box::pin(login::log_in(call)),
     },
     Endpoint {
         method: Method::POST,
         path: "/api/v1/logout",
-        needs: Needs::Nothing,
+        needs: Precondition::Nothing,
         handler: |call| Box::pin(std::future::ready(Ok(login::log_out(&call)))),
     },
     Endpoint {
         method: Method::GET,
         path: "/api/v1/caller",
-        needs: Needs::Keys,
+        needs: Precondition::Keys,
         handler: |call| Box::pin(login::caller(call)),
     },
     Endpoint {
         method: Method::GET,
         path: "/api/v1/keys",
-        needs: Needs::Keys,
+        needs: Precondition::Keys,
         handler: |call| Box::pin(keys::list(call)),
     },
     Endpoint {
         method: Method::GET,
         path: "/api/v1/key",
-        needs: Needs::Keys,
+        needs: Precondition::Keys,
         handler: |call| Box::pin(keys::get(call)),
     },
     Endpoint {
         method: Method::PUT,
         path: "/api/v1/key",
-        needs: Needs::Keys,
+        needs: Precondition::Keys,
         handler: |call| Box::pin(keys::put(call)),
     },
     Endpoint {
         method: Method::DELETE,
         path: "/api/v1/key",
-        needs: Needs::Keys,
+        needs: Precondition::Keys,
         handler: |call| Box::pin(keys::delete(call)),
     },
     Endpoint {
         method: Method::GET,
         path: "/api/v1/key/download",
-        needs: Needs::Keys,
+        needs: Precondition::Keys,
         handler: |call| Box::pin(keys::download(call)),
     },
 ];

@@ -1,9 +1,9 @@
 //! Users and their rights on this node: logins, the check of requests, changes and audit records.
 //!
 //! ```text
-//! connection -> Gate -> Access -> the applied AccessTable
-//!                         |-> Logins (passwords)
-//!                         '-> proposer (changes, audit records)
+//! connection -> AccessGate -> Access -> the applied AccessTable
+//!                               |-> Logins (passwords)
+//!                               '-> proposer (changes, audit records)
 //! ```
 //!
 //! The applied table may lag. Reads and writes are therefore checked again on their view or in apply.
@@ -45,12 +45,12 @@ pub use audit::AuditEntry;
 pub(crate) use audit::log_records;
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
-pub use gate::Gate;
+pub use gate::AccessGate;
 pub use gate::RightsCheck;
 pub(crate) use gate::Verdict;
 pub(crate) use logins::HASHING_JOB;
 pub(crate) use lookup::{USER_LOOKUP, answer_lookup, confirm_at_start, read_any_lookup};
-pub(crate) use openness::{Reach, report_openness};
+pub(crate) use openness::{Exposure, report_openness};
 pub(crate) use peer::Peer;
 pub(crate) use refusal_log::RefusalEntry;
 
@@ -74,7 +74,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
 /// Why a login or a request is refused. It was not executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum AccessRefusal {
     /// The connection has no user.
     NoLogin,
     /// The user is unknown or off, or the password is wrong. Clients must not learn which.
@@ -87,7 +87,7 @@ pub enum Refusal {
     Busy,
 }
 
-impl Refusal {
+impl AccessRefusal {
     /// The message for a client of `user`, without an error code.
     pub fn text(&self, user: &str) -> String {
         match self {
@@ -115,7 +115,7 @@ pub(crate) struct AccessParts {
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<AccessMetrics>,
-    pub(crate) reach: Reach,
+    pub(crate) reach: Exposure,
     /// The option `auth`: the node is never open before the cluster has turned authentication on.
     pub(crate) is_required: bool,
 }
@@ -166,11 +166,11 @@ impl Access {
     }
 
     /// The table with all changes that were acknowledged before this call.
-    pub(crate) async fn confirmed_table(&self) -> Result<Arc<AccessTable>, Refusal> {
+    pub(crate) async fn confirmed_table(&self) -> Result<Arc<AccessTable>, AccessRefusal> {
         let is_confirmed = self.confirm(CONFIRM_FULLY).await;
         is_confirmed
             .then(|| self.table())
-            .ok_or(Refusal::Unconfirmed)
+            .ok_or(AccessRefusal::Unconfirmed)
     }
 
     /// The user of a credential in `table`, if it may use this node.
@@ -195,10 +195,10 @@ impl Access {
         peer: Peer,
         name: Bytes,
         password: Bytes,
-    ) -> Result<Credential, Refusal> {
+    ) -> Result<Credential, AccessRefusal> {
         let name = std::str::from_utf8(&name).unwrap_or_default();
         let result = tokio::time::timeout(HASH_TIME_MAX, self.verify(&peer, name, &password));
-        let result = result.await.unwrap_or(Err(Refusal::Busy));
+        let result = result.await.unwrap_or(Err(AccessRefusal::Busy));
         self.note_password(&peer, &self.table(), name, &result);
         result
     }
@@ -208,7 +208,7 @@ impl Access {
         peer: &Peer,
         name: &str,
         password: &[u8],
-    ) -> Result<Credential, Refusal> {
+    ) -> Result<Credential, AccessRefusal> {
         let mut is_confirmed = !self.is_unused() && self.confirm_briefly().await;
         loop {
             let table = self.table();
@@ -220,7 +220,7 @@ impl Access {
                 .logins
                 .verify(peer.address.ip(), name.as_bytes(), user, password);
             let result = result.await;
-            if is_confirmed || result != Err(Refusal::WrongLogin) {
+            if is_confirmed || result != Err(AccessRefusal::WrongLogin) {
                 return result;
             }
             if self.confirmed_table().await?.revision() == table.revision() {

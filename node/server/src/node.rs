@@ -45,7 +45,7 @@ use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::quarantine::Fence;
-use crate::replica::rollback::Gate;
+use crate::replica::rollback::RaftGate;
 use crate::security::tls::{PortTls, TlsMaterial};
 
 use self::core::Core;
@@ -265,7 +265,7 @@ pub struct Node {
     heartbeats: JoinHandle<()>,
     /// Background tasks that propose writes. They stop before Raft.
     writers: Vec<JoinHandle<()>>,
-    gate: Arc<Gate>,
+    gate: Arc<RaftGate>,
 }
 
 impl Node {

@@ -135,12 +135,12 @@ fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {
 }
 
 /// Why a cluster failed to start or run.
-struct Refusal {
+struct ClusterFailure {
     failure: Failure,
     port_taken: bool,
 }
 
-impl From<Failure> for Refusal {
+impl From<Failure> for ClusterFailure {
     fn from(failure: Failure) -> Self {
         Self {
             failure,
@@ -156,7 +156,7 @@ async fn supervise(
     cluster_port: Option<u16>,
     cluster: ClusterFile,
     signals: &mut Signals,
-) -> Result<Exit, Refusal> {
+) -> Result<Exit, ClusterFailure> {
     let processes = cluster
         .nodes
         .iter()
@@ -174,9 +174,9 @@ async fn supervise(
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
         Ok(Started::Ready { leader }) => serve(&mut supervisor, layout, leader, signals)
             .await
-            .map_err(Refusal::from),
+            .map_err(ClusterFailure::from),
         Ok(Started::Ended(exit)) => Ok(exit),
-        Ok(Started::PortTaken(failure)) => Err(Refusal {
+        Ok(Started::PortTaken(failure)) => Err(ClusterFailure {
             failure,
             port_taken: true,
         }),

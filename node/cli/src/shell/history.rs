@@ -80,14 +80,14 @@ impl History {
 
 /// Where a line is remembered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Keep {
+pub(super) enum Retention {
     Nowhere,
     /// Until the shell exits, so that the user can correct it.
     Memory,
     File,
 }
 
-impl Keep {
+impl Retention {
     /// A line that is not a valid command is never saved: it may be a password, typed too early.
     pub(super) fn of(line: &str, is_valid: bool) -> Self {
         let lower = line.to_lowercase();

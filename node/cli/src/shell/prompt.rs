@@ -10,7 +10,7 @@ use rustyline::history::MemHistory;
 use rustyline::{Behavior, CompletionType, Config, Editor};
 
 use super::completion::Completion;
-use super::history::{self, History, Keep};
+use super::history::{self, History, Retention};
 use super::input::{Input, Line, Place};
 use crate::base::connection::Target;
 
@@ -91,15 +91,15 @@ impl Input for Prompt {
 
     fn remember(&mut self, line: &[u8], is_valid: bool) {
         let line = String::from_utf8_lossy(line);
-        let keep = Keep::of(&line, is_valid);
-        if keep == Keep::Nowhere {
+        let keep = Retention::of(&line, is_valid);
+        if keep == Retention::Nowhere {
             return;
         }
         // The editor does not add a repetition of the last line.
         let is_new = matches!(self.editor.add_history_entry(&*line), Ok(true));
         if let Some(history) = &self.history
             && is_new
-            && keep == Keep::File
+            && keep == Retention::File
             && let Err(failure) = history.add(&line)
         {
             report_unsaved(failure);

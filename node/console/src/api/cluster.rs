@@ -8,7 +8,7 @@ mod tests;
 use axum::http::header::HOST;
 use axum::response::Response;
 pub(super) use collected::Collected;
-use collected::Heard;
+use collected::MemberAnswer;
 pub(crate) use collected::read_any_report;
 use futures_util::future::join_all;
 use kelp_server::observe::cluster_view::{ClusterView, Health};
@@ -51,13 +51,13 @@ struct Member<'a> {
 }
 
 /// The parameters.
-struct Wanted {
+struct ClusterQuery {
     after: u64,
     series: Vec<&'static str>,
 }
 
 /// How the client has reached this node, from which follows how it reaches the others.
-struct Reached<'a> {
+struct ClientRoute<'a> {
     node: u16,
     /// The `Host` header.
     authority: &'a str,
@@ -67,14 +67,14 @@ struct Reached<'a> {
 }
 
 pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
-    let wanted = Wanted::of(call.request.query()?)?;
+    let wanted = ClusterQuery::of(call.request.query()?)?;
     let (mut round, is_due) = call.api.cluster.join().await;
     if is_due {
         renew(&call.api, &mut round.state).await;
         round.end();
     }
     let host = call.request.head.headers.get(HOST);
-    let reached = Reached {
+    let reached = ClientRoute {
         node: call.node.node.get(),
         authority: host.and_then(|host| host.to_str().ok()).unwrap_or_default(),
         is_tls: call.is_tls,
@@ -113,7 +113,7 @@ async fn renew(api: &Api, collected: &mut Collected) {
         let own_report = own_status.map(|status| Box::new(history.report(seconds, status)));
         async move {
             let heard = match own_report {
-                Some(report) => Heard::Recent(report),
+                Some(report) => MemberAnswer::Recent(report),
                 None => ask(api, &member, seconds).await,
             };
             (member, heard, clock.wall().get())
@@ -125,26 +125,30 @@ async fn renew(api: &Api, collected: &mut Collected) {
 }
 
 /// A member of an older version has only its status.
-async fn ask(api: &Api, member: &ReportedMember, recent_seconds: u32) -> Heard {
+async fn ask(api: &Api, member: &ReportedMember, recent_seconds: u32) -> MemberAnswer {
     let heard = match api
         .ask(member.id, RecentRequest { recent_seconds }.encode())
         .await
     {
-        Ok(json) => serde_json::from_str(&json).map(Heard::Recent),
+        Ok(json) => serde_json::from_str(&json).map(MemberAnswer::Recent),
         Err(Unanswered::TooOld) => match old_member::status(api, member).await {
-            Ok(json) => serde_json::from_str(&json).map(Heard::Status),
-            Err(error) => return Heard::Nothing(format!("it has an older version, and {error}")),
+            Ok(json) => serde_json::from_str(&json).map(MemberAnswer::Status),
+            Err(error) => {
+                return MemberAnswer::Nothing(format!("it has an older version, and {error}"));
+            }
         },
-        Err(Unanswered::Failed(reason)) => return Heard::Nothing(reason),
+        Err(Unanswered::Failed(reason)) => return MemberAnswer::Nothing(reason),
     };
-    heard.unwrap_or_else(|error| Heard::Nothing(format!("its report is not understood: {error}")))
+    heard.unwrap_or_else(|error| {
+        MemberAnswer::Nothing(format!("its report is not understood: {error}"))
+    })
 }
 
 impl<'a> Cluster<'a> {
     fn new(
         collected: &'a Collected,
-        wanted: &Wanted,
-        reached: &Reached<'_>,
+        wanted: &ClusterQuery,
+        reached: &ClientRoute<'_>,
         caller: Caller,
         now_ms: u64,
     ) -> Self {
@@ -181,7 +185,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-impl Wanted {
+impl ClusterQuery {
     fn of(mut query: Query) -> Result<Self, ApiError> {
         let after = query.parsed("after")?.unwrap_or(0);
         let known = |name: &str| {
@@ -204,7 +208,7 @@ impl Wanted {
     }
 }
 
-impl Reached<'_> {
+impl ClientRoute<'_> {
     /// The URL of a member's console, unless it is on a loopback address of another machine.
     fn console_of(&self, member: &ReportedMember) -> Option<String> {
         let is_local = |address: &str| host_of(address).is_some_and(is_loopback);

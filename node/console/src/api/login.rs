@@ -5,7 +5,7 @@ use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE};
 use axum::response::{IntoResponse, Response};
 use kelp_raft::access::Credential;
 use kelp_redis::acl::{Action, KeyAccess, Rights};
-use kelp_server::access::{Refusal, RightsCheck};
+use kelp_server::access::{AccessRefusal, RightsCheck};
 use kelp_server::ports::http::client;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -38,12 +38,12 @@ impl LoginBody {
 pub(super) struct Caller {
     user: String,
     session: bool,
-    pub(super) may: May,
+    pub(super) may: Permissions,
 }
 
 #[derive(Debug, Serialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent rights")]
-pub(super) struct May {
+pub(super) struct Permissions {
     pub(super) metrics: bool,
     status: bool,
     slow: bool,
@@ -58,7 +58,7 @@ impl Caller {
             let mut rules = rights.key_rules().iter();
             rules.any(|rule| rule.access == access || rule.access == KeyAccess::ReadWrite)
         };
-        let may = May {
+        let may = Permissions {
             metrics: rights.allow(Action::Metrics),
             status: rights.allow(Action::Status),
             slow: rights.allow(Action::SlowLog),
@@ -78,7 +78,7 @@ impl Call {
     /// The rights of the caller.
     pub(super) fn rights(&self) -> Result<&Rights, ApiError> {
         let rights = self.gate.user().map(|user| &*user.rights);
-        rights.ok_or_else(|| self.refused(&Refusal::NoLogin))
+        rights.ok_or_else(|| self.refused(&AccessRefusal::NoLogin))
     }
 
     /// Browsers send a host's cookies to all its ports, so the name tells the nodes apart.

@@ -14,7 +14,7 @@ use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::edit::keep_password_numbers;
-use super::{Access, Refusal, UserEdit, source_text};
+use super::{Access, AccessRefusal, UserEdit, source_text};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::features::members_below;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -44,7 +44,7 @@ pub struct Actor {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AccessError {
     /// The client may not do it.
-    Refused(Refusal),
+    Refused(AccessRefusal),
     /// It is not valid; the text says why.
     Invalid(String),
     /// It was not executed, and may succeed later.
@@ -53,8 +53,8 @@ pub(crate) enum AccessError {
     Unknown,
 }
 
-impl From<Refusal> for AccessError {
-    fn from(refusal: Refusal) -> Self {
+impl From<AccessRefusal> for AccessError {
+    fn from(refusal: AccessRefusal) -> Self {
         Self::Refused(refusal)
     }
 }
@@ -78,10 +78,10 @@ impl Access {
         table: &AccessTable,
         actor: Actor,
         check: impl FnOnce(&Rights) -> Result<(), E>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), AccessRefusal> {
         let user = self.user_of(table, &actor.credential);
-        let checked = check(&user.ok_or(Refusal::NoLogin)?.rights);
-        checked.map_err(|missing| Refusal::Denied(missing.into()))
+        let checked = check(&user.ok_or(AccessRefusal::NoLogin)?.rights);
+        checked.map_err(|missing| AccessRefusal::Denied(missing.into()))
     }
 
     /// Makes the change that `derive` returns for the newest table, and records `description`.
@@ -210,7 +210,7 @@ impl Access {
         let mut hashes = Vec::new();
         for digest in edit.digests() {
             let hash = tokio::time::timeout(super::HASH_TIME_MAX, self.logins.hash(digest, salt));
-            hashes.push(hash.await.unwrap_or(Err(Refusal::Busy))?);
+            hashes.push(hash.await.unwrap_or(Err(AccessRefusal::Busy))?);
         }
         let derive = |table: &AccessTable| {
             let before = table.user(name);

@@ -18,10 +18,10 @@ use kelp_redis::acl::{MissingRight, Rights};
 use tokio::sync::watch;
 
 use super::when_woken::WhenWoken;
-use super::{Access, Actor, CONFIRM_FULLY, Peer, PortKind, Refusal};
+use super::{Access, AccessRefusal, Actor, CONFIRM_FULLY, Peer, PortKind};
 use crate::security::certs::Identity;
 use crate::security::tls::ClientCertificate;
-use starting::Asked;
+use starting::PeerLookup;
 
 /// Whether the check at the gate is the last one of a request. A later variant demands more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,27 +38,27 @@ pub enum RightsCheck {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Allowed,
-    /// Present it again once [`Gate::poll`] is ready.
+    /// Present it again once [`AccessGate::poll`] is ready.
     Later,
-    Refused(Refusal),
+    Refused(AccessRefusal),
 }
 
 /// The result of the last wait. It is about the requests that had arrived when the wait began.
-enum Waited {
+enum WaitResult {
     Confirmed,
     /// No leader has answered, within the full time or the brief one.
     Unconfirmed {
         is_final: bool,
     },
-    Login(Result<Credential, Refusal>),
-    Asked(Asked),
+    Login(Result<Credential, AccessRefusal>),
+    PeerLookup(PeerLookup),
 }
 
 /// The access state of one connection.
 ///
 /// Invariant: `user` is the user of `credential` in the table that `tables` has last seen.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub struct Gate {
+pub struct AccessGate {
     access: Arc<Access>,
     peer: Peer,
     tables: watch::Receiver<Arc<AccessTable>>,
@@ -77,12 +77,12 @@ pub struct Gate {
     /// Whether the node had not confirmed its table at the last request.
     is_starting: bool,
     /// What the other members said about the credential meanwhile.
-    asked: Option<Asked>,
-    waiting: Option<BoxFuture<'static, Waited>>,
-    waited: Option<Waited>,
+    asked: Option<PeerLookup>,
+    waiting: Option<BoxFuture<'static, WaitResult>>,
+    waited: Option<WaitResult>,
 }
 
-impl Gate {
+impl AccessGate {
     pub fn new(access: &Arc<Access>, peer: Peer) -> Self {
         let mut gate = Self {
             access: Arc::clone(access),
@@ -114,7 +114,7 @@ impl Gate {
         self.user.as_ref()
     }
 
-    /// The user for a check without [`Gate::decide`]; `None` until that has counted the login,
+    /// The user for a check without [`AccessGate::decide`]; `None` until that has counted the login,
     /// and while the node's table may be that of a new member.
     #[inline]
     pub(crate) fn counted_user(&self) -> Option<&Arc<User>> {
@@ -193,10 +193,10 @@ impl Gate {
             Some(Ok(RightsCheck::Final)) => self.allow_if_newest(),
             Some(Ok(RightsCheck::FinalWithLeader)) => self.allow_only_if_newest(),
             Some(Err(denial)) => {
-                let verdict = self.refuse_if_newest(Refusal::Denied(denial));
+                let verdict = self.refuse_if_newest(AccessRefusal::Denied(denial));
                 self.logged(self.user_name().as_bytes(), verdict)
             }
-            None => self.refuse_if_newest(Refusal::NoLogin),
+            None => self.refuse_if_newest(AccessRefusal::NoLogin),
         };
         self.note(&verdict);
         verdict
@@ -206,9 +206,9 @@ impl Gate {
     pub(crate) fn check_again<E: Into<MissingRight>>(
         &self,
         check: impl FnOnce(&Rights) -> Result<(), E>,
-    ) -> Result<(), Refusal> {
-        let user = self.user.as_ref().ok_or(Refusal::NoLogin)?;
-        let checked = check(&user.rights).map_err(|missing| Refusal::Denied(missing.into()));
+    ) -> Result<(), AccessRefusal> {
+        let user = self.user.as_ref().ok_or(AccessRefusal::NoLogin)?;
+        let checked = check(&user.rights).map_err(|missing| AccessRefusal::Denied(missing.into()));
         checked.inspect_err(|refusal| {
             self.access
                 .log_refusal(&self.peer, user.name().as_bytes(), refusal);
@@ -218,7 +218,7 @@ impl Gate {
     /// Decides on a login. If it is refused, the connection keeps its user.
     pub fn log_in(&mut self, name: &[u8], password: &[u8]) -> Verdict {
         if self.is_ended {
-            return Verdict::Refused(Refusal::NoLogin);
+            return Verdict::Refused(AccessRefusal::NoLogin);
         }
         // Release 0.1.0 accepted any password of `default`, also from a client with a certificate.
         if name == b"default" && !self.peer.allows_anonymous && self.is_open_legacy() {
@@ -227,12 +227,12 @@ impl Gate {
         // Taken, so that the next login is checked against its own password.
         let waited = self
             .waited
-            .take_if(|waited| matches!(waited, Waited::Login(_)));
-        let Some(Waited::Login(result)) = waited else {
+            .take_if(|waited| matches!(waited, WaitResult::Login(_)));
+        let Some(WaitResult::Login(result)) = waited else {
             let (access, peer) = (Arc::clone(&self.access), self.peer.clone());
             let [name, password] = [name, password].map(Bytes::copy_from_slice);
             return self
-                .wait(async move { Waited::Login(access.log_in(peer, name, password).await) });
+                .wait(async move { WaitResult::Login(access.log_in(peer, name, password).await) });
         };
         let table = self.access.table();
         self.is_noted |= result.is_ok();
@@ -243,7 +243,7 @@ impl Gate {
                 self.resolve();
                 Verdict::Allowed
             }
-            Ok(_) => Verdict::Refused(Refusal::WrongLogin),
+            Ok(_) => Verdict::Refused(AccessRefusal::WrongLogin),
             Err(refusal) => Verdict::Refused(refusal),
         };
         self.logged(name, verdict)
@@ -256,7 +256,7 @@ impl Gate {
             return Some(());
         }
         let access = Arc::clone(&self.access);
-        self.wait(async move { Waited::round(access.confirm_briefly().await, false) });
+        self.wait(async move { WaitResult::round(access.confirm_briefly().await, false) });
         None
     }
 
@@ -302,7 +302,10 @@ impl Gate {
     }
 
     /// Runs `decide` or `log_in` to its end, for a port that serves one request at a time.
-    pub async fn settle(&mut self, decide: impl Fn(&mut Self) -> Verdict) -> Result<(), Refusal> {
+    pub async fn settle(
+        &mut self,
+        decide: impl Fn(&mut Self) -> Verdict,
+    ) -> Result<(), AccessRefusal> {
         loop {
             // In each pass, since a round may have brought a newer table.
             self.refresh();
@@ -335,7 +338,7 @@ impl Gate {
                 _ => self.access.note_admitted(&self.peer, &self.credential),
             }
         }
-        if let Verdict::Refused(Refusal::Denied(_)) = verdict {
+        if let Verdict::Refused(AccessRefusal::Denied(_)) = verdict {
             self.access.note_denied(&self.peer, self.user_name());
         }
     }
@@ -424,7 +427,7 @@ impl Gate {
             return Verdict::Allowed;
         }
         let access = Arc::clone(&self.access);
-        self.wait(async move { Waited::round(access.confirm_briefly().await, false) })
+        self.wait(async move { WaitResult::round(access.confirm_briefly().await, false) })
     }
 
     /// A cluster that has never changed a user keeps working without a leader.
@@ -437,29 +440,33 @@ impl Gate {
 
     fn allow_once_confirmed(&mut self) -> Verdict {
         match self.waited {
-            Some(Waited::Confirmed) => Verdict::Allowed,
-            Some(Waited::Unconfirmed { is_final: true }) => Verdict::Refused(Refusal::Unconfirmed),
+            Some(WaitResult::Confirmed) => Verdict::Allowed,
+            Some(WaitResult::Unconfirmed { is_final: true }) => {
+                Verdict::Refused(AccessRefusal::Unconfirmed)
+            }
             _ => self.confirm_fully(),
         }
     }
 
     fn confirm_fully(&mut self) -> Verdict {
         let access = Arc::clone(&self.access);
-        self.wait(async move { Waited::round(access.confirm(CONFIRM_FULLY).await, true) })
+        self.wait(async move { WaitResult::round(access.confirm(CONFIRM_FULLY).await, true) })
     }
 
-    fn refuse_if_newest(&mut self, refusal: Refusal) -> Verdict {
+    fn refuse_if_newest(&mut self, refusal: AccessRefusal) -> Verdict {
         let has_nothing = self.peer.certificate.is_none() && self.user.is_none();
         if self.is_ended || (has_nothing && !self.peer.allows_anonymous) {
             return Verdict::Refused(refusal);
         }
         match self.waited {
             // Only now is it certain that no acknowledged change has granted the right.
-            Some(Waited::Confirmed) => Verdict::Refused(refusal),
-            Some(Waited::Unconfirmed { is_final: true }) if has_nothing => {
+            Some(WaitResult::Confirmed) => Verdict::Refused(refusal),
+            Some(WaitResult::Unconfirmed { is_final: true }) if has_nothing => {
                 Verdict::Refused(refusal)
             }
-            Some(Waited::Unconfirmed { is_final: true }) => Verdict::Refused(Refusal::Unconfirmed),
+            Some(WaitResult::Unconfirmed { is_final: true }) => {
+                Verdict::Refused(AccessRefusal::Unconfirmed)
+            }
             _ => self.confirm_fully(),
         }
     }
@@ -472,21 +479,21 @@ impl Gate {
         verdict
     }
 
-    fn wait(&mut self, wait: impl Future<Output = Waited> + Send + 'static) -> Verdict {
+    fn wait(&mut self, wait: impl Future<Output = WaitResult> + Send + 'static) -> Verdict {
         self.waiting = Some(wait.boxed());
         Verdict::Later
     }
 
-    fn end_wait(&mut self, waited: Waited) {
+    fn end_wait(&mut self, waited: WaitResult) {
         self.waiting = None;
         match waited {
-            Waited::Asked(asked) => self.asked = Some(asked),
+            WaitResult::PeerLookup(asked) => self.asked = Some(asked),
             waited => self.waited = Some(waited),
         }
     }
 }
 
-impl Waited {
+impl WaitResult {
     fn round(is_confirmed: bool, is_final: bool) -> Self {
         if is_confirmed {
             Self::Confirmed

@@ -25,7 +25,7 @@ use kelp_seams::{Clock, Executor, Job, JobHandle, Next, Rng, Step};
 use sha2::Sha256;
 use tokio::sync::watch;
 
-use super::Refusal;
+use super::AccessRefusal;
 use super::passwords::{PasswordDigest, number_of};
 use crate::base::lock::lock;
 use crate::observe::AccessMetrics;
@@ -127,7 +127,7 @@ impl Logins {
         name: &[u8],
         user: Option<&Arc<User>>,
         password: &[u8],
-    ) -> Result<Credential, Refusal> {
+    ) -> Result<Credential, AccessRefusal> {
         let user = user.filter(|user| user.is_on);
         if let Some(user) = user.filter(|user| user.needs_no_password) {
             return Ok(credential(user, 0));
@@ -151,7 +151,7 @@ impl Logins {
             self.enqueue(&mut state, source, &attempt)
         };
         let hash = self.wait(progress).await?;
-        attempt.credential(hash).ok_or(Refusal::WrongLogin)
+        attempt.credential(hash).ok_or(AccessRefusal::WrongLogin)
     }
 
     /// The slow hash of a password, for a change of a user.
@@ -159,7 +159,7 @@ impl Logins {
         &self,
         digest: PasswordDigest,
         salt: [u8; 16],
-    ) -> Result<[u8; 32], Refusal> {
+    ) -> Result<[u8; 32], AccessRefusal> {
         let attempt = self.attempt(&[], digest, salt);
         let progress = self.enqueue(&mut lock(&self.shared.state), Source::Changes, &attempt);
         let hash = self.wait(progress).await?;
@@ -198,10 +198,10 @@ impl Logins {
     async fn wait(
         &self,
         mut progress: watch::Receiver<Progress>,
-    ) -> Result<Option<[u8; 32]>, Refusal> {
+    ) -> Result<Option<[u8; 32]>, AccessRefusal> {
         self.job.notify();
         let done = progress.wait_for(|progress| *progress != Progress::Waiting);
-        match *done.await.map_err(|_| Refusal::Busy)? {
+        match *done.await.map_err(|_| AccessRefusal::Busy)? {
             Progress::Hashed(hash) => Ok(Some(hash)),
             Progress::Generated | Progress::Waiting => Ok(None),
         }

@@ -22,12 +22,12 @@ const CONFIRM_PAUSE: Duration = Duration::from_secs(1);
 
 /// Which of the open users a client on another host could get.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Reach {
+pub(crate) struct Exposure {
     default: bool,
     legacy: bool,
 }
 
-impl Reach {
+impl Exposure {
     /// The reach of a node with these ports for clients.
     pub(crate) fn of<'a>(ports: impl IntoIterator<Item = (SocketAddr, &'a PortTls)>) -> Self {
         let mut reach = Self::default();
@@ -202,7 +202,7 @@ mod tests {
             ("0.0.0.0:1", true),
             ("10.0.0.1:1", true),
         ] {
-            let reach = Reach::of([(address.parse().unwrap(), &plaintext)]);
+            let reach = Exposure::of([(address.parse().unwrap(), &plaintext)]);
             assert_eq!(OpenUser::ALL.map(|user| reach.has(user)), [is_reached; 2]);
         }
     }

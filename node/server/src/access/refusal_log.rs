@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use super::{Access, Peer, PortKind, Refusal};
+use super::{Access, AccessRefusal, Peer, PortKind};
 use crate::base::lock::lock;
 
 /// The entries that are kept, as in Redis: about 64 KiB.
@@ -47,10 +47,10 @@ impl Access {
 
     /// Keeps a refusal of a user, or of a login with the name `user`.
     #[cold]
-    pub(super) fn log_refusal(&self, peer: &Peer, user: &[u8], refusal: &Refusal) {
+    pub(super) fn log_refusal(&self, peer: &Peer, user: &[u8], refusal: &AccessRefusal) {
         let (reason, object) = match refusal {
-            Refusal::WrongLogin => ("auth", "AUTH".to_owned()),
-            Refusal::Denied(missing) => missing.log_fields(),
+            AccessRefusal::WrongLogin => ("auth", "AUTH".to_owned()),
+            AccessRefusal::Denied(missing) => missing.log_fields(),
             _ => return,
         };
         let user = str::from_utf8(user).ok();

@@ -7,7 +7,7 @@ use kelp_raft::access::{AccessTable, Credential, User};
 use kelp_seams::Monotonic;
 
 use super::logins::Source;
-use super::{Access, Peer, Refusal};
+use super::{Access, AccessRefusal, Peer};
 use crate::base::lock::lock;
 use crate::observe::LoginOutcome;
 use crate::observe::logs::AUDIT_TARGET;
@@ -43,7 +43,7 @@ impl Access {
         peer: &Peer,
         table: &AccessTable,
         name: &str,
-        result: &Result<Credential, Refusal>,
+        result: &Result<Credential, AccessRefusal>,
     ) {
         let user = table.user(name).map(AsRef::as_ref);
         let outcome = match (result, user) {
@@ -54,8 +54,8 @@ impl Access {
                     .metrics
                     .count_login(peer.port, LoginOutcome::Password);
             }
-            (Err(Refusal::Busy), _) => LoginOutcome::Busy,
-            (Err(Refusal::Unconfirmed), _) => LoginOutcome::PasswordUnconfirmed,
+            (Err(AccessRefusal::Busy), _) => LoginOutcome::Busy,
+            (Err(AccessRefusal::Unconfirmed), _) => LoginOutcome::PasswordUnconfirmed,
             (Err(_), None) => LoginOutcome::UnknownUser,
             (Err(_), Some(user)) if !user.is_on => LoginOutcome::UserOff,
             (Err(_), Some(_)) => LoginOutcome::WrongPassword,
@@ -74,10 +74,10 @@ impl Access {
     }
 
     /// Notes the first request of a connection that has no user.
-    pub(super) fn note_not_admitted(&self, peer: &Peer, refusal: &Refusal) {
+    pub(super) fn note_not_admitted(&self, peer: &Peer, refusal: &AccessRefusal) {
         let outcome = match (&peer.certificate, refusal) {
             (None, _) => LoginOutcome::NoCredential,
-            (Some(_), Refusal::Unconfirmed) => LoginOutcome::CertificateUnconfirmed,
+            (Some(_), AccessRefusal::Unconfirmed) => LoginOutcome::CertificateUnconfirmed,
             (Some(_), _) => LoginOutcome::CertificateWithoutUser,
         };
         self.note_refused_login(peer, outcome, None);

@@ -150,7 +150,7 @@ pub(super) fn problems_between(members: &[MemberSettings]) -> Vec<String> {
     let clash = members.iter().enumerate().find_map(|(index, member)| {
         let before = members.iter().take(index);
         before
-            .filter_map(|other| clash(other, member))
+            .filter_map(|other| conflict(other, member))
             .chain(clash_within(member))
             .next()
     });
@@ -159,7 +159,7 @@ pub(super) fn problems_between(members: &[MemberSettings]) -> Vec<String> {
 }
 
 /// Describes an address conflict between two members, if any.
-fn clash(one: &MemberSettings, other: &MemberSettings) -> Option<String> {
+fn conflict(one: &MemberSettings, other: &MemberSettings) -> Option<String> {
     if one.peer == other.peer {
         return Some(format!("address {} is given twice", one.peer));
     }

@@ -49,7 +49,7 @@ pub(crate) fn misspelling(variable: &str, value: &str) -> Option<String> {
     }
     let ranked = known.iter().filter_map(|known| {
         let option = known.strip_prefix(PREFIX)?;
-        let slips = slips(&name.replace('_', ""), &option.replace('_', ""));
+        let slips = edit_distance(&name.replace('_', ""), &option.replace('_', ""));
         let is_slip = slips <= 1 + usize::from(option.len() >= TWO_SLIPS_LENGTH_MIN);
         (is_slip || shares_words(name, option)).then_some((slips, known))
     });
@@ -79,7 +79,7 @@ fn shares_words(name: &str, option: &str) -> bool {
 }
 
 /// The fewest letters to insert, remove, change, or swap with a neighbour.
-fn slips(typed: &str, meant: &str) -> usize {
+fn edit_distance(typed: &str, meant: &str) -> usize {
     let (typed, meant) = (typed.as_bytes(), meant.as_bytes());
     // The row and column of a cell are the lengths of the prefixes that it compares.
     let mut rows: Vec<Vec<usize>> = vec![(0..=meant.len()).collect()];

@@ -57,7 +57,7 @@ use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
 use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
 use crate::replica::quarantine::{Alarms, Fence};
-use crate::replica::rollback::{Gate, GatedBus};
+use crate::replica::rollback::{GatedBus, RaftGate};
 use crate::replica::subscribers::SubscriberParts;
 use crate::replica::{apply_lag, eviction, reclaim};
 use crate::security::tls::PeerTls;
@@ -85,7 +85,7 @@ pub(super) struct Core {
     pub(super) comparison: Arc<Comparison>,
     memory: Arc<MemoryMetrics>,
     /// Opens once the boot number is durable and the node takes part in Raft.
-    pub(super) gate: Arc<Gate>,
+    pub(super) gate: Arc<RaftGate>,
 }
 
 impl Core {
@@ -119,7 +119,7 @@ impl Core {
         let links = open_links(options, &database, boot, peer_tls, &transport, mesh, seams)?;
         // Before the replica, which reports every applied entry to it.
         let proposer = Arc::new(Proposer::new(options.node, boot, OutboxLimits::default()));
-        let gate = Arc::new(Gate::new());
+        let gate = Arc::new(RaftGate::new());
         let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(&gate));
         let plan = &memory.plan;
         let raft = replica::start(options, seams, &database, bus, &proposer, watcher, plan).await?;

@@ -12,7 +12,7 @@ use kelp_wire::Status;
 use serde::Serialize;
 
 use super::members::Answer;
-use crate::access::{Access, AccessError, Actor, Refusal, UserEdit};
+use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit};
 
 pub use crate::access::AuditEntry;
 pub use certificates::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};
@@ -66,11 +66,13 @@ pub(crate) fn answer_of(access: &Access, actor: Actor, error: AccessError) -> An
 }
 
 /// The status of a refusal in the binary protocol.
-pub(crate) fn status_of(refusal: &Refusal) -> Status {
+pub(crate) fn status_of(refusal: &AccessRefusal) -> Status {
     match refusal {
-        Refusal::NoLogin | Refusal::WrongLogin | Refusal::Denied(_) => Status::Refused,
-        Refusal::Unconfirmed => Status::Unavailable,
-        Refusal::Busy => Status::Overloaded,
+        AccessRefusal::NoLogin | AccessRefusal::WrongLogin | AccessRefusal::Denied(_) => {
+            Status::Refused
+        }
+        AccessRefusal::Unconfirmed => Status::Unavailable,
+        AccessRefusal::Busy => Status::Overloaded,
     }
 }
 
@@ -84,7 +86,9 @@ async fn execute(
     Ok(match request {
         AccessRequest::WhoAmI => {
             let table = access.table();
-            let user = table.user_of(&actor.credential).ok_or(Refusal::NoLogin)?;
+            let user = table
+                .user_of(&actor.credential)
+                .ok_or(AccessRefusal::NoLogin)?;
             json(&UserInfo::of(user))
         }
         AccessRequest::AuthStatus => json(&AuthInfo::of(&*access.authorize(actor, check).await?)),

@@ -29,7 +29,7 @@ use tokio::time::MissedTickBehavior;
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
-use crate::access::{Gate, Peer, PortKind};
+use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::{closing, wrong_port};
 use crate::observe::HandshakeRefusal;
@@ -130,7 +130,11 @@ async fn greet_and_serve(
         Accepted::Ready(stream) => {
             let caller = Caller::of(address, &stream);
             let peer = Peer::of(PortKind::Client, tls, address, &stream);
-            let session = Session::new(Arc::clone(&port), caller, Gate::new(&port.access, peer));
+            let session = Session::new(
+                Arc::clone(&port),
+                caller,
+                AccessGate::new(&port.access, peer),
+            );
             connection::serve(stream, Some(unauthenticated), session, port, stop).await
         }
         Accepted::NotTls(stream) => {

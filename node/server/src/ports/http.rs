@@ -13,7 +13,7 @@ use kelp_client::{BoxStream, Listener};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::access::{Access, Gate, Peer, PortKind};
+use crate::access::{Access, AccessGate, Peer, PortKind};
 use crate::base::accept::AcceptLoop;
 use crate::base::wrong_port;
 use crate::observe::Observer;
@@ -147,7 +147,7 @@ impl HttpPort {
             return None;
         }
         let peer = Peer::of(PortKind::Http, &self.tls, address, &stream);
-        let is_revoked = |access| Gate::new(access, peer.clone()).is_ended();
+        let is_revoked = |access| AccessGate::new(access, peer.clone()).is_ended();
         if self.access.as_ref().is_some_and(is_revoked) {
             return None;
         }

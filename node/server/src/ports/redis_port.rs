@@ -63,7 +63,7 @@ use super::connections::connection;
 use super::connections::connection::End;
 use super::connections::connection_slots::{ClientSlot, UnauthenticatedSlot};
 use super::connections::log_panic;
-use crate::access::{Gate, Peer, PortKind};
+use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::observe::{HandshakeRefusal, RespMetrics};
@@ -316,7 +316,7 @@ async fn meet_and_serve(
             let caller = Caller::of(address, &stream);
             let peer = Peer::of(PortKind::Redis, tls, address, &stream);
             let port = Arc::clone(&context.port);
-            let gate = Gate::new(&port.access, peer);
+            let gate = AccessGate::new(&port.access, peer);
             let slot = match (slot, gate.user().is_some()) {
                 (slot @ Slot::Client(_), true) | (slot @ Slot::Unauthenticated(_), false) => {
                     Ok(slot)

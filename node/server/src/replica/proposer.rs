@@ -39,7 +39,7 @@ use tokio::sync::{Notify, watch};
 use crate::replica::proposer::metrics::OutboxMetrics;
 use outbox::{
     Attempt, ConnectionOrder, EFFICIENT_WRITE_COUNT, Fenced, Outbox, OutboxLimits, Outcomes,
-    Refusal, WriteOutcome,
+    WriteOutcome, WriteRefusal,
 };
 
 /// Receives write outcomes and read views.
@@ -228,7 +228,7 @@ impl Proposer {
     }
 
     /// Refuses all writes that have not been sent.
-    fn refuse_unsent(&self, refusal: Refusal, now: Monotonic) {
+    fn refuse_unsent(&self, refusal: WriteRefusal, now: Monotonic) {
         let (outcomes, readers) = self.lock().refuse_unsent(refusal);
         self.notify_failed(outcomes, now);
         for reader in readers {

@@ -5,9 +5,9 @@
 //! takes part in Raft. ADR 19 explains why that is enough, and when it is not.
 //!
 //! ```text
-//! start -> Gate closed -> exchange positions with all peers -> StartCheck: wait, join, or rollback
+//! start -> gate closed -> exchange positions with all peers -> StartCheck: wait, join, or rollback
 //!                                                                  |                 '-> QUARANTINE
-//!                         exchange continues <- Gate open <- persist the boot number
+//!                         exchange continues <- gate open <- persist the boot number
 //! ```
 
 mod check;
@@ -20,6 +20,6 @@ mod position;
 
 pub(crate) use exchange::{Exchange, ExchangeParts};
 pub(crate) use file::read_any_slot;
-pub(crate) use gate::{Gate, GatedBus};
+pub(crate) use gate::{GatedBus, RaftGate};
 pub(crate) use memory::PeerPositions;
 pub(crate) use message::{POSITIONS, read_any_positions};

@@ -16,7 +16,7 @@ use kelp_client::Login;
 use kelp_console::guard::Guarded;
 use kelp_console::{ApiError, LoginBody, SESSION_TIME, Sessions, cookie, cookies, json_response};
 use kelp_seams::{Clock, OsRng, SystemClock};
-use kelp_server::access::Refusal;
+use kelp_server::access::AccessRefusal;
 use kelp_server::base::lock::lock;
 use kelp_server::ports::http::basic_login;
 use serde_json::{Map, Value};
@@ -103,7 +103,7 @@ impl Callers {
         let (mut fields, mut caller) = self.ask(&identity.request(), &identity).await?;
         // An open cluster ignores Basic credentials that name no user.
         if caller["user"] != *user {
-            return Err(ApiError::refused(&Refusal::WrongLogin, ""));
+            return Err(ApiError::refused(&AccessRefusal::WrongLogin, ""));
         }
         self.end_session(&self.identify(&request.head.headers));
         caller["session"] = true.into();
@@ -185,7 +185,7 @@ impl Callers {
             self.remember(identity, None);
             if identity.session.is_some() {
                 self.end_session(identity);
-                return Err(ApiError::refused(&Refusal::NoLogin, ""));
+                return Err(ApiError::refused(&AccessRefusal::NoLogin, ""));
             }
         }
         Ok(answer)

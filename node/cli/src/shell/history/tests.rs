@@ -7,23 +7,31 @@ use super::*;
 #[test]
 fn a_line_that_may_hold_a_password_is_not_kept() {
     for (line, is_valid, keep) in [
-        ("put a 1", true, Keep::File),
-        ("user add ann --role read", true, Keep::File),
-        ("import redis://cache:6379", true, Keep::File),
-        ("hunter2", false, Keep::Memory),
-        ("put a \x1b", true, Keep::Memory),
-        (" put a 1", true, Keep::Nowhere),
-        ("import redis://ann:hunter2@cache", true, Keep::Nowhere),
-        ("user set ann --rules 'on >hunter2'", true, Keep::Nowhere),
-        (r"user set ann --rules \x3ehunter2", true, Keep::Nowhere),
-        ("put db:Password hunter2", true, Keep::Nowhere),
-        ("user add ann hunter2", false, Keep::Nowhere),
-        ("AUTH hunter2", false, Keep::Nowhere),
-        ("kelp login ann hunter2", false, Keep::Nowhere),
+        ("put a 1", true, Retention::File),
+        ("user add ann --role read", true, Retention::File),
+        ("import redis://cache:6379", true, Retention::File),
+        ("hunter2", false, Retention::Memory),
+        ("put a \x1b", true, Retention::Memory),
+        (" put a 1", true, Retention::Nowhere),
+        ("import redis://ann:hunter2@cache", true, Retention::Nowhere),
+        (
+            "user set ann --rules 'on >hunter2'",
+            true,
+            Retention::Nowhere,
+        ),
+        (
+            r"user set ann --rules \x3ehunter2",
+            true,
+            Retention::Nowhere,
+        ),
+        ("put db:Password hunter2", true, Retention::Nowhere),
+        ("user add ann hunter2", false, Retention::Nowhere),
+        ("AUTH hunter2", false, Retention::Nowhere),
+        ("kelp login ann hunter2", false, Retention::Nowhere),
     ] {
-        assert_eq!(Keep::of(line, is_valid), keep, "{line}");
+        assert_eq!(Retention::of(line, is_valid), keep, "{line}");
     }
-    assert_eq!(Keep::of(&"a".repeat(5_000), true), Keep::Memory);
+    assert_eq!(Retention::of(&"a".repeat(5_000), true), Retention::Memory);
 }
 
 #[test]

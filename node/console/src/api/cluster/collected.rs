@@ -17,7 +17,7 @@ const OVERLAP_SECONDS: u64 = 3;
 const CLOCK_DIFFERENCE_MIN_MS: u64 = 1_500;
 
 /// A member's answer.
-pub(super) enum Heard {
+pub(super) enum MemberAnswer {
     Recent(Box<RecentReport>),
     /// From an older version.
     Status(Box<FullStatus>),
@@ -64,7 +64,7 @@ impl Collected {
         &mut self,
         cluster_id: String,
         began_ms: u64,
-        answers: Vec<(ReportedMember, Heard, u64)>,
+        answers: Vec<(ReportedMember, MemberAnswer, u64)>,
     ) {
         (self.cluster_id, self.second) = (cluster_id, began_ms / 1_000);
         let mut mirrors = std::mem::take(&mut self.mirrors);
@@ -73,9 +73,9 @@ impl Collected {
             let mut mirror = mirrors.remove(&member.id).unwrap_or_default();
             mirror.disk = None;
             let status = match heard {
-                Heard::Recent(report) => Ok(self.merge(&mut mirror, *report, arrived_ms)),
-                Heard::Status(status) => Ok(*status),
-                Heard::Nothing(reason) => Err(reason),
+                MemberAnswer::Recent(report) => Ok(self.merge(&mut mirror, *report, arrived_ms)),
+                MemberAnswer::Status(status) => Ok(*status),
+                MemberAnswer::Nothing(reason) => Err(reason),
             };
             mirror.has_missed_round = status.is_err();
             self.mirrors.insert(member.id, mirror);

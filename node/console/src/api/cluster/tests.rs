@@ -11,7 +11,7 @@ use crate::api::tests::{check_golden, rights};
 /// A Unix second.
 const NOW: u64 = 1_800_000_000;
 
-const LOOPBACK: Reached<'static> = Reached {
+const LOOPBACK: ClientRoute<'static> = ClientRoute {
     node: 1,
     authority: "localhost:4802",
     is_tls: false,
@@ -51,15 +51,15 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
     }
 }
 
-fn recent(node: u16, second: u64, requests: &[Option<u32>]) -> Heard {
-    Heard::Recent(Box::new(report(node, second, requests)))
+fn recent(node: u16, second: u64, requests: &[Option<u32>]) -> MemberAnswer {
+    MemberAnswer::Recent(Box::new(report(node, second, requests)))
 }
 
-fn nothing() -> Heard {
-    Heard::Nothing("connection refused".to_owned())
+fn nothing() -> MemberAnswer {
+    MemberAnswer::Nothing("connection refused".to_owned())
 }
 
-fn renew(collected: &mut Collected, second: u64, answers: Vec<Heard>) {
+fn renew(collected: &mut Collected, second: u64, answers: Vec<MemberAnswer>) {
     let now_ms = second * 1_000 + 400;
     let answers = (1..).zip(answers);
     let answers = answers.map(|(node, heard)| (up(node, None).member, heard, now_ms));
@@ -67,7 +67,7 @@ fn renew(collected: &mut Collected, second: u64, answers: Vec<Heard>) {
 }
 
 fn answer<'a>(collected: &'a Collected, query: &str, rules: &str) -> Cluster<'a> {
-    let wanted = Wanted::of(Query::parse(query).unwrap()).unwrap();
+    let wanted = ClusterQuery::of(Query::parse(query).unwrap()).unwrap();
     let caller = Caller::new(&rights(rules), true);
     Cluster::new(collected, &wanted, &LOOPBACK, caller, NOW * 1_000 + 450)
 }
@@ -103,7 +103,7 @@ fn the_report_between_nodes_is_golden() {
 
 #[test]
 fn the_answer_is_golden() {
-    let old = Heard::Status(Box::new(report(3, NOW, &[]).status));
+    let old = MemberAnswer::Status(Box::new(report(3, NOW, &[]).status));
     // The clock of node 2 is an hour ahead.
     let ahead = recent(2, NOW + 3_600, &[Some(5)]);
     let mut collected = Collected::default();
@@ -172,7 +172,11 @@ fn extreme_reports_cause_no_panic() {
         (report.now_ms, report.samples.start, report.events[0].at_ms) = (now_ms, start, start);
         read_any_report(report.encode().as_bytes());
         let mut collected = Collected::default();
-        renew(&mut collected, NOW, vec![Heard::Recent(Box::new(report))]);
+        renew(
+            &mut collected,
+            NOW,
+            vec![MemberAnswer::Recent(Box::new(report))],
+        );
         assert!(
             answer(&collected, "", "+@metrics").members[0]
                 .samples
@@ -185,7 +189,7 @@ fn extreme_reports_cause_no_panic() {
 
 #[test]
 fn a_console_is_linked_only_where_the_client_can_reach_it() {
-    let link = |reached: &Reached<'_>, peer: &str, http: &str| {
+    let link = |reached: &ClientRoute<'_>, peer: &str, http: &str| {
         let (peer, http) = (peer.to_owned(), http.to_owned());
         let member = ReportedMember {
             peer,
@@ -194,7 +198,7 @@ fn a_console_is_linked_only_where_the_client_can_reach_it() {
         };
         reached.console_of(&member).unwrap_or_default()
     };
-    let remote = Reached {
+    let remote = ClientRoute {
         authority: "a:4802",
         is_insecure: true,
         ..LOOPBACK

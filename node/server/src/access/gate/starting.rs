@@ -10,21 +10,21 @@ use kelp_raft::access::{Credential, UserId};
 use kelp_redis::acl::{MissingRight, Rights};
 use tokio::time::Instant;
 
-use super::{Gate, RightsCheck, Verdict, Waited};
+use super::{AccessGate, RightsCheck, Verdict, WaitResult};
 use crate::access::lookup::Found;
 
 /// How long a connection uses an answer: the hello and the requests of one command share it.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The answer of the other members, and what it is valid for.
-pub(super) struct Asked {
+pub(super) struct PeerLookup {
     found: Found,
     credential: Credential,
     had_leader: bool,
     at: Instant,
 }
 
-impl Gate {
+impl AccessGate {
     /// The verdict on a request that this node's table must not allow alone; `None` if that decides.
     #[cold]
     pub(super) fn hold_back(
@@ -34,7 +34,7 @@ impl Gate {
         if self.access.has_confirmed() {
             (self.is_starting, self.asked) = (false, None);
             // The connection must take the confirmed table first.
-            let again = std::future::ready(Waited::round(false, false));
+            let again = std::future::ready(WaitResult::round(false, false));
             return self.has_table_changed().then(|| self.wait(again));
         }
         let user = self.user.as_ref()?;
@@ -47,7 +47,7 @@ impl Gate {
             (asked.credential, asked.had_leader) == (self.credential, has_leader)
                 && asked.at.elapsed() < ANSWER_AGE_MAX
         });
-        let Some(Asked { found, .. }) = asked else {
+        let Some(PeerLookup { found, .. }) = asked else {
             return Some(self.ask(has_leader));
         };
         let is_allowed = match found {
@@ -77,7 +77,7 @@ impl Gate {
     fn ask(&mut self, had_leader: bool) -> Verdict {
         let (access, credential) = (Arc::clone(&self.access), self.credential);
         self.wait(async move {
-            Waited::Asked(Asked {
+            WaitResult::PeerLookup(PeerLookup {
                 found: access.look_up(credential).await,
                 credential,
                 had_leader,

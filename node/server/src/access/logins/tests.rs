@@ -7,7 +7,7 @@ use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
 
 use super::*;
 
-type Pending<'a> = BoxFuture<'a, Result<Credential, Refusal>>;
+type Pending<'a> = BoxFuture<'a, Result<Credential, AccessRefusal>>;
 
 struct Fixture {
     logins: Logins,
@@ -43,7 +43,7 @@ impl Fixture {
     }
 
     /// The answers after all steps that are due, to logins that must all wait.
-    fn answers(&self, mut logins: Vec<Pending<'_>>) -> Vec<Option<Result<(), Refusal>>> {
+    fn answers(&self, mut logins: Vec<Pending<'_>>) -> Vec<Option<Result<(), AccessRefusal>>> {
         for login in &mut logins {
             assert_eq!(login.now_or_never(), None);
         }
@@ -52,7 +52,12 @@ impl Fixture {
         logins.into_iter().map(answer).collect()
     }
 
-    fn slow(&self, host: u8, user: &Arc<User>, password: &str) -> Option<Result<(), Refusal>> {
+    fn slow(
+        &self,
+        host: u8,
+        user: &Arc<User>,
+        password: &str,
+    ) -> Option<Result<(), AccessRefusal>> {
         self.answers(vec![self.begin(host, user, password)])
             .remove(0)
     }
@@ -79,7 +84,7 @@ fn user() -> Arc<User> {
     })
 }
 
-const WRONG: Option<Result<(), Refusal>> = Some(Err(Refusal::WrongLogin));
+const WRONG: Option<Result<(), AccessRefusal>> = Some(Err(AccessRefusal::WrongLogin));
 
 #[test]
 fn equal_attempts_of_all_sources_cost_one_hash_and_a_right_one_is_remembered() {
@@ -140,5 +145,5 @@ fn a_slowed_source_with_too_many_attempts_is_told_that_the_node_is_busy() {
     }
     let begin = |guess: u32| fixture.begin(1, &user, &guess.to_string()).now_or_never();
     let answers: Vec<_> = (0..17).map(begin).collect();
-    assert_eq!(answers[15..], [None, Some(Err(Refusal::Busy))]);
+    assert_eq!(answers[15..], [None, Some(Err(AccessRefusal::Busy))]);
 }

@@ -6,7 +6,7 @@ use kelp_storage::Seams;
 use tokio::task::JoinHandle;
 
 use super::Core;
-use crate::access::{self, Access, AccessParts, Reach};
+use crate::access::{self, Access, AccessParts, Exposure};
 use crate::node::{NodeExtras, NodeOptions};
 use crate::observe::Observer;
 
@@ -37,7 +37,7 @@ impl Core {
             certificates: Arc::clone(&self.certificates),
             clock: Arc::clone(&seams.clock),
             metrics: Arc::clone(observer.connections().access()),
-            reach: Reach::of(ports.into_iter().chain(resp).chain(resp_cluster)),
+            reach: Exposure::of(ports.into_iter().chain(resp).chain(resp_cluster)),
             is_required: extras.is_auth_required,
         });
         let logging = access::log_records(Arc::clone(&access));

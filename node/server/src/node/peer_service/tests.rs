@@ -21,7 +21,7 @@ use crate::replica::proposer::Proposer;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::{Packer, SubmitError};
 use crate::replica::quarantine::Notice;
-use crate::replica::rollback::{Exchange, ExchangeParts, Gate, PeerPositions};
+use crate::replica::rollback::{Exchange, ExchangeParts, PeerPositions, RaftGate};
 use crate::security::certs::{Authority, NodeRequest};
 use crate::security::tls::{Decisions, TlsMaterial, default_provider};
 
@@ -55,7 +55,7 @@ impl Addresses for Heard {
     }
 }
 
-fn exchange(database: &Database, raft: &Raft, seams: &Seams, gate: Arc<Gate>) -> Arc<Exchange> {
+fn exchange(database: &Database, raft: &Raft, seams: &Seams, gate: Arc<RaftGate>) -> Arc<Exchange> {
     let directory = Path::new("/data");
     Arc::new(Exchange::new(ExchangeParts {
         node: NodeId::new(1),
@@ -74,12 +74,12 @@ fn exchange(database: &Database, raft: &Raft, seams: &Seams, gate: Arc<Gate>) ->
 
 /// A node whose gate is open.
 async fn service() -> PeerService {
-    let gate = Arc::new(Gate::new());
+    let gate = Arc::new(RaftGate::new());
     gate.open();
     service_behind(gate).await
 }
 
-async fn service_behind(gate: Arc<Gate>) -> PeerService {
+async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
     let clock = Arc::new(ManualClock::new());
     let seams = Seams {
         vfs: Arc::new(MemFs::new()),
@@ -245,7 +245,7 @@ async fn a_quarantine_notice_is_kept_and_answered_with_the_local_boot() {
 #[tokio::test]
 async fn a_node_whose_disk_is_not_checked_answers_raft_with_nothing_and_keeps_the_connection() {
     const READ_INDEX: u8 = 5;
-    let gate = Arc::new(Gate::new());
+    let gate = Arc::new(RaftGate::new());
     let service = service_behind(Arc::clone(&gate)).await;
     assert_eq!(
         ask(&service, READ_INDEX, Bytes::new()).await,

@@ -10,7 +10,7 @@ use crate::node::vital::VitalTasks;
 use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::peer::PeerLinks;
 use crate::replica::proposer::Proposer;
-use crate::replica::rollback::{Exchange, ExchangeParts, Gate, GatedBus, PeerPositions};
+use crate::replica::rollback::{Exchange, ExchangeParts, GatedBus, PeerPositions, RaftGate};
 
 /// Starts the replica. It sends nothing until the gate opens.
 pub(crate) async fn start(
@@ -42,7 +42,7 @@ pub(crate) fn exchange(
     database: &Database,
     raft: &Raft,
     links: &PeerLinks,
-    gate: &Arc<Gate>,
+    gate: &Arc<RaftGate>,
     vitals: &VitalTasks,
 ) -> Result<Arc<Exchange>, StartError> {
     let vfs = Arc::clone(&seams.vfs);

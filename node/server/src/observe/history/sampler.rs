@@ -21,7 +21,7 @@ macro_rules! series {
         #[doc(hidden)]
         pub const SERIES: [&str; 35] = [$(stringify!($name)),*];
 
-        fn row($now: &Reading, $between: &Between<'_>) -> Row {
+        fn row($now: &Reading, $between: &Interval<'_>) -> Row {
             [$($value.into()),*]
         }
     };
@@ -122,7 +122,7 @@ impl Reading {
 
     /// The values for the time since `before`.
     pub(super) fn since(&self, before: &Self) -> Row {
-        row(self, &Between { before, now: self })
+        row(self, &Interval { before, now: self })
     }
 
     fn applied(&self) -> u64 {
@@ -138,12 +138,12 @@ impl Reading {
     }
 }
 
-struct Between<'a> {
+struct Interval<'a> {
     before: &'a Reading,
     now: &'a Reading,
 }
 
-impl Between<'_> {
+impl Interval<'_> {
     /// Whole seconds divide it, so that the timer's jitter does not change a count.
     fn rate(&self, counter: impl Fn(&Reading) -> u64) -> u64 {
         let elapsed = self.now.at.saturating_duration_since(self.before.at);

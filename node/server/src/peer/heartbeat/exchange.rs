@@ -15,7 +15,7 @@ use super::HEARTBEAT_INTERVAL;
 use super::host::NodeHealth;
 use super::liveness::{PeerLiveness, RefusedHeartbeat};
 use super::silence::UdpEvent;
-use super::track::Track;
+use super::track::PeerHeartbeats;
 use crate::security::link_secret::LinkSecret;
 
 /// One instant on both clocks of this node.
@@ -37,7 +37,7 @@ pub(super) struct Identity {
 #[derive(Debug)]
 pub(super) struct Exchange {
     identity: Identity,
-    tracks: BTreeMap<NodeId, Track>,
+    tracks: BTreeMap<NodeId, PeerHeartbeats>,
 }
 
 impl Exchange {
@@ -139,7 +139,7 @@ impl Exchange {
         reachable: &BTreeSet<NodeId>,
         now: Monotonic,
     ) -> Vec<(NodeId, UdpEvent)> {
-        let inspect = |(node, track): (&NodeId, &mut Track)| {
+        let inspect = |(node, track): (&NodeId, &mut PeerHeartbeats)| {
             let events = track.inspect(reachable.contains(node), now)?;
             Some((*node, events))
         };
@@ -148,7 +148,7 @@ impl Exchange {
 
     /// Every peer, by node id.
     pub(super) fn liveness(&self, now: Monotonic) -> Vec<PeerLiveness> {
-        let liveness = |(node, track): (&NodeId, &Track)| track.liveness(*node, now);
+        let liveness = |(node, track): (&NodeId, &PeerHeartbeats)| track.liveness(*node, now);
         self.tracks.iter().map(liveness).collect()
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct NodeHealth {
 
 /// A sample of the node's state.
 #[derive(Clone, Debug)]
-pub(crate) struct Look {
+pub(crate) struct HostSample {
     /// The other members.
     pub(crate) peers: BTreeSet<NodeId>,
     pub(crate) vitals: NodeHealth,
@@ -40,7 +40,7 @@ pub(crate) struct Look {
 /// The rest of the node.
 pub(crate) trait HeartbeatHost: Send + Sync + 'static {
     /// The current peers and health data. Called for every heartbeat.
-    fn inspect(&self) -> Look;
+    fn inspect(&self) -> HostSample;
 
     /// The peers that are reached over TCP.
     fn reachable(&self) -> BTreeSet<NodeId>;
@@ -104,7 +104,7 @@ impl NodeHost {
 }
 
 impl HeartbeatHost for NodeHost {
-    fn inspect(&self) -> Look {
+    fn inspect(&self) -> HostSample {
         let status = self.raft.status();
         let storage = self.database.metrics();
         let sampled = lock(&self.sampled);
@@ -121,7 +121,7 @@ impl HeartbeatHost for NodeHost {
         };
         drop(sampled);
         let members = status.members.into_keys();
-        Look {
+        HostSample {
             peers: members.filter(|node| *node != status.node).collect(),
             vitals,
         }

@@ -9,7 +9,7 @@ use kelp_raft::NodeId;
 use kelp_wire::{DATAGRAM_BYTES_MAX, HEARTBEAT_BYTES_MAX};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
-use super::host::Look;
+use super::host::HostSample;
 use super::intake::{Intake, Verdict};
 use super::silence::UdpEvent;
 use super::targets::Targets;
@@ -100,7 +100,7 @@ impl Heartbeats {
     fn send_to(
         &self,
         peer: NodeId,
-        inspect: &Look,
+        inspect: &HostSample,
         socket: &dyn Datagrams,
         targets: &mut Targets,
         buffer: &mut BytesMut,

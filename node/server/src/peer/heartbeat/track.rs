@@ -14,7 +14,7 @@ use super::window::Window;
 
 /// Keeps the content of a peer's newest heartbeat, and only counts of the older ones.
 #[derive(Debug, Default)]
-pub(super) struct Track {
+pub(super) struct PeerHeartbeats {
     sent: u64,
     received: u64,
     window: Window,
@@ -36,7 +36,7 @@ struct Newest {
     reported: PeerReport,
 }
 
-impl Track {
+impl PeerHeartbeats {
     /// The sequence of the next heartbeat to the peer.
     pub(super) fn next_sequence(&mut self) -> u64 {
         self.sent += 1;

@@ -13,7 +13,7 @@ use kelp_wire::{
 use super::read::{EPOCH, FRAME_BYTES_TARGET};
 use super::session::RequestMark;
 use crate::ports::connections::PortContext;
-use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
+use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 /// The suggested retry delay on overload or without a leader: about one election.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
@@ -89,16 +89,16 @@ pub(super) fn write_outcome(
 ) -> Status {
     let (status, text) = match outcome {
         WriteOutcome::Done { reply, index } => return command_reply(out, mark, reply, *index),
-        WriteOutcome::NotExecuted(Refusal::NoLeader) => {
+        WriteOutcome::NotExecuted(WriteRefusal::NoLeader) => {
             let hints = port.view.hints();
             refusal(out, mark, Status::NoLeader, &hints.no_leader_text, port);
             return Status::NoLeader;
         }
-        WriteOutcome::NotExecuted(Refusal::Overloaded) => (
+        WriteOutcome::NotExecuted(WriteRefusal::Overloaded) => (
             Status::Overloaded,
             "this node has too many writes without an answer; try again",
         ),
-        WriteOutcome::NotExecuted(Refusal::DeadlinePassed) => (
+        WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed) => (
             Status::Unavailable,
             "deadline passed before any leader took the write",
         ),

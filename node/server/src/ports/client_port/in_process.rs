@@ -15,7 +15,7 @@ use kelp_seams::SeededRng;
 use tokio::sync::watch;
 
 use super::session::Session;
-use crate::access::Gate;
+use crate::access::AccessGate;
 use crate::base::lock::lock;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::{PortContext, connection};
@@ -30,7 +30,7 @@ const PIPE_BYTES: usize = 64 << 10;
 /// repeat a write whose outcome is unknown. Dropping the future closes the connection.
 pub async fn with_client<F: Future>(
     port: Arc<PortContext>,
-    gate: Gate,
+    gate: AccessGate,
     work: impl FnOnce(Client) -> F,
 ) -> F::Output {
     let (near, far) = tokio::io::duplex(PIPE_BYTES);

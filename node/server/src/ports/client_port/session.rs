@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use super::PORT;
 use super::answer;
 use super::read::Read;
-use crate::access::{Gate, Refusal};
+use crate::access::{AccessGate, AccessRefusal};
 use crate::base::wrong_port;
 use crate::observe::RequestKind;
 use crate::ports::administration::status_of;
@@ -70,7 +70,7 @@ pub(crate) struct RequestMark {
 pub(crate) struct Session {
     port: Arc<PortContext>,
     caller: Caller,
-    gate: Gate,
+    gate: AccessGate,
     /// Whether a read in flight may have been allowed by rights that are gone.
     has_user_changed: bool,
     /// Makes the watches check their rights again.
@@ -97,11 +97,11 @@ impl ProtocolSession for Session {
         self.user_changes.send_replace(());
     }
 
-    fn gate(&self) -> &Gate {
+    fn gate(&self) -> &AccessGate {
         &self.gate
     }
 
-    fn gate_mut(&mut self) -> &mut Gate {
+    fn gate_mut(&mut self) -> &mut AccessGate {
         &mut self.gate
     }
 
@@ -245,7 +245,7 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
-    pub(crate) fn new(port: Arc<PortContext>, caller: Caller, gate: Gate) -> Self {
+    pub(crate) fn new(port: Arc<PortContext>, caller: Caller, gate: AccessGate) -> Self {
         Self {
             caller,
             gate,
@@ -360,7 +360,7 @@ impl Session {
         self.finished(mark, status);
     }
 
-    fn deny(&mut self, mark: RequestMark, refusal: &Refusal) {
+    fn deny(&mut self, mark: RequestMark, refusal: &AccessRefusal) {
         let text = refusal.text(self.gate.user_name());
         self.refuse(mark, status_of(refusal), &text);
     }

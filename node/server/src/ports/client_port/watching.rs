@@ -20,7 +20,7 @@ use super::answer;
 use super::needs::check_watch;
 use super::read::FRAME_BYTES_TARGET;
 use super::session::RequestMark;
-use crate::access::{Actor, Refusal};
+use crate::access::{AccessRefusal, Actor};
 use crate::ports::administration::answer_of;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
@@ -50,7 +50,7 @@ pub(super) struct WatchJob {
 enum Fault {
     Trimmed(Trimmed),
     NoMajority(ReadError),
-    Refused(Refusal),
+    Refused(AccessRefusal),
     NoMemory,
     /// The connection has ended.
     Abandoned,

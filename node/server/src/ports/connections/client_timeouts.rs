@@ -15,7 +15,7 @@ const WRITE_STALL_MAX: Duration = Duration::from_secs(30);
 
 /// The timeout that expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Overdue {
+pub(crate) enum ExpiredTimeout {
     /// The rest of a frame, or the hello, has not come.
     Frame,
     /// The client has not read any output.
@@ -57,14 +57,18 @@ impl ClientTimeouts {
         self.frame_since.is_some() || self.unsent_since.is_some()
     }
 
-    pub(crate) fn overdue(&self, now: Monotonic, frame_time_max: Duration) -> Option<Overdue> {
+    pub(crate) fn overdue(
+        &self,
+        now: Monotonic,
+        frame_time_max: Duration,
+    ) -> Option<ExpiredTimeout> {
         let over = |since: Option<Monotonic>, limit| {
             since.is_some_and(|since| now.saturating_duration_since(since) >= limit)
         };
         if over(self.unsent_since, WRITE_STALL_MAX) {
-            return Some(Overdue::Output);
+            return Some(ExpiredTimeout::Output);
         }
-        over(self.frame_since, frame_time_max).then_some(Overdue::Frame)
+        over(self.frame_since, frame_time_max).then_some(ExpiredTimeout::Frame)
     }
 }
 
@@ -76,7 +80,7 @@ mod tests {
         Monotonic::from_nanos(seconds * 1_000_000_000)
     }
 
-    fn overdue_at(timeouts: &ClientTimeouts, seconds: u64) -> Option<Overdue> {
+    fn overdue_at(timeouts: &ClientTimeouts, seconds: u64) -> Option<ExpiredTimeout> {
         timeouts.overdue(at(seconds), FRAME_TIME_MAX)
     }
 
@@ -86,7 +90,7 @@ mod tests {
         timeouts.watch(true, false, || at(1));
         timeouts.watch(true, false, || at(9));
         assert_eq!(overdue_at(&timeouts, 10), None);
-        assert_eq!(overdue_at(&timeouts, 11), Some(Overdue::Frame));
+        assert_eq!(overdue_at(&timeouts, 11), Some(ExpiredTimeout::Frame));
         timeouts.frame_came();
         timeouts.watch(true, false, || at(11));
         assert_eq!(overdue_at(&timeouts, 20), None);
@@ -100,7 +104,7 @@ mod tests {
         assert_eq!(overdue_at(&timeouts, 100), None);
         timeouts.watch(true, false, || at(100));
         assert_eq!(overdue_at(&timeouts, 109), None);
-        assert_eq!(overdue_at(&timeouts, 110), Some(Overdue::Frame));
+        assert_eq!(overdue_at(&timeouts, 110), Some(ExpiredTimeout::Frame));
     }
 
     #[test]
@@ -108,7 +112,7 @@ mod tests {
         let mut timeouts = ClientTimeouts::default();
         timeouts.watch(false, true, || at(0));
         assert_eq!(overdue_at(&timeouts, 29), None);
-        assert_eq!(overdue_at(&timeouts, 30), Some(Overdue::Output));
+        assert_eq!(overdue_at(&timeouts, 30), Some(ExpiredTimeout::Output));
         timeouts.output_was_taken();
         timeouts.watch(false, true, || at(30));
         assert_eq!(overdue_at(&timeouts, 59), None);

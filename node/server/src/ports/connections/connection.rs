@@ -18,14 +18,14 @@ use super::PortContext;
 use super::backlog::Backlog;
 use super::caller::Caller;
 use super::client_timeouts::ClientTimeouts;
-use super::client_timeouts::Overdue;
+use super::client_timeouts::ExpiredTimeout;
 use super::connection_slots::UnauthenticatedSlot;
 use super::input_share::InputShare;
 use super::mailbox::Mailbox;
 use super::memory_use::MemoryUse;
 use super::output::Output;
 use super::reclaim::Account;
-use crate::access::Gate;
+use crate::access::AccessGate;
 use crate::observe::ReadAhead;
 pub(crate) use task::{serve, start_round};
 
@@ -61,8 +61,8 @@ pub(crate) trait ProtocolSession {
     /// The client, for logs.
     fn caller(&self) -> &Caller;
     /// The connection's user.
-    fn gate(&self) -> &Gate;
-    fn gate_mut(&mut self) -> &mut Gate;
+    fn gate(&self) -> &AccessGate;
+    fn gate_mut(&mut self) -> &mut AccessGate;
     /// Called when the rights of that user have changed, or the connection has lost its user.
     fn user_changed(&mut self) {}
     /// The bytes to send.
@@ -180,7 +180,7 @@ struct Connection<D> {
     large_input_bytes: usize,
     input_share: InputShare,
     /// Which input waits for memory, and since when.
-    starved: Option<(memory::Starved, Monotonic)>,
+    starved: Option<(memory::BlockedInput, Monotonic)>,
     /// Held while that is so on a connection with TLS.
     tls_wait_permit: Option<OwnedSemaphorePermit>,
     account: Account,
@@ -371,11 +371,11 @@ impl<D: ProtocolSession> Connection<D> {
     fn check_times(&mut self) {
         let now = self.port.clock.monotonic();
         match self.timeouts.overdue(now, self.port.frame_time_max) {
-            Some(Overdue::Frame) if self.ending.is_none() => {
+            Some(ExpiredTimeout::Frame) if self.ending.is_none() => {
                 self.session.too_slow(&self.input);
                 self.ending = Some(End::TooSlow);
             }
-            Some(Overdue::Output) => self.break_off(End::NotReading),
+            Some(ExpiredTimeout::Output) => self.break_off(End::NotReading),
             _ => {}
         }
         self.check_starved(now);

@@ -5,9 +5,9 @@
 //! touch different keys do not wait for each other (docs/adr/0012):
 //!
 //! ```text
-//! write -> no read of its keys asks the quorum: to the proposer          otherwise: held
+//! write -> no read of its keys is in a round:   to the proposer          otherwise: held
 //! read  -> writes collect in the proposer, or its last one is unsent:
-//!            piggybacks on them, unless a read of its keys asks the quorum
+//!            piggybacks on them, unless a read of its keys is in a round
 //!          nothing before it that touches its keys is in flight:
 //!            next ReadIndex round                                        otherwise: held
 //! held  -> released in order, as soon as the first one need not wait
@@ -34,7 +34,7 @@ use super::disk_read::DiskReads;
 use super::mailbox::Completion;
 use super::mailbox::Mailbox;
 use crate::replica::Replica;
-use crate::replica::proposer::outbox::{ConnectionOrder, Refusal, WriteOutcome};
+use crate::replica::proposer::outbox::{ConnectionOrder, WriteOutcome, WriteRefusal};
 use crate::replica::proposer::{Ticket, Waiter};
 use disk_reads::DiskRead;
 use footprint::Footprint;
@@ -79,7 +79,7 @@ struct ReadJob<M, R> {
     mark: M,
     footprint: Footprint,
     /// Whether it must use a ReadIndex round instead of piggybacking.
-    asks: bool,
+    needs_round: bool,
     read: R,
     deadline: Monotonic,
     /// It was already refused and only waits for its mailbox message.
@@ -221,10 +221,10 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     pub(crate) fn read(&mut self, mark: M, footprint: Footprint, deadline: Monotonic, read: R) {
-        self.take(ReadJob {
+        self.queue_read(ReadJob {
             mark,
             footprint,
-            asks: false,
+            needs_round: false,
             read,
             deadline,
             answered: false,
@@ -232,21 +232,27 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Like [`Lane::read`], but forces a ReadIndex round, whose result also serves stale reads.
-    pub(crate) fn ask(&mut self, mark: M, footprint: Footprint, deadline: Monotonic, read: R) {
-        self.take(ReadJob {
+    pub(crate) fn read_in_round(
+        &mut self,
+        mark: M,
+        footprint: Footprint,
+        deadline: Monotonic,
+        read: R,
+    ) {
+        self.queue_read(ReadJob {
             mark,
             footprint,
-            asks: true,
+            needs_round: true,
             read,
             deadline,
             answered: false,
         });
     }
 
-    fn take(&mut self, job: ReadJob<M, R>) {
+    fn queue_read(&mut self, job: ReadJob<M, R>) {
         // A held request may be a write that this read must see, so the read queues behind it.
         let held = if self.held.is_empty() {
-            self.place(job)
+            self.start_read(job)
         } else {
             Some(job)
         };
@@ -258,7 +264,7 @@ impl<M: Copy, R> Lane<M, R> {
         let job = ReadJob {
             mark,
             footprint: Footprint::Everything,
-            asks: false,
+            needs_round: false,
             read,
             deadline,
             answered: false,
@@ -288,13 +294,13 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Registers a request that another task will finish.
     pub(crate) fn pending_request(&mut self, mark: M) -> PendingRequest {
-        self.send(Pending {
+        self.insert_pending(Pending {
             mark,
             at_disk: None,
         })
     }
 
-    fn send(&mut self, request: Pending<M>) -> PendingRequest {
+    fn insert_pending(&mut self, request: Pending<M>) -> PendingRequest {
         let token = self.pending.insert(request);
         let token = u32::try_from(token).expect("few are pending");
         PendingRequest::new(token, Arc::clone(&self.mailbox))
@@ -362,7 +368,7 @@ impl<M: Copy, R> Lane<M, R> {
                     }
                     Held::Write(write)
                 }
-                Held::Read(job) => match self.place(job) {
+                Held::Read(job) => match self.start_read(job) {
                     Some(job) => Held::Read(job),
                     None => continue,
                 },
@@ -451,7 +457,7 @@ impl<M: Copy, R> Lane<M, R> {
             if self.waits_for_proposer {
                 return Err(encode);
             }
-            let outcome = WriteOutcome::NotExecuted(Refusal::Overloaded);
+            let outcome = WriteOutcome::NotExecuted(WriteRefusal::Overloaded);
             self.outcomes
                 .push_back((mark, RequestOutcome::Written(outcome)));
         }
@@ -459,11 +465,11 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Piggybacks a read on unsent writes or adds it to the next round. Returns it if it must wait.
-    fn place(&mut self, job: ReadJob<M, R>) -> Option<ReadJob<M, R>> {
+    fn start_read(&mut self, job: ReadJob<M, R>) -> Option<ReadJob<M, R>> {
         let footprint = job.footprint;
         // Behind a read of its keys that waits for a round, it must not piggyback: that round could
         // end with a newer view than the one of this later read.
-        let job = if job.asks || self.is_in_round(footprint) {
+        let job = if job.needs_round || self.is_in_round(footprint) {
             job
         } else {
             let token = self.piggybacked.insert(job);

@@ -211,8 +211,8 @@ fn check(budget: &Budget, is_tight: bool, now: Monotonic) {
         // Their reads pin views, whose size is unknown.
         wanted.held_bytes = held.iter().map(|(_, bytes)| bytes).sum();
     }
-    let chosen = greediest(held, wanted.held_bytes);
-    for key in chosen.chain(greediest(input, wanted.input_bytes)) {
+    let chosen = largest_holders(held, wanted.held_bytes);
+    for key in chosen.chain(largest_holders(input, wanted.input_bytes)) {
         let entry = &entries[key];
         entry.published.is_chosen.store(true, Ordering::Relaxed);
         entry.mailbox.post(Completion::Wake);
@@ -230,7 +230,10 @@ impl Entry {
 }
 
 /// The keys of the largest holders that together have `wanted` bytes, or of all if they have less.
-fn greediest(mut holders: Vec<(usize, usize)>, mut wanted: usize) -> impl Iterator<Item = usize> {
+fn largest_holders(
+    mut holders: Vec<(usize, usize)>,
+    mut wanted: usize,
+) -> impl Iterator<Item = usize> {
     if holders.iter().map(|(_, bytes)| bytes).sum::<usize>() < wanted / WORTHWHILE_DIVISOR {
         holders.clear();
     }

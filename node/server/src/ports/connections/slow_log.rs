@@ -75,7 +75,7 @@ pub(crate) struct Answered<'a> {
     pub(crate) is_major: bool,
 }
 
-struct Slow {
+struct Entry {
     operation: &'static str,
     status: &'static str,
     bytes: usize,
@@ -93,8 +93,8 @@ pub(crate) struct SlowLog {
 
 #[derive(Default)]
 struct Newest {
-    slow: VecDeque<Slow>,
-    major: VecDeque<Slow>,
+    slow: VecDeque<Entry>,
+    major: VecDeque<Entry>,
 }
 
 impl SlowLog {
@@ -112,7 +112,7 @@ impl SlowLog {
         if newest.len() >= COUNT_MAX {
             newest.pop_front();
         }
-        newest.push_back(Slow {
+        newest.push_back(Entry {
             operation: request.operation,
             status: request.status,
             bytes: request.bytes,
@@ -126,7 +126,7 @@ impl SlowLog {
     /// All entries as a JSON array, the newest first.
     pub(super) fn to_json(&self, now: Monotonic) -> String {
         let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut both: Vec<&Slow> = newest.slow.iter().chain(&newest.major).collect();
+        let mut both: Vec<&Entry> = newest.slow.iter().chain(&newest.major).collect();
         both.sort_by_key(|slow| Reverse(slow.ended));
         let entries: Vec<SlowRequest<'_>> = both
             .into_iter()

@@ -15,7 +15,7 @@ use kelp_redis::acl::Action;
 use tokio::time::timeout;
 
 use super::{HttpPort, PORT};
-use crate::access::{Gate, Peer, Refusal, RightsCheck};
+use crate::access::{AccessGate, AccessRefusal, Peer, RightsCheck};
 use crate::observe::HandshakeRefusal;
 
 /// How long a probe waits for the decision about its reasons. A kubelet gives up after a second.
@@ -76,15 +76,15 @@ impl Client {
         metrics.rejected(PORT, reason, address, None, &"it does not speak TLS");
     }
 
-    fn gate(&self) -> Option<Gate> {
+    fn gate(&self) -> Option<AccessGate> {
         let access = self.port.access.as_ref()?;
-        Some(Gate::new(access, self.peer.clone()))
+        Some(AccessGate::new(access, self.peer.clone()))
     }
 }
 
 /// Logs in with the request's Basic credentials, if it has any. An open cluster ignores those that
 /// name no user, as release 0.1.0 did: a scrape job may send the same ones to all its targets.
-pub async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
+pub async fn log_in(gate: &mut AccessGate, headers: &HeaderMap) -> Result<(), AccessRefusal> {
     let header = headers.get(AUTHORIZATION);
     match header.and_then(|header| basic_login(header.as_bytes())) {
         Some(login) if gate.is_open_without(login.as_ref().map_or(&[], |(name, _)| name)) => Ok(()),
@@ -96,7 +96,7 @@ pub async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal>
     }
 }
 
-async fn decide(gate: &mut Gate, action: Action) -> Result<(), Refusal> {
+async fn decide(gate: &mut AccessGate, action: Action) -> Result<(), AccessRefusal> {
     gate.settle(|gate| gate.decide(|own| Ok(own.check(action).map(|()| RightsCheck::Final)?)))
         .await
 }
@@ -111,7 +111,7 @@ type Login = (Vec<u8>, Vec<u8>);
 
 /// Reads an Authorization header (RFC 7617). `None` for other schemes: they name no user, and
 /// scrapers in Kubernetes send a bearer token to all targets.
-pub fn basic_login(header: &[u8]) -> Option<Result<Login, Refusal>> {
+pub fn basic_login(header: &[u8]) -> Option<Result<Login, AccessRefusal>> {
     let mut words = header.splitn(2, |byte| *byte == b' ');
     words
         .next()
@@ -121,17 +121,17 @@ pub fn basic_login(header: &[u8]) -> Option<Result<Login, Refusal>> {
         let mut parts = text.splitn(2, |byte| *byte == b':');
         Some((parts.next()?.to_vec(), parts.next()?.to_vec()))
     });
-    Some(login.ok_or(Refusal::WrongLogin))
+    Some(login.ok_or(AccessRefusal::WrongLogin))
 }
 
-fn refuse(refusal: &Refusal, gate: &Gate) -> Response {
+fn refuse(refusal: &AccessRefusal, gate: &AccessGate) -> Response {
     let (status, header) = match refusal {
-        Refusal::NoLogin | Refusal::WrongLogin => (
+        AccessRefusal::NoLogin | AccessRefusal::WrongLogin => (
             StatusCode::UNAUTHORIZED,
             Some([(WWW_AUTHENTICATE, CHALLENGE)]),
         ),
-        Refusal::Denied(_) => (StatusCode::FORBIDDEN, None),
-        Refusal::Unconfirmed | Refusal::Busy => {
+        AccessRefusal::Denied(_) => (StatusCode::FORBIDDEN, None),
+        AccessRefusal::Unconfirmed | AccessRefusal::Busy => {
             (StatusCode::SERVICE_UNAVAILABLE, Some([(RETRY_AFTER, "1")]))
         }
     };
@@ -154,7 +154,7 @@ mod tests {
         }
         // The last one has no colon.
         for header in ["Basic", "Basic ", "Basic a:b", "Basic YWJj"] {
-            let wrong = Some(Err(Refusal::WrongLogin));
+            let wrong = Some(Err(AccessRefusal::WrongLogin));
             assert_eq!(basic_login(header.as_bytes()), wrong, "{header}");
         }
     }

@@ -10,7 +10,7 @@ use crate::access;
 use crate::observe::CommandResult;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::lane::LaneRefusal;
-use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
+use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 pub(super) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(super) const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
@@ -70,11 +70,11 @@ pub(super) fn error_text(
 /// The error for a write without a reply from the state machine.
 pub(super) fn outcome_text(outcome: &WriteOutcome, port: &PortContext) -> String {
     let text = match outcome {
-        WriteOutcome::NotExecuted(Refusal::NoLeader) => return leaderless_text(port),
-        WriteOutcome::NotExecuted(Refusal::Overloaded) => {
+        WriteOutcome::NotExecuted(WriteRefusal::NoLeader) => return leaderless_text(port),
+        WriteOutcome::NotExecuted(WriteRefusal::Overloaded) => {
             "TRYAGAIN this node has too many writes without an answer; not executed"
         }
-        WriteOutcome::NotExecuted(Refusal::DeadlinePassed) => {
+        WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed) => {
             "TRYAGAIN deadline passed before any leader took the write; not executed"
         }
         WriteOutcome::Executed | WriteOutcome::Done { .. } => {
@@ -97,13 +97,13 @@ pub(super) fn lane_text(refusal: LaneRefusal, port: &PortContext) -> String {
 }
 
 /// The error for a login or a command of `user` that access control has refused.
-pub(super) fn refusal_error(refusal: &access::Refusal, user: &str) -> Error {
+pub(super) fn refusal_error(refusal: &access::AccessRefusal, user: &str) -> Error {
     match refusal {
-        access::Refusal::NoLogin => Error::of(NO_LOGIN),
-        access::Refusal::WrongLogin => {
+        access::AccessRefusal::NoLogin => Error::of(NO_LOGIN),
+        access::AccessRefusal::WrongLogin => {
             Error::of("WRONGPASS invalid username-password pair or user is disabled.")
         }
-        access::Refusal::Denied(denial) => denial.error(user),
+        access::AccessRefusal::Denied(denial) => denial.error(user),
         temporary => Error::new(format!("TRYAGAIN {}", temporary.text(user))),
     }
 }

@@ -14,7 +14,7 @@ use super::clients::Client;
 use super::execute::{Call, Executed};
 use super::outage::WAIT_TIME_MAX;
 use super::timeouts::REPLY_TIME_MAX;
-use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
+use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 /// The pause before a write that was not executed is sent again: about one commit.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
@@ -67,7 +67,7 @@ impl RedisContext {
             let has_time =
                 || now + RETRY_PAUSE < since + time_max || self.keeps_waiting(since, now);
             match outcome {
-                WriteOutcome::NotExecuted(Refusal::Overloaded)
+                WriteOutcome::NotExecuted(WriteRefusal::Overloaded)
                 | WriteOutcome::Done {
                     reply:
                         CommandReply {
@@ -143,7 +143,7 @@ impl RedisContext {
     ) -> WriteOutcome {
         let client = match purpose {
             Purpose::Pop(client) if client.has_left() => {
-                return WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+                return WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
             }
             Purpose::Pop(client) => Some(client),
             Purpose::Command | Purpose::Detached => None,
@@ -152,7 +152,7 @@ impl RedisContext {
         let awaits_outcome = !matches!(purpose, Purpose::Command);
         let queued = replica.queue_as(call.credential, command, deadline, awaits_outcome);
         let Some(mut write) = queued else {
-            return WriteOutcome::NotExecuted(Refusal::Overloaded);
+            return WriteOutcome::NotExecuted(WriteRefusal::Overloaded);
         };
         let left = async {
             match client {

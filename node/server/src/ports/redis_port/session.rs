@@ -52,7 +52,7 @@ use super::clients::{Addresses, Client};
 use super::listener::PortMode;
 use super::read::Read;
 use super::state::{ReplyClock, ReplyOrder, Subscribed, Tracking, Transaction};
-use crate::access::Gate;
+use crate::access::AccessGate;
 use crate::observe::{ReadAhead, RequestKind};
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
@@ -128,7 +128,7 @@ pub(super) struct Session {
     context: Arc<RedisContext>,
     client: Arc<Client>,
     caller: Caller,
-    gate: Gate,
+    gate: AccessGate,
     /// Whether it came through the cluster-mode port.
     is_cluster: bool,
     parser: RespParser,
@@ -166,11 +166,11 @@ impl ProtocolSession for Session {
         &self.caller
     }
 
-    fn gate(&self) -> &Gate {
+    fn gate(&self) -> &AccessGate {
         &self.gate
     }
 
-    fn gate_mut(&mut self) -> &mut Gate {
+    fn gate_mut(&mut self) -> &mut AccessGate {
         &mut self.gate
     }
 
@@ -392,7 +392,7 @@ impl Session {
     pub(super) fn new(
         context: Arc<RedisContext>,
         caller: Caller,
-        gate: Gate,
+        gate: AccessGate,
         client_slot: Option<ClientSlot>,
         mode: PortMode,
     ) -> Self {

@@ -58,14 +58,14 @@ pub(crate) enum WriteOutcome {
     /// Executed, but the reply is no longer known.
     Executed,
     /// Surely not executed, now or later.
-    NotExecuted(Refusal),
+    NotExecuted(WriteRefusal),
     /// It may have executed, or may execute later.
     Unknown,
 }
 
 /// Why a command was surely not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum WriteRefusal {
     /// The window of unanswered sub-batches is full.
     Overloaded,
     /// No leader answers.
@@ -279,7 +279,7 @@ impl<W, R> Outbox<W, R> {
     }
 
     /// Refuses all writes that were certainly not sent, and returns their piggybacked reads.
-    pub(crate) fn refuse_unsent(&mut self, refusal: Refusal) -> (Outcomes<W>, Vec<R>) {
+    pub(crate) fn refuse_unsent(&mut self, refusal: WriteRefusal) -> (Outcomes<W>, Vec<R>) {
         let mut pending = Vec::new();
         self.withdraw(0);
         let unsent_from = self.unsent_from();

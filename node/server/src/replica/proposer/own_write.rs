@@ -8,7 +8,7 @@ use kelp_raft::{Command, StateView};
 use kelp_seams::{Clock, Monotonic};
 use tokio::sync::oneshot;
 
-use super::outbox::{ConnectionOrder, Refusal, WriteOutcome};
+use super::outbox::{ConnectionOrder, WriteOutcome, WriteRefusal};
 use super::{Proposer, Ticket, Waiter};
 
 /// A write that the proposer has accepted.
@@ -67,7 +67,7 @@ pub(crate) async fn execute(
 ) -> WriteOutcome {
     match queue(proposer, credential, command, clock.monotonic() + deadline) {
         Some(completion) => completion.await.unwrap_or(WriteOutcome::Unknown),
-        None => WriteOutcome::NotExecuted(Refusal::Overloaded),
+        None => WriteOutcome::NotExecuted(WriteRefusal::Overloaded),
     }
 }
 

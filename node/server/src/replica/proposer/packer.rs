@@ -157,7 +157,7 @@ async fn propose(
     raft: Raft,
     entry: EntryBuilder,
 ) -> impl Future<Output = Result<EntryOutcome, SubmitError>> {
-    let presumed = mutant!("reply_before_apply").then(|| presumed(&raft, &entry));
+    let presumed = mutant!("reply_before_apply").then(|| presumed_outcome(&raft, &entry));
     let proposal = raft.propose_built(entry).await;
     async move {
         let outcome = match (presumed, proposal) {
@@ -170,7 +170,7 @@ async fn propose(
 }
 
 /// The reply of a planted bug: success before the entry is applied.
-fn presumed(raft: &Raft, entry: &EntryBuilder) -> EntryOutcome {
+fn presumed_outcome(raft: &Raft, entry: &EntryBuilder) -> EntryOutcome {
     let status = raft.status();
     let index = status.last_log.map_or(LogIndex::new(0), LogIndex::next);
     let done = |sub_batch: &SubBatch| {

@@ -17,7 +17,7 @@ use kelp_raft::{BusError, NodeId, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
 
 use super::gather::Gather;
-use super::outbox::{Attempt, AttemptFailure, Refusal};
+use super::outbox::{Attempt, AttemptFailure, WriteRefusal};
 use super::packer::{SubmitError, SubmitResult};
 use super::{Proposer, forward, resends_late_writes};
 use crate::replica::Replica;
@@ -188,7 +188,9 @@ impl Sender {
         self.follow_route();
         self.replica.proposer.expire(now);
         if self.replica.leadership.is_lost() {
-            self.replica.proposer.refuse_unsent(Refusal::NoLeader, now);
+            self.replica
+                .proposer
+                .refuse_unsent(WriteRefusal::NoLeader, now);
         }
         self.replica.proposer.count_unanswered();
     }

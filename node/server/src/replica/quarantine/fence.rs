@@ -65,7 +65,7 @@ impl Fence {
     /// Waits for corruption, then stops Raft. Leadership is not transferred, because that would use
     /// the untrusted log; the other members hold an election.
     pub(crate) async fn run(&self, parts: FenceParts) {
-        happened(&self.found, Option::is_some).await;
+        wait_for_event(&self.found, Option::is_some).await;
         let Some(damage) = self.damage() else {
             return;
         };
@@ -80,7 +80,7 @@ impl Fence {
             tokio::join!(
                 parts.raft.shutdown(),
                 notified,
-                happened(&self.marked, |is| *is)
+                wait_for_event(&self.marked, |is| *is)
             )
         };
         if timeout(END_TIME_MAX, end).await.is_err() {
@@ -91,14 +91,14 @@ impl Fence {
 
     /// Resolves with the exit reason when the quarantine steps have finished.
     pub(crate) async fn ended(&self) -> String {
-        happened(&self.ended.subscribe(), |is| *is).await;
+        wait_for_event(&self.ended.subscribe(), |is| *is).await;
         let damage = self.damage().map(|damage| damage.to_string());
         format!("its data cannot be trusted: {}", damage.unwrap_or_default())
     }
 }
 
 /// Waits for a condition; forever if the sender was dropped with a closed database.
-async fn happened<T>(event: &watch::Receiver<T>, is: impl FnMut(&T) -> bool) {
+async fn wait_for_event<T>(event: &watch::Receiver<T>, is: impl FnMut(&T) -> bool) {
     let mut event = event.clone();
     if event.wait_for(is).await.is_err() {
         std::future::pending::<()>().await;

@@ -8,7 +8,7 @@ use super::position::{DiskPosition, FoundDisk};
 
 /// A peer's report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Heard {
+pub(super) struct PositionReport {
     /// This node's disk position as the peer remembers it; the default for an older binary.
     pub(super) remembered: DiskPosition,
     /// Whether it hears from a leader, or leads.
@@ -23,7 +23,7 @@ pub(super) struct StartCheck<'a> {
     pub(super) voters: &'a [BTreeSet<NodeId>],
     /// All other nodes that it knows.
     pub(super) others: &'a BTreeSet<NodeId>,
-    pub(super) heard: &'a BTreeMap<NodeId, Heard>,
+    pub(super) heard: &'a BTreeMap<NodeId, PositionReport>,
     /// Whether live members had time to reply. The check then proceeds without the others, so that
     /// a permanently lost node does not block it, and misses a rollback that only they know of.
     pub(super) had_time: bool,

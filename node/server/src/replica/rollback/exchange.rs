@@ -16,8 +16,8 @@ use kelp_storage::{Damage, DamageKind, Database, LogPosition, StorageError};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::Gate;
-use super::check::{Heard, StartCheck, Verdict};
+use super::RaftGate;
+use super::check::{PositionReport, StartCheck, Verdict};
 use super::memory::PeerPositions;
 use super::message::{FEATURES_MIN, Positions};
 use super::position::{DiskPosition, FoundDisk};
@@ -47,7 +47,7 @@ pub(crate) struct ExchangeParts {
     /// Nodes that the command line names.
     pub(crate) named: BTreeSet<NodeId>,
     pub(crate) memory: PeerPositions,
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) gate: Arc<RaftGate>,
 }
 
 /// The exchange of positions between this node and all others.
@@ -58,7 +58,7 @@ pub(crate) struct Exchange {
     /// The new boot number, once it is durable.
     counted: OnceLock<Boot>,
     /// The peers' reports since startup.
-    heard: Mutex<BTreeMap<NodeId, Heard>>,
+    heard: Mutex<BTreeMap<NodeId, PositionReport>>,
     /// A leader that reported a rollback after the gate opened, and the position it remembers.
     missed: Mutex<Option<(NodeId, DiskPosition)>>,
     /// Notified when `heard` or `missed` changes.
@@ -97,7 +97,7 @@ impl Exchange {
     }
 
     /// Whether this node takes part in Raft.
-    pub(crate) fn gate(&self) -> &Arc<Gate> {
+    pub(crate) fn gate(&self) -> &Arc<RaftGate> {
         &self.parts.gate
     }
 
@@ -270,7 +270,7 @@ impl Exchange {
             Ok(reply) => reply,
             Err(BusError::Outdated) => {
                 // The peer is alive, but its binary does not track positions.
-                self.hear(peer, Heard::default());
+                self.hear(peer, PositionReport::default());
                 return None;
             }
             Err(_) => return None,
@@ -288,7 +288,7 @@ impl Exchange {
     }
 
     async fn take(&self, from: NodeId, reported: &Positions) {
-        let heard = Heard {
+        let heard = PositionReport {
             remembered: reported.remembered,
             has_leader: reported.has_leader,
         };
@@ -296,7 +296,7 @@ impl Exchange {
         self.parts.memory.note(from, reported.own).await;
     }
 
-    fn hear(&self, from: NodeId, heard: Heard) {
+    fn hear(&self, from: NodeId, heard: PositionReport) {
         if !self.parts.gate.is_open() {
             lock(&self.heard).insert(from, heard);
         } else if self.follows_with_less(from, &heard.remembered) {

@@ -11,11 +11,11 @@ use tokio::sync::watch;
 
 /// Closed at first, and opened once.
 #[derive(Debug)]
-pub(crate) struct Gate {
+pub(crate) struct RaftGate {
     open: watch::Sender<bool>,
 }
 
-impl Gate {
+impl RaftGate {
     pub(crate) fn new() -> Self {
         Self {
             open: watch::Sender::new(false),
@@ -45,11 +45,11 @@ impl Gate {
 /// Fails all calls while the gate is closed.
 pub(crate) struct GatedBus {
     bus: Arc<dyn PeerBus>,
-    gate: Arc<Gate>,
+    gate: Arc<RaftGate>,
 }
 
 impl GatedBus {
-    pub(crate) fn new(bus: Arc<dyn PeerBus>, gate: Arc<Gate>) -> Self {
+    pub(crate) fn new(bus: Arc<dyn PeerBus>, gate: Arc<RaftGate>) -> Self {
         Self { bus, gate }
     }
 }

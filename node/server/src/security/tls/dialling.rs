@@ -47,13 +47,13 @@ impl ForeignNode {
 
 /// The node that a dialler accepts.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
+pub(super) struct ExpectedNode {
     pub(super) cluster: ClusterId,
     /// `None` accepts any node of the cluster.
     pub(super) node: Option<NodeId>,
 }
 
-impl Wanted {
+impl ExpectedNode {
     /// The name to ask for. Any internal name makes a port present the node's own certificate.
     pub(super) fn name(self) -> ServerName<'static> {
         let name = node_name(self.cluster, self.node.unwrap_or(NodeId::new(0)));
@@ -65,7 +65,7 @@ impl TlsMaterial {
     /// Runs the client handshake with this bundle's certificate. The caller sets the timeout.
     pub(super) async fn dial<S>(
         &self,
-        wanted: Wanted,
+        wanted: ExpectedNode,
         alpn: &[u8],
         stream: S,
     ) -> io::Result<(TlsStream<S>, Verified)>
@@ -83,7 +83,7 @@ impl TlsMaterial {
 
     pub(super) fn client_config(
         &self,
-        wanted: Wanted,
+        wanted: ExpectedNode,
     ) -> Result<(ClientConfig, Arc<NodeVerifier>), Error> {
         let snapshot = self.snapshot();
         let own = SingleCertAndKey::from(Arc::clone(&snapshot.contents.own.key));
@@ -108,7 +108,7 @@ impl TlsMaterial {
 #[derive(Debug)]
 pub(super) struct NodeVerifier {
     snapshot: Arc<Snapshot>,
-    wanted: Wanted,
+    wanted: ExpectedNode,
     verified: Mutex<Option<Verified>>,
 }
 

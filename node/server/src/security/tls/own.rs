@@ -10,7 +10,7 @@ use kelp_seams::Clock;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::client::TlsStream;
 
-use super::dialling::Wanted;
+use super::dialling::ExpectedNode;
 use super::{FileTexts, TlsError, TlsMaterial, Upkeep, default_provider};
 use crate::security::certs::BundleKind;
 use crate::security::certs::layout::DirectoryFiles;
@@ -18,7 +18,7 @@ use crate::security::certs::layout::DirectoryFiles;
 /// Connects to the node that owns a bundle.
 pub struct OwnTls {
     material: TlsMaterial,
-    wanted: Wanted,
+    wanted: ExpectedNode,
     alpn: Vec<u8>,
 }
 
@@ -31,7 +31,7 @@ impl OwnTls {
         alpn: &[u8],
     ) -> Result<Self, TlsError> {
         let node = Some(node);
-        let wanted = Wanted { cluster, node };
+        let wanted = ExpectedNode { cluster, node };
         material.client_config(wanted)?;
         Ok(Self {
             material: material.clone(),
@@ -73,7 +73,7 @@ pub fn node_tls(
     cluster: ClusterId,
     node: Option<NodeId>,
 ) -> Result<Tls, TlsError> {
-    let wanted = Wanted { cluster, node };
+    let wanted = ExpectedNode { cluster, node };
     Ok(Tls {
         config: Arc::new(material.client_config(wanted)?.0),
         server_name: Some(wanted.name()),

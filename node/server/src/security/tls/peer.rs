@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsStream;
 
 use super::accepting::Acceptor;
-use super::dialling::Wanted;
+use super::dialling::ExpectedNode;
 use super::issuer::Side;
 use super::port::ONLY_TLS13;
 use super::snapshot::{Party, Verified};
@@ -122,7 +122,7 @@ impl PeerTls {
         let cluster = self.cluster;
         let material = &self.acceptor.material;
         let (stream, verified) = material
-            .dial(Wanted { cluster, node }, ALPN_PEER, stream)
+            .dial(ExpectedNode { cluster, node }, ALPN_PEER, stream)
             .await?;
         Ok((TlsStream::Client(stream), verified))
     }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::network::{Network, TestTransport};
 use super::*;
 use crate::base::lock::lock;
-use crate::peer::heartbeat::host::{HeartbeatHost, Look};
+use crate::peer::heartbeat::host::{HeartbeatHost, HostSample};
 use crate::peer::heartbeat::{
     HeartbeatParts, HeartbeatState, Heartbeats, PeerLiveness, RefusedHeartbeat, TelemetryMode,
 };
@@ -40,8 +40,8 @@ struct Scripted {
 }
 
 impl HeartbeatHost for Scripted {
-    fn inspect(&self) -> Look {
-        Look {
+    fn inspect(&self) -> HostSample {
+        HostSample {
             peers: self.members.clone(),
             vitals: vitals(),
         }

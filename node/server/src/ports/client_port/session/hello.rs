@@ -3,7 +3,7 @@
 use kelp_wire::{FEATURE_STOP_NOTICE, Hello, Status};
 
 use super::{RequestMark, Session};
-use crate::access::{Refusal, RightsCheck, Verdict};
+use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::client_port::{PORT, answer};
 use crate::ports::connections::connection::Flow;
 use crate::security::handshake_refusal::HandshakeRefusal;
@@ -57,7 +57,8 @@ impl Session {
             Verdict::Refused(refusal) => refusal,
         };
         let peer = self.gate.peer();
-        if refusal == Refusal::NoLogin && peer.certificate.is_none() && !peer.allows_anonymous {
+        if refusal == AccessRefusal::NoLogin && peer.certificate.is_none() && !peer.allows_anonymous
+        {
             let detail = "it has neither a certificate nor a login";
             self.count_rejection(HandshakeRefusal::NoCertificate, detail);
         }

@@ -12,7 +12,7 @@ use kelp_redis::{DATABASE_COUNT, Error, Request};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
 use super::{RequestMark, Session};
-use crate::access::Refusal;
+use crate::access::AccessRefusal;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
 use crate::ports::connections::bulk_delete::deletes_much;
@@ -49,7 +49,7 @@ impl Session {
                 ..ReadOptions::default()
             };
             let Some(rights) = self.gate.user().map(|user| Arc::clone(&user.rights)) else {
-                return self.deny(mark, &Refusal::NoLogin);
+                return self.deny(mark, &AccessRefusal::NoLogin);
             };
             return self.read(
                 mark,

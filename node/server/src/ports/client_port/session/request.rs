@@ -354,7 +354,7 @@ impl Session {
         match self.lane.replica().raft.stale_view(max_age, mark.token) {
             Ok(Some(view)) => self.lane.serve(mark, deadline, read, view),
             // The local state is too stale: wait for a shared ReadIndex round.
-            Ok(None) => self.lane.ask(mark, footprint, deadline, read),
+            Ok(None) => self.lane.read_in_round(mark, footprint, deadline, read),
             Err(error) => self.refuse_read(mark, &error),
         }
     }

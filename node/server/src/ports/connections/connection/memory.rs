@@ -28,7 +28,7 @@ const PIECE_BYTES_SCARCE: usize = 512;
 
 /// The input that waits for memory.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Starved {
+pub(super) enum BlockedInput {
     Request,
     Backlog,
 }
@@ -44,14 +44,14 @@ impl<D: ProtocolSession> Connection<D> {
     pub(super) fn prepare_reading(&mut self) -> Reading {
         let reading = self.reading();
         let mut starved = match reading {
-            Reading::Input if !self.grow_input() => Some(Starved::Request),
-            Reading::Backlog if !self.grow_backlog() => Some(Starved::Backlog),
+            Reading::Input if !self.grow_input() => Some(BlockedInput::Request),
+            Reading::Backlog if !self.grow_backlog() => Some(BlockedInput::Backlog),
             _ => None,
         };
         let reading = starved.map_or(reading, |_| Reading::Not);
         if self.ending.is_none() && self.lacks_budget_for_request() {
             self.port.budget.note_shortage(self.needed);
-            starved = Some(Starved::Request);
+            starved = Some(BlockedInput::Request);
         }
         if starved != self.starved.map(|(starved, _)| starved) {
             self.starved = starved.map(|starved| (starved, self.port.clock.monotonic()));
@@ -73,7 +73,7 @@ impl<D: ProtocolSession> Connection<D> {
 
     /// Whether a request waits for memory, and not for its client.
     pub(super) fn is_request_starved(&self) -> bool {
-        matches!(self.starved, Some((Starved::Request, _)))
+        matches!(self.starved, Some((BlockedInput::Request, _)))
     }
 
     /// Closes the connection if waiting for memory will not help.
@@ -82,9 +82,10 @@ impl<D: ProtocolSession> Connection<D> {
             return;
         };
         let waited = now.saturating_duration_since(since);
-        if starved == Starved::Request && waited >= WAIT_MAX {
+        if starved == BlockedInput::Request && waited >= WAIT_MAX {
             self.close_for_memory("its request has waited too long for memory");
-        } else if starved == Starved::Backlog && waited >= DEADLOCK_TIME && self.wants_output() {
+        } else if starved == BlockedInput::Backlog && waited >= DEADLOCK_TIME && self.wants_output()
+        {
             self.input_share.note_shortage();
         }
     }

@@ -46,7 +46,7 @@ impl<M: Copy, R> Lane<M, R> {
             flags: Arc::clone(&flags),
             answered: false,
         });
-        let pending_request = self.send(Pending { mark, at_disk });
+        let pending_request = self.insert_pending(Pending { mark, at_disk });
         let serve = move |reply: &mut BytesMut, limit| {
             if flags.is_refused.load(Ordering::Relaxed) {
                 return Ok(Some(Status::Unavailable));

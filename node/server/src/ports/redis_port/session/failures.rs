@@ -16,7 +16,7 @@ use kelp_seams::Monotonic;
 use kelp_wire::Status;
 
 use super::{Mark, Session, Wait};
-use crate::access::{Refusal, Verdict};
+use crate::access::{AccessRefusal, Verdict};
 use crate::observe::CommandResult;
 use crate::ports::redis_port::causes;
 
@@ -129,7 +129,8 @@ impl Session {
             return false;
         }
         let since = self.failures.unconfirmed_since.take();
-        if *verdict != Verdict::Refused(Refusal::Unconfirmed) || self.gate.counted_user().is_none()
+        if *verdict != Verdict::Refused(AccessRefusal::Unconfirmed)
+            || self.gate.counted_user().is_none()
         {
             return false;
         }

@@ -9,7 +9,7 @@ use kelp_wire::RespVersion;
 
 use super::Session;
 use super::client::client_name;
-use crate::access::{Refusal, RightsCheck, Verdict};
+use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::connections::connection::Frame;
 use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::info::REDIS_VERSION;
@@ -50,7 +50,9 @@ impl Session {
             Err(error) => Some(Err(error)),
             Ok(Some((user, password))) => self.log_in(user, password),
             Ok(None) => match self.gate.decide(|_| Ok(RightsCheck::Repeated)) {
-                Verdict::Refused(Refusal::NoLogin) => Some(Err(Error::of(HELLO_WITHOUT_LOGIN))),
+                Verdict::Refused(AccessRefusal::NoLogin) => {
+                    Some(Err(Error::of(HELLO_WITHOUT_LOGIN)))
+                }
                 verdict => self.outcome_of(verdict),
             },
         }

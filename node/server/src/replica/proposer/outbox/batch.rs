@@ -5,7 +5,7 @@ use kelp_raft::{CommandReply, Commands, ReplyStatus, SendPermit, SubBatch};
 use kelp_seams::Monotonic;
 
 use super::window::Submission;
-use super::{Outcomes, Refusal, WriteOutcome};
+use super::{Outcomes, WriteOutcome, WriteRefusal};
 
 /// Bounds the capacity that is wasted when a small sub-batch follows a large one.
 const PREALLOCATED_BYTES_MAX: usize = 64 << 10;
@@ -142,9 +142,9 @@ impl<W> Batch<W> {
             if pending.deadline <= answered_at {
                 self.command_count -= pending.command_count;
                 let refusal = if pending.deadline <= now {
-                    Refusal::DeadlinePassed
+                    WriteRefusal::DeadlinePassed
                 } else {
-                    Refusal::Overloaded
+                    WriteRefusal::Overloaded
                 };
                 let outcome = WriteOutcome::NotExecuted(refusal);
                 outcomes.extend(pending.waiter.map(|waiter| (waiter, outcome)));

@@ -69,7 +69,7 @@ fn a_pop_has_a_deadline_only_until_it_is_sent() {
     let attempt = outbox.next_to_send().expect("a sub-batch waits");
     assert!(attempt.permit.claim());
     push(&mut outbox, &mut order, "unsent pop");
-    let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     assert_eq!(
         outbox.expire(at(1_000)),
         [("set", WriteOutcome::Unknown), ("unsent pop", refused)]
@@ -292,7 +292,7 @@ fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
     assert_eq!(sent.sub_batch.command_count, 1, "sub-batches are small now");
     assert!(sent.permit.claim());
     assert!(outbox.next_to_send().is_none(), "the window is full");
-    let refused = WriteOutcome::NotExecuted(Refusal::Overloaded);
+    let refused = WriteOutcome::NotExecuted(WriteRefusal::Overloaded);
     assert_eq!(outbox.expire(at(3_020)), [("short", refused)]);
 }
 
@@ -327,7 +327,7 @@ fn a_deadline_before_sending_removes_the_command() {
         })
         .expect("it fits");
 
-    let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     assert_eq!(outbox.expire(at(1_000)), [("late", refused)]);
     let attempt = outbox.next_to_send().expect("b waits");
     assert_eq!(
@@ -352,7 +352,7 @@ fn a_deadline_in_a_refused_attempt_removes_the_command() {
     let refused = outbox.next_to_send().expect("waits");
     outbox.attempt_failed(&refused, AttemptFailure::NotExecuted);
 
-    let outcome = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+    let outcome = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     assert_eq!(outbox.expire(at(1_000)), [("late", outcome)]);
     let attempt = outbox.next_to_send().expect("b waits");
     assert_eq!(&attempt.sub_batch.commands[..], b"b");
@@ -375,7 +375,7 @@ fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
         .expect("it fits");
     let behind = outbox.next_to_send().expect("waits");
 
-    let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     assert_eq!(
         outbox.expire(at(1_000)),
         [("sent", WriteOutcome::Unknown), ("late", refused)]
@@ -400,8 +400,8 @@ fn a_queued_attempt_is_refused_without_a_leader() {
     push(&mut outbox, &mut order, "waiting");
     let waiting = outbox.next_to_send().expect("waits");
 
-    let (outcomes, _) = outbox.refuse_unsent(Refusal::NoLeader);
-    let refused = WriteOutcome::NotExecuted(Refusal::NoLeader);
+    let (outcomes, _) = outbox.refuse_unsent(WriteRefusal::NoLeader);
+    let refused = WriteOutcome::NotExecuted(WriteRefusal::NoLeader);
     assert_eq!(outcomes, [("waiting", refused)]);
     assert!(!waiting.permit.claim());
     outbox.attempt_failed(&waiting, AttemptFailure::NotExecuted);
@@ -421,10 +421,10 @@ fn without_a_leader_only_unsent_writes_are_refused() {
         .piggyback(&mut order, "rider")
         .expect("the write is unsent");
 
-    let (outcomes, readers) = outbox.refuse_unsent(Refusal::NoLeader);
+    let (outcomes, readers) = outbox.refuse_unsent(WriteRefusal::NoLeader);
     assert_eq!(
         outcomes,
-        [("unsent", WriteOutcome::NotExecuted(Refusal::NoLeader))]
+        [("unsent", WriteOutcome::NotExecuted(WriteRefusal::NoLeader))]
     );
     assert_eq!(readers, ["rider"]);
     assert_eq!(
@@ -601,7 +601,7 @@ fn numbers_taken_back_are_forgotten_by_their_connection() {
     push(&mut outbox, &mut order, "w2");
     outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
     push(&mut outbox, &mut order, "w3");
-    outbox.refuse_unsent(Refusal::NoLeader);
+    outbox.refuse_unsent(WriteRefusal::NoLeader);
 
     assert_eq!(
         outbox.piggyback(&mut order, "r3"),

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use crate::replica::proposer::outbox::{
-    Attempt, AttemptFailure, ConnectionOrder, Outbox, OutboxLimits, Refusal, WriteOutcome,
+    Attempt, AttemptFailure, ConnectionOrder, Outbox, OutboxLimits, WriteOutcome, WriteRefusal,
 };
 use crate::replica::proposer::packer::{SubmitError, SubmitResult};
 use crate::replica::proposer::queue::{Contents, Packed, Queue, Submission};
@@ -378,7 +378,9 @@ impl Cluster {
 
     /// A node hears of no leader.
     pub(super) fn refuse_unsent(&mut self, node: usize) {
-        let (reported, _) = self.nodes[node].outbox.refuse_unsent(Refusal::NoLeader);
+        let (reported, _) = self.nodes[node]
+            .outbox
+            .refuse_unsent(WriteRefusal::NoLeader);
         self.notify(reported);
     }
 

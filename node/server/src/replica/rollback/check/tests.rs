@@ -7,7 +7,7 @@ struct Case {
     boot: u64,
     voters: Vec<BTreeSet<NodeId>>,
     others: BTreeSet<NodeId>,
-    heard: BTreeMap<NodeId, Heard>,
+    heard: BTreeMap<NodeId, PositionReport>,
     had_time: bool,
 }
 
@@ -31,7 +31,7 @@ impl Case {
             boot: Boot::new(boot),
             last: None,
         };
-        let heard = Heard {
+        let heard = PositionReport {
             remembered,
             has_leader: false,
         };

@@ -101,7 +101,7 @@ fn a_deferred_write_past_its_deadline_is_not_executed() {
     let first = send_all(&mut outbox, &["a1", "a2"]);
     let second = send_all(&mut outbox, &["a3"]);
     defer(&mut outbox, &first, 1);
-    let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     let outcomes = [("a2", refused), ("a3", WriteOutcome::Unknown)];
     assert_eq!(outbox.expire(at(1_000)), outcomes);
     defer(&mut outbox, &second, 0);
