@@ -130,6 +130,7 @@ impl List {
     }
 
     fn block(&self, context: &Context<'_>, number: u64) -> Result<Block> {
+        // Callers change marks before the count and the positions, or a last hole would be missed.
         let row = match self.hole_count() {
             0 => None,
             _ => context.get(&self.key(HOLES, number))?,
