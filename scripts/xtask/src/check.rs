@@ -53,7 +53,7 @@ const STAGES: &[Stage] = &[
     Stage {
         name: "tidy",
         help: "The lints of the repository",
-        run: |root| tidy::check(root),
+        run: tidy::check,
     },
     Stage {
         name: "package",
@@ -123,17 +123,8 @@ fn format(root: &Path) -> Result<()> {
 
 /// Also checks that benches and examples compile.
 fn clippy(root: &Path) -> Result<()> {
-    cargo(
-        root,
-        &[
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--",
-            "-D",
-            "warnings",
-        ],
-    )
+    let arguments = ["clippy", "--workspace", "--all-targets"];
+    succeed(cargo_command(root, &arguments).args(["--", "-D", "warnings"]))
 }
 
 /// Runs the README's test command verbatim.

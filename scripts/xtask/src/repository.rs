@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
+
+use crate::command::output;
 
 /// The root folder of the repository.
 pub(crate) fn root() -> Result<PathBuf> {
@@ -18,23 +20,9 @@ pub(crate) fn root() -> Result<PathBuf> {
 
 /// The files that git tracks or would track, relative to `root`, sorted.
 pub(crate) fn files(root: &Path) -> Result<Vec<PathBuf>> {
-    let output = Command::new("git")
-        .args([
-            "ls-files",
-            "-z",
-            "--cached",
-            "--others",
-            "--exclude-standard",
-        ])
-        .current_dir(root)
-        .output()
-        .context("git is needed to list the files")?;
-    ensure!(
-        output.status.success(),
-        "git ls-files failed: {}",
-        output.status
-    );
-    let listing = String::from_utf8(output.stdout).context("a file name is not UTF-8")?;
+    let mut git = Command::new("git");
+    git.args(["ls-files", "-z", "--cached", "--others"]);
+    let listing = output(git.arg("--exclude-standard").current_dir(root))?;
     let mut files: Vec<PathBuf> = listing
         .split_terminator('\0')
         .map(PathBuf::from)

@@ -56,37 +56,18 @@ async fn only_loopback_and_the_own_names_are_hosts() {
 
 #[tokio::test]
 async fn other_sites_may_only_link_to_the_page() {
+    let (get, foreign) = ("GET /api/v1/x", "foreign_origin");
     for (request, header, expected) in [
-        ("GET /api/v1/x", "Origin: http://localhost:1", "ok"),
-        ("GET /api/v1/x", "Origin: https://localhost:1", "ok"),
-        (
-            "GET /api/v1/x",
-            "Origin: http://localhost:2",
-            "foreign_origin",
-        ),
-        (
-            "GET /api/v1/x",
-            "Origin: http://localhost:12",
-            "foreign_origin",
-        ),
-        (
-            "GET /api/v1/x",
-            "Origin: http://127.0.0.1:1",
-            "foreign_origin",
-        ),
-        ("GET /api/v1/x", "Origin: null", "foreign_origin"),
-        ("GET /api/v1/x", "Sec-Fetch-Site: same-origin", "ok"),
-        ("GET /api/v1/x", "Sec-Fetch-Site: none", "ok"),
-        (
-            "GET /api/v1/x",
-            "Sec-Fetch-Site: same-site",
-            "foreign_origin",
-        ),
-        (
-            "GET /api/v1/x",
-            "Sec-Fetch-Site: cross-site",
-            "foreign_origin",
-        ),
+        (get, "Origin: http://localhost:1", "ok"),
+        (get, "Origin: https://localhost:1", "ok"),
+        (get, "Origin: http://localhost:2", foreign),
+        (get, "Origin: http://localhost:12", foreign),
+        (get, "Origin: http://127.0.0.1:1", foreign),
+        (get, "Origin: null", foreign),
+        (get, "Sec-Fetch-Site: same-origin", "ok"),
+        (get, "Sec-Fetch-Site: none", "ok"),
+        (get, "Sec-Fetch-Site: same-site", foreign),
+        (get, "Sec-Fetch-Site: cross-site", foreign),
         ("GET /", "Sec-Fetch-Site: cross-site", "ok"),
         ("PUT /api/v1/x", "Kelp-Request: 1", "ok"),
         ("PUT /api/v1/x", "Kelp-Request: 0", "missing_header"),
@@ -98,13 +79,9 @@ async fn other_sites_may_only_link_to_the_page() {
         (
             "POST /api/v1/x",
             "Kelp-Request: 1\nOrigin: http://other.example",
-            "foreign_origin",
+            foreign,
         ),
-        (
-            "OPTIONS /api/v1/x",
-            "Origin: http://other.example",
-            "foreign_origin",
-        ),
+        ("OPTIONS /api/v1/x", "Origin: http://other.example", foreign),
     ] {
         check(request, &format!("Host: localhost:1\n{header}"), expected).await;
     }

@@ -226,34 +226,20 @@ fn requests_are_counted_by_operation_and_status() {
     requests.refused(Status::BadRequest);
     let text = observer.render();
     let count = "kelp_client_requests_total";
-    assert_line(&text, &format!("{count}{{op=\"get\",status=\"ok\"}} 2"));
-    assert_line(
-        &text,
-        &format!("{count}{{op=\"get\",status=\"not_found\"}} 1"),
-    );
-    assert_line(&text, &format!("{count}{{op=\"put\",status=\"ok\"}} 0"));
-    assert_line(
-        &text,
-        &format!("{count}{{op=\"unknown\",status=\"bad_request\"}} 1"),
-    );
     let duration = "kelp_client_request_duration_seconds";
-    assert_line(
-        &text,
-        &format!("{duration}_bucket{{op=\"get\",le=\"0.000016384\"}} 1"),
-    );
-    assert_line(
-        &text,
-        &format!("{duration}_bucket{{op=\"get\",le=\"0.001048576\"}} 2"),
-    );
-    assert_line(
-        &text,
-        &format!("{duration}_bucket{{op=\"get\",le=\"8.589934592\"}} 2"),
-    );
-    assert_line(
-        &text,
-        &format!("{duration}_bucket{{op=\"get\",le=\"+Inf\"}} 3"),
-    );
-    assert_line(&text, &format!("{duration}_count{{op=\"get\"}} 3"));
+    for (name, rest) in [
+        (count, r#"{op="get",status="ok"} 2"#),
+        (count, r#"{op="get",status="not_found"} 1"#),
+        (count, r#"{op="put",status="ok"} 0"#),
+        (count, r#"{op="unknown",status="bad_request"} 1"#),
+        (duration, r#"_bucket{op="get",le="0.000016384"} 1"#),
+        (duration, r#"_bucket{op="get",le="0.001048576"} 2"#),
+        (duration, r#"_bucket{op="get",le="8.589934592"} 2"#),
+        (duration, r#"_bucket{op="get",le="+Inf"} 3"#),
+        (duration, r#"_count{op="get"} 3"#),
+    ] {
+        assert_line(&text, &format!("{name}{rest}"));
+    }
 }
 
 /// Fast refusals in overload must not hide the latency of other requests.
@@ -266,20 +252,9 @@ fn refusals_have_no_duration() {
         requests.request_finished(Opcode::Put, status, Duration::ZERO);
     }
     let resp = observer.resp();
-    resp.finished(
-        0,
-        RequestKind::Write,
-        CommandResult::Failure,
-        Duration::from_secs(1),
-        1,
-    );
-    resp.finished(
-        0,
-        RequestKind::Write,
-        CommandResult::Refusal,
-        Duration::ZERO,
-        1,
-    );
+    let write = RequestKind::Write;
+    resp.finished(0, write, CommandResult::Failure, Duration::from_secs(1), 1);
+    resp.finished(0, write, CommandResult::Refusal, Duration::ZERO, 1);
     let text = observer.render();
     assert_line(
         &text,
