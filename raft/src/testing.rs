@@ -6,12 +6,14 @@
 //! with whatever their disk had not synced.
 
 mod cluster;
+mod fixtures;
 mod local_bus;
 mod recorder;
 mod stepping;
 mod virtual_time;
 
 pub(crate) use cluster::{Cluster, ClusterOptions, Part, attempt, entry, member, put, sub_batch};
+pub(crate) use fixtures::{log_id, raft_options, vote};
 pub(crate) use local_bus::{LocalNetwork, Verdict};
 pub(crate) use recorder::{Recorder, applier_parts};
 pub(crate) use stepping::stepping;

@@ -1,24 +1,19 @@
 //! Applier shutdown and write stalls.
 
-use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
-use kelp_state::testing::keyspace;
-use kelp_state::{
-    BatchNumber, Entry, LogIndex, Operation, StampMillis, StateView, SubBatchBuilder, SubBatchId,
-    VALUE_BYTES_MAX,
-};
+use kelp_seams::{Clock, ManualClock, SteppedExecutor};
+use kelp_state::testing::{SteppedDatabase, keyspace};
+use kelp_state::{LogIndex, Operation, StateView, VALUE_BYTES_MAX};
 use kelp_storage::{
-    Boot, Database, DatabaseOptions, EntryTerm, Fault, FaultFs, FaultOperation, FaultRule,
-    LogPosition, MemFs, Seams, WriteBatch,
+    Database, DatabaseOptions, Fault, FaultFs, FaultOperation, FaultRule, MemFs, WriteBatch,
 };
 
 use super::*;
-use crate::base::type_config::{EntryBytes, LogPayload, RaftEntry, log_id_of};
-use crate::testing::{Recorder, applier_parts};
+use crate::base::type_config::{EntryBytes, LogPayload, RaftEntry};
+use crate::testing::{Recorder, applier_parts, log_id};
 
 #[test]
 fn chunk_that_comes_after_the_stop_fails_at_once() {
@@ -58,17 +53,9 @@ impl Full {
             count: FAILURES,
             ..FaultRule::once(Some(FaultOperation::Create), 0, Fault::Errno(ENOSPC))
         });
-        let clock = Arc::new(ManualClock::new());
-        let executor = Arc::new(SteppedExecutor::new(clock.clone()));
-        let seams = Seams {
-            vfs: Arc::new(faults),
-            clock: clock.clone(),
-            rng: Arc::new(SeededRng::new(1)),
-            executor: executor.clone(),
-        };
-        let options = DatabaseOptions::for_tests();
-        let database = Database::open(Path::new("/data"), options, seams).unwrap();
-        let keyspace = database.unlogged_keyspace("state").unwrap();
+        let opened = SteppedDatabase::open(Arc::new(faults), DatabaseOptions::for_tests());
+        let keyspace = opened.keyspace();
+        let (database, clock, executor) = (opened.database, opened.clock, opened.executor);
         let unflushed = Arc::new(Unflushed::new(u64::MAX));
         let applier = Applier::spawn(
             &*executor,
@@ -127,24 +114,10 @@ fn stalled_wait_ends_when_the_applier_or_database_stops() {
 
 /// An entry of one sub-batch of node 1.
 fn entry_of(index: u64, operations: &[Operation]) -> RaftEntry {
-    let mut builder = SubBatchBuilder::new();
-    for operation in operations {
-        builder.append(&operation.clone().command(0)).unwrap();
-    }
-    let id = SubBatchId {
-        node: NodeId::new(1),
-        boot: Boot::new(1),
-        batch: BatchNumber::new(index + 1),
-    };
-    let entry = Entry {
-        stamp: StampMillis::new(1),
-        sub_batches: vec![builder.take(id, BatchNumber::FIRST)],
-    };
-    let term = EntryTerm { term: 1, leader: 1 };
-    let index = LogIndex::new(index);
+    let entry = kelp_state::testing::redis::entry_of(index, 1, operations);
     RaftEntry {
-        log_id: log_id_of(LogPosition { index, term }),
-        payload: LogPayload::Normal(EntryBytes(entry.encode())),
+        log_id: log_id(1, 1, index),
+        payload: LogPayload::Normal(EntryBytes(entry)),
     }
 }
 

@@ -28,18 +28,11 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Vote, CodecError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::type_config::LeaderId;
     use kelp_state::testing::golden;
 
     #[test]
     fn a_vote_survives_the_log_and_keeps_its_bytes() {
-        let vote = Vote {
-            leader_id: LeaderId {
-                term: 5,
-                node_id: 3,
-            },
-            committed: true,
-        };
+        let vote = crate::testing::vote(5, 3, true);
         assert_eq!(decode(encode(&vote)).unwrap(), vote);
         golden::check("vote_record.bin", &encode(&vote));
     }

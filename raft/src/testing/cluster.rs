@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::{Clock, MachineBoot, Rng, SeededRng, SteppedExecutor};
-use kelp_state::testing::KNOWN_FEATURES;
+use kelp_state::testing::{KNOWN_FEATURES, commands, id};
 use kelp_state::{
-    BatchNumber, Boot, ChainHash, ClusterId, EntryBuilder, EntryOutcome, GroupId, KnownFeatures,
-    LogIndex, Member, NodeId, Operation, SubBatch, SubBatchBuilder, SubBatchId, SubBatchOutcome,
+    BatchNumber, ChainHash, EntryBuilder, EntryOutcome, KnownFeatures, LogIndex, Member, NodeId,
+    Operation, SubBatch, SubBatchId, SubBatchOutcome,
 };
 use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
 use tokio::time::Instant;
@@ -21,12 +21,10 @@ use super::stepping::{stepping, wait_unless};
 use super::{LocalNetwork, Recorder, VirtualClock, eventually, within_timeout};
 use crate::applier::observer::ApplyObserver;
 use crate::base::timing::Timing;
-use crate::replica::options::{
-    APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts,
-};
-use crate::replica::{Raft, RaftStatus, Role};
-use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
+use crate::replica::options::{FixedOptions, RaftOptions, RaftParts};
+use crate::replica::{Proposal, Raft, RaftStatus, Role};
 use crate::snapshot::retention::LogRetention;
+use crate::testing::raft_options;
 
 /// How long the tasks of a dead process may take to end, in virtual time.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -179,6 +177,12 @@ impl Cluster {
         self.disks.keys().copied().collect()
     }
 
+    /// The running nodes other than `leader`.
+    pub(crate) fn followers(&self, leader: NodeId) -> Vec<NodeId> {
+        let nodes = self.nodes.keys().copied();
+        nodes.filter(|node| *node != leader).collect()
+    }
+
     pub(crate) fn statuses(&self) -> Vec<RaftStatus> {
         self.nodes.values().map(|node| node.raft.status()).collect()
     }
@@ -230,15 +234,9 @@ impl Cluster {
             ..Recorder::default()
         });
         let options = RaftOptions {
-            node,
-            cluster: ClusterId::new([7; 16]),
-            group: GroupId::new(0),
-            timing: Timing::default(),
             retention: self.options.retention,
-            changes_bytes_max: CHANGES_BYTES_MAX,
-            append_entries_max: APPEND_ENTRIES_MAX,
-            snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
             features: *self.installed.get(&node).unwrap_or(&self.options.features),
+            ..raft_options(node.get(), 7)
         };
         let parts = RaftParts {
             database: database.clone(),
@@ -295,6 +293,22 @@ impl Cluster {
         });
     }
 
+    /// Cuts the power of all running nodes at once, and starts them again.
+    pub(crate) async fn restart_all(&mut self) {
+        for node in self.live() {
+            self.crash(node);
+        }
+        for node in self.down() {
+            self.restart(node).await;
+        }
+    }
+
+    /// Waits until `node` has installed a snapshot.
+    pub(crate) async fn wait_for_install(&self, node: NodeId) {
+        let installed = || self.raft(node).status().snapshots.installed;
+        eventually("an install", || (installed() > 0).then_some(())).await;
+    }
+
     /// Stops or resumes a part of a node, as a disk that hangs does.
     pub(crate) fn pause(&self, node: NodeId, part: Part, paused: bool) {
         self.pumps
@@ -335,11 +349,7 @@ impl Cluster {
 
     /// The next sub-batch of the test's own client, which counts as a node.
     pub(crate) fn sub_batch(&mut self, operations: &[Operation]) -> SubBatch {
-        let id = SubBatchId {
-            node: CLIENT,
-            boot: Boot::new(1),
-            batch: self.batch,
-        };
+        let id = id(CLIENT, 1, self.batch.get());
         self.batch = self.batch.next();
         sub_batch(id, operations)
     }
@@ -355,6 +365,26 @@ impl Cluster {
     pub(crate) async fn put(&mut self, key: &str, value: &str) -> EntryOutcome {
         let sub_batch = self.sub_batch(&[put(key, value)]);
         self.submit(&sub_batch).await
+    }
+
+    /// Writes `count` keys, one after the other, and returns them.
+    pub(crate) async fn put_many(
+        &mut self,
+        prefix: &str,
+        value: &str,
+        count: usize,
+    ) -> Vec<String> {
+        let keys: Vec<_> = (0..count).map(|at| format!("{prefix}-{at}")).collect();
+        for key in &keys {
+            self.put(key, value).await;
+        }
+        keys
+    }
+
+    /// Proposes a put on `raft` without waiting for its outcome.
+    pub(crate) async fn propose(&mut self, raft: &Raft, key: &str, value: &str) -> Proposal {
+        let sub_batch = self.sub_batch(&[put(key, value)]);
+        raft.propose(entry(raft, &sub_batch)).await.unwrap()
     }
 
     /// Proposes `sub_batch`, again and again, until it is executed.
@@ -404,6 +434,16 @@ impl Cluster {
         self.nodes.iter().map(history).collect()
     }
 
+    /// Asserts that all running nodes agree and have `keys`.
+    pub(crate) async fn assert_present(&self, keys: &[String]) {
+        self.assert_agreement().await;
+        for node in self.live() {
+            for key in keys {
+                assert!(self.read(node, key).is_some(), "node {node} lost {key}");
+            }
+        }
+    }
+
     /// Asserts that all running nodes have equal chain hashes and data.
     pub(crate) async fn assert_agreement(&self) {
         let histories = self.settle().await;
@@ -438,7 +478,7 @@ pub(crate) fn member(number: u16) -> Member {
 }
 
 /// The id under which the tests' client numbers its sub-batches.
-pub(crate) const CLIENT: NodeId = NodeId::new(1);
+pub(crate) const CLIENT: u16 = 1;
 
 pub(crate) fn put(key: &str, value: &str) -> Operation {
     Operation::put(
@@ -448,11 +488,7 @@ pub(crate) fn put(key: &str, value: &str) -> Operation {
 }
 
 pub(crate) fn sub_batch(id: SubBatchId, operations: &[Operation]) -> SubBatch {
-    let mut builder = SubBatchBuilder::new();
-    for operation in operations {
-        builder.append(&operation.command(0)).unwrap();
-    }
-    builder.take(id, BatchNumber::FIRST)
+    kelp_state::testing::sub_batch(id, 1, &commands(operations))
 }
 
 pub(crate) fn entry(raft: &Raft, sub_batch: &SubBatch) -> Bytes {

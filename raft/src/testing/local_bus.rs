@@ -114,11 +114,16 @@ impl LocalNetwork {
     /// Loses every message between `nodes` and all others, both ways.
     pub(crate) fn isolate(&self, nodes: &[NodeId]) {
         let nodes = nodes.to_vec();
+        self.lose(move |message| nodes.contains(&message.from) != nodes.contains(&message.to));
+    }
+
+    /// Loses the messages that `is_lost` selects, from now on.
+    pub(crate) fn lose(&self, is_lost: impl Fn(Message<'_>) -> bool + Send + 'static) {
         self.filter(move |message| {
-            if nodes.contains(&message.from) == nodes.contains(&message.to) {
-                Verdict::Pass
-            } else {
+            if is_lost(message) {
                 Verdict::Lose
+            } else {
+                Verdict::Pass
             }
         });
     }

@@ -3,7 +3,7 @@
 use kelp_state::testing::redis::{FlushedState, entry_of, fixture, redis};
 use kelp_state::{EntryApplier, Operation};
 
-use kelp_storage::{EntryTerm, IndexedBatch, LogPosition};
+use kelp_storage::IndexedBatch;
 
 use super::*;
 
@@ -13,10 +13,7 @@ const NEXT: LogIndex = LogIndex::new(2);
 fn apply(state: &FlushedState, index: u64, payload: &Bytes) -> u64 {
     let (view, mut batch) = (state.keyspace.view(), IndexedBatch::new());
     let mut applier = EntryApplier::load(&view).unwrap();
-    let position = LogPosition {
-        index: LogIndex::new(index),
-        term: EntryTerm { term: 1, leader: 1 },
-    };
+    let position = kelp_state::testing::position(1, 1, index);
     let before = state.disk.operation_count();
     applier.apply(position, payload, &view, &mut batch).unwrap();
     let count = state.disk.operation_count() - before;

@@ -12,7 +12,8 @@ use kelp_storage::{Database, DatabaseOptions, LogNumber, MemFs, Seams};
 use openraft::type_config::TypeConfigExt;
 
 use super::*;
-use crate::base::type_config::{EntryBytes, LeaderId, LogPayload};
+use crate::base::type_config::{EntryBytes, LogPayload};
+use crate::testing::{log_id, vote};
 
 /// An engine on a disk in memory that a test steps by hand.
 pub(super) struct Engine {
@@ -64,30 +65,15 @@ impl Engine {
 
     /// Runs `work` while stepping the engine.
     pub(super) async fn drive<T>(&self, work: impl Future<Output = T>) -> T {
-        let executor = Arc::clone(&self.executor);
-        let stepping = async move {
-            loop {
-                executor.run_until_idle();
-                tokio::task::yield_now().await;
-            }
-        };
-        tokio::select! {
-            biased;
-            value = work => value,
-            () = stepping => unreachable!("stepping never ends"),
-        }
+        crate::testing::stepping(&self.executor, work).await
     }
-}
-
-fn leader(term: u64) -> LeaderId {
-    LeaderId { term, node_id: 1 }
 }
 
 fn normal(index: u64, bytes: usize) -> RaftEntry {
     let mut payload = vec![0; bytes];
     payload[0] = 1;
     RaftEntry {
-        log_id: LogId::new(leader(1), index),
+        log_id: log_id(1, 1, index),
         payload: LogPayload::Normal(EntryBytes(Bytes::from(payload))),
     }
 }
@@ -114,10 +100,7 @@ async fn an_append_is_readable_before_it_is_durable_and_its_callback_waits_for_t
 #[tokio::test]
 async fn a_vote_is_on_disk_when_it_is_saved() {
     let disk = MemFs::new();
-    let vote = Vote {
-        leader_id: leader(3),
-        committed: false,
-    };
+    let vote = vote(3, 1, false);
     let engine = Engine::open(&disk);
     let mut store = engine.store();
     let saving = store.save_vote(&vote);
@@ -136,10 +119,7 @@ async fn a_vote_is_on_disk_when_it_is_saved() {
 #[tokio::test]
 async fn a_replica_that_was_asked_to_save_a_vote_confirms_no_earlier_leader() {
     let disk = MemFs::new();
-    let vote = |term| Vote {
-        leader_id: leader(term),
-        committed: true,
-    };
+    let vote = |term| vote(term, 1, true);
     let engine = Engine::open(&disk);
     let mut store = engine.store();
     let given = store.submitted_vote();
@@ -210,10 +190,7 @@ async fn committed_is_written_behind_and_never_ahead_of_the_log() {
         .append([normal(0, 10), normal(1, 10)], IOFlushed::noop())
         .await
         .unwrap();
-    store
-        .save_committed(Some(LogId::new(leader(1), 1)))
-        .await
-        .unwrap();
+    store.save_committed(Some(log_id(1, 1, 1))).await.unwrap();
     engine.executor.run_until_idle();
     for seed in 0..16 {
         let engine = Engine::open(&disk.crash_clone(&SeededRng::new(seed)));
@@ -233,7 +210,7 @@ async fn committed_entries_are_never_replaced() {
         .append(entries, IOFlushed::signal(flushed))
         .await
         .unwrap();
-    let id = |index| LogId::new(leader(1), index);
+    let id = |index| log_id(1, 1, index);
     store.save_committed(Some(id(1))).await.unwrap();
     store.truncate_after(Some(id(2))).await.unwrap();
     store.truncate_after(Some(id(1))).await.unwrap();

@@ -1,13 +1,6 @@
 use super::*;
-use crate::base::type_config::LeaderId;
 use crate::log::submitted_vote::SubmittedVote;
-
-fn vote(term: u64, node_id: u64, committed: bool) -> Vote {
-    Vote {
-        leader_id: LeaderId { term, node_id },
-        committed,
-    }
-}
+use crate::testing::vote;
 
 fn nodes(nodes: &[u16]) -> BTreeSet<NodeId> {
     nodes.iter().copied().map(NodeId::new).collect()

@@ -197,8 +197,7 @@ async fn exactly_one_of_two_concurrent_changes_succeeds() {
 async fn a_removal_that_would_stop_the_others_is_refused_with_the_numbers() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let others = cluster.live().into_iter().filter(|other| *other != leader);
-    let [dead, alive] = others.collect::<Vec<_>>()[..] else {
+    let [dead, alive] = cluster.followers(leader)[..] else {
         panic!("there are three");
     };
     cluster.crash(dead);

@@ -23,8 +23,7 @@ async fn stall_follower(unapplied_max: u64) -> (Cluster, NodeId, Option<LogIndex
     cluster.put("before", "1").await;
     cluster.settle().await;
     let leader = cluster.leader().await;
-    let live = cluster.live();
-    let still = live.into_iter().find(|node| *node != leader).unwrap();
+    let still = cluster.followers(leader)[0];
     let applied = cluster.raft(still).status().applied;
     cluster.pause(still, Part::Work, true);
     for number in 0..COUNT {

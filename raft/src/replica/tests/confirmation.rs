@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::rpc::bus::PeerClass;
 use crate::rpc::message::RaftKind;
-use crate::testing::{Cluster, ClusterOptions, Part, Verdict, entry, put};
+use crate::testing::{Cluster, ClusterOptions, Part, Verdict};
 
 const DEADLINE: Duration = Duration::from_secs(1);
 
@@ -19,11 +19,6 @@ const OLDER: KnownFeatures = KnownFeatures {
     oldest: 1,
     newest: 3,
 };
-
-fn followers(cluster: &Cluster, leader: NodeId) -> Vec<NodeId> {
-    let live = cluster.live().into_iter();
-    live.filter(|node| *node != leader).collect()
-}
 
 /// A linearizable read of "key" on `node`; `None` if it fails.
 async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
@@ -56,7 +51,7 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
     cluster.put("key", "old").await;
     cluster.settle().await;
     let former = cluster.leader().await;
-    let witness = followers(&cluster, former)[0];
+    let witness = cluster.followers(former)[0];
     let is_cut_off = Arc::new(AtomicBool::new(false));
     let cut = Arc::clone(&is_cut_off);
     let mut late = 0;
@@ -79,8 +74,7 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
     let sent = Instant::now();
     let mut proposals = Vec::new();
     for key in ["first", "second"] {
-        let sub_batch = cluster.sub_batch(&[put(key, &large)]);
-        proposals.push(raft.propose(entry(&raft, &sub_batch)).await.unwrap());
+        proposals.push(cluster.propose(&raft, key, &large).await);
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     is_cut_off.store(true, AtomicOrdering::Relaxed);
@@ -112,12 +106,11 @@ async fn reads_continue_while_follower_disks_stall() {
     let raft = cluster.raft(leader).clone();
     for stall in 0..4 {
         for paused in [true, false] {
-            for follower in followers(&cluster, leader) {
+            for follower in cluster.followers(leader) {
                 cluster.pause(follower, Part::Disk, paused);
             }
             for number in 0..20 {
-                let sub_batch = cluster.sub_batch(&[put("other", &number.to_string())]);
-                let _outcome = raft.propose(entry(&raft, &sub_batch)).await.unwrap();
+                let _outcome = cluster.propose(&raft, "other", &number.to_string()).await;
                 let asked = Instant::now();
                 let found = read(&cluster, leader).await;
                 let took = asked.elapsed();

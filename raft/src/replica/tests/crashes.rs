@@ -5,26 +5,6 @@ use crate::testing::{Cluster, ClusterOptions, entry, put};
 /// Each seed picks a different set of unsynced writes that survive.
 const SEEDS: std::ops::Range<u64> = 0..6;
 
-/// Writes `count` keys, one after the other; all of them are acknowledged.
-async fn write(cluster: &mut Cluster, prefix: &str, count: usize) -> Vec<String> {
-    let mut keys = Vec::new();
-    for number in 0..count {
-        let key = format!("{prefix}-{number}");
-        cluster.put(&key, "value").await;
-        keys.push(key);
-    }
-    keys
-}
-
-async fn assert_present(cluster: &Cluster, keys: &[String]) {
-    cluster.assert_agreement().await;
-    for node in cluster.live() {
-        for key in keys {
-            assert!(cluster.read(node, key).is_some(), "node {node} lost {key}");
-        }
-    }
-}
-
 fn cluster(seed: u64) -> ClusterOptions {
     ClusterOptions {
         seed,
@@ -35,8 +15,8 @@ fn cluster(seed: u64) -> ClusterOptions {
 #[tokio::test(start_paused = true)]
 async fn three_nodes_elect_a_leader_and_hold_the_same() {
     let mut cluster = Cluster::start(cluster(1)).await;
-    let keys = write(&mut cluster, "key", 30).await;
-    assert_present(&cluster, &keys).await;
+    let keys = cluster.put_many("key", "value", 30).await;
+    cluster.assert_present(&keys).await;
     let members = cluster.members();
     for status in cluster.statuses() {
         assert_eq!(status.members, members);
@@ -48,22 +28,18 @@ async fn three_nodes_elect_a_leader_and_hold_the_same() {
 async fn a_power_cut_of_any_one_node_loses_nothing() {
     for seed in SEEDS {
         let mut cluster = Cluster::start(cluster(seed)).await;
-        let mut keys = write(&mut cluster, "before", 10).await;
+        let mut keys = cluster.put_many("before", "value", 10).await;
         let leader = cluster.leader().await;
         let victim = if seed % 2 == 0 {
             leader
         } else {
-            cluster
-                .live()
-                .into_iter()
-                .find(|node| *node != leader)
-                .unwrap()
+            cluster.followers(leader)[0]
         };
         cluster.crash(victim);
-        keys.extend(write(&mut cluster, "during", 10).await);
+        keys.extend(cluster.put_many("during", "value", 10).await);
         cluster.restart(victim).await;
-        keys.extend(write(&mut cluster, "after", 10).await);
-        assert_present(&cluster, &keys).await;
+        keys.extend(cluster.put_many("after", "value", 10).await);
+        cluster.assert_present(&keys).await;
     }
 }
 
@@ -73,17 +49,15 @@ async fn a_power_cut_of_all_nodes_loses_nothing() {
         let mut cluster = Cluster::start(cluster(seed)).await;
         let mut keys = Vec::new();
         for round in 0..3 {
-            keys.extend(write(&mut cluster, &format!("round{round}"), 10).await);
-            let nodes = cluster.live();
-            for node in &nodes {
-                cluster.crash(*node);
-            }
-            for node in nodes {
-                cluster.restart(node).await;
-            }
+            keys.extend(
+                cluster
+                    .put_many(&format!("round{round}"), "value", 10)
+                    .await,
+            );
+            cluster.restart_all().await;
         }
-        keys.extend(write(&mut cluster, "after", 3).await);
-        assert_present(&cluster, &keys).await;
+        keys.extend(cluster.put_many("after", "value", 3).await);
+        cluster.assert_present(&keys).await;
     }
 }
 
@@ -121,6 +95,6 @@ async fn a_power_cut_while_proposals_are_in_flight_keeps_what_was_acknowledged()
             cluster.submit(&sub_batch).await;
             acknowledged.push(key);
         }
-        assert_present(&cluster, &acknowledged).await;
+        cluster.assert_present(&acknowledged).await;
     }
 }

@@ -4,7 +4,7 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 use crate::base::timing::Timing;
-use crate::testing::{Cluster, ClusterOptions, Verdict};
+use crate::testing::{Cluster, ClusterOptions};
 
 /// A cluster that has just committed a write, its leader and its followers.
 async fn start(node_count: u16) -> (Cluster, NodeId, Vec<NodeId>) {
@@ -12,8 +12,7 @@ async fn start(node_count: u16) -> (Cluster, NodeId, Vec<NodeId>) {
     sleep(Duration::from_secs(1)).await;
     cluster.put("key", "value").await;
     let leader = cluster.leader().await;
-    let mut followers = cluster.live();
-    followers.retain(|node| *node != leader);
+    let followers = cluster.followers(leader);
     (cluster, leader, followers)
 }
 
@@ -61,13 +60,9 @@ async fn a_wrong_report_does_not_unseat_a_leader_that_a_majority_hears() {
     sleep(Duration::from_secs(2)).await;
     // That follower's lease has ended. It must still refuse the other one, which hears no leader.
     let deaf = followers[1];
-    cluster.network.filter(move |message| {
-        if (message.from, message.to) == (leader, deaf) {
-            Verdict::Lose
-        } else {
-            Verdict::Pass
-        }
-    });
+    cluster
+        .network
+        .lose(move |message| (message.from, message.to) == (leader, deaf));
     sleep(Duration::from_secs(5)).await;
     for status in cluster.statuses() {
         assert_eq!(status.term, term);

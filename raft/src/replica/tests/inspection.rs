@@ -45,10 +45,8 @@ async fn an_entry_is_durable_only_when_the_disk_has_it() {
     let before = cluster.raft(node).inspect();
     assert_eq!(before.durable, before.last);
     cluster.pause(node, Part::Disk, true);
-    let sub_batch = cluster.sub_batch(&[crate::testing::put("second", "value")]);
     let raft = cluster.raft(node).clone();
-    let entry = crate::testing::entry(&raft, &sub_batch);
-    let proposal = raft.propose(entry).await.unwrap();
+    let proposal = cluster.propose(&raft, "second", "value").await;
     let appended = || (raft.inspect().last > before.last).then_some(());
     eventually("an entry is appended", appended).await;
     assert_eq!(raft.inspect().durable, before.durable);

@@ -5,7 +5,7 @@
 //! same log id, and Raft would not detect that.
 
 use bytes::Bytes;
-use kelp_state::{BatchNumber, Boot, NodeId, SubBatchId};
+use kelp_state::NodeId;
 
 use crate::replica::options::{FixedOptions, LeaderRestore};
 use crate::testing::{Cluster, ClusterOptions, Part, put, sub_batch};
@@ -30,11 +30,7 @@ async fn lose_the_tail_of_the_leader(restore: LeaderRestore) -> Cluster {
     cluster.crash(leader);
     cluster.restart(leader).await;
     // Use another sender: a gap in the sub-batch numbers would reveal the lost entry.
-    let id = SubBatchId {
-        node: NodeId::new(9),
-        boot: Boot::new(1),
-        batch: BatchNumber::FIRST,
-    };
+    let id = kelp_state::testing::id(9, 1, 1);
     cluster.submit(&sub_batch(id, &[put("key", "NEW")])).await;
     cluster
 }

@@ -7,22 +7,22 @@ use super::*;
 use crate::base::error::ProposeError;
 use crate::testing::{Cluster, ClusterOptions, Part, entry, eventually, put};
 
+fn is_executed(outcome: &kelp_state::EntryOutcome) -> bool {
+    matches!(outcome.sub_batches[..], [SubBatchOutcome::Executed(_)])
+}
+
 #[tokio::test(start_paused = true)]
 async fn proposals_enter_the_log_in_call_order() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await).clone();
     let mut proposals = Vec::new();
     for number in 0..200 {
-        let sub_batch = cluster.sub_batch(&[put("key", &number.to_string())]);
-        proposals.push(raft.propose(entry(&raft, &sub_batch)).await.unwrap());
+        proposals.push(cluster.propose(&raft, "key", &number.to_string()).await);
     }
     let mut last = None;
     for proposal in proposals {
         let outcome = proposal.await.unwrap();
-        assert!(matches!(
-            outcome.sub_batches[..],
-            [SubBatchOutcome::Executed(_)]
-        ));
+        assert!(is_executed(&outcome));
         assert!(
             Some(outcome.index) > last,
             "entry {} came out of order",
@@ -48,8 +48,7 @@ async fn proposals_are_committed_while_the_applier_stands_still() {
     cluster.pause(leader, Part::Work, true);
     let mut proposals = Vec::new();
     for number in 0..100 {
-        let sub_batch = cluster.sub_batch(&[put("key", &number.to_string())]);
-        proposals.push(raft.propose(entry(&raft, &sub_batch)).await.unwrap());
+        proposals.push(cluster.propose(&raft, "key", &number.to_string()).await);
     }
     let last = before.last_log.map(|last| last.get() + 100);
     eventually("all proposals are committed", || {
@@ -68,11 +67,7 @@ async fn proposals_are_committed_while_the_applier_stands_still() {
 async fn a_follower_refuses_a_proposal_and_names_the_leader() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let follower = cluster
-        .live()
-        .into_iter()
-        .find(|node| *node != leader)
-        .unwrap();
+    let follower = cluster.followers(leader)[0];
     eventually("the follower knows the leader", || {
         cluster
             .raft(follower)
@@ -118,10 +113,7 @@ async fn a_sub_batch_sent_again_to_the_next_leader_is_applied_once() {
     let leader = cluster.leader().await;
     let sub_batch = cluster.sub_batch(&[put("key", "value")]);
     let first = cluster.submit(&sub_batch).await;
-    assert!(matches!(
-        first.sub_batches[..],
-        [SubBatchOutcome::Executed(_)]
-    ));
+    assert!(is_executed(&first));
     cluster.crash(leader);
     let second = cluster.submit(&sub_batch).await;
     let SubBatchOutcome::Executed(replies) = &first.sub_batches[0] else {
@@ -152,10 +144,7 @@ async fn a_proposal_of_a_leader_that_was_cut_off_is_discarded_and_executed_elsew
         .unwrap()
         .await
         .unwrap();
-    assert!(matches!(
-        outcome.sub_batches[..],
-        [SubBatchOutcome::Executed(_)]
-    ));
+    assert!(is_executed(&outcome));
     cluster.network.heal();
     assert_eq!(lost.await.unwrap_err(), ProposeError::Discarded);
     cluster.put("after", "1").await;
@@ -171,13 +160,8 @@ async fn the_observer_hears_of_own_sub_batches_with_the_state_right_after_them()
     }
     cluster.settle().await;
     // The tests' client sends as node 1, wherever the leader is.
-    let seen = cluster
-        .node(NodeId::new(1))
-        .observer
-        .seen
-        .lock()
-        .unwrap()
-        .clone();
+    let observer = |node| &cluster.node(NodeId::new(node)).observer;
+    let seen = |node| observer(node).seen.lock().unwrap().clone();
     let expected: Vec<_> = (1..)
         .zip(&outcomes)
         .map(|(batch, outcome)| {
@@ -190,14 +174,6 @@ async fn the_observer_hears_of_own_sub_batches_with_the_state_right_after_them()
             )
         })
         .collect();
-    assert_eq!(seen, expected);
-    assert!(
-        cluster
-            .node(NodeId::new(2))
-            .observer
-            .seen
-            .lock()
-            .unwrap()
-            .is_empty()
-    );
+    assert_eq!(seen(1), expected);
+    assert!(seen(2).is_empty());
 }

@@ -10,14 +10,6 @@ use crate::testing::{Cluster, ClusterOptions, Verdict};
 
 const DEADLINE: Duration = Duration::from_secs(5);
 
-fn other(cluster: &Cluster, leader: NodeId) -> NodeId {
-    cluster
-        .live()
-        .into_iter()
-        .find(|node| *node != leader)
-        .unwrap()
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_linearizable_read_on_any_node_sees_every_acknowledged_write() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
@@ -55,7 +47,7 @@ async fn a_leader_that_was_cut_off_gives_no_read_point() {
 async fn reads_on_a_follower_share_a_request() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let follower = other(&cluster, leader);
+    let follower = cluster.followers(leader)[0];
     let questions = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&questions);
     cluster.network.filter(move |message| {
@@ -79,7 +71,7 @@ async fn reads_on_a_follower_share_a_request() {
 async fn a_read_waits_no_longer_than_its_deadline() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let follower = other(&cluster, leader);
+    let follower = cluster.followers(leader)[0];
     cluster.network.isolate(&[follower]);
     let raft = cluster.raft(follower);
     let start = tokio::time::Instant::now();
@@ -108,7 +100,7 @@ async fn leadership_is_transferred_to_the_target() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "value").await;
     let leader = cluster.leader().await;
-    let target = other(&cluster, leader);
+    let target = cluster.followers(leader)[0];
     let mut status_changes = cluster.raft(target).status_watch();
     status_changes.mark_unchanged();
     assert_eq!(
@@ -177,7 +169,7 @@ async fn a_node_that_is_cut_off_does_not_raise_the_term() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
     let term = cluster.raft(leader).status().term;
-    let lonely = other(&cluster, leader);
+    let lonely = cluster.followers(leader)[0];
     cluster.network.isolate(&[lonely]);
     tokio::time::sleep(Duration::from_secs(10)).await;
     cluster.network.heal();

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::rpc::bus::PeerClass;
-use crate::testing::{Cluster, ClusterOptions, Part, Verdict, entry, eventually, put};
+use crate::testing::{Cluster, ClusterOptions, Part, Verdict, eventually};
 
 #[tokio::test(start_paused = true)]
 async fn append_requests_do_not_wait_for_the_replies_before_them() {
@@ -20,8 +20,7 @@ async fn append_requests_do_not_wait_for_the_replies_before_them() {
     let start = tokio::time::Instant::now();
     let mut proposals = Vec::new();
     for number in 0..COUNT {
-        let sub_batch = cluster.sub_batch(&[put("key", &number.to_string())]);
-        proposals.push(raft.propose(entry(&raft, &sub_batch)).await.unwrap());
+        proposals.push(cluster.propose(&raft, "key", &number.to_string()).await);
         tokio::time::sleep(INTERVAL).await;
     }
     for proposal in proposals {
@@ -40,18 +39,11 @@ async fn append_requests_do_not_wait_for_the_replies_before_them() {
 async fn a_follower_whose_append_link_fell_silent_catches_up_once_it_is_back() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let deaf = cluster
-        .live()
-        .into_iter()
-        .find(|node| *node != leader)
-        .unwrap();
-    cluster.network.filter(move |message| {
-        let lost = message.class == PeerClass::Append && message.to == deaf;
-        if lost { Verdict::Lose } else { Verdict::Pass }
-    });
-    for number in 0..30 {
-        cluster.put(&format!("key-{number}"), "value").await;
-    }
+    let deaf = cluster.followers(leader)[0];
+    cluster
+        .network
+        .lose(move |message| message.class == PeerClass::Append && message.to == deaf);
+    cluster.put_many("key", "value", 30).await;
     assert!(cluster.raft(deaf).status().applied < cluster.raft(leader).status().applied);
     assert_eq!(
         cluster.leader().await,
@@ -67,11 +59,7 @@ async fn a_connected_majority_elects_although_the_old_leader_still_reaches_one_o
     let mut cluster = Cluster::start(ClusterOptions::new(5)).await;
     cluster.put("before", "1").await;
     let former = cluster.leader().await;
-    let others: Vec<NodeId> = cluster
-        .live()
-        .into_iter()
-        .filter(|node| *node != former)
-        .collect();
+    let others = cluster.followers(former);
     let (bridge, lonely) = (others[0], others[1]);
     cluster.network.filter(move |message| {
         let ends = [message.from, message.to];
@@ -80,8 +68,7 @@ async fn a_connected_majority_elects_although_the_old_leader_still_reaches_one_o
     });
     let leader = cluster.leader_other_than(Some(former)).await;
     let raft = cluster.raft(leader).clone();
-    let sub_batch = cluster.sub_batch(&[put("key", "value")]);
-    let outcome = raft.propose(entry(&raft, &sub_batch)).await.unwrap().await;
+    let outcome = cluster.propose(&raft, "key", "value").await.await;
     assert!(outcome.is_ok(), "{outcome:?}");
     cluster.network.heal();
     cluster.assert_agreement().await;
@@ -91,16 +78,10 @@ async fn a_connected_majority_elects_although_the_old_leader_still_reaches_one_o
 async fn a_large_backlog_is_sent_in_bounded_pieces() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let late = cluster
-        .live()
-        .into_iter()
-        .find(|node| *node != leader)
-        .unwrap();
+    let late = cluster.followers(leader)[0];
     cluster.network.isolate(&[late]);
     let value = "v".repeat(700 << 10);
-    for number in 0..12 {
-        cluster.put(&format!("key-{number}"), &value).await;
-    }
+    cluster.put_many("key", &value, 12).await;
     let largest = Arc::new(AtomicU64::new(0));
     let seen = Arc::clone(&largest);
     cluster.network.filter(move |message| {
@@ -126,8 +107,7 @@ async fn a_follower_that_cannot_apply_for_long_still_acknowledges_what_is_in_its
     cluster.put("before", "1").await;
     cluster.settle().await;
     let leader = cluster.leader().await;
-    let nodes = cluster.live();
-    let others: Vec<NodeId> = nodes.into_iter().filter(|node| *node != leader).collect();
+    let others = cluster.followers(leader);
     cluster.network.cut_off(others[0]);
     cluster.pause(others[1], Part::Work, true);
     for number in 0..COUNT {

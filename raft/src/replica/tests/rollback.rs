@@ -1,7 +1,6 @@
 //! Two of three disks are rolled back while the third node, which has the lost writes, is down.
 
 use kelp_seams::SeededRng;
-use kelp_state::{BatchNumber, Boot, SubBatchId};
 
 use super::snapshots::{PURGE_PAUSE, minimal_retention};
 use super::*;
@@ -54,11 +53,7 @@ async fn start(cluster: &mut Cluster, nodes: &[NodeId], leader: NodeId) {
 
 /// Writes `value` to one key `count` times. After `MANY`, waits for the log to be discarded.
 async fn write(cluster: &Cluster, value: &str, count: usize) {
-    let mut id = SubBatchId {
-        node: NodeId::new(9),
-        boot: Boot::new(1),
-        batch: BatchNumber::FIRST,
-    };
+    let mut id = kelp_state::testing::id(9, 1, 1);
     for _ in 0..count {
         cluster.submit(&sub_batch(id, &[put("key", value)])).await;
         id.batch = id.batch.next();

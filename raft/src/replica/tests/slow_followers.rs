@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::rpc::bus::PeerClass;
 use crate::snapshot::retention::LogRetention;
-use crate::testing::{Cluster, ClusterOptions, Verdict, eventually, put};
+use crate::testing::{Cluster, ClusterOptions, Verdict, eventually};
 
 /// Bytes of the values that are written, keys that they go to in turn, and writes per second.
 const VALUE_BYTES: u64 = 1 << 10;
@@ -50,8 +50,7 @@ impl Group {
         cluster.put("before", "1").await;
         cluster.settle().await;
         let leader = cluster.leader().await;
-        let others = cluster.live().into_iter().filter(|node| *node != leader);
-        let others: Vec<NodeId> = others.collect();
+        let others = cluster.followers(leader);
         Self {
             cluster,
             scale,
@@ -89,8 +88,7 @@ impl Group {
                 break;
             }
             let key = format!("key-{}", number % KEYS);
-            let sub_batch = self.cluster.sub_batch(&[put(&key, &value)]);
-            self.cluster.submit(&sub_batch).await;
+            self.cluster.put(&key, &value).await;
             longest = longest.max(self.log_bytes(self.leader));
             next += pause;
             tokio::time::sleep_until(next).await;

@@ -37,16 +37,6 @@ pub(super) fn minimal_retention(node_count: u16) -> ClusterOptions {
     }
 }
 
-async fn write(cluster: &mut Cluster, prefix: &str, count: usize) -> Vec<String> {
-    let mut keys = Vec::new();
-    for number in 0..count {
-        let key = format!("{prefix}-{number}");
-        cluster.put(&key, VALUE).await;
-        keys.push(key);
-    }
-    keys
-}
-
 /// Writes until the leader has discarded the entry after `last`; returns the keys.
 async fn write_until_purged(
     cluster: &mut Cluster,
@@ -55,7 +45,11 @@ async fn write_until_purged(
 ) -> Vec<String> {
     let mut keys = Vec::new();
     for round in 0..20 {
-        keys.extend(write(cluster, &format!("{prefix}{round}"), 20).await);
+        keys.extend(
+            cluster
+                .put_many(&format!("{prefix}{round}"), VALUE, 20)
+                .await,
+        );
         let leader = cluster.leader().await;
         let purged = eventually("a purge", || {
             let purged = cluster.raft(leader).status().snapshots.purged;
@@ -68,25 +62,11 @@ async fn write_until_purged(
     panic!("the log was never purged: {:#?}", cluster.statuses());
 }
 
-async fn assert_present(cluster: &Cluster, keys: &[String]) {
-    cluster.assert_agreement().await;
-    for node in cluster.live() {
-        for key in keys {
-            assert!(cluster.read(node, key).is_some(), "node {node} lost {key}");
-        }
-    }
-}
-
-fn follower(cluster: &Cluster, leader: NodeId) -> NodeId {
-    let live = cluster.live();
-    live.into_iter().find(|node| *node != leader).unwrap()
-}
-
 /// Takes a follower away until its next entry is gone everywhere.
 async fn left_behind(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
-    let mut keys = write(cluster, "before", 10).await;
+    let mut keys = cluster.put_many("before", VALUE, 10).await;
     let leader = cluster.leader().await;
-    let victim = follower(cluster, leader);
+    let victim = cluster.followers(leader)[0];
     let last = cluster.raft(victim).status().last_log;
     cluster.crash(victim);
     keys.extend(write_until_purged(cluster, "away", last).await);
@@ -97,20 +77,15 @@ async fn left_behind(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
 async fn the_log_is_discarded_behind_the_flushes_and_a_restart_still_knows_all() {
     let mut cluster = Cluster::start(minimal_retention(3)).await;
     let mut keys = write_until_purged(&mut cluster, "key", None).await;
-    keys.extend(write(&mut cluster, "more", 200).await);
+    keys.extend(cluster.put_many("more", VALUE, 200).await);
     for status in cluster.statuses() {
         let snapshots = status.snapshots;
         assert!(snapshots.purged <= snapshots.snapshot && snapshots.snapshot <= status.applied);
         assert!(snapshots.log_bytes < 100 << 10, "{snapshots:?}");
     }
-    for node in cluster.live() {
-        cluster.crash(node);
-    }
-    for node in cluster.down() {
-        cluster.restart(node).await;
-    }
-    keys.extend(write(&mut cluster, "after", 3).await);
-    assert_present(&cluster, &keys).await;
+    cluster.restart_all().await;
+    keys.extend(cluster.put_many("after", VALUE, 3).await);
+    cluster.assert_present(&keys).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -118,34 +93,26 @@ async fn a_node_that_was_away_while_the_log_was_purged_catches_up_under_load() {
     let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, mut keys) = left_behind(&mut cluster).await;
     cluster.restart(victim).await;
-    keys.extend(write(&mut cluster, "load", 100).await);
-    assert_present(&cluster, &keys).await;
+    keys.extend(cluster.put_many("load", VALUE, 100).await);
+    cluster.assert_present(&keys).await;
     let status = cluster.raft(victim).status();
     assert_eq!(status.snapshots.installed, 1, "{:?}", status.snapshots);
     assert!(status.snapshots.received_bytes > 0);
     let leader = cluster.raft(cluster.leader().await).status();
     assert!(leader.snapshots.sent >= 1 && leader.snapshots.sent_bytes > 0);
-    assert_eq!(
-        cluster
-            .node(victim)
-            .observer
-            .installed
-            .lock()
-            .unwrap()
-            .len(),
-        1
-    );
+    let observer = Arc::clone(&cluster.node(victim).observer);
+    assert_eq!(observer.installed.lock().unwrap().len(), 1);
     // It continues as a full member, also after a power loss.
     cluster.crash(victim);
     cluster.restart(victim).await;
-    keys.extend(write(&mut cluster, "after", 10).await);
-    assert_present(&cluster, &keys).await;
+    keys.extend(cluster.put_many("after", VALUE, 10).await);
+    cluster.assert_present(&keys).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
     let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let mut keys = write(&mut cluster, "before", 150).await;
+    let mut keys = cluster.put_many("before", VALUE, 150).await;
     let former = cluster.leader().await;
     cluster.settle().await;
     let raft = cluster.raft(former).clone();
@@ -164,14 +131,11 @@ async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
     cluster.submit(&lost).await;
     keys.extend(write_until_purged(&mut cluster, "away", tail).await);
     cluster.network.heal();
-    eventually("an install", || {
-        (raft.status().snapshots.installed > 0).then_some(())
-    })
-    .await;
+    cluster.wait_for_install(former).await;
     seen.extend(scan.map(Result::unwrap));
     assert_eq!(seen, expected, "an open scan saw another state");
-    keys.extend(write(&mut cluster, "after", 10).await);
-    assert_present(&cluster, &keys).await;
+    keys.extend(cluster.put_many("after", VALUE, 10).await);
+    cluster.assert_present(&keys).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -179,13 +143,9 @@ async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() 
     let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, keys) = left_behind(&mut cluster).await;
     // No entry follows the snapshot.
-    cluster.network.filter(move |message| {
-        if message.to == victim && message.class == PeerClass::Append {
-            Verdict::Lose
-        } else {
-            Verdict::Pass
-        }
-    });
+    cluster
+        .network
+        .lose(move |message| message.to == victim && message.class == PeerClass::Append);
     cluster.restart(victim).await;
     let leader = cluster.leader().await;
     let point = cluster.raft(leader).status().snapshots.purged.unwrap();
@@ -194,7 +154,7 @@ async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() 
         .wait_applied(point, Duration::from_secs(30));
     waited.await.unwrap();
     cluster.network.heal();
-    assert_present(&cluster, &keys).await;
+    cluster.assert_present(&keys).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -204,14 +164,14 @@ async fn log_held_for_a_transfer_is_purged_even_without_writes() {
     let leader = cluster.leader().await;
     cluster.restart(victim).await;
     // These writes come after the snapshot.
-    let written = write(&mut cluster, "held", 100).await;
+    let written = cluster.put_many("held", VALUE, 100).await;
     cluster.settle().await;
     assert!(cluster.raft(victim).status().snapshots.installed > 0);
     let log_bytes = || cluster.raft(leader).status().snapshots.log_bytes;
     assert!(log_bytes() > 8 << 10, "nothing is held: {}", log_bytes());
     tokio::time::sleep(Duration::from_secs(75)).await;
     assert!(log_bytes() < 3 << 10, "still held: {}", log_bytes());
-    assert_present(&cluster, &[keys, written].concat()).await;
+    cluster.assert_present(&[keys, written].concat()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,12 +184,8 @@ async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
         count: 3,
         ..FaultRule::once(Some(FaultOperation::Write), 1, Fault::Errno(ENOSPC))
     });
-    eventually("an install", || {
-        let status = cluster.raft(victim).status();
-        (status.snapshots.installed > 0).then_some(())
-    })
-    .await;
-    assert_present(&cluster, &keys).await;
+    cluster.wait_for_install(victim).await;
+    cluster.assert_present(&keys).await;
     let status = cluster.raft(victim).status();
     let leader = cluster.raft(cluster.leader().await).status();
     assert!(
@@ -250,7 +206,7 @@ async fn heartbeats_and_entries_continue_during_a_snapshot_transfer() {
         _ => Verdict::Pass,
     });
     cluster.restart(victim).await;
-    keys.extend(write(&mut cluster, "load", 100).await);
+    keys.extend(cluster.put_many("load", VALUE, 100).await);
     let installed = eventually("an install", || {
         let status = cluster.raft(victim).status();
         (status.snapshots.installed > 0).then_some(status)
@@ -261,7 +217,7 @@ async fn heartbeats_and_entries_continue_during_a_snapshot_transfer() {
         "the transfer cost the leader its leadership"
     );
     cluster.network.heal();
-    assert_present(&cluster, &keys).await;
+    cluster.assert_present(&keys).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -276,10 +232,10 @@ async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending
         openraft::SnapshotMeta::default(),
         kelp_state::testing::keyspace().pin(),
     );
-    drop(shipping.start(follower(&cluster, victim), &meta, &pinned));
+    drop(shipping.start(cluster.followers(victim)[0], &meta, &pinned));
     assert!(shipping.resumable_snapshot().is_some());
     cluster.network.heal();
-    assert_present(&cluster, &keys).await;
+    cluster.assert_present(&keys).await;
     assert_eq!(cluster.raft(victim).status().snapshots.installed, 1);
     assert!(shipping.resumable_snapshot().is_none());
 }
@@ -289,7 +245,7 @@ async fn a_snapshot_of_committed_entries_is_acknowledged_only_when_they_are_dura
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.settle().await;
     let leader = cluster.leader().await;
-    let receiver = follower(&cluster, leader);
+    let receiver = cluster.followers(leader)[0];
     cluster.pause(receiver, Part::Disk, true);
     cluster.put("key", "value").await;
     let status = || cluster.raft(receiver).status();

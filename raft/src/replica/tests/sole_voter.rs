@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::replica::member_change::{MemberChange, MemberChanged, MemberError};
-use crate::testing::{Cluster, ClusterOptions, Part, entry, member, put};
+use crate::testing::{Cluster, ClusterOptions, Part, member};
 
 pub(super) const FIRST: NodeId = NodeId::new(1);
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -44,8 +44,7 @@ async fn a_sole_voter_needs_a_round_while_its_learner_is_ahead() {
     assert!(raft.view_alone().is_some());
 
     cluster.pause(FIRST, Part::Work, true);
-    let write = cluster.sub_batch(&[put("key", "new")]);
-    let proposal = raft.propose(entry(&raft, &write)).await.unwrap();
+    let proposal = cluster.propose(&raft, "key", "new").await;
     cluster
         .raft(learner)
         .wait_applied(next, DEADLINE)

@@ -1,91 +1,59 @@
 //! Starting, stopping and failing.
 
-use std::path::Path;
 use std::task::Poll;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_seams::{Executor, ManualClock, SeededRng, SteppedExecutor};
-use kelp_state::testing::KNOWN_FEATURES;
+use kelp_seams::SteppedExecutor;
+use kelp_state::testing::{SteppedDatabase, position};
 use kelp_state::{AppliedRecord, ClusterId, GroupId, MetaKey};
 use kelp_storage::{
-    Database, DatabaseOptions, EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber,
-    LogPosition, MemFs, Seams, WriteBatch,
+    EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber, MemFs, WriteBatch,
 };
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::*;
 use crate::base::error::{ProposeError, StartError};
 use crate::base::payload;
-use crate::base::timing::Timing;
-use crate::base::type_config::{LeaderId, LogId, LogPayload, RaftEntry, Vote};
-use crate::replica::options::{
-    APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts, raft_config,
-};
+use crate::base::type_config::{LogPayload, RaftEntry, empty_append};
+use crate::replica::options::{FixedOptions, RaftParts, raft_config};
 use crate::rpc::bus::{BusError, PeerBus, PeerClass};
 use crate::rpc::message;
-use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
-use crate::snapshot::retention::LogRetention;
-use crate::testing::{Cluster, ClusterOptions, Recorder, entry, put, stepping};
-
-struct NoPeers;
-
-impl PeerBus for NoPeers {
-    fn call(
-        &self,
-        _peer: NodeId,
-        _class: PeerClass,
-        _request: Bytes,
-        _deadline: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, BusError>> {
-        std::future::ready(Err(BusError::Unreachable("no peers".to_owned()))).boxed()
-    }
-}
-
-fn options(node: u16, cluster: u8) -> RaftOptions {
-    RaftOptions {
-        node: NodeId::new(node),
-        cluster: ClusterId::new([cluster; 16]),
-        group: GroupId::new(0),
-        timing: Timing::default(),
-        retention: LogRetention::default(),
-        changes_bytes_max: CHANGES_BYTES_MAX,
-        append_entries_max: APPEND_ENTRIES_MAX,
-        snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
-        features: KNOWN_FEATURES,
-    }
-}
+use crate::testing::{
+    Cluster, ClusterOptions, LocalNetwork, Recorder, log_id, raft_options, stepping, vote,
+};
 
 /// Parts of a replica whose jobs run only when the executor is stepped.
 fn parts_on(disk: &MemFs) -> (RaftParts, Arc<SteppedExecutor>) {
-    let clock = Arc::new(ManualClock::new());
-    let executor = Arc::new(SteppedExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>));
-    let seams = Seams {
-        vfs: Arc::new(disk.clone()),
-        clock,
-        rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::clone(&executor) as Arc<dyn Executor>,
-    };
-    let options = DatabaseOptions::for_tests();
-    let database = Database::open(Path::new("/data"), options, seams.clone()).unwrap();
+    let opened = SteppedDatabase::on(disk.clone());
     let parts = RaftParts {
-        database,
-        seams,
-        bus: Arc::new(NoPeers),
+        database: opened.database,
+        seams: opened.seams,
+        // No other node is attached to this network.
+        bus: LocalNetwork::default().bus(NodeId::new(1)),
         observer: Arc::new(Recorder::default()),
     };
-    (parts, executor)
+    (parts, opened.executor)
+}
+
+/// An empty replica of node 1 that has no peers.
+async fn start_empty() -> (Raft, Arc<SteppedExecutor>) {
+    let (parts, executor) = parts_on(&MemFs::new());
+    let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
+    (raft, executor)
 }
 
 #[tokio::test]
 async fn data_of_another_node_or_cluster_is_refused() {
     let disk = MemFs::new();
     let (parts, executor) = parts_on(&disk);
-    let raft = Raft::start(options(1, 7), parts.clone()).await.unwrap();
+    let raft = Raft::start(raft_options(1, 7), parts.clone())
+        .await
+        .unwrap();
     stepping(&executor, raft.shutdown()).await;
     for (node, cluster) in [(2, 7), (1, 8)] {
-        let error = Raft::start(options(node, cluster), parts.clone())
+        let error = Raft::start(raft_options(node, cluster), parts.clone())
             .await
             .err()
             .unwrap();
@@ -94,7 +62,7 @@ async fn data_of_another_node_or_cluster_is_refused() {
         };
         assert_eq!((node, cluster), (NodeId::new(1), ClusterId::new([7; 16])));
     }
-    let again = Raft::start(options(1, 7), parts).await.unwrap();
+    let again = Raft::start(raft_options(1, 7), parts).await.unwrap();
     stepping(&executor, again.shutdown()).await;
 }
 
@@ -103,13 +71,10 @@ async fn a_log_that_begins_after_the_state_ends_is_refused() {
     let disk = MemFs::new();
     let (parts, executor) = parts_on(&disk);
     let log = parts.database.log(LogNumber::new(0)).unwrap();
-    let through = LogPosition {
-        index: LogIndex::new(41),
-        term: EntryTerm { term: 1, leader: 1 },
-    };
+    let through = position(1, 1, 41);
     log.discard_prefix(through).unwrap();
     executor.run_until_idle();
-    let refused = Raft::start(options(1, 7), parts).await.err().unwrap();
+    let refused = Raft::start(raft_options(1, 7), parts).await.err().unwrap();
     let StartError::LogGap { needed, first } = refused else {
         panic!("{refused:?}")
     };
@@ -128,10 +93,7 @@ async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
         payload: payload::encode(&LogPayload::Blank),
     };
     log.append(vec![alone], Box::new(drop)).unwrap();
-    let installed = LogPosition {
-        index: LogIndex::new(9),
-        term: EntryTerm { term: 2, leader: 2 },
-    };
+    let installed = position(2, 2, 9);
     let applied = AppliedRecord {
         position: installed,
         time: ReplicatedTime::default(),
@@ -141,15 +103,14 @@ async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
     let state = StateReader::open(&parts.database, GroupId::new(0)).unwrap();
     state.keyspace().write(batch).unwrap();
     executor.run_until_idle();
-    let raft = Raft::start(options(1, 7), parts).await.unwrap();
+    let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
     assert_eq!((log.purged(), log.last()), (Some(installed), None));
     stepping(&executor, raft.shutdown()).await;
 }
 
 #[tokio::test]
 async fn a_replica_that_was_shut_down_answers_nothing() {
-    let (parts, executor) = parts_on(&MemFs::new());
-    let raft = Raft::start(options(1, 7), parts).await.unwrap();
+    let (raft, executor) = start_empty().await;
     assert_eq!(raft.status().role, Role::Learner);
     stepping(&executor, raft.shutdown()).await;
     assert_eq!(raft.stopped().await, StopReason::Shutdown);
@@ -166,49 +127,25 @@ async fn a_replica_that_was_shut_down_answers_nothing() {
 
 #[tokio::test]
 async fn peers_may_speak_only_for_themselves_and_about_this_group() {
-    let (parts, executor) = parts_on(&MemFs::new());
-    let raft = Raft::start(options(1, 7), parts).await.unwrap();
-    let vote = openraft::raft::VoteRequest::new(
-        Vote {
-            leader_id: LeaderId {
-                term: 9,
-                node_id: 3,
-            },
-            committed: false,
-        },
-        None,
-    );
+    let (raft, executor) = start_empty().await;
+    let vote = openraft::raft::VoteRequest::new(vote(9, 3, false), None);
     let kind = message::RaftKind::Vote;
     let own = message::encode_vote(GroupId::new(0), kind, &vote);
     let other_group = message::encode_vote(GroupId::new(4), kind, &vote);
-    let handler = raft.handler();
-    let control = PeerClass::Control;
-    assert!(handler.handle(NodeId::new(2), control, own).await.is_err());
-    assert!(
-        handler
-            .handle(NodeId::new(3), control, other_group)
-            .await
-            .is_err()
-    );
     let unknown = message::request_header(63, GroupId::new(0), 0).freeze();
-    assert!(
-        handler
-            .handle(NodeId::new(3), control, unknown)
-            .await
-            .is_err()
-    );
+    let handler = raft.handler();
+    for (from, request) in [(2, own), (3, other_group), (3, unknown)] {
+        let reply = handler.handle(NodeId::new(from), PeerClass::Control, request);
+        assert!(reply.await.is_err());
+    }
     stepping(&executor, raft.shutdown()).await;
 }
 
 #[tokio::test]
 async fn members_are_checked_before_they_are_written() {
-    let (parts, executor) = parts_on(&MemFs::new());
-    let raft = Raft::start(options(1, 7), parts).await.unwrap();
+    let (raft, executor) = start_empty().await;
     let member = |name: &str, voter| Member {
         name: name.to_owned(),
-        peer: String::new(),
-        client: String::new(),
-        http: String::new(),
         voter,
         ..Member::default()
     };
@@ -227,13 +164,13 @@ async fn members_are_checked_before_they_are_written() {
 
 #[test]
 fn timing_that_cannot_work_is_refused_and_safety_switches_are_fixed() {
-    let good = raft_config(&options(1, 7), &FixedOptions::default()).unwrap();
+    let good = raft_config(&raft_options(1, 7), &FixedOptions::default()).unwrap();
     assert_eq!(good.enable_leader_restore, Some(false));
     assert_eq!(good.enable_pre_vote, Some(true));
     assert_eq!(good.allow_log_reversion, Some(false));
     assert_eq!(good.quorum_loss_probe_interval, Some(1000));
     assert_eq!(good.max_in_snapshot_log_to_keep, u64::MAX);
-    let mut bad = options(1, 7);
+    let mut bad = raft_options(1, 7);
     bad.timing.election_min = bad.timing.heartbeat;
     let error = raft_config(&bad, &FixedOptions::default()).unwrap_err();
     assert!(matches!(error, StartError::Timing(_)));
@@ -248,8 +185,7 @@ async fn a_failed_sync_stops_the_replica_for_good() {
     let raft = cluster.raft(node).clone();
     let rule = FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(EIO));
     cluster.node(node).faults.add(rule);
-    let sub_batch = cluster.sub_batch(&[put("key", "lost")]);
-    let proposal = raft.propose(entry(&raft, &sub_batch)).await.unwrap();
+    let proposal = cluster.propose(&raft, "key", "lost").await;
     assert_eq!(proposal.await.unwrap_err(), ProposeError::Stopped);
     let reason = raft.stopped().await;
     assert!(matches!(reason, StopReason::Storage(_)), "{reason:?}");
@@ -263,23 +199,13 @@ async fn a_failed_sync_stops_the_replica_for_good() {
 
 #[tokio::test]
 async fn appends_enter_the_core_in_order_although_their_task_has_used_up_its_budget() {
-    let (parts, executor) = parts_on(&MemFs::new());
-    let raft = Raft::start(options(1, 7), parts).await.unwrap();
-    let leader = LeaderId {
-        term: 5,
-        node_id: 2,
-    };
+    let (raft, executor) = start_empty().await;
     let append = |index: u64| {
         let request = AppendEntriesRequest {
-            vote: Vote {
-                leader_id: leader,
-                committed: true,
-            },
-            prev_log_id: index
-                .checked_sub(1)
-                .map(|before| LogId::new(leader, before)),
+            vote: vote(5, 2, true),
+            prev_log_id: index.checked_sub(1).map(|before| log_id(5, 2, before)),
             entries: vec![RaftEntry {
-                log_id: LogId::new(leader, index),
+                log_id: log_id(5, 2, index),
                 payload: LogPayload::Blank,
             }],
             leader_commit: None,
@@ -328,20 +254,8 @@ impl PeerBus for Panicking {
 async fn a_read_round_panic_is_reported_and_releases_waiters() {
     let (mut parts, executor) = parts_on(&MemFs::new());
     parts.bus = Arc::new(Panicking);
-    let raft = Raft::start(options(1, 7), parts).await.unwrap();
-    let leader = LeaderId {
-        term: 5,
-        node_id: 2,
-    };
-    let request = AppendEntriesRequest {
-        vote: Vote {
-            leader_id: leader,
-            committed: true,
-        },
-        prev_log_id: None,
-        entries: Vec::new(),
-        leader_commit: None,
-    };
+    let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
+    let request = empty_append(vote(5, 2, true), None);
     let bytes = message::encode_append(GroupId::new(0), &request);
     let handler = raft.handler();
     let mut heartbeat = handler.handle(NodeId::new(2), PeerClass::Append, bytes);

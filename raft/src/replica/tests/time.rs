@@ -41,7 +41,8 @@ enum Event {
 }
 use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
 use kelp_state::internal::DATES;
-use kelp_state::{BatchNumber, Boot, Deadline, Expiry, NodeId, Operation, StampMillis, SubBatchId};
+use kelp_state::testing::id;
+use kelp_state::{Deadline, Expiry, NodeId, Operation, StampMillis};
 
 use crate::testing::{Cluster, ClusterOptions, sub_batch};
 
@@ -108,11 +109,7 @@ impl Fixture {
                 continue;
             }
             self.boots += 1;
-            let id = SubBatchId {
-                node,
-                boot: Boot::new(self.boots),
-                batch: BatchNumber::FIRST,
-            };
+            let id = id(node.get(), self.boots, 1);
             self.cluster.submit(&sub_batch(id, &notes)).await;
         }
         self.cluster.settle().await;
@@ -121,11 +118,7 @@ impl Fixture {
     /// Writes a key under a separate node id, since clock updates use the real ones.
     async fn put(&mut self, expiry: Expiry) -> Deadline {
         self.boots += 1;
-        let id = SubBatchId {
-            node: NodeId::new(99),
-            boot: Boot::new(self.boots),
-            batch: BatchNumber::FIRST,
-        };
+        let id = id(99, self.boots, 1);
         let put = Operation::Put {
             key: Bytes::from_static(b"key"),
             value: Bytes::new(),

@@ -13,26 +13,9 @@ use crate::base::type_config::{
     EntryBytes, LogPayload, MemberNode, Membership, RaftEntry, StoredMembership, TypeConfig,
 };
 use crate::rpc::message::ReadPoint;
+use crate::testing::{log_id, vote};
 
 const GROUP: GroupId = GroupId::new(7);
-
-fn leader(term: u64, node: u64) -> LeaderId {
-    LeaderId {
-        term,
-        node_id: node,
-    }
-}
-
-fn log_id(term: u64, node: u64, index: u64) -> LogId {
-    LogId::new(leader(term, node), index)
-}
-
-fn vote(term: u64, node: u64, committed: bool) -> Vote {
-    Vote {
-        leader_id: leader(term, node),
-        committed,
-    }
-}
 
 fn member(name: &str) -> MemberNode {
     MemberNode {
@@ -163,14 +146,7 @@ fn messages_of_a_snapshot_keep_their_bytes() {
     golden::check("peer_snapshot_chunk.bin", &encode_chunk(GROUP, &chunk()));
     let finish = encode_finish(GROUP, chunk().transfer);
     golden::check("peer_snapshot_finish.bin", &finish);
-    let replies: Vec<u8> = snapshot_replies()
-        .iter()
-        .map(encode_snapshot_reply)
-        .flat_map(|reply| {
-            let length = u32::try_from(reply.len()).unwrap().to_be_bytes();
-            [length.to_vec(), reply.to_vec()].concat()
-        })
-        .collect();
+    let replies = golden::join(snapshot_replies().iter().map(encode_snapshot_reply));
     golden::check("peer_snapshot_replies.bin", &replies);
 }
 
@@ -224,13 +200,7 @@ fn entries_with_a_gap_are_refused() {
     body[VOTE_BYTES] = 0;
     body.drain(VOTE_BYTES + 1..VOTE_BYTES + LOG_ID_BYTES);
     let error = decode_append(Bytes::from(body)).unwrap_err();
-    assert_eq!(
-        error,
-        CodecError::Undefined {
-            field: "log index",
-            value: 11
-        }
-    );
+    assert_eq!(error, CodecError::undefined("log index", 11_u8));
 }
 
 #[test]

@@ -19,63 +19,35 @@ fn needs() -> LogNeeds {
     }
 }
 
+/// The purge after one change of [`needs`].
+fn purge_with(change: impl FnOnce(&mut LogNeeds)) -> Option<LogIndex> {
+    let mut needs = needs();
+    change(&mut needs);
+    purge_through(needs)
+}
+
 #[test]
 fn flushed_entries_beyond_the_kept_bytes_are_purged() {
     assert_eq!(purge_through(needs()), at(59));
-    let kept_from = at(95);
-    assert_eq!(
-        purge_through(LogNeeds {
-            kept_from,
-            ..needs()
-        }),
-        at(80)
-    );
-    let purged = at(59);
-    assert_eq!(purge_through(LogNeeds { purged, ..needs() }), None);
+    assert_eq!(purge_with(|needs| needs.kept_from = at(95)), at(80));
+    assert_eq!(purge_with(|needs| needs.purged = at(59)), None);
 }
 
 #[test]
 fn nothing_is_purged_before_the_first_flush() {
-    let flushed = None;
-    assert_eq!(purge_through(LogNeeds { flushed, ..needs() }), None);
+    assert_eq!(purge_with(|needs| needs.flushed = None), None);
 }
 
 #[test]
 fn a_transfer_holds_the_log_up_to_a_limit() {
-    let held_from = at(41);
-    assert_eq!(
-        purge_through(LogNeeds {
-            held_from,
-            ..needs()
-        }),
-        at(40)
-    );
-    let held_from = at(3);
-    assert_eq!(
-        purge_through(LogNeeds {
-            held_from,
-            ..needs()
-        }),
-        at(19)
-    );
-    let held_from = at(70);
-    assert_eq!(
-        purge_through(LogNeeds {
-            held_from,
-            ..needs()
-        }),
-        at(59)
-    );
+    assert_eq!(purge_with(|needs| needs.held_from = at(41)), at(40));
+    assert_eq!(purge_with(|needs| needs.held_from = at(3)), at(19));
+    assert_eq!(purge_with(|needs| needs.held_from = at(70)), at(59));
 }
 
 #[test]
 fn a_follower_that_answers_is_sent_entries_up_to_a_limit() {
-    let through = |lacked_from: u64| {
-        purge_through(LogNeeds {
-            lacked_from: at(lacked_from),
-            ..needs()
-        })
-    };
+    let through = |from: u64| purge_with(|needs| needs.lacked_from = at(from));
     assert_eq!(through(95), at(59));
     assert_eq!(through(45), at(44));
     assert_eq!(through(3), at(39));

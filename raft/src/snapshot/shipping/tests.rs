@@ -3,7 +3,8 @@ use kelp_state::testing::keyspace;
 use openraft::SnapshotMeta;
 
 use super::*;
-use crate::base::type_config::{LeaderId, LogId, StoredMembership};
+use crate::base::type_config::StoredMembership;
+use crate::testing::log_id;
 
 /// Bytes per second.
 const RATE: u64 = 1 << 20;
@@ -18,12 +19,8 @@ fn shipping() -> (Arc<Shipping>, Arc<ManualClock>) {
 }
 
 fn meta(index: u64) -> Meta {
-    let leader = LeaderId {
-        term: 1,
-        node_id: 1,
-    };
     SnapshotMeta {
-        last_log_id: Some(LogId::new(leader, index)),
+        last_log_id: Some(log_id(1, 1, index)),
         last_membership: StoredMembership::default(),
     }
 }

@@ -24,15 +24,8 @@ use kelp_storage::Direction;
 use super::*;
 use crate::model::*;
 use crate::state::StateKey;
+use crate::testing::{entry, id, sub_batch};
 use replica::{Replica, position};
-
-fn id(node: u16, boot: u64, batch: u64) -> SubBatchId {
-    SubBatchId {
-        node: NodeId::new(node),
-        boot: Boot::new(boot),
-        batch: BatchNumber::new(batch),
-    }
-}
 
 fn put(key: &[u8], value: &[u8]) -> Command {
     let [key, value] = [key, value].map(Bytes::copy_from_slice);
@@ -44,22 +37,6 @@ fn delete(key: &[u8]) -> Command {
         key: Bytes::copy_from_slice(key),
     }
     .command(0)
-}
-
-fn sub_batch(id: SubBatchId, floor: u64, commands: &[Command]) -> SubBatch {
-    let mut builder = SubBatchBuilder::new();
-    for command in commands {
-        builder.append(command).unwrap();
-    }
-    builder.take(id, BatchNumber::new(floor))
-}
-
-fn entry(stamp: u64, sub_batches: Vec<SubBatch>) -> Bytes {
-    Entry {
-        stamp: StampMillis::new(stamp),
-        sub_batches,
-    }
-    .encode()
 }
 
 /// A membership of these voters, as the log holds it.
@@ -80,4 +57,12 @@ fn done(index: u64, position: u64) -> CommandReply {
 
 fn status(status: ReplyStatus) -> CommandReply {
     CommandReply::of(status)
+}
+
+/// The replies of a sub-batch that must have been executed.
+fn executed(outcome: SubBatchOutcome) -> Vec<CommandReply> {
+    match outcome {
+        SubBatchOutcome::Executed(replies) => replies,
+        other => panic!("expected an execution, got {other:?}"),
+    }
 }

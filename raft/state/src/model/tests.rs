@@ -7,23 +7,12 @@ mod properties;
 use bytes::Bytes;
 
 use super::*;
-
-fn id(node: u16, boot: u64, batch: u64) -> SubBatchId {
-    SubBatchId {
-        node: NodeId::new(node),
-        boot: Boot::new(boot),
-        batch: BatchNumber::new(batch),
-    }
-}
+use crate::testing::id;
 
 fn put(key: &'static [u8], value: &'static [u8]) -> Operation {
     Operation::put(Bytes::from_static(key), Bytes::from_static(value))
 }
 
 fn sub_batch(id: SubBatchId, commands: &[Command]) -> SubBatch {
-    let mut builder = SubBatchBuilder::new();
-    for command in commands {
-        builder.append(command).unwrap();
-    }
-    builder.take(id, BatchNumber::FIRST)
+    crate::testing::sub_batch(id, 1, commands)
 }

@@ -13,6 +13,17 @@ pub fn check(name: &str, bytes: &[u8]) {
     );
 }
 
+/// Prefixes each part with its length, so that a file shows the boundaries.
+pub fn join(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
+    let mut joined = Vec::new();
+    for part in parts {
+        let length = u32::try_from(part.as_ref().len()).expect("a part is small");
+        joined.extend_from_slice(&length.to_be_bytes());
+        joined.extend_from_slice(part.as_ref());
+    }
+    joined
+}
+
 /// Like `check`, and shows only the first line that differs.
 pub fn check_text(name: &str, text: &str) {
     let golden = String::from_utf8(read(name, text.as_bytes())).expect("the golden file is text");

@@ -1,18 +1,16 @@
 //! Entries with Redis requests, and a state whose flushes and disk a test controls.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_redis::Request;
-use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
-use kelp_storage::{Boot, Database, DatabaseOptions, FaultFs, Keyspace, MemFs, Seams};
+use kelp_seams::SteppedExecutor;
+use kelp_storage::{Database, DatabaseOptions, FaultFs, Keyspace, MemFs};
 use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 
 use crate::features::REDIS_FEATURES;
-use crate::model::{
-    BatchNumber, Entry, NodeId, Operation, StampMillis, SubBatchBuilder, SubBatchId,
-};
+use crate::model::Operation;
+use crate::testing::{SteppedDatabase, commands, entry, id, sub_batch};
 
 /// A line for each data command, on the keys of [`fixture`].
 pub const EXAMPLES: &str = include_str!("../../../redis/testdata/examples.txt");
@@ -49,23 +47,9 @@ pub fn fixture(count: usize) -> Vec<Operation> {
 
 /// The entry at `index` of a log in which each entry has one sub-batch.
 pub fn entry_of(index: u64, stamp: u64, operations: &[Operation]) -> Bytes {
-    let mut builder = SubBatchBuilder::new();
-    for operation in operations {
-        builder
-            .append(&operation.command(0))
-            .expect("the sub-batch has capacity");
-    }
-    let batch = BatchNumber::new(index + 1);
-    let id = SubBatchId {
-        node: NodeId::new(1),
-        boot: Boot::new(1),
-        batch,
-    };
-    Entry {
-        stamp: StampMillis::new(stamp),
-        sub_batches: vec![builder.take(id, batch)],
-    }
-    .encode()
+    let batch = index + 1;
+    let own = sub_batch(id(1, 1, batch), batch, &commands(operations));
+    entry(stamp, vec![own])
 }
 
 /// A `state` keyspace whose caches can hold all data of a test.
@@ -97,33 +81,20 @@ impl FlushedState {
     }
 
     fn open(files: MemFs) -> Self {
-        let (clock, disk) = (
-            Arc::new(ManualClock::new()),
-            Arc::new(FaultFs::over(files.clone())),
-        );
-        let executor = Arc::new(SteppedExecutor::new(clock.clone()));
-        let seams = Seams {
-            vfs: disk.clone(),
-            clock,
-            rng: Arc::new(SeededRng::new(1)),
-            executor: executor.clone(),
-        };
+        let disk = Arc::new(FaultFs::over(files.clone()));
         let options = DatabaseOptions {
             block_cache_bytes: 16 << 20,
             ..DatabaseOptions::for_tests()
         };
-        let database =
-            Database::open(Path::new("/data"), options, seams).expect("the disk is intact");
-        let keyspace = database
-            .unlogged_keyspace("state")
-            .expect("the disk is intact");
+        let opened = SteppedDatabase::open(disk.clone(), options);
+        let (keyspace, executor) = (opened.keyspace(), opened.executor);
         executor.run_until_idle();
         Self {
             keyspace,
             executor,
             disk,
             files,
-            _database: database,
+            _database: opened.database,
         }
     }
 }

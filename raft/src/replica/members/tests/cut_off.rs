@@ -7,8 +7,7 @@ use crate::testing::{attempt, put};
 async fn a_leader_that_was_cut_off_refuses_a_change_for_want_of_a_quorum() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let former = cluster.leader().await;
-    let others = cluster.live().into_iter().filter(|other| *other != former);
-    let others: Vec<NodeId> = others.collect();
+    let others = cluster.followers(former);
     cluster.network.isolate(&[former]);
     let stale = cluster.raft(former).clone();
     let before = stale.status().members_since;
@@ -36,8 +35,7 @@ async fn a_leader_that_was_cut_off_refuses_a_change_for_want_of_a_quorum() {
 async fn a_forced_removal_stops_writes_until_enough_of_the_others_are_back() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let others = cluster.live().into_iter().filter(|other| *other != leader);
-    let [dead, leaving] = others.collect::<Vec<_>>()[..] else {
+    let [dead, leaving] = cluster.followers(leader)[..] else {
         panic!("there are three");
     };
     cluster.crash(dead);

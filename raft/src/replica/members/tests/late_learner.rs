@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::rpc::bus::PeerClass;
-use crate::testing::{Verdict, put};
+use crate::testing::Verdict;
 
 /// Whether a learner whose entries arrive `delay` late votes after 4 s of steady writes.
 async fn votes_under_load(delay: Duration, write_pause: Duration) -> bool {
@@ -19,8 +19,7 @@ async fn votes_under_load(delay: Duration, write_pause: Duration) -> bool {
     cluster.join(node(2)).await;
     let until = tokio::time::Instant::now() + Duration::from_secs(4);
     while tokio::time::Instant::now() < until {
-        let sub_batch = cluster.sub_batch(&[put("key", "value")]);
-        cluster.submit(&sub_batch).await;
+        cluster.put("key", "value").await;
         if cluster.raft(node(1)).status().members[&node(2)].voter {
             return true;
         }

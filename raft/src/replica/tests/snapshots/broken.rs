@@ -46,7 +46,7 @@ fn incompressible(seed: u64) -> String {
 /// A follower that misses a bulky state.
 async fn bulky_left_behind(cluster: &mut Cluster) -> NodeId {
     let leader = cluster.leader().await;
-    let victim = follower(cluster, leader);
+    let victim = cluster.followers(leader)[0];
     let last = cluster.raft(victim).status().last_log;
     cluster.crash(victim);
     let mut number = 0;
@@ -148,10 +148,7 @@ async fn a_new_leader_takes_the_place_of_the_one_that_died_while_sending() {
     cluster.network.heal();
     let next = cluster.leader_other_than(Some(leader)).await;
     assert_ne!(next, victim, "a node without the log cannot lead");
-    eventually("an install", || {
-        (cluster.raft(victim).status().snapshots.installed > 0).then_some(())
-    })
-    .await;
+    cluster.wait_for_install(victim).await;
     cluster.restart(leader).await;
     cluster.put("after", "value").await;
     cluster.assert_agreement().await;

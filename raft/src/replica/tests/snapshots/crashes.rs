@@ -1,12 +1,12 @@
 //! Power loss on all nodes while a snapshot is received and installed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use kelp_seams::SeededRng;
+use kelp_state::testing::SteppedDatabase;
 use kelp_state::{GroupId, StateReader};
-use kelp_storage::{Database, MemFs, Seams};
+use kelp_storage::MemFs;
 
 use super::*;
 use crate::testing::entry;
@@ -30,7 +30,7 @@ enum Receiver {
 
 /// Cuts the leader off, lets it fill its log, and writes elsewhere until its next entry is gone.
 async fn overtaken(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
-    let mut keys = write(cluster, "before", 10).await;
+    let mut keys = cluster.put_many("before", VALUE, 10).await;
     let former = cluster.leader().await;
     cluster.settle().await;
     let last = cluster.raft(former).status().last_log;
@@ -87,11 +87,7 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
         Receiver::Away => cluster.restart(victim).await,
         Receiver::FormerLeader => cluster.network.heal(),
     }
-    eventually("an install", || {
-        let installed = cluster.raft(victim).status().snapshots.installed;
-        (installed > 0).then_some(())
-    })
-    .await;
+    cluster.wait_for_install(victim).await;
     if receiver == Receiver::FormerLeader {
         let covered = cluster.raft(victim).status().snapshots.snapshot;
         assert!(
@@ -108,16 +104,8 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
 
 /// The last applied entry of the flushed state on `disk`.
 fn flushed_on(disk: &MemFs) -> Option<LogIndex> {
-    let clock = Arc::new(ManualClock::new());
-    let seams = Seams {
-        vfs: Arc::new(disk.kill_clone()),
-        clock: clock.clone(),
-        rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::new(SteppedExecutor::new(clock)),
-    };
-    let options = DatabaseOptions::for_tests();
-    let database = Database::open(Path::new("/data"), options, seams).unwrap();
-    let state = StateReader::open(&database, GroupId::new(0)).unwrap();
+    let opened = SteppedDatabase::on(disk.kill_clone());
+    let state = StateReader::open(&opened.database, GroupId::new(0)).unwrap();
     state.applied().unwrap()
 }
 
@@ -140,8 +128,8 @@ async fn check(receiver: Receiver) {
             let mut cluster = Cluster::resume(minimal_retention(3), disks).await;
             cluster.skip_batches(keys.len());
             let mut keys = keys.clone();
-            keys.extend(write(&mut cluster, "after", 2).await);
-            assert_present(&cluster, &keys).await;
+            keys.extend(cluster.put_many("after", VALUE, 2).await);
+            cluster.assert_present(&keys).await;
             for node in cluster.live() {
                 cluster.crash(node);
             }

@@ -54,20 +54,17 @@ impl Cluster {
             1_000,
             vec![sub_batch(id(1, 1, batch), batch, &[command])],
         ));
-        match self
-            .replica
-            .apply(self.log.last().unwrap())
-            .outcome
-            .sub_batches
-            .remove(0)
-        {
-            SubBatchOutcome::Executed(mut replies) => replies.remove(0),
-            other => panic!("{other:?}"),
-        }
+        let mut outcome = self.replica.apply(self.log.last().unwrap()).outcome;
+        executed(outcome.sub_batches.remove(0)).remove(0)
     }
 
     fn run(&mut self, credential: Credential, command: &Command) -> ReplyStatus {
         self.reply(credential, command).status
+    }
+
+    #[track_caller]
+    fn check(&mut self, credential: Credential, command: &Command, expected: ReplyStatus) {
+        assert_eq!(self.run(credential, command), expected, "{command:?}");
     }
 
     fn change(&mut self, change: AccessChange) -> ReplyStatus {
@@ -137,12 +134,12 @@ fn rules_of_release_0_3_wait_for_its_feature_version() {
     let unscoped = set_user("app", "+@all ~* -select");
     assert_eq!(cluster.change(unscoped), ReplyStatus::Ok);
     let select = redis(&["select", "1"]);
-    assert_eq!(cluster.run(APP, &select), ReplyStatus::Ok);
+    cluster.check(APP, &select, ReplyStatus::Ok);
 
     let version = RELEASE_0_3_FEATURES;
     let raise = Operation::RaiseFeatures { version }.command(0);
     cluster.run(Credential::Anonymous, &raise);
-    assert_eq!(cluster.run(APP, &select), ReplyStatus::Forbidden);
+    cluster.check(APP, &select, ReplyStatus::Forbidden);
     assert_eq!(cluster.change(scoped()), ReplyStatus::Ok);
     let delete = Operation::Delete { key: "k".into() };
     for (command, expected) in [
@@ -189,7 +186,7 @@ fn a_command_is_checked_on_the_table_at_its_place_in_the_log() {
     for change in changes {
         let mut cluster = Cluster::with_app();
         for command in [put(b"a", b"1"), redis(&["sadd", "a2", "m"])] {
-            assert_eq!(cluster.run(APP, &command), ReplyStatus::Ok);
+            cluster.check(APP, &command, ReplyStatus::Ok);
         }
         assert_eq!(cluster.change(change.clone()), ReplyStatus::Ok);
         for command in [put(b"a", b"2"), delete(b"a"), redis(&["del", "a"])] {
@@ -199,10 +196,7 @@ fn a_command_is_checked_on_the_table_at_its_place_in_the_log() {
                 "{change:?}"
             );
         }
-        assert_eq!(
-            cluster.replica.view().get(0, b"a").unwrap().unwrap().value,
-            "1"
-        );
+        assert_eq!(cluster.replica.value(b"a").unwrap(), "1");
     }
 }
 
@@ -211,7 +205,7 @@ fn a_new_user_of_an_old_name_inherits_no_connection() {
     let mut cluster = Cluster::with_app();
     cluster.change(AccessChange::DeleteUsers(vec!["app".into()]));
     cluster.change(set_user("app", "+@all ~*"));
-    assert_eq!(cluster.run(APP, &put(b"a", b"1")), ReplyStatus::Forbidden);
+    cluster.check(APP, &put(b"a", b"1"), ReplyStatus::Forbidden);
 }
 
 #[test]
@@ -231,7 +225,7 @@ fn the_switch_refuses_clients_that_no_record_names_and_not_the_cluster_itself() 
     cluster.change(AccessChange::Enable);
     assert_eq!(allowed(&mut cluster), [false, false, false, true, true]);
     let raise = Operation::RaiseFeatures { version: 1 }.command(0);
-    assert_eq!(cluster.run(Credential::Anonymous, &raise), ReplyStatus::Ok);
+    cluster.check(Credential::Anonymous, &raise, ReplyStatus::Ok);
     cluster.change(AccessChange::Disable);
     cluster.change(revoke(1, u64::MAX));
     assert_eq!(allowed(&mut cluster), [true, false, false, false, true]);
@@ -241,15 +235,9 @@ fn the_switch_refuses_clients_that_no_record_names_and_not_the_cluster_itself() 
 fn a_change_from_an_older_table_or_against_an_invariant_is_not_made() {
     let mut cluster = Cluster::with_app();
     let outdated = access(Some(0), AccessChange::Enable);
-    assert_eq!(
-        cluster.run(Credential::Node, &outdated),
-        ReplyStatus::ConditionFalse
-    );
+    cluster.check(Credential::Node, &outdated, ReplyStatus::ConditionFalse);
     let unbound = access(None, AccessChange::Enable);
-    assert_eq!(
-        cluster.run(Credential::Node, &unbound),
-        ReplyStatus::Malformed
-    );
+    cluster.check(Credential::Node, &unbound, ReplyStatus::Malformed);
     let certificates = vec!["app".into()];
     for change in [
         set_user("admin", "+@all ~*"),
@@ -272,15 +260,9 @@ fn a_change_from_an_older_table_or_against_an_invariant_is_not_made() {
 #[test]
 fn before_the_feature_version_credentials_and_changes_are_unknown() {
     let mut cluster = Cluster::at(ACCESS_FEATURES - 1);
-    assert_eq!(
-        cluster.run(APP, &put(b"a", b"1")),
-        ReplyStatus::UnknownFlags
-    );
+    cluster.check(APP, &put(b"a", b"1"), ReplyStatus::UnknownFlags);
     let enable = access(Some(0), AccessChange::Enable);
-    assert_eq!(
-        cluster.run(Credential::Anonymous, &enable),
-        ReplyStatus::UnknownOpcode
-    );
+    cluster.check(Credential::Anonymous, &enable, ReplyStatus::UnknownOpcode);
     cluster.run(
         Credential::Anonymous,
         &redis(&["eval", "redis.call('flushall')", "0"]),
@@ -305,9 +287,9 @@ fn a_session_serves_only_its_user() {
     let first = cluster.reply(APP, &command);
     cluster.replica.restart();
     for other in [Credential::Anonymous, Credential::Node] {
-        assert_eq!(cluster.run(other, &command), ReplyStatus::SessionExpired);
+        cluster.check(other, &command, ReplyStatus::SessionExpired);
         let close = Operation::CloseSession { session }.command(0);
-        assert_eq!(cluster.run(other, &close), ReplyStatus::NotFound);
+        cluster.check(other, &close, ReplyStatus::NotFound);
     }
     // A retry learns what happened, although the right is gone.
     cluster.change(set_user("app", ""));

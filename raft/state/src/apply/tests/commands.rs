@@ -5,21 +5,6 @@ use kelp_storage::WriteBatch;
 use super::*;
 use crate::state::{Record, encode_revision_base};
 
-fn replies(replica: &mut Replica, batch: u64, commands: &[Command]) -> Vec<CommandReply> {
-    match replica.send(sub_batch(id(1, 1, batch), 0, commands)) {
-        SubBatchOutcome::Executed(replies) => replies,
-        other => panic!("expected an execution, got {other:?}"),
-    }
-}
-
-fn value(replica: &Replica, key: &[u8]) -> Option<Bytes> {
-    replica
-        .view()
-        .get(0, key)
-        .unwrap()
-        .map(|record| record.value)
-}
-
 /// Writes directly to the state, in place of a future log command.
 fn write(replica: &mut Replica, key: &StateKey, value: Bytes) {
     let mut batch = WriteBatch::new();
@@ -45,7 +30,7 @@ fn command_sees_those_before_it_in_the_same_entry() {
         status(ReplyStatus::NotFound),
         done(0, 4),
     ];
-    assert_eq!(replies(&mut replica, 1, &commands), expected);
+    assert_eq!(replica.execute(1, &commands), expected);
     let record = replica.view().get(0, b"a").unwrap().unwrap();
     assert_eq!(
         (record.revision, record.value),
@@ -67,15 +52,15 @@ fn first_announced_directory_of_a_node_is_its_own_for_ever() {
     let refused = status(ReplyStatus::Forbidden);
     let commands = [announce(7), announce(7), announce(8)];
     let expected = [done(0, 0), done(0, 1), refused.clone()];
-    assert_eq!(replies(&mut replica, 1, &commands), expected);
-    assert_eq!(replies(&mut replica, 2, &[announce(8)]), [refused]);
+    assert_eq!(replica.execute(1, &commands), expected);
+    assert_eq!(replica.execute(2, &[announce(8)]), [refused]);
     assert_eq!(known(&replica, 1), Some(DatabaseId::from_bytes([7; 16])));
     assert_eq!(known(&replica, 2), None, "each node has its own");
 
     let mut short = announce(7);
     short.body.truncate(15);
     assert_eq!(
-        replies(&mut replica, 3, &[short]),
+        replica.execute(3, &[short]),
         [status(ReplyStatus::Malformed)]
     );
 }
@@ -83,9 +68,9 @@ fn first_announced_directory_of_a_node_is_its_own_for_ever() {
 #[test]
 fn delete_of_an_absent_key_writes_nothing() {
     let mut replica = Replica::new();
-    replies(&mut replica, 1, &[put(b"a", b"1")]);
+    replica.execute(1, &[put(b"a", b"1")]);
     let before = replica.keyspace.view().sequence();
-    replies(&mut replica, 2, &[delete(b"b"), delete(b"c")]);
+    replica.execute(2, &[delete(b"b"), delete(b"c")]);
     let after = replica.keyspace.view().sequence();
     let bookkeeping = 4; // applied, result, progress, chain
     assert_eq!(after.get() - before.get(), bookkeeping);
@@ -107,9 +92,9 @@ fn empty_values_and_keys_of_any_bytes_are_kept() {
     let mut replica = Replica::new();
     let keys: [&[u8]; 5] = [b"\x00", b"\x00\x00", b"\xFF", b"\xFF\xFF", b"\x00\xFF\x01"];
     let commands: Vec<_> = keys.iter().map(|key| put(key, b"")).collect();
-    replies(&mut replica, 1, &commands);
+    replica.execute(1, &commands);
     for key in keys {
-        assert_eq!(value(&replica, key), Some(Bytes::new()), "{key:?}");
+        assert_eq!(replica.value(key), Some(Bytes::new()), "{key:?}");
     }
 }
 
@@ -118,14 +103,14 @@ fn largest_key_and_value_are_kept_and_larger_ones_refused() {
     let mut replica = Replica::new();
     let key = vec![0xFF; KEY_BYTES_MAX];
     let large = vec![1; VALUE_BYTES_MAX];
-    assert_eq!(replies(&mut replica, 1, &[put(&key, &large)]), [done(0, 0)]);
+    assert_eq!(replica.execute(1, &[put(&key, &large)]), [done(0, 0)]);
     assert_eq!(
-        value(&replica, &key).map(|value| value.len()),
+        replica.value(&key).map(|value| value.len()),
         Some(VALUE_BYTES_MAX)
     );
 
     let too_large = vec![1; VALUE_BYTES_MAX + 1];
-    let refused = replies(&mut replica, 2, &[put(b"a", &too_large)]);
+    let refused = replica.execute(2, &[put(b"a", &too_large)]);
     assert_eq!(refused, [status(ReplyStatus::ValueTooLarge)]);
     let too_long = vec![1; KEY_BYTES_MAX + 1];
     let mut long_put = put(b"a", b"");
@@ -138,8 +123,8 @@ fn largest_key_and_value_are_kept_and_larger_ones_refused() {
         status(ReplyStatus::KeyEmpty),
         status(ReplyStatus::KeyEmpty),
     ];
-    assert_eq!(replies(&mut replica, 3, &commands), expected);
-    assert_eq!(value(&replica, b"a"), None);
+    assert_eq!(replica.execute(3, &commands), expected);
+    assert_eq!(replica.value(b"a"), None);
 }
 
 #[test]
@@ -166,7 +151,7 @@ fn limits_of_the_state_replace_the_defaults() {
         status(ReplyStatus::ValueTooLarge),
         status(ReplyStatus::KeyTooLong),
     ];
-    assert_eq!(replies(&mut replica, 1, &commands), expected);
+    assert_eq!(replica.execute(1, &commands), expected);
 }
 
 #[test]
@@ -196,8 +181,8 @@ fn bad_opcodes_flags_and_bodies_are_refused_and_other_commands_run() {
         done(0, 4),
     ];
     let commands = [reserved, unknown, flagged, bad, put(b"b", b"1")];
-    assert_eq!(replies(&mut replica, 1, &commands), expected);
-    assert_eq!(value(&replica, b"a"), None);
+    assert_eq!(replica.execute(1, &commands), expected);
+    assert_eq!(replica.value(b"a"), None);
 }
 
 #[test]
@@ -246,9 +231,9 @@ fn revision_base_is_added_to_every_revision() {
         &StateKey::Meta(MetaKey::RevisionBase),
         encode_revision_base(base),
     );
-    let reply = replies(&mut replica, 1, &[put(b"a", b"1")]).remove(0);
+    let reply = replica.execute(1, &[put(b"a", b"1")]).remove(0);
     assert_eq!(reply.revision, base);
-    let reply = replies(&mut replica, 2, &[put(b"a", b"1")]).remove(0);
+    let reply = replica.execute(2, &[put(b"a", b"1")]).remove(0);
     assert_eq!(reply.revision, Revision::new((1 << 60) + (1 << 16)));
 }
 
@@ -261,13 +246,13 @@ fn a_command_of_a_newer_feature_version_is_refused_until_the_group_has_it() {
     };
     let raise = |version| Operation::RaiseFeatures { version }.command(0);
     let refused = status(ReplyStatus::UnknownOpcode);
-    assert_eq!(replies(&mut replica, 1, &[hash.command(0)]), [refused]);
+    assert_eq!(replica.execute(1, &[hash.command(0)]), [refused]);
     assert_eq!(replica.view().features().unwrap(), 1);
     assert_eq!(replica.view().hash_pass().unwrap(), None);
 
     let commands = [raise(2), hash.command(0), raise(1)];
     let expected = [done(1, 0), done(1, 1), done(1, 2)];
-    assert_eq!(replies(&mut replica, 2, &commands), expected);
+    assert_eq!(replica.execute(2, &commands), expected);
     assert_eq!(replica.view().features().unwrap(), 2, "it never goes back");
     let pass = replica.view().hash_pass().unwrap();
     assert_eq!(pass.map(|pass| pass.from), Some(Bytes::from_static(b"k")));

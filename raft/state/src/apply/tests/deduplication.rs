@@ -74,15 +74,7 @@ fn sub_batch_behind_a_gap_is_not_executed() {
     assert_eq!(kept_results(&replica), []);
     replica.send(one_put(1, 1, 1, 0));
     assert_eq!(replica.send(one_put(1, 1, 3, 0)), gap(2));
-    assert!(
-        replica
-            .view()
-            .get(0, b"key")
-            .unwrap()
-            .unwrap()
-            .value
-            .ends_with(&[1])
-    );
+    assert!(replica.value(b"key").unwrap().ends_with(&[1]));
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! The order of a node's commands when an entry runs out of work budget.
 
-use super::operations::value;
 use super::*;
 use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::reference::ReferenceModel;
@@ -86,13 +85,13 @@ fn nothing_of_a_node_overtakes_a_deferred_command_until_the_node_knows_of_it() {
         sub_batch(id(1, 1, 4), 3, &late),
     ];
     assert_eq!(pair.apply(in_flight), [".........dd", "d", "d"]);
-    assert_eq!(value(&pair.0, b"late"), None);
+    assert_eq!(pair.0.value(b"late"), None);
     let again = vec![
         sub_batch(id(1, 1, 5), 5, &appends(1, late[0].clone())),
         sub_batch(id(1, 1, 6), 5, &late),
     ];
     assert_eq!(pair.apply(again), ["..", "."]);
-    assert_eq!(value(&pair.0, b"long").unwrap().len(), LONG + 10);
+    assert_eq!(pair.0.value(b"long").unwrap().len(), LONG + 10);
 }
 
 #[test]
@@ -140,5 +139,5 @@ fn a_redis_request_without_budget_defers_commands_of_other_opcodes() {
     commands.push(put(b"late", b""));
     let outcome = replica.send(sub_batch(id(1, 1, 1), 1, &commands));
     assert_eq!(letters(&outcome), ".LLdd");
-    assert_eq!(value(&replica, b"late"), None);
+    assert_eq!(replica.value(b"late"), None);
 }

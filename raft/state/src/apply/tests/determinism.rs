@@ -82,12 +82,7 @@ fn log_of_version_1_leaves_its_golden_state() {
     for payload in log(&sub_batches) {
         golden.extend_from_slice(&replica.apply(&payload).outcome.encode());
     }
-    for (key, value) in replica.dump() {
-        for part in [key, value] {
-            golden.extend_from_slice(&u32::try_from(part.len()).unwrap().to_be_bytes());
-            golden.extend_from_slice(&part);
-        }
-    }
+    golden.extend(replica.joined());
     crate::testing::golden::check("applied_state.bin", &golden);
 }
 
@@ -140,12 +135,7 @@ fn operations_of_version_1_leave_their_golden_state() {
     let commands = operations.map(|operation| operation.command(1));
     let payload = entry(1, vec![sub_batch(id(1, 1, 1), 0, &commands)]);
     let mut golden = replica.apply(&payload).outcome.encode().to_vec();
-    for (key, value) in replica.dump() {
-        for part in [key, value] {
-            golden.extend_from_slice(&u32::try_from(part.len()).unwrap().to_be_bytes());
-            golden.extend_from_slice(&part);
-        }
-    }
+    golden.extend(replica.joined());
     crate::testing::golden::check("applied_operations.bin", &golden);
 }
 

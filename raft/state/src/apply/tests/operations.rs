@@ -10,16 +10,7 @@ pub(super) fn run(
     batch: u64,
     operations: &[Operation],
 ) -> Vec<CommandReply> {
-    let commands: Vec<_> = operations.iter().map(|it| it.clone().command(0)).collect();
-    match replica.send(sub_batch(id(1, 1, batch), 0, &commands)) {
-        SubBatchOutcome::Executed(replies) => replies,
-        other => panic!("expected an execution, got {other:?}"),
-    }
-}
-
-pub(super) fn value(replica: &Replica, key: &[u8]) -> Option<Bytes> {
-    let record = replica.view().get(0, key).unwrap();
-    record.map(|record| record.value)
+    replica.execute(batch, &crate::testing::commands(operations))
 }
 
 pub(super) fn set(key: &'static str, value: &'static str) -> Operation {
@@ -107,9 +98,9 @@ fn numbers_are_added_up_within_the_range_and_refused_beyond() {
         ]
     );
     assert_eq!(replies[1].value, "-2");
-    assert_eq!(value(&replica, b"n").unwrap(), "-2");
-    assert_eq!(value(&replica, b"max").unwrap(), "9223372036854775807");
-    assert_eq!(value(&replica, b"word").unwrap(), "1x");
+    assert_eq!(replica.value(b"n").unwrap(), "-2");
+    assert_eq!(replica.value(b"max").unwrap(), "9223372036854775807");
+    assert_eq!(replica.value(b"word").unwrap(), "1x");
 }
 
 #[test]
@@ -145,9 +136,9 @@ fn a_key_whose_deadline_has_passed_counts_as_absent() {
         conditional("y", Condition::Exists),
     ];
     let replies = run(&mut replica, 1, &operations);
-    assert_eq!(value(&replica, b"n").unwrap(), "1");
-    assert_eq!(value(&replica, b"a").unwrap(), "2");
-    assert_eq!(value(&replica, b"x").unwrap(), "new");
+    assert_eq!(replica.value(b"n").unwrap(), "1");
+    assert_eq!(replica.value(b"a").unwrap(), "2");
+    assert_eq!(replica.value(b"x").unwrap(), "new");
     assert_eq!(replies[3], status(ReplyStatus::ConditionFalse));
 }
 
@@ -163,7 +154,7 @@ fn a_batch_is_atomic_and_has_one_revision() {
     assert_eq!(replies[1], done(0, 1));
     let revision = |key: &[u8]| replica.view().get(0, key).unwrap().unwrap().revision;
     assert_eq!(revision(b"a"), revision(b"b"));
-    assert_eq!(value(&replica, b"c"), None);
+    assert_eq!(replica.value(b"c"), None);
 
     let mut broken = BatchBuilder::new();
     broken.put(b"d", b"1", Expiry::Never).unwrap();
@@ -171,7 +162,7 @@ fn a_batch_is_atomic_and_has_one_revision() {
     let broken = Operation::Batch(broken.finish().unwrap());
     let replies = run(&mut replica, 2, &[broken]);
     assert_eq!(replies, [status(ReplyStatus::KeyEmpty)]);
-    assert_eq!(value(&replica, b"d"), None);
+    assert_eq!(replica.value(b"d"), None);
 }
 
 #[test]

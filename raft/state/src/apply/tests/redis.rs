@@ -69,10 +69,7 @@ pub(super) fn sweeps() -> [Operation; 2] {
 }
 
 fn replies(mut outcome: EntryOutcome) -> Vec<CommandReply> {
-    match outcome.sub_batches.remove(0) {
-        SubBatchOutcome::Executed(replies) => replies,
-        other => panic!("expected an execution, got {other:?}"),
-    }
+    executed(outcome.sub_batches.remove(0))
 }
 
 fn ask(replica: &Replica, line: &str) -> Bytes {

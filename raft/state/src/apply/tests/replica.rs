@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use kelp_storage::{EntryTerm, Keyspace};
+use kelp_storage::Keyspace;
 
 use super::*;
 use crate::changes::Change;
@@ -11,10 +11,7 @@ use crate::testing::keyspace;
 
 /// A position of term 1.
 pub(super) fn position(index: u64) -> LogPosition {
-    LogPosition {
-        index: LogIndex::new(index),
-        term: EntryTerm { term: 1, leader: 2 },
-    }
+    crate::testing::position(1, 2, index)
 }
 
 /// An entry's outcome, and the state after each of its sub-batches.
@@ -79,6 +76,22 @@ impl Replica {
             .outcome
             .sub_batches
             .remove(0)
+    }
+
+    /// Executes `commands` as the sub-batch `batch` of node 1.
+    pub(super) fn execute(&mut self, batch: u64, commands: &[Command]) -> Vec<CommandReply> {
+        executed(self.send(sub_batch(id(1, 1, batch), 0, commands)))
+    }
+
+    /// The plain value of a key in database 0.
+    pub(super) fn value(&self, key: &[u8]) -> Option<Bytes> {
+        let record = self.view().get(0, key).unwrap();
+        record.map(|record| record.value)
+    }
+
+    /// Every key and value, for a golden file.
+    pub(super) fn joined(&self) -> Vec<u8> {
+        crate::testing::golden::join(self.dump().into_iter().flat_map(<[Bytes; 2]>::from))
     }
 
     /// Reloads the applier from the keyspace.

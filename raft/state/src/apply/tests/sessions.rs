@@ -13,15 +13,8 @@ fn identified(operation: &Operation, session: SessionId, sequence: u64, floor: u
     }
 }
 
-fn run(replica: &mut Replica, batch: u64, commands: &[Command]) -> Vec<CommandReply> {
-    match replica.send(sub_batch(id(1, 1, batch), 0, commands)) {
-        SubBatchOutcome::Executed(replies) => replies,
-        other => panic!("expected an execution, got {other:?}"),
-    }
-}
-
 fn open(replica: &mut Replica, batch: u64) -> SessionId {
-    let replies = run(replica, batch, &[Operation::OpenSession.command(0)]);
+    let replies = replica.execute(batch, &[Operation::OpenSession.command(0)]);
     SessionId::new(replies[0].revision.get())
 }
 
@@ -46,40 +39,36 @@ fn kept(replica: &Replica) -> usize {
 #[test]
 fn copies_of_a_command_are_executed_once_also_after_a_restart() {
     let mut replica = Replica::new();
-    run(&mut replica, 1, &[]);
+    replica.execute(1, &[]);
     let session = open(&mut replica, 2);
     let command = identified(&append(b"x"), session, 1, 1);
-    let first = run(&mut replica, 3, &[command.clone(), command.clone()]);
+    let first = replica.execute(3, &[command.clone(), command.clone()]);
     assert_eq!(first[0], first[1]);
     assert_eq!(first[0].value, "1");
     replica.restart();
-    assert_eq!(run(&mut replica, 4, &[command])[0], first[0]);
+    assert_eq!(replica.execute(4, &[command])[0], first[0]);
 }
 
 #[test]
 fn replies_are_kept_until_the_client_has_them() {
     let mut replica = Replica::new();
-    run(&mut replica, 1, &[]);
+    replica.execute(1, &[]);
     let session = open(&mut replica, 2);
     for sequence in 1..=10 {
         let command = identified(&append(b"x"), session, sequence, 1);
-        run(&mut replica, 2 + sequence, &[command]);
+        replica.execute(2 + sequence, &[command]);
     }
     assert_eq!(kept(&replica), 1 + 10);
     let command = identified(&append(b"x"), session, 11, 10);
-    run(&mut replica, 13, &[command]);
+    replica.execute(13, &[command]);
     assert_eq!(kept(&replica), 1 + 2);
     let late = identified(&append(b"x"), session, 9, 9);
-    let replies = run(&mut replica, 14, &[late]);
+    let replies = replica.execute(14, &[late]);
     assert_eq!(replies, [status(ReplyStatus::ExecutedForgotten)]);
     let close = Operation::CloseSession { session };
-    run(&mut replica, 15, &[close.command(0)]);
+    replica.execute(15, &[close.command(0)]);
     assert_eq!(kept(&replica), 0);
-    let replies = run(
-        &mut replica,
-        16,
-        &[identified(&append(b"x"), session, 12, 12)],
-    );
+    let replies = replica.execute(16, &[identified(&append(b"x"), session, 12, 12)]);
     assert_eq!(replies, [status(ReplyStatus::SessionExpired)]);
 }
 
@@ -87,8 +76,7 @@ fn replies_are_kept_until_the_client_has_them() {
 fn long_answers_are_kept_within_limits_and_the_others_as_done() {
     let mut replica = Replica::new();
     let value = vec![1; SESSION_REPLY_BYTES_MAX];
-    run(
-        &mut replica,
+    replica.execute(
         1,
         &[
             put(b"long", &value),
@@ -97,7 +85,7 @@ fn long_answers_are_kept_within_limits_and_the_others_as_done() {
     );
     let session = open(&mut replica, 2);
     let longer = identified(&get(b"longer"), session, 1, 1);
-    let replies = run(&mut replica, 3, &[longer.clone(), longer]);
+    let replies = replica.execute(3, &[longer.clone(), longer]);
     assert_eq!(replies[0].value.len(), SESSION_REPLY_BYTES_MAX + 1);
     assert_eq!(replies[1].status, ReplyStatus::ExecutedForgotten);
 
@@ -105,8 +93,8 @@ fn long_answers_are_kept_within_limits_and_the_others_as_done() {
     let gets: Vec<_> = (2..=fit + 2)
         .map(|sequence| identified(&get(b"long"), session, sequence, 2))
         .collect();
-    run(&mut replica, 4, &gets);
-    let again = run(&mut replica, 5, &gets);
+    replica.execute(4, &gets);
+    let again = replica.execute(5, &gets);
     let statuses: Vec<_> = again.iter().map(|reply| reply.status).collect();
     let (last, before) = statuses.split_last().unwrap();
     assert_eq!(*last, ReplyStatus::ExecutedForgotten);
@@ -114,31 +102,31 @@ fn long_answers_are_kept_within_limits_and_the_others_as_done() {
 
     // Acknowledged replies free the budget.
     let next = identified(&get(b"long"), session, fit + 3, fit + 3);
-    let replies = run(&mut replica, 6, &[next.clone(), next]);
+    let replies = replica.execute(6, &[next.clone(), next]);
     assert_eq!(replies[0], replies[1]);
 }
 
 #[test]
 fn the_least_recently_used_session_is_evicted() {
     let mut replica = Replica::new();
-    run(&mut replica, 1, &[]);
+    replica.execute(1, &[]);
     let [oldest, used] = [2, 3].map(|batch| open(&mut replica, batch));
     let more = vec![Operation::OpenSession.command(0); SESSIONS_MAX / 2 - 1];
-    run(&mut replica, 4, &more);
+    replica.execute(4, &more);
     let touch = |sequence| identified(&append(b"x"), used, sequence, sequence);
-    run(&mut replica, 5, &[touch(1)]);
-    run(&mut replica, 6, &more);
-    assert_eq!(run(&mut replica, 7, &[touch(2)])[0].status, ReplyStatus::Ok);
-    let replies = run(&mut replica, 8, &[identified(&append(b"x"), oldest, 1, 1)]);
+    replica.execute(5, &[touch(1)]);
+    replica.execute(6, &more);
+    assert_eq!(replica.execute(7, &[touch(2)])[0].status, ReplyStatus::Ok);
+    let replies = replica.execute(8, &[identified(&append(b"x"), oldest, 1, 1)]);
     assert_eq!(replies[0].status, ReplyStatus::Ok, "all of them just fit");
     let one_more = Operation::OpenSession.command(0);
-    run(&mut replica, 9, &[one_more]);
+    replica.execute(9, &[one_more]);
     assert_eq!(kept(&replica), SESSIONS_MAX + 2);
     replica.restart();
     for (batch, session) in [(10, oldest), (11, used)] {
         let command = identified(&append(b"x"), session, 3, 3);
         assert_eq!(
-            run(&mut replica, batch, &[command])[0].status,
+            replica.execute(batch, &[command])[0].status,
             ReplyStatus::Ok
         );
     }

@@ -1,6 +1,6 @@
 //! Edge cases of transactions. General behaviour is tested in `against_model`.
 
-use super::operations::{run, set, value};
+use super::operations::{run, set};
 use super::*;
 use crate::state::ScanRange;
 
@@ -48,7 +48,7 @@ fn a_range_over_the_limit_rolls_the_transaction_back() {
     let after = set("after", "");
     let replies = run(&mut replica, 2, &[everything, after]);
     assert_eq!(replies[0], status(ReplyStatus::TransactionTooLarge));
-    assert_eq!(value(&replica, b"new"), None);
+    assert_eq!(replica.value(b"new"), None);
     assert_eq!(count(&replica), puts.len() + 1);
 
     let all_but_two = transaction(&[], &[range(b"\x00\x00\x00\x01", b"after")], &[]);
@@ -73,7 +73,7 @@ fn replies_over_the_limit_roll_the_transaction_back() {
     assert_eq!(replies[0].status, ReplyStatus::Ok);
     assert!(replies[0].value.len() > VALUE_BYTES_MAX);
     assert_eq!(replies[1], status(ReplyStatus::TransactionTooLarge));
-    assert!(value(&replica, b"large").is_some());
+    assert!(replica.value(b"large").is_some());
 }
 
 #[test]

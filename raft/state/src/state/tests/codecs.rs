@@ -1,21 +1,17 @@
 //! The bytes of keys and records, and the inputs that they refuse.
 
 use kelp_seams::MachineBoot;
-use kelp_storage::{EntryTerm, LogPosition};
+use kelp_storage::LogPosition;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::testing::golden;
+use crate::testing::golden::{self, join};
 
 fn sample_keys() -> Vec<StateKey> {
     let key = Bytes::from_static(b"\x00user\xFF");
     let session = SessionId::new(65_537);
-    let id = SubBatchId {
-        node: NodeId::new(2),
-        boot: Boot::new(3),
-        batch: BatchNumber::new(4),
-    };
+    let id = crate::testing::id(2, 3, 4);
     vec![
         StateKey::Meta(MetaKey::Applied),
         StateKey::Meta(MetaKey::FeatureVersion),
@@ -46,20 +42,7 @@ fn sample_keys() -> Vec<StateKey> {
 }
 
 fn sample_position() -> LogPosition {
-    LogPosition {
-        index: LogIndex::new(7),
-        term: EntryTerm { term: 3, leader: 2 },
-    }
-}
-
-/// Prefixes each part with its length, so that the file shows the boundaries.
-fn join(parts: impl IntoIterator<Item = Bytes>) -> Vec<u8> {
-    let mut joined = Vec::new();
-    for part in parts {
-        joined.extend_from_slice(&u32::try_from(part.len()).unwrap().to_be_bytes());
-        joined.extend_from_slice(&part);
-    }
-    joined
+    crate::testing::position(3, 2, 7)
 }
 
 #[test]

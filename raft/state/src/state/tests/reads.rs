@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use kelp_storage::{EntryTerm, Keyspace, LogPosition};
+use kelp_storage::Keyspace;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
@@ -56,10 +56,7 @@ fn keys_of(view: &StateView, range: ScanRange) -> Vec<Bytes> {
 }
 
 fn set_clock(keyspace: &Keyspace, clock: u64) {
-    let position = LogPosition {
-        index: LogIndex::new(1),
-        term: EntryTerm { term: 1, leader: 1 },
-    };
+    let position = crate::testing::position(1, 1, 1);
     let applied = AppliedRecord {
         position,
         time: ReplicatedTime {

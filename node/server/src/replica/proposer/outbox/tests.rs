@@ -18,8 +18,18 @@ fn at(millis: u64) -> Monotonic {
 }
 
 fn push(outbox: &mut TestOutbox, order: &mut ConnectionOrder, name: &'static str) {
+    push_until(outbox, order, name, 1_000);
+}
+
+/// Pushes a write whose deadline is at `millis`.
+fn push_until(
+    outbox: &mut TestOutbox,
+    order: &mut ConnectionOrder,
+    name: &'static str,
+    millis: u64,
+) {
     outbox
-        .push(order, true, at(1_000), name, |buffer| {
+        .push(order, true, at(millis), name, |buffer| {
             buffer.put_slice(name.as_bytes());
         })
         .expect("it fits");
@@ -37,14 +47,24 @@ fn executed(count: u64) -> SubBatchOutcome {
     SubBatchOutcome::Executed((0..count).map(reply).collect())
 }
 
+/// Reports that the entry at `index` has executed the `count` commands of `attempt`.
+fn answer(
+    outbox: &mut TestOutbox,
+    attempt: &Attempt,
+    count: u64,
+    index: u64,
+) -> Outcomes<&'static str> {
+    let outcomes = outbox.answered(attempt, executed(count), LogIndex::new(index));
+    outcomes.expect("not fenced")
+}
+
 fn names(outcomes: &Outcomes<&'static str>) -> Vec<&'static str> {
     outcomes.iter().map(|(name, _)| *name).collect()
 }
 
 #[test]
 fn a_write_that_makes_a_sub_batch_too_long_for_a_leader_starts_another() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "a");
     let long = outbox.push(&mut order, false, at(1_000), "long", |buffer| {
         buffer.put_bytes(b'l', COMMAND_BYTES_MAX);
@@ -82,8 +102,7 @@ fn a_pop_has_a_deadline_only_until_it_is_sent() {
 
 #[test]
 fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     let operation = OperationRef::Delete { key: b"k" };
     let encode = |count: usize| {
         move |buffer: &mut BytesMut| {
@@ -127,8 +146,7 @@ fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
 
 #[test]
 fn commands_queued_together_share_a_sub_batch() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "a");
     push(&mut outbox, &mut order, "b");
 
@@ -138,9 +156,7 @@ fn commands_queued_together_share_a_sub_batch() {
     assert_eq!(&attempt.sub_batch.commands[..], b"ab");
     assert!(outbox.next_to_send().is_none());
 
-    let outcomes = outbox
-        .answered(&attempt, executed(2), LogIndex::new(9))
-        .expect("not fenced");
+    let outcomes = answer(&mut outbox, &attempt, 2, 9);
     assert_eq!(names(&outcomes), ["a", "b"]);
     assert_eq!(
         outcomes[1].1,
@@ -154,8 +170,7 @@ fn commands_queued_together_share_a_sub_batch() {
 
 #[test]
 fn the_open_sub_batch_collects_while_enough_are_in_flight() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     let mut attempts = Vec::new();
     for _ in 0..OutboxLimits::default().sent_before_collecting {
         push(&mut outbox, &mut order, "a");
@@ -175,8 +190,7 @@ fn the_open_sub_batch_collects_while_enough_are_in_flight() {
 
 #[test]
 fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "a");
     let first = outbox.next_to_send().expect("waits");
     push(&mut outbox, &mut order, "b");
@@ -190,9 +204,7 @@ fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
         .collect();
     assert_eq!(again, [first.sub_batch.clone(), second.sub_batch]);
 
-    let outcomes = outbox
-        .answered(&first, executed(1), LogIndex::new(4))
-        .expect("not fenced");
+    let outcomes = answer(&mut outbox, &first, 1, 4);
     assert_eq!(
         names(&outcomes),
         ["a"],
@@ -202,8 +214,7 @@ fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
 
 #[test]
 fn a_gap_sends_again_from_the_oldest_unanswered() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "a");
     let _lost = outbox.next_to_send().expect("waits");
     push(&mut outbox, &mut order, "b");
@@ -226,8 +237,7 @@ fn a_gap_sends_again_from_the_oldest_unanswered() {
 
 #[test]
 fn only_what_was_refused_and_what_lies_behind_it_is_sent_again() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     let mut attempts = Vec::new();
     for name in ["a", "b", "c"] {
         push(&mut outbox, &mut order, name);
@@ -270,8 +280,7 @@ fn a_write_is_settled_by_the_applier_of_its_node() {
 
 #[test]
 fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     let mut write = |outbox: &mut TestOutbox, name, deadline| {
         let encode = |buffer: &mut BytesMut| buffer.put_bytes(u8::MAX, 20 << 10);
         let pushed = outbox.push(&mut order, false, at(deadline), name, encode);
@@ -298,8 +307,7 @@ fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
 
 #[test]
 fn a_deadline_after_sending_is_unknown_and_the_sub_batch_stays() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "a");
     let attempt = outbox.next_to_send().expect("waits");
     assert!(attempt.permit.claim());
@@ -307,25 +315,15 @@ fn a_deadline_after_sending_is_unknown_and_the_sub_batch_stays() {
     assert_eq!(outbox.expire(at(1_001)), [("a", WriteOutcome::Unknown)]);
     assert!(outbox.expire(at(1_002)).is_empty());
     assert!(!outbox.is_empty());
-    assert!(
-        outbox
-            .answered(&attempt, executed(1), LogIndex::new(1))
-            .expect("not fenced")
-            .is_empty()
-    );
+    assert!(answer(&mut outbox, &attempt, 1, 1).is_empty());
     assert!(outbox.is_empty());
 }
 
 #[test]
 fn a_deadline_before_sending_removes_the_command() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "late");
-    outbox
-        .push(&mut order, true, at(9_000), "b", |buffer| {
-            buffer.put_slice(b"b");
-        })
-        .expect("it fits");
+    push_until(&mut outbox, &mut order, "b", 9_000);
 
     let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     assert_eq!(outbox.expire(at(1_000)), [("late", refused)]);
@@ -341,14 +339,9 @@ fn a_deadline_before_sending_removes_the_command() {
 
 #[test]
 fn a_deadline_in_a_refused_attempt_removes_the_command() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "late");
-    outbox
-        .push(&mut order, true, at(9_000), "b", |buffer| {
-            buffer.put_slice(b"b");
-        })
-        .expect("it fits");
+    push_until(&mut outbox, &mut order, "b", 9_000);
     let refused = outbox.next_to_send().expect("waits");
     outbox.attempt_failed(&refused, AttemptFailure::NotExecuted);
 
@@ -361,18 +354,13 @@ fn a_deadline_in_a_refused_attempt_removes_the_command() {
 
 #[test]
 fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "sent");
     let sent = outbox.next_to_send().expect("waits");
     assert!(sent.permit.claim());
     push(&mut outbox, &mut order, "late");
     let waiting = outbox.next_to_send().expect("waits");
-    outbox
-        .push(&mut order, true, at(9_000), "b", |buffer| {
-            buffer.put_slice(b"b");
-        })
-        .expect("it fits");
+    push_until(&mut outbox, &mut order, "b", 9_000);
     let behind = outbox.next_to_send().expect("waits");
 
     let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
@@ -395,8 +383,7 @@ fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
 
 #[test]
 fn a_queued_attempt_is_refused_without_a_leader() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "waiting");
     let waiting = outbox.next_to_send().expect("waits");
 
@@ -410,8 +397,7 @@ fn a_queued_attempt_is_refused_without_a_leader() {
 
 #[test]
 fn without_a_leader_only_unsent_writes_are_refused() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "sent");
     let sent = outbox.next_to_send().expect("waits");
     assert!(sent.permit.claim());
@@ -499,9 +485,7 @@ fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
         "w1 has had no answer for a whole interval"
     );
 
-    outbox
-        .answered(&attempt, executed(1), LogIndex::new(1))
-        .expect("not fenced");
+    answer(&mut outbox, &attempt, 1, 1);
     outbox.expire(at(60));
     assert!(rides(&mut outbox));
 }
@@ -532,8 +516,7 @@ fn a_write_that_no_piggybacked_read_can_see_joins_the_sub_batch() {
 
 #[test]
 fn piggybacked_reads_that_a_snapshot_skipped_are_returned() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "w1");
     outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     push(&mut outbox, &mut order, "w2");
@@ -561,9 +544,7 @@ fn a_full_window_refuses_and_opens_again() {
     );
 
     let attempt = outbox.next_to_send().expect("waits");
-    outbox
-        .answered(&attempt, executed(1), LogIndex::new(1))
-        .expect("not fenced");
+    answer(&mut outbox, &attempt, 1, 1);
     push(&mut outbox, &mut order, "c");
 }
 
@@ -594,8 +575,7 @@ fn a_sub_batch_answered_without_results_was_executed() {
 
 #[test]
 fn numbers_taken_back_are_forgotten_by_their_connection() {
-    let mut outbox = outbox();
-    let mut order = ConnectionOrder::default();
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "w1");
     outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     push(&mut outbox, &mut order, "w2");

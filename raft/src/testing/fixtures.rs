@@ -1,0 +1,36 @@
+//! Options, votes and log ids for tests.
+
+use kelp_state::testing::KNOWN_FEATURES;
+use kelp_state::{ClusterId, GroupId, NodeId};
+
+use crate::base::timing::Timing;
+use crate::base::type_config::{LeaderId, LogId, Vote};
+use crate::replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions};
+use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
+use crate::snapshot::retention::LogRetention;
+
+pub(crate) fn raft_options(node: u16, cluster: u8) -> RaftOptions {
+    RaftOptions {
+        node: NodeId::new(node),
+        cluster: ClusterId::new([cluster; 16]),
+        group: GroupId::new(0),
+        timing: Timing::default(),
+        retention: LogRetention::default(),
+        changes_bytes_max: CHANGES_BYTES_MAX,
+        append_entries_max: APPEND_ENTRIES_MAX,
+        snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
+        features: KNOWN_FEATURES,
+    }
+}
+
+pub(crate) fn vote(term: u64, node_id: u64, committed: bool) -> Vote {
+    let leader_id = LeaderId { term, node_id };
+    Vote {
+        leader_id,
+        committed,
+    }
+}
+
+pub(crate) fn log_id(term: u64, node_id: u64, index: u64) -> LogId {
+    LogId::new(LeaderId { term, node_id }, index)
+}
