@@ -83,6 +83,10 @@ pub enum Property {
     GrowsToByteOffset,
     /// Argument 2 is an offset in bits, up to which a string grows.
     GrowsToBitOffset,
+    /// A write that keeps what it reads, for its reply or to write it again.
+    CollectsReads,
+    /// A read that can pass many large values without keeping them.
+    PassesValues,
     /// It only reads here, but writes in Redis. So CLIENT PAUSE WRITE delays it.
     WritesInRedis,
     /// It is a use of its keys for eviction, even after CLIENT NO-TOUCH.

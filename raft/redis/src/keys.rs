@@ -17,10 +17,10 @@ use crate::{Class, Context, Reply, Result, Value};
 
 commands! {
     Generic:
-    "copy" -3 [Write DenyOom; DatabaseOption] Range(1, 2, 1): Read Write, Log => transfer::transfer, "6.2.0"
+    "copy" -3 [Write DenyOom; DatabaseOption CollectsReads] Range(1, 2, 1): Read Write, Log => transfer::transfer, "6.2.0"
         "Copies a value to another key.";
     "del" -2 [Write; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
-    "exists" -2 [ReadOnly Fast; NeverTouches] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
+    "exists" -2 [ReadOnly Fast; NeverTouches PassesValues] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
     "expire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Seconds))) => expiry::expire, "1.0.0"
         "Sets a TTL in seconds.";
     "expireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixSeconds))) => expiry::expire, "1.2.0"
@@ -29,9 +29,9 @@ commands! {
         "Returns the deadline in Unix seconds.";
     "kelp.reclaim" -2 [Write Internal] NoKey, Log => staging::reclaim, "7.2.0" "Deletes rows that no record names.";
     "kelp.stage" -3 [Write DenyOom Internal] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
-    "keys" 2 [ReadOnly Dangerous] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"
+    "keys" 2 [ReadOnly Dangerous; PassesValues] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"
         "Lists the keys that match a pattern.";
-    "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => transfer::transfer, "1.0.0" "Takes a key to another database.";
+    "move" 3 [Write; DatabaseAfterKey CollectsReads] OneKey: ReadWrite, Log => transfer::transfer, "1.0.0" "Takes a key to another database.";
     "object" -2 [] NoKey, Container, "2.2.3" "Describes a value.";
     "object|encoding" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::encoding, "2.2.3"
         "Returns the encoding that Redis would use.";
@@ -51,14 +51,14 @@ commands! {
     "pexpiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "7.0.0"
         "Returns the deadline in Unix milliseconds.";
     "pttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "2.6.0" "Returns the TTL in milliseconds.";
-    "randomkey" 1 [ReadOnly] NoKey, View => listing::randomkey, "1.0.0" "Returns a random key.";
-    "rename" 3 [Write] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
+    "randomkey" 1 [ReadOnly; PassesValues] NoKey, View => listing::randomkey, "1.0.0" "Returns a random key.";
+    "rename" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
         "Renames a key, replacing the destination.";
-    "renamenx" 3 [Write] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
+    "renamenx" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
         "Renames a key if the destination is absent.";
-    "scan" -2 [ReadOnly] NoKey, Direct(DirectCommand::Scan) => listing::scan, "2.8.0"
+    "scan" -2 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::Scan) => listing::scan, "2.8.0"
         "Returns a page of keys and the next cursor.";
-    "touch" -2 [ReadOnly Fast; AlwaysTouches] Range(1, -1, 1): Read, View => exists, "3.2.1"
+    "touch" -2 [ReadOnly Fast; AlwaysTouches PassesValues] Range(1, -1, 1): Read, View => exists, "3.2.1"
         "Counts keys and marks them as used.";
     "ttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "1.0.0" "Returns the TTL in seconds.";
     "type" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => kind, "1.0.0" "Returns the type of a key.";

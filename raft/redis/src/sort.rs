@@ -19,7 +19,7 @@ const COMPARED_BYTES_PER_WORK: usize = 16;
 
 commands! {
     Generic:
-    "sort" -2 [Write DenyOom Dangerous; ReadsByPattern] Found(key_positions): Read Write, LogIfStoring => sort, "1.0.0"
+    "sort" -2 [Write DenyOom Dangerous; ReadsByPattern CollectsReads] Found(key_positions): Read Write, LogIfStoring => sort, "1.0.0"
         "Returns or stores the elements of a collection in order.";
     "sort_ro" -2 [ReadOnly Dangerous; ReadsByPattern] OneKey: Read, View => sort, "7.0.0" "SORT without STORE.";
 }

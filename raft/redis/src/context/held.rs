@@ -5,66 +5,21 @@
 
 use std::cell::Cell;
 
+use crate::command::Property;
 use crate::table::{Flag, Spec};
 use crate::{Error, Event, Result};
 
 /// The limit of apply for the rows, messages and reply of a request, and for what one of its commands
-/// collects. That is seven times the largest request, and fits a node with 512 MiB twice.
-pub const HELD_BYTES_MAX: usize = 64 << 20;
-
-/// The writes that collect what they read, for their reply or to write it again.
-const COLLECTING_WRITES: &[&str] = &[
-    "blmpop",
-    "bzmpop",
-    "copy",
-    "georadius",
-    "georadiusbymember",
-    "geosearchstore",
-    "hgetdel",
-    "hgetex",
-    "linsert",
-    "lmpop",
-    "lpop",
-    "move",
-    "rename",
-    "renamenx",
-    "rpop",
-    "sdiffstore",
-    "sinterstore",
-    "sort",
-    "spop",
-    "sunionstore",
-    "swapdb",
-    "xautoclaim",
-    "xclaim",
-    "xreadgroup",
-    "zdiffstore",
-    "zinterstore",
-    "zmpop",
-    "zpopmax",
-    "zpopmin",
-    "zrangestore",
-    "zunionstore",
-];
-
-/// The reads that can pass many large values without collecting them.
-const PASSING_READS: &[&str] = &[
-    "dbsize",
-    "exists",
-    "keys",
-    "lpos",
-    "randomkey",
-    "scan",
-    "touch",
-];
+/// collects. It is what release 0.2.0 allows a request to write, and to return.
+pub const HELD_BYTES_MAX: usize = 128 << 20;
 
 /// What one request holds besides its pending writes.
 pub(super) struct Held {
     pub(super) bytes_max: usize,
     /// Messages, and the replies of the commands that have ended.
     result_bytes: usize,
-    /// The newest command, and whether it is a write.
-    command: Option<(&'static str, bool)>,
+    /// Whether the newest command keeps what it reads.
+    is_collecting: bool,
     /// What that command has read.
     read_bytes: Cell<usize>,
     is_exceeded: Cell<bool>,
@@ -75,14 +30,18 @@ impl Held {
         Self {
             bytes_max: usize::MAX,
             result_bytes: 0,
-            command: None,
+            is_collecting: false,
             read_bytes: Cell::new(0),
             is_exceeded: Cell::new(false),
         }
     }
 
     pub(super) fn start_command(&mut self, spec: &Spec) {
-        self.command = Some((spec.name, spec.has(Flag::Write)));
+        self.is_collecting = if spec.has(Flag::Write) {
+            spec.command().is(Property::CollectsReads)
+        } else {
+            !spec.command().is(Property::PassesValues)
+        };
         self.read_bytes.set(0);
     }
 
@@ -93,7 +52,7 @@ impl Held {
     /// Counts a read of the running command.
     pub(super) fn add_read(&self, bytes: usize) -> Result<()> {
         self.read_bytes.update(|sum| sum + bytes);
-        self.fail_if(self.read_bytes.get() > self.bytes_max && self.is_collecting())
+        self.fail_if(self.read_bytes.get() > self.bytes_max && self.is_collecting)
     }
 
     pub(super) fn add_reply(&mut self, bytes: usize) {
@@ -114,14 +73,6 @@ impl Held {
         self.is_exceeded.get()
     }
 
-    fn is_collecting(&self) -> bool {
-        match self.command {
-            Some((name, true)) => COLLECTING_WRITES.contains(&name),
-            Some((name, false)) => !PASSING_READS.contains(&name),
-            None => false,
-        }
-    }
-
     fn fail_if(&self, is_over: bool) -> Result<()> {
         if is_over {
             self.is_exceeded.set(true);
@@ -138,7 +89,7 @@ mod tests {
 
     use super::*;
     use crate::testing::{Server, split};
-    use crate::{Outcome, Reply, Request, table};
+    use crate::{Outcome, Reply, Request};
 
     /// Eight values, and a little for their keys.
     const BYTES_MAX: usize = 8 * VALUE_BYTES + 1_000;
@@ -234,15 +185,5 @@ mod tests {
         let outcome = transaction(&mut server, &each(2, "getrange s# 0 1"));
         assert_eq!(outcome.reply, Reply::bulks(["xx", "xx"].map(Bytes::from)));
         assert!(server.store.rows.values().all(Bytes::is_unique));
-    }
-
-    #[test]
-    fn the_lists_name_writes_and_reads_of_the_table() {
-        for (names, is_write) in [(COLLECTING_WRITES, true), (PASSING_READS, false)] {
-            for name in names {
-                let spec = table::find(name.as_bytes()).expect(name);
-                assert_eq!(spec.has(Flag::Write), is_write, "{name}");
-            }
-        }
     }
 }

@@ -27,8 +27,8 @@ commands! {
     "hexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the deadlines of fields in Unix seconds.";
     "hget" 3 [ReadOnly Fast] OneKey: Read, View => hget, "2.0.0" "Reads one field.";
     "hgetall" 2 [ReadOnly] OneKey: Read, View => hgetall, "2.0.0" "Lists the fields of a hash with their values.";
-    "hgetdel" -5 [Write Fast] OneKey: ReadWrite, Log => ttl::hgetdel, "8.0.0" "Reads fields and removes them.";
-    "hgetex" -5 [Write Fast] OneKey: ReadWrite, Log => ttl::hgetex, "8.0.0" "Reads fields and changes their deadlines.";
+    "hgetdel" -5 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => ttl::hgetdel, "8.0.0" "Reads fields and removes them.";
+    "hgetex" -5 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => ttl::hgetex, "8.0.0" "Reads fields and changes their deadlines.";
     "hincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => hincrby, "2.0.0" "Adds an integer to a field.";
     "hincrbyfloat" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => hincrbyfloat, "2.6.0"
         "Adds a floating-point number to a field.";

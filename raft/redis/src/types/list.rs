@@ -21,7 +21,7 @@ commands! {
     List:
     "blmove" 6 [Write DenyOom Blocking] Range(1, 2, 1): ReadWrite Write, Blocking(Pop::Move) => pop::blmove, "6.2.0"
         "Like LMOVE, but waits for an element.";
-    "blmpop" -5 [Write Blocking] Counted(2): ReadWrite, Blocking(Pop::ListEnd) => pop::blmpop, "7.0.0"
+    "blmpop" -5 [Write Blocking; CollectsReads] Counted(2): ReadWrite, Blocking(Pop::ListEnd) => pop::blmpop, "7.0.0"
         "Like LMPOP, but waits for an element.";
     "blpop" -3 [Write Blocking] Range(1, -2, 1): ReadWrite, Blocking(Pop::ListHead) => pop::blocking, "2.0.0"
         "Takes the first element of one of several lists, or waits for it.";
@@ -30,22 +30,22 @@ commands! {
     "brpoplpush" 4 [Write DenyOom Blocking] Range(1, 2, 1): ReadWrite Write, Blocking(Pop::Move) => pop::brpoplpush, "2.2.0"
         "Like RPOPLPUSH, but waits for an element.";
     "lindex" 3 [ReadOnly] OneKey: Read, View => lindex, "1.0.0" "Returns the element at an index.";
-    "linsert" 5 [Write DenyOom] OneKey: ReadWrite, Log => linsert, "2.2.0"
+    "linsert" 5 [Write DenyOom; CollectsReads] OneKey: ReadWrite, Log => linsert, "2.2.0"
         "Adds an element next to the first one with a given value.";
     "llen" 2 [ReadOnly Fast] OneKey: Read, View => llen, "1.0.0" "Counts the elements of a list.";
     "lmove" 5 [Write DenyOom] Range(1, 2, 1): ReadWrite Write, Pop(Pop::Move) => pop::lmove, "6.2.0"
         "Moves an element from an end of one list to an end of another.";
-    "lmpop" -4 [Write] Counted(1): ReadWrite, Pop(Pop::ListEnd) => pop::lmpop, "7.0.0"
+    "lmpop" -4 [Write; CollectsReads] Counted(1): ReadWrite, Pop(Pop::ListEnd) => pop::lmpop, "7.0.0"
         "Takes elements from the first of several lists that exists.";
-    "lpop" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::ListHead) => pop::plain, "1.0.0" "Takes elements from the head of a list.";
-    "lpos" -3 [ReadOnly] OneKey: Read, View => lpos, "6.0.6" "Finds the indexes at which a value occurs.";
+    "lpop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ListHead) => pop::plain, "1.0.0" "Takes elements from the head of a list.";
+    "lpos" -3 [ReadOnly; PassesValues] OneKey: Read, View => lpos, "6.0.6" "Finds the indexes at which a value occurs.";
     "lpush" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "1.0.0" "Adds elements at the head of a list.";
     "lpushx" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "2.2.0" "Like LPUSH, but does not create the list.";
     "lrange" 4 [ReadOnly] OneKey: Read, View => lrange, "1.0.0" "Returns the elements between two indexes.";
     "lrem" 4 [Write] OneKey: ReadWrite, Log => lrem, "1.0.0" "Removes elements that have a given value.";
     "lset" 4 [Write DenyOom] OneKey: Write, Log => lset, "1.0.0" "Replaces the element at an index.";
     "ltrim" 4 [Write] OneKey: Write, Log => ltrim, "1.0.0" "Keeps only the elements between two indexes.";
-    "rpop" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::ListTail) => pop::plain, "1.0.0" "Takes elements from the tail of a list.";
+    "rpop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ListTail) => pop::plain, "1.0.0" "Takes elements from the tail of a list.";
     "rpoplpush" 3 [Write DenyOom] Range(1, 2, 1): ReadWrite Write, Pop(Pop::Move) => pop::rpoplpush, "1.2.0"
         "Moves an element from the tail of one list to the head of another.";
     "rpush" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "1.0.0" "Adds elements at the tail of a list.";

@@ -21,23 +21,23 @@ commands! {
     "scard" 2 [ReadOnly Fast] OneKey: Read, View => scard, "1.0.0" "Counts the members of a set.";
     "sdiff" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read, "1.0.0"
         "Returns the members that only the first set has.";
-    "sdiffstore" -3 [Write DenyOom] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
+    "sdiffstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
         "Writes the result of SDIFF to a key.";
     "sinter" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read, "1.0.0" "Returns the members that all sets have.";
     "sintercard" -3 [ReadOnly] Counted(1): Read, View => algebra::sintercard, "7.0.0" "Counts the members that all sets have.";
-    "sinterstore" -3 [Write DenyOom] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
+    "sinterstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
         "Writes the result of SINTER to a key.";
     "sismember" 3 [ReadOnly Fast] OneKey: Read, View => sismember, "1.0.0" "Checks whether a set has a member.";
     "smembers" 2 [ReadOnly] OneKey: Read, View => smembers, "1.0.0" "Lists the members of a set.";
     "smismember" -3 [ReadOnly Fast] OneKey: Read, View => smismember, "6.2.0" "Like SISMEMBER, for several members.";
     "smove" 4 [Write Fast] Range(1, 2, 1): ReadWrite Write, Log => smove, "1.0.0"
         "Takes a member out of one set and adds it to another.";
-    "spop" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::SetMembers) => spop, "1.0.0" "Takes random members out of a set.";
+    "spop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::SetMembers) => spop, "1.0.0" "Takes random members out of a set.";
     "srandmember" -2 [ReadOnly] OneKey: Read, View => srandmember, "1.0.0" "Chooses random members of a set.";
     "srem" -3 [Write Fast] OneKey: Write, Log => srem, "1.0.0" "Removes members from a set.";
     "sscan" -3 [ReadOnly] OneKey: Read, View => sscan, "2.8.0" "Returns a page of the members of a set.";
     "sunion" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read, "1.0.0" "Returns the members that any of the sets has.";
-    "sunionstore" -3 [Write DenyOom] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
+    "sunionstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
         "Writes the result of SUNION to a key.";
 }
 

@@ -32,7 +32,7 @@ pub(crate) use range::range_part;
 
 commands! {
     SortedSet:
-    "bzmpop" -5 [Write Blocking] Counted(2): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzmpop, "7.0.0"
+    "bzmpop" -5 [Write Blocking; CollectsReads] Counted(2): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzmpop, "7.0.0"
         "Like ZMPOP, but waits for a member.";
     "bzpopmax" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzpopmax, "5.0.0"
         "Pops the highest member of the first key that exists, or waits for one.";
@@ -42,26 +42,26 @@ commands! {
     "zcard" 2 [ReadOnly Fast] OneKey: Read, View => lookup::zcard, "1.2.0" "Counts all members.";
     "zcount" 4 [ReadOnly Fast] OneKey: Read, View => range::zcount, "2.0.0" "Counts the members between two scores.";
     "zdiff" -3 [ReadOnly] Counted(1): Read, View => combine::zdiff, "6.2.0" "Returns the members that only the first key has.";
-    "zdiffstore" -4 [Write DenyOom] StoreCounted: Write Read, Staged => combine::zdiffstore, "6.2.0"
+    "zdiffstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::zdiffstore, "6.2.0"
         "Stores the result of ZDIFF.";
     "zincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => add::zincrby, "1.2.0" "Adds a number to a member's score.";
     "zinter" -3 [ReadOnly] Counted(1): Read, View => combine::zinter, "6.2.0" "Returns the members that all keys have.";
     "zintercard" -3 [ReadOnly] Counted(1): Read, View => combine::zintercard, "7.0.0" "Counts the members that all keys have.";
-    "zinterstore" -4 [Write DenyOom] StoreCounted: Write Read, Staged => combine::zinterstore, "2.0.0"
+    "zinterstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::zinterstore, "2.0.0"
         "Stores the result of ZINTER.";
     "zlexcount" 4 [ReadOnly Fast] OneKey: Read, View => range::zlexcount, "2.8.9" "Counts the members between two names.";
-    "zmpop" -4 [Write] Counted(1): ReadWrite, Pop(Pop::ScoredMembers) => remove::zmpop, "7.0.0"
+    "zmpop" -4 [Write; CollectsReads] Counted(1): ReadWrite, Pop(Pop::ScoredMembers) => remove::zmpop, "7.0.0"
         "Pops members from one end of the first key that exists.";
     "zmscore" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zmscore, "6.2.0" "Returns the scores of several members.";
-    "zpopmax" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmax, "5.0.0"
+    "zpopmax" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmax, "5.0.0"
         "Removes and returns the highest members.";
-    "zpopmin" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmin, "5.0.0"
+    "zpopmin" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmin, "5.0.0"
         "Removes and returns the lowest members.";
     "zrandmember" -2 [ReadOnly] OneKey: Read, View => lookup::zrandmember, "6.2.0" "Returns random members.";
     "zrange" -4 [ReadOnly] OneKey: Read, View => range::zrange, "1.2.0" "Returns the members between two ranks, scores or names.";
     "zrangebylex" -4 [ReadOnly] OneKey: Read, View => range::zrangebylex, "2.8.9" "Returns the members between two names.";
     "zrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::zrangebyscore, "1.0.5" "Returns the members between two scores.";
-    "zrangestore" -5 [Write DenyOom] Range(1, 2, 1): Write Read, Staged => range::zrangestore, "6.2.0"
+    "zrangestore" -5 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Staged => range::zrangestore, "6.2.0"
         "Stores the result of ZRANGE.";
     "zrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zrank, "2.0.0" "Counts the members below a member.";
     "zrem" -3 [Write Fast] OneKey: Write, Log => remove::zrem, "1.2.0" "Removes members by name.";
@@ -79,7 +79,7 @@ commands! {
     "zscan" -3 [ReadOnly] OneKey: Read, View => lookup::zscan, "2.8.0" "Returns a page of members and scores.";
     "zscore" 3 [ReadOnly Fast] OneKey: Read, View => lookup::zscore, "1.2.0" "Returns a member's score.";
     "zunion" -3 [ReadOnly] Counted(1): Read, View => combine::zunion, "6.2.0" "Returns the members that any of the keys has.";
-    "zunionstore" -4 [Write DenyOom] StoreCounted: Write Read, Staged => combine::zunionstore, "2.0.0"
+    "zunionstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::zunionstore, "2.0.0"
         "Stores the result of ZUNION.";
 }
 

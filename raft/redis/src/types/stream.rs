@@ -40,9 +40,9 @@ commands! {
     "xackdel" -6 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xackdel, "8.2.0"
         "Acknowledges pending entries and removes them from the stream.";
     "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0" "Appends an entry, and optionally trims the stream.";
-    "xautoclaim" -6 [Write] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
+    "xautoclaim" -6 [Write; CollectsReads] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
         "Finds idle pending entries and gives them to a consumer.";
-    "xclaim" -6 [Write Fast] OneKey: ReadWrite, Log => claim::xclaim, "5.0.0" "Gives the named pending entries to a consumer.";
+    "xclaim" -6 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => claim::xclaim, "5.0.0" "Gives the named pending entries to a consumer.";
     "xdel" -3 [Write Fast] OneKey: Write, Log => trim::xdel, "5.0.0" "Removes entries by id.";
     "xdelex" -5 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xdelex, "8.2.0"
         "Removes entries by id, with a policy for the groups that need them.";
@@ -69,7 +69,7 @@ commands! {
     "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange, "5.0.0" "Returns the entries between two ids.";
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"
         "Returns or waits for entries after the given ids.";
-    "xreadgroup" -7 [Write Blocking] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
+    "xreadgroup" -7 [Write Blocking; CollectsReads] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
         "Delivers new or pending entries to a consumer.";
     "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange, "5.0.0" "Returns the entries between two ids, newest first.";
     "xsetid" -3 [Write DenyOom Fast] OneKey: Write, Log => add::xsetid, "5.0.0" "Sets the last id and the counters of a stream.";

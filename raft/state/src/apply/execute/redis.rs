@@ -27,7 +27,7 @@ use crate::state::{EntryStore, Record, StateError, run_or_roll_back};
 const ENTRY_REDIS_WORK_MAX: u64 = 2 * WORK_MAX;
 
 /// From feature version 10, none starts once the entry's other budget, which counts bytes, is used
-/// up to this. With one more request, the entry then holds 96 MiB.
+/// up to this. With one more request, the entry then holds 160 MiB.
 const ENTRY_HELD_BYTES_MAX: usize = 32 << 20;
 
 /// The memory of a row or an event besides its bytes, until it is in the memtable.

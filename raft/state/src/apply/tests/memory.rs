@@ -80,16 +80,26 @@ fn appends_of_the_client_port_share_the_limit() {
 
 #[test]
 fn one_request_over_its_limit_is_refused_from_feature_version_10() {
-    let copies = |count: usize| {
-        let body = format!("for i = 1, {count} do redis.call('copy', 'long', i) end");
-        [redis(&format!("eval \"{body}\" 0"))]
+    // Earlier releases write 20 such values in one request, and so must this one.
+    let script = |write_count: usize, message_count: usize| {
+        let writes = format!("for i = 1, {write_count} do redis.call('set', i, v) end");
+        let messages = format!("for i = 1, {message_count} do redis.call('publish', i, v) end");
+        [redis(&format!(
+            "eval \"local v = redis.call('get', 'long') {writes} {messages}\" 0"
+        ))]
     };
-    for (version, count, status, written_count) in [
-        (RELEASE_0_3_FEATURES, 11, ReplyStatus::Ok, 11),
-        (HELD_BYTES_FEATURES, 10, ReplyStatus::Ok, 10),
-        (HELD_BYTES_FEATURES, 11, ReplyStatus::TransactionTooLarge, 0),
+    for (version, operations, status, written_count) in [
+        (HELD_BYTES_FEATURES, script(20, 0), ReplyStatus::Ok, 20),
+        (RELEASE_0_3_FEATURES, script(1, 21), ReplyStatus::Ok, 1),
+        (HELD_BYTES_FEATURES, script(1, 20), ReplyStatus::Ok, 1),
+        (
+            HELD_BYTES_FEATURES,
+            script(1, 21),
+            ReplyStatus::TransactionTooLarge,
+            0,
+        ),
     ] {
-        let (replies, batch, _) = trial(&replica_at(version), &copies(count));
+        let (replies, batch, _) = trial(&replica_at(version), &operations);
         assert_eq!(replies[0].status, status);
         assert_eq!(batch.bytes() / (6 * MIB), written_count);
         let refusal = format!("-ERR the request needs over {HELD_BYTES_MAX} bytes");
