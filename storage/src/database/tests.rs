@@ -22,6 +22,7 @@ mod operations;
 #[cfg(kelp_shuttle)]
 mod orders;
 mod renewal;
+mod shorthand;
 pub(crate) mod stage;
 mod threads;
 mod witness;
@@ -35,8 +36,7 @@ use crate::disk::vfs::{MemFs, RealFs, Vfs};
 
 #[test]
 fn a_log_survives_closing_and_opening() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     assert_eq!(database.boot().get(), 0);
     assert_eq!(database.raise_boot().unwrap().get(), 1);
     let log = database.log(LogNumber::new(0)).unwrap();
@@ -70,13 +70,7 @@ fn a_log_survives_closing_and_opening() {
 #[test]
 fn threads_and_real_files_do_the_same() {
     let directory = tempfile::tempdir().unwrap();
-    let clock = Arc::new(SystemClock::new());
-    let seams = Seams {
-        vfs: Arc::new(RealFs),
-        clock: Arc::clone(&clock) as Arc<dyn Clock>,
-        rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::new(ThreadExecutor::new(clock)),
-    };
+    let seams = stage::real_seams();
     let open = || {
         let options = DatabaseOptions {
             wal_file_bytes: 1 << 14,
@@ -112,8 +106,7 @@ fn threads_and_real_files_do_the_same() {
 
 #[test]
 fn a_closed_database_refuses_and_stays_readable() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let log = database.log(LogNumber::new(0)).unwrap();
     let outcomes = Outcomes::default();
     log.append(vec![entry(0, "queued")], outcomes.callback())
@@ -130,10 +123,9 @@ fn a_closed_database_refuses_and_stays_readable() {
 
 #[test]
 fn an_idle_log_writes_nothing() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let log = database.log(LogNumber::new(0)).unwrap();
-    log.append(vec![entry(0, "entry")], must()).unwrap();
+    log.append_one(0, "entry");
     stage.executor.run_until_idle();
     let after_append = database.metrics();
     assert_eq!((after_append.wal_groups, after_append.wal_syncs), (1, 1));

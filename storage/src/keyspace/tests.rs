@@ -73,23 +73,14 @@ impl Deref for Fixture {
     }
 }
 
-fn put(keyspace: &Keyspace, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Written {
-    let mut batch = WriteBatch::new();
-    batch.put(key, value);
-    keyspace.write(batch).unwrap()
-}
-
 fn scan(view: &ReadView, direction: Direction) -> Vec<(Bytes, Bytes)> {
-    let bounds = (Bound::Unbounded, Bound::Unbounded);
-    view.range(bounds, direction)
-        .collect::<Result<_, _>>()
-        .unwrap()
+    view.scan_all(direction).collect::<Result<_, _>>().unwrap()
 }
 
 #[test]
 fn each_operation_of_a_batch_has_its_own_state() {
     let keyspace = Fixture::new();
-    put(&keyspace, "before", "0");
+    keyspace.put_one("before", "0");
     let mut batch = WriteBatch::new();
     batch.put("key", "1");
     batch.put("key", "2");
@@ -123,7 +114,7 @@ fn an_empty_batch_changes_nothing() {
         (written.first, written.last),
         (SequenceNumber::ZERO, SequenceNumber::ZERO)
     );
-    put(&keyspace, "key", "value");
+    keyspace.put_one("key", "value");
     let written = keyspace.write(WriteBatch::new()).unwrap();
     assert_eq!(
         written.view_at(written.first).get(b"key").unwrap(),
@@ -137,8 +128,8 @@ fn the_longest_key_and_values_of_many_mebibytes_are_stored() {
     let keyspace = Fixture::new();
     let key = Bytes::from(vec![0xFF; KEY_BYTES_MAX]);
     let value = Bytes::from(vec![7; 9 * 1024 * 1024]);
-    put(&keyspace, key.clone(), value.clone());
-    put(&keyspace, "", "empty key");
+    keyspace.put_one(key.clone(), value.clone());
+    keyspace.put_one("", "empty key");
     let view = keyspace.view();
     assert_eq!(view.get(&key).unwrap(), Some(value.clone()));
     let expected = vec![(Bytes::new(), Bytes::from("empty key")), (key, value)];
@@ -175,7 +166,7 @@ fn what_is_over_a_limit_is_refused_as_a_whole() {
 fn a_range_whose_bounds_cross_is_empty() {
     let keyspace = Fixture::new();
     for key in ["a", "b", "c"] {
-        put(&keyspace, key, "value");
+        keyspace.put_one(key, "value");
     }
     let crossed = [
         (Bound::Included("c"), Bound::Included("a")),
@@ -211,7 +202,7 @@ fn a_prefix_is_a_range() {
         b"\xFF\xFF",
     ];
     for key in keys {
-        put(&keyspace, key, "value");
+        keyspace.put_one(key, "value");
     }
     for prefix in keys {
         for direction in [Direction::Forward, Direction::Reverse] {
@@ -229,7 +220,7 @@ fn a_prefix_is_a_range() {
 fn a_scan_over_deleted_keys_gives_control_back() {
     let keyspace = Fixture::new();
     for key in 0..100_u8 {
-        put(&keyspace, vec![key], "value");
+        keyspace.put_one(vec![key], "value");
     }
     let mut batch = WriteBatch::new();
     for key in 10..40_u8 {
@@ -262,7 +253,7 @@ fn a_scan_over_deleted_keys_gives_control_back() {
 fn a_newer_source_decides_over_an_older_one() {
     let keyspace = Fixture::new();
     for key in ["deleted", "kept", "overwritten"] {
-        put(&keyspace, key, "old");
+        keyspace.put_one(key, "old");
     }
     let old = keyspace.view();
     keyspace.freeze_active();

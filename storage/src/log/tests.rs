@@ -4,22 +4,12 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::base::ids::Lsn;
-use crate::database::{Database, DatabaseOptions, Seams};
-use crate::disk::vfs::MemFs;
-use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use crate::database::tests::stage::{Stage, must};
+use kelp_seams::SteppedExecutor;
 
 fn log() -> (Log, Arc<SteppedExecutor>) {
-    let clock = Arc::new(ManualClock::new());
-    let executor = Arc::new(SteppedExecutor::new(clock.clone()));
-    let seams = Seams {
-        vfs: Arc::new(MemFs::new()),
-        clock,
-        rng: Arc::new(SeededRng::new(1)),
-        executor: executor.clone(),
-    };
-    let options = DatabaseOptions::for_tests();
-    let database = Database::open("/data".as_ref(), options, seams).unwrap();
-    (database.log(LogNumber::new(0)).unwrap(), executor)
+    let (stage, database) = Stage::opened();
+    (database.log(LogNumber::new(0)).unwrap(), stage.executor)
 }
 
 fn entry(index: u64, bytes: usize) -> LogEntry {
@@ -37,11 +27,7 @@ fn entry(index: u64, bytes: usize) -> LogEntry {
 fn filled(count: u64, bytes: usize) -> (Log, Arc<SteppedExecutor>) {
     let (log, executor) = log();
     for index in 0..count {
-        log.append(
-            vec![entry(index, bytes)],
-            Box::new(|result| result.unwrap()),
-        )
-        .unwrap();
+        log.append(vec![entry(index, bytes)], must()).unwrap();
         executor.run_until_idle();
     }
     (log, executor)
@@ -166,8 +152,7 @@ fn an_empty_log_continues_after_what_was_purged() {
     assert_eq!((log.first(), log.last()), (None, None));
     assert_eq!(log.purged(), Some(entry(9, 0).position()));
     assert!(log.append(vec![entry(3, 1)], Box::new(|_| ())).is_err());
-    log.append(vec![entry(10, 1)], Box::new(|result| result.unwrap()))
-        .unwrap();
+    log.append(vec![entry(10, 1)], must()).unwrap();
     executor.run_until_idle();
     log.discard_prefix(entry(4, 0).position()).unwrap();
     assert_eq!(
@@ -185,8 +170,7 @@ fn truncated_entries_are_gone_at_once() {
     log.truncate_suffix(LogIndex::new(3)).unwrap();
     assert_eq!(log.last(), Some(entry(2, 10).position()));
     assert_eq!(log.position(LogIndex::new(3)), None);
-    log.append(vec![entry(3, 77)], Box::new(|result| result.unwrap()))
-        .unwrap();
+    log.append(vec![entry(3, 77)], must()).unwrap();
     executor.run_until_idle();
     assert_eq!(log.read(range(3, 9), 1_000).unwrap(), [entry(3, 77)]);
     log.truncate_suffix(LogIndex::new(0)).unwrap();
@@ -219,15 +203,10 @@ fn entries_of_the_largest_size_are_taken() {
         .enumerate()
     {
         let index = u64::try_from(index).unwrap();
-        log.append(
-            vec![entry(index, bytes)],
-            Box::new(|result| result.unwrap()),
-        )
-        .unwrap();
+        log.append(vec![entry(index, bytes)], must()).unwrap();
     }
     executor.run_until_idle();
-    log.append(vec![entry(4, 1)], Box::new(|result| result.unwrap()))
-        .unwrap();
+    log.append(vec![entry(4, 1)], must()).unwrap();
     let read = log.read(range(0, 9), usize::MAX).unwrap();
     let expected = [ENTRY_BYTES_MAX, 1 << 20, (1 << 20) - 40, 0, 1];
     assert_eq!(
@@ -255,8 +234,7 @@ fn files_without_live_entries_are_removed() {
     let count = |log: &Log| log.shared.wal.files.count();
     assert!(count(&log) > 10);
     log.discard_prefix(entry(195, 0).position()).unwrap();
-    log.append(vec![entry(200, 1)], Box::new(|result| result.unwrap()))
-        .unwrap();
+    log.append(vec![entry(200, 1)], must()).unwrap();
     executor.run_until_idle();
     assert!(count(&log) <= 2, "{} files are left", count(&log));
     assert_eq!(

@@ -15,7 +15,7 @@ mod tail;
 mod writer;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub(crate) use check::{ManifestCheck, ManifestPart};
 pub(crate) use current::{

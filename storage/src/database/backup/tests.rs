@@ -52,8 +52,7 @@ fn count(disk: &MemFs, ending: &str) -> usize {
 
 #[test]
 fn a_later_backup_copies_what_is_new_and_removes_what_is_not_needed() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (_fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a", "b"], 1);
     let first = PinnedVersion::new(flush(&catalog, &["c"], 2));
     let disk = MemFs::new();
@@ -75,8 +74,7 @@ fn a_later_backup_copies_what_is_new_and_removes_what_is_not_needed() {
 
 #[test]
 fn an_interrupted_backup_keeps_the_previous_one() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (_fixture, catalog) = Fixture::opened();
     let first = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let disk = MemFs::new();
     take(&first, &folder(&disk)).unwrap();
@@ -135,8 +133,7 @@ fn a_backup_that_reuses_file_names_leaves_one_complete_backup_wherever_it_fails(
 
 #[test]
 fn damage_is_named() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (_fixture, catalog) = Fixture::opened();
     let pinned = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let file = backup_of(&pinned).files().unwrap().remove(0);
     let path = Path::new("/backup").join(&file.name);
@@ -161,8 +158,7 @@ fn damage_is_named() {
 
 #[test]
 fn a_backup_is_read_in_place() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (_fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a"], 1);
     let pinned = PinnedVersion::new(flush(&catalog, &["b"], 2));
     let folder = folder(&MemFs::new());
@@ -175,8 +171,7 @@ fn a_backup_is_read_in_place() {
 
 #[test]
 fn a_copy_with_other_bytes_does_not_get_the_name() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (_fixture, catalog) = Fixture::opened();
     let pinned = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let file = backup_of(&pinned).files().unwrap().remove(0);
     let disk = MemFs::new();

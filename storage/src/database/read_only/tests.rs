@@ -140,8 +140,7 @@ fn a_frame_that_overwrites_a_witness_is_read() {
     let writer = Writer::with(disk.clone(), large_files());
     let (keyspace, mut reader) = (writer.keyspace("a"), follow(disk));
     let write = |bytes: usize| {
-        let mut batch = WriteBatch::new();
-        batch.put("key", vec![1; bytes]);
+        let batch = WriteBatch::of_put("key", vec![1; bytes]);
         let options = crate::WriteOptions::new(Durability::Always);
         keyspace.write_with(batch, options).unwrap();
         writer.stage.executor.run_until_idle();
@@ -227,8 +226,7 @@ fn a_refresher_refreshes_at_its_interval_and_reports_failures_until_it_is_droppe
     let reader = ReadOnlyDatabase::follow_with(directory(), &options, &stage.seams).unwrap();
     let refresher = reader.refresh_every(Duration::from_millis(100));
     let after = |millis| {
-        stage.clock.advance(Duration::from_millis(millis));
-        stage.executor.run_until_idle();
+        stage.pass(Duration::from_millis(millis));
         refresher
             .latest()
             .map(|reader| dump(&reader).unwrap().len())

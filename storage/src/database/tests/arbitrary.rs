@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::corruption::{closed, content, copy, wal_paths};
+use super::corruption::{closed, copy, wal_paths};
 use super::stage::Stage;
 use super::*;
 use crate::fuzzing;
@@ -27,7 +27,7 @@ proptest! {
         let paths = wal_paths(&disk);
         for (from, to, length) in moves {
             let path = &paths[from % paths.len()];
-            let source = content(&disk, &paths[to % paths.len()]);
+            let source = disk.read_whole(&paths[to % paths.len()]);
             let from = from % source.len();
             let piece = source[from..source.len().min(from + length)].to_vec();
             damaged.corrupt(path, |bytes| {

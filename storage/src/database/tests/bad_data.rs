@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::corruption::{closed, content, copy, wal_paths};
-use super::stage::{Outcomes, Stage, directory, entry, must};
+use super::corruption::{closed, copy, wal_paths};
+use super::stage::{Outcomes, Stage, directory, entry};
 use super::*;
 use crate::base::damage::{DamageKind, Quarantine};
 use crate::base::ids::LogIndex;
-use crate::disk::file_number::FileNumber;
 
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
+use crate::disk::vfs::{FaultFs, FaultOperation, MemFs};
 use crate::entries::batch::WriteBatch;
 use crate::log::hard_state::FILE_NAME as HARD_STATE;
 
@@ -36,7 +35,7 @@ impl Running {
         let log = database.log(LogNumber::new(0)).unwrap();
         for index in 0..6 {
             let payload = vec![b'a' + u8::try_from(index).unwrap(); 200];
-            log.append(vec![entry(index, payload)], must()).unwrap();
+            log.append_one(index, payload);
             stage.executor.run_until_idle();
         }
         let keyspace = database.unlogged_keyspace("state").unwrap();
@@ -55,8 +54,7 @@ impl Running {
     }
 
     fn put(&self, key: &'static str) -> Result<(), StorageError> {
-        let mut batch = WriteBatch::new();
-        batch.put(Bytes::from_static(key.as_bytes()), vec![7; 300]);
+        let batch = WriteBatch::of_put(key, vec![7; 300]);
         self.keyspace.write(batch).map(drop)
     }
 
@@ -65,27 +63,18 @@ impl Running {
     }
 
     fn table(&self) -> PathBuf {
-        let names = self.disk.list(directory()).unwrap();
-        let name = names
-            .into_iter()
-            .find(|name| FileNumber::from_sstable_name(name).is_some());
-        directory().join(name.unwrap())
+        directory().join(&self.disk.table_names()[0])
     }
 
     fn damage_table(&self) -> PathBuf {
         let table = self.table();
-        self.disk.corrupt(&table, |bytes| bytes[20] ^= 1).unwrap();
+        self.disk.flip(&table, 20);
         table
     }
 
     fn fail_reads(&self, name: &str, count: u64, errno: i32) {
-        self.faults.add(FaultRule {
-            operation: Some(FaultOperation::Read),
-            name: Some(name.to_owned()),
-            skip: 0,
-            count,
-            fault: Fault::Errno(errno),
-        });
+        self.faults
+            .fail_times(FaultOperation::Read, name, count, errno);
     }
 
     fn get(&self) -> Result<Option<Bytes>, StorageError> {
@@ -127,7 +116,7 @@ impl Running {
     fn must_be_healthy(self) {
         assert_eq!(self.database.damage(), None);
         self.put("b").unwrap();
-        self.log.append(vec![entry(6, "more")], must()).unwrap();
+        self.log.append_one(6, "more");
         self.run();
         self.database.close();
         let Self { stage, faults, .. } = self;
@@ -141,7 +130,7 @@ const MARKER: &str = "QUARANTINE";
 fn files(disk: &MemFs) -> BTreeMap<String, Vec<u8>> {
     let names = disk.list(directory()).unwrap().into_iter();
     let file = |name: String| {
-        let bytes = content(disk, &directory().join(&name));
+        let bytes = disk.read_whole(&directory().join(&name));
         (name, bytes)
     };
     names.map(file).collect()
@@ -174,7 +163,7 @@ fn is_refused_for_ever(disk: &MemFs) -> bool {
 fn damage_found_at_open_stays_quarantined_after_it_disappears() {
     let (disk, _) = closed();
     let path = directory().join(HARD_STATE);
-    let whole = content(&disk, &path);
+    let whole = disk.read_whole(&path);
     disk.corrupt(&path, |bytes| bytes.fill(0)).unwrap();
     let opened = Stage::new(Arc::new(disk.clone())).open();
     assert!(matches!(opened, Err(OpenError::Corruption(_))));
@@ -189,10 +178,9 @@ fn damage_in_the_middle_of_the_log_is_never_cut_off() {
     let (disk, _) = closed();
     let mut refused = 0;
     for path in wal_paths(&disk) {
-        for position in (0..content(&disk, &path).len()).step_by(61) {
+        for position in (0..disk.read_whole(&path).len()).step_by(61) {
             let damaged = copy(&disk);
-            let flip = |bytes: &mut Vec<u8>| bytes[position] ^= 1;
-            damaged.corrupt(&path, flip).unwrap();
+            damaged.flip(&path, position);
             refused += usize::from(is_refused_for_ever(&damaged));
         }
     }
@@ -205,7 +193,7 @@ fn a_lost_sector_in_the_middle_of_the_log_is_never_cut_off() {
     for path in wal_paths(&disk) {
         let damaged = copy(&disk);
         let zero = |bytes: &mut Vec<u8>| bytes[512..1024].fill(0);
-        if content(&disk, &path).len() < 1024 {
+        if disk.read_whole(&path).len() < 1024 {
             continue;
         }
         damaged.corrupt(&path, zero).unwrap();
@@ -219,8 +207,7 @@ fn without_both_copies_of_the_vote_nothing_is_changed() {
     let path = directory().join(HARD_STATE);
     for slot in [0, 4096] {
         let damaged = copy(&disk);
-        let flip = |bytes: &mut Vec<u8>| bytes[slot + 70] ^= 1;
-        damaged.corrupt(&path, flip).unwrap();
+        damaged.flip(&path, slot + 70);
         assert!(!is_refused_for_ever(&damaged), "one copy is enough");
     }
     let flip = |bytes: &mut Vec<u8>| {
@@ -255,7 +242,7 @@ fn a_newest_copy_of_the_vote_that_lies_in_the_place_of_the_other_counts() {
         stage.open().unwrap().raise_boot().unwrap().get()
     };
     for _ in 0..2 {
-        let before = content(&disk, &path);
+        let before = disk.read_whole(&path);
         let boot = start();
         let misdirect = |bytes: &mut Vec<u8>| {
             let sequence = |slot: usize| {
@@ -304,8 +291,7 @@ fn a_scan_that_meets_a_damaged_block_stops_the_database() {
     let running = Running::new();
     let table = running.damage_table();
     let view = running.keyspace.view();
-    let all = (std::ops::Bound::Unbounded, std::ops::Bound::Unbounded);
-    let mut scan = view.range(all, crate::base::direction::Direction::Reverse);
+    let mut scan = view.scan_all(crate::base::direction::Direction::Reverse);
     let first = scan.next().unwrap();
     assert!(matches!(first, Err(StorageError::Corruption(_))));
     running.must_be_fenced(DamageKind::Corrupt, &table);
@@ -315,12 +301,9 @@ fn a_scan_that_meets_a_damaged_block_stops_the_database() {
 fn a_damaged_entry_of_the_log_stops_the_database() {
     let running = Running::new();
     let first = wal_paths(&running.disk).remove(0);
-    let position = content(&running.disk, &first)
-        .windows(20)
-        .position(|bytes| bytes == [b'a'; 20])
-        .unwrap();
-    let flip = |bytes: &mut Vec<u8>| bytes[position] ^= 1;
-    running.disk.corrupt(&first, flip).unwrap();
+    let content = running.disk.read_whole(&first);
+    let position = content.windows(20).position(|bytes| bytes == [b'a'; 20]);
+    running.disk.flip(&first, position.unwrap());
     let range = LogIndex::new(0)..LogIndex::new(1);
     let read = running.log.read(range, usize::MAX);
     assert!(matches!(read, Err(StorageError::Corruption(_))));
@@ -409,13 +392,7 @@ fn a_marker_that_cannot_be_written_does_not_stop_the_fence() {
                 let callback = heard.callback();
                 register(&running.database, Box::new(move |_| callback(Ok(()))));
             }
-            running.faults.add(FaultRule {
-                operation: Some(operation),
-                name: Some(MARKER.to_owned()),
-                skip: 0,
-                count: u64::MAX,
-                fault: Fault::Errno(errno),
-            });
+            running.faults.fail_always(operation, MARKER, errno);
             running.get().unwrap_err();
             assert_eq!(heard.counts(), (1, 0), "the fence comes first");
             running.run();
@@ -449,13 +426,9 @@ fn a_power_cut_keeps_the_marker_or_the_damage_is_found_again() {
 fn damage_wakes_and_refuses_a_stalled_writer() {
     let running = Running::new();
     running.damage_table();
-    running.faults.add(FaultRule {
-        operation: Some(FaultOperation::Create),
-        name: Some("*.sst".to_owned()),
-        skip: 0,
-        count: u64::MAX,
-        fault: Fault::Errno(NO_SPACE),
-    });
+    running
+        .faults
+        .fail_always(FaultOperation::Create, "*.sst", NO_SPACE);
     while running.keyspace.has_room() {
         running.put("b").unwrap();
     }

@@ -3,7 +3,6 @@
 use super::stage::{Outcomes, Snapshot, Stage, entry, must, position};
 use super::*;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
-use crate::entries::batch::WriteBatch;
 use crate::log::Durable;
 use crate::log::hard_state::Boot;
 
@@ -18,10 +17,9 @@ fn begun_log(stage: &Stage, database: &Database) -> Log {
 /// Submits at every sync during `close`, and returns the log's state after a reopen.
 fn submit_while_closing(submit: impl Fn(&Log, u64, Durable) + Send + Sync + 'static) -> Snapshot {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let log = begun_log(&stage, &database);
-    log.append(vec![entry(0, "before")], must()).unwrap();
+    log.append_one(0, "before");
     let outcomes = Outcomes::default();
     let submitted = Arc::new(Mutex::new(0));
     let (racing, inside, counted) = (log.clone(), outcomes.clone(), Arc::clone(&submitted));
@@ -97,9 +95,7 @@ fn noting(order: &Arc<Mutex<Vec<(u64, bool)>>>, number: u64) -> Durable {
 
 #[test]
 fn callbacks_end_in_the_order_of_submission() {
-    let faults = FaultFs::new(Arc::new(MemFs::new()));
-    let stage = Stage::new(Arc::new(faults.clone()));
-    let database = stage.open().unwrap();
+    let (faults, stage, database) = Stage::faulty();
     let log = database.log(LogNumber::new(0)).unwrap();
     let order = Arc::default();
     for number in 0..3 {
@@ -127,8 +123,7 @@ fn callbacks_end_in_the_order_of_submission() {
 
 #[test]
 fn a_discarded_prefix_stays_discarded() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let log = database.log(LogNumber::new(0)).unwrap();
     let added = (0..4).map(|index| entry(index, "entry")).collect();
     log.append(added, must()).unwrap();
@@ -152,11 +147,8 @@ fn a_closed_database_leaves_the_directory_to_the_next_one() {
     let stage = Stage::new(Arc::new(disk.clone()));
     let closed = stage.open().unwrap();
     let write = |keyspace: &Keyspace, value: &'static str| {
-        let mut batch = WriteBatch::new();
-        batch.put("key", value);
-        keyspace.write(batch).unwrap();
-        keyspace.flush();
-        stage.executor.run_until_idle();
+        keyspace.put_one("key", value);
+        stage.flush(keyspace);
     };
     let keyspace = closed.unlogged_keyspace("state").unwrap();
     write(&keyspace, "first");

@@ -1,10 +1,9 @@
 //! Checkpoints, read-only databases and repair.
 
 use std::collections::HashSet;
-use std::ops::Bound;
 use std::path::Path;
 
-use super::stage::{Stage, directory, entry, must};
+use super::stage::{Stage, directory};
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::event::Event;
@@ -14,14 +13,11 @@ use crate::disk::vfs::MemFs;
 use crate::entries::batch::WriteBatch;
 
 fn put(keyspace: &Keyspace, key: u32) {
-    let mut batch = WriteBatch::new();
-    batch.put(key.to_be_bytes().to_vec(), vec![7; 100]);
-    keyspace.write(batch).unwrap();
+    keyspace.put_one(key.to_be_bytes().to_vec(), vec![7; 100]);
 }
 
 fn count(view: &ReadView) -> usize {
-    let all = (Bound::Unbounded, Bound::Unbounded);
-    view.range(all, Direction::Forward)
+    view.scan_all(Direction::Forward)
         .map(Result::unwrap)
         .count()
 }
@@ -29,14 +25,13 @@ fn count(view: &ReadView) -> usize {
 #[test]
 fn a_checkpoint_is_a_point_in_time_copy() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let (flushed, fresh) = (
         database.keyspace("flushed").unwrap(),
         database.keyspace("fresh").unwrap(),
     );
     let log = database.log(LogNumber::new(1)).unwrap();
-    log.append(vec![entry(0, "first")], must()).unwrap();
+    log.append_one(0, "first");
     for key in 0..100 {
         put(&flushed, key);
         stage.executor.run_until_idle();
@@ -68,8 +63,7 @@ fn a_checkpoint_is_a_point_in_time_copy() {
 
 #[test]
 fn a_checkpoint_ends_also_when_a_file_of_the_log_has_just_begun() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let keyspace = database.keyspace("test").unwrap();
     let mut files = HashSet::new();
     for key in 0..60 {
@@ -84,8 +78,7 @@ fn a_checkpoint_ends_also_when_a_file_of_the_log_has_just_begun() {
 
 #[test]
 fn listeners_receive_background_events() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let keyspace = database.keyspace("test").unwrap();
     let heard = Arc::new(Mutex::new(Vec::new()));
     let (events, reader) = (Arc::clone(&heard), keyspace.clone());
@@ -99,8 +92,7 @@ fn listeners_receive_background_events() {
     }
     let mut ingest = database.ingest(&keyspace).unwrap();
     ingest.add(&1_000_u32.to_be_bytes(), b"value").unwrap();
-    keyspace.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&keyspace);
     ingest.finish().unwrap();
     let (heard, metrics) = (heard.lock().unwrap(), database.metrics());
     let (mut flushed, mut merged, mut ingested) = (0, 0, 0);
@@ -120,8 +112,7 @@ fn listeners_receive_background_events() {
 #[test]
 fn a_read_only_open_writes_nothing() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let (logged, own) = (
         database.keyspace("logged").unwrap(),
         database.unlogged_keyspace("own").unwrap(),
@@ -131,8 +122,7 @@ fn a_read_only_open_writes_nothing() {
         put(&own, key);
         stage.executor.run_until_idle();
     }
-    own.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&own);
     let options = DatabaseOptions::for_tests();
     let open_read_only = || ReadOnlyDatabase::open(directory(), &options, &stage.seams);
     assert!(matches!(open_read_only(), Err(OpenError::Locked { .. })));
@@ -155,12 +145,7 @@ fn a_read_only_open_writes_nothing() {
     let inspection = Inspection::new(directory(), Arc::new(killed.clone())).unwrap();
     inspection.wal(&mut say).unwrap();
     inspection.manifest(&mut say).unwrap();
-    let tables = before.iter().filter_map(|(path, _)| {
-        let name = path.file_name()?.to_str()?;
-        let is_table = crate::disk::file_number::FileNumber::from_sstable_name(name).is_some();
-        is_table.then(|| name.to_owned())
-    });
-    let tables: Vec<_> = tables.collect();
+    let tables = killed.table_names();
     inspection.table(&tables[0], &mut say).unwrap();
     for expected in [
         "put \\x00\\x00\\x00c (100 bytes)",
@@ -175,9 +160,7 @@ fn a_read_only_open_writes_nothing() {
     }
     let verified = inspection.verify().unwrap();
     assert_eq!((verified.tables, verified.faults.len()), (tables.len(), 0));
-    killed
-        .corrupt(&directory().join(&tables[0]), |bytes| bytes[3] ^= 1)
-        .unwrap();
+    killed.flip(&directory().join(&tables[0]), 3);
     let verified = inspection.verify().unwrap();
     assert_eq!(
         (verified.tables, verified.faults.len()),
@@ -187,18 +170,13 @@ fn a_read_only_open_writes_nothing() {
 
 /// Jobs run on threads, since a repair writes more than fits in the memtables.
 pub(super) fn repairing(disk: &MemFs) -> Seams {
-    let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-    Seams {
-        executor: Arc::new(executor),
-        ..Stage::new(Arc::new(disk.clone())).seams
-    }
+    Stage::threaded(Arc::new(disk.clone())).seams
 }
 
 #[test]
 fn a_repair_saves_intact_data_and_reports_losses() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let (tables, fresh) = (
         database.keyspace("tables").unwrap(),
         database.keyspace("fresh").unwrap(),
@@ -207,8 +185,7 @@ fn a_repair_saves_intact_data_and_reports_losses() {
         put(&tables, key);
         stage.executor.run_until_idle();
     }
-    tables.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&tables);
     put(&fresh, 1);
     put(&fresh, 2);
     database.close();
@@ -218,12 +195,8 @@ fn a_repair_saves_intact_data_and_reports_losses() {
     let lost = Database::repair(directory(), options.clone(), &repairing(&whole)).unwrap();
     assert_eq!(lost, Vec::<String>::new());
 
-    let names = disk.list(directory()).unwrap();
-    let is_table =
-        |name: &&String| crate::disk::file_number::FileNumber::from_sstable_name(name).is_some();
-    let table = names.iter().find(is_table).unwrap();
-    disk.corrupt(&directory().join(table), |bytes| bytes[20] ^= 1)
-        .unwrap();
+    let table = &disk.table_names()[0];
+    disk.flip(&directory().join(table), 20);
     // A repair that is interrupted at any point is finished by the next one.
     let before = disk.kill_clone();
     let repair = || Database::repair(directory(), options.clone(), &repairing(&disk)).unwrap();
@@ -253,8 +226,7 @@ fn a_repair_saves_intact_data_and_reports_losses() {
 #[test]
 fn a_database_without_tables_is_not_taken_for_a_new_one_when_current_is_lost() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let keyspace = database.keyspace("test").unwrap();
     put(&keyspace, 1);
     database.close();
@@ -274,8 +246,7 @@ fn with_a_table(stage: &Stage) -> (Database, Keyspace) {
     let database = stage.open().unwrap();
     let keyspace = database.keyspace("test").unwrap();
     put(&keyspace, 1);
-    keyspace.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&keyspace);
     (database, keyspace)
 }
 
@@ -292,7 +263,7 @@ fn without_current_a_repair_takes_the_newest_manifest() {
         if damage == "lost" {
             disk.remove(&current).unwrap();
         } else {
-            disk.corrupt(&current, |bytes| bytes[3] ^= 1).unwrap();
+            disk.flip(&current, 3);
         }
         let inspection = Inspection::new(directory(), Arc::new(disk.clone())).unwrap();
         let refused = inspection.verify().unwrap_err().to_string();
@@ -309,10 +280,9 @@ fn without_current_a_repair_takes_the_newest_manifest() {
 #[test]
 fn a_replica_is_not_repaired() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let log = database.log(LogNumber::new(1)).unwrap();
-    log.append(vec![entry(0, "entry")], must()).unwrap();
+    log.append_one(0, "entry");
     stage.idle();
     database.close();
     drop((log, database));
@@ -334,8 +304,7 @@ fn a_repair_goes_on_without_the_only_table_of_a_keyspace() {
     let is_table =
         |name: &&String| crate::disk::file_number::FileNumber::from_sstable_name(name).is_some();
     let table = names.iter().find(is_table).unwrap();
-    disk.corrupt(&copy.join(table), |bytes| bytes[20] ^= 1)
-        .unwrap();
+    disk.flip(&copy.join(table), 20);
     let options = DatabaseOptions::for_tests();
     let lost = Database::repair(&copy, options.clone(), &repairing(&disk)).unwrap();
     assert!(lost[0].starts_with(table.as_str()), "{lost:?}");
@@ -345,8 +314,7 @@ fn a_repair_goes_on_without_the_only_table_of_a_keyspace() {
 
 #[test]
 fn a_listener_that_writes_is_refused_before_it_waits_for_its_own_thread() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let keyspace = database.keyspace("test").unwrap();
     let refused = Arc::new(Mutex::new(None));
     let (reported, writer) = (Arc::clone(&refused), keyspace.clone());
@@ -356,14 +324,12 @@ fn a_listener_that_writes_is_refused_before_it_waits_for_its_own_thread() {
             if refused.is_some() {
                 return;
             }
-            let mut batch = WriteBatch::new();
-            batch.put(key.to_be_bytes().to_vec(), vec![7; 1_000]);
+            let batch = WriteBatch::of_put(key.to_be_bytes().to_vec(), vec![7; 1_000]);
             *refused = writer.write(batch).err();
         }
     }));
     put(&keyspace, 1);
-    keyspace.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&keyspace);
     let refused = refused.lock().unwrap();
     assert!(
         matches!(*refused, Some(StorageError::Stalled)),

@@ -5,14 +5,18 @@ use super::*;
 use crate::base::error::Corruption;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::FILE_NAME as IDENTITY;
-use crate::disk::vfs::{EveryCrash, MemFs, read_full};
+use crate::disk::vfs::{EveryCrash, MemFs};
 use crate::log::hard_state::FILE_NAME as HARD_STATE;
 use crate::log::wal::record::StoredVote;
 
-fn state(stage: &Stage) -> Result<Snapshot, OpenError> {
+fn state_on(stage: &Stage) -> Result<Snapshot, OpenError> {
     let database = stage.open()?;
     let log = database.log(LogNumber::new(3)).unwrap();
     Ok(Snapshot::of(&log))
+}
+
+fn state(disk: &MemFs) -> Result<Snapshot, OpenError> {
+    state_on(&Stage::new(Arc::new(disk.clone())))
 }
 
 pub(super) fn copy(disk: &MemFs) -> MemFs {
@@ -21,27 +25,17 @@ pub(super) fn copy(disk: &MemFs) -> MemFs {
     for name in disk.list(directory()).unwrap() {
         let path = directory().join(name);
         let file = copy.create(&path).unwrap();
-        file.write_at(&content(disk, &path), 0).unwrap();
+        file.write_at(&disk.read_whole(&path), 0).unwrap();
     }
     copy
 }
 
-pub(super) fn content(disk: &MemFs, path: &Path) -> Vec<u8> {
-    let file = disk.open(path).unwrap();
-    let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
-    read_full(&*file, &mut bytes, 0).unwrap();
-    bytes
-}
-
 /// The files of the log that have been written to, oldest first.
 pub(super) fn wal_paths(disk: &MemFs) -> Vec<PathBuf> {
-    let names = disk.list(directory()).unwrap();
-    let wal = names
-        .into_iter()
-        .filter(|name| FileNumber::from_wal_name(name).is_some());
+    let wal = disk.wal_names().into_iter();
     let paths = wal.map(|name| directory().join(name));
     paths
-        .filter(|path| content(disk, path).iter().any(|byte| *byte != 0))
+        .filter(|path| disk.read_whole(path).iter().any(|byte| *byte != 0))
         .collect()
 }
 
@@ -59,20 +53,19 @@ pub(super) fn closed() -> (MemFs, Snapshot) {
 
 fn opened() -> (MemFs, Snapshot, Stage, Database) {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     database.raise_boot().unwrap();
     let log = database.log(LogNumber::new(3)).unwrap();
     for index in 0..9 {
         let payload = vec![u8::try_from(index).unwrap(); 500];
-        log.append(vec![entry(index, payload)], must()).unwrap();
+        log.append_one(index, payload);
         if index == 4 {
             log.put_vote(b"for node one", must()).unwrap();
         }
         stage.executor.run_until_idle();
     }
     log.put_committed(position(7)).unwrap();
-    log.append(vec![entry(9, "last")], must()).unwrap();
+    log.append_one(9, "last");
     stage.executor.run_until_idle();
     let expected = Snapshot::of(&log);
     (disk, expected, stage, database)
@@ -85,17 +78,22 @@ fn corruption(error: OpenError) -> Corruption {
     }
 }
 
+/// The file that the next open must report as corrupt.
+fn corrupt_file(disk: &MemFs) -> PathBuf {
+    corruption(state(disk).unwrap_err()).path
+}
+
 #[test]
 fn a_flipped_bit_in_a_closed_log_is_found_or_has_no_effect() {
     let (disk, expected) = closed();
     let (mut found, mut harmless) = (0, 0);
     for path in wal_paths(&disk) {
-        for position in (0..content(&disk, &path).len()).step_by(5) {
+        for position in (0..disk.read_whole(&path).len()).step_by(5) {
             let damaged = copy(&disk);
             damaged
                 .corrupt(&path, |bytes| bytes[position] ^= 1 << (position % 8))
                 .unwrap();
-            match state(&Stage::new(Arc::new(damaged))) {
+            match state(&damaged) {
                 Ok(state) => {
                     assert_eq!(state, expected, "{} at {position}", path.display());
                     harmless += 1;
@@ -124,7 +122,7 @@ fn after_power_cut(disk: &MemFs) -> MemFs {
 
 /// Where the last entry of an open database ends in its newest file of the log.
 fn end_of_last_entry(disk: &MemFs, newest: &Path) -> usize {
-    let bytes = content(disk, newest);
+    let bytes = disk.read_whole(newest);
     let mut payloads = bytes.windows(4);
     payloads.rposition(|bytes| bytes == b"last").unwrap() + 3
 }
@@ -139,8 +137,7 @@ fn damage_to_the_last_synced_entry_is_corruption_from_its_acknowledgement_on() {
     for damage in [&flip as &dyn Fn(&mut Vec<u8>), &lose] {
         let killed = disk.kill_clone();
         killed.corrupt(&newest, damage).unwrap();
-        let found = corruption(state(&Stage::new(Arc::new(killed))).unwrap_err());
-        assert_eq!(found.path, newest);
+        assert_eq!(corrupt_file(&killed), newest);
     }
 }
 
@@ -150,9 +147,9 @@ fn a_power_cut_may_take_the_proof_of_the_last_sync_and_damage_then_costs_that_gr
     let newest = newest_wal(&disk);
     let end = end_of_last_entry(&disk, &newest);
     let cut = after_power_cut(&disk);
-    assert_eq!(state(&Stage::new(Arc::new(copy(&cut)))).unwrap(), expected);
-    cut.corrupt(&newest, |bytes| bytes[end] ^= 1).unwrap();
-    let state = state(&Stage::new(Arc::new(cut))).unwrap();
+    assert_eq!(state(&copy(&cut)).unwrap(), expected);
+    cut.flip(&newest, end);
+    let state = state(&cut).unwrap();
     assert_eq!(
         state.entries,
         expected.entries[..9],
@@ -180,18 +177,18 @@ fn the_loss_of_the_last_sector_of_a_log_is_corruption() {
                 log.put_committed(position(index)).unwrap();
                 stage.idle();
             }
-            let killed = Stage::new(Arc::new(disk.kill_clone()));
+            let killed = disk.kill_clone();
             assert_eq!(state(&killed).unwrap(), Snapshot::of(&log));
 
             let newest = newest_wal(&disk);
-            let bytes = content(&disk, &newest);
+            let bytes = disk.read_whole(&newest);
             let mut payloads = bytes.windows(PAYLOAD.len());
             let last = payloads.rposition(|bytes| bytes == PAYLOAD).unwrap();
             let sector = (last + PAYLOAD.len() - 1) / 4096 * 4096;
             let damaged = copy(&disk);
             let lose = |bytes: &mut Vec<u8>| bytes[sector..sector + 4096].fill(0);
             damaged.corrupt(&newest, lose).unwrap();
-            let found = corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err());
+            let found = corruption(state(&damaged).unwrap_err());
             assert_eq!(found.path, newest, "after entry {index}");
         }
     }
@@ -210,8 +207,7 @@ fn what_an_open_has_repaired_is_proved_from_then_on() {
     for damage in [&flip as &dyn Fn(&mut Vec<u8>), &lose] {
         let damaged = after_power_cut(&disk);
         damaged.corrupt(&newest, damage).unwrap();
-        let found = corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err());
-        assert_eq!(found.path, newest);
+        assert_eq!(corrupt_file(&damaged), newest);
     }
 }
 
@@ -226,16 +222,16 @@ fn a_log_that_reads_differently_when_it_is_written_again_is_not_opened() {
     // An open first syncs after it has read everything once.
     evicted.on_sync(Arc::new(move |ordinal, disk: &MemFs| {
         if ordinal == 0 {
-            disk.corrupt(&path, |bytes| bytes[end] ^= 1).unwrap();
+            disk.flip(&path, end);
         }
     }));
     let stage = Stage::new(Arc::new(evicted));
-    match state(&stage).unwrap_err() {
+    match state_on(&stage).unwrap_err() {
         OpenError::Io { path, .. } => assert_eq!(path, newest),
         other => panic!("expected an error of the disk, got {other:?}"),
     }
     // The next open treats the damage as a torn tail.
-    state(&stage).unwrap();
+    state_on(&stage).unwrap();
 }
 
 #[test]
@@ -243,11 +239,11 @@ fn half_a_frame_behind_the_log_is_cut_and_nothing_else() {
     let (closed_disk, expected) = closed();
     let (open_disk, _, _stage, _database) = opened();
     let open_disk = after_power_cut(&open_disk);
-    let closed_end = content(&closed_disk, &newest_wal(&closed_disk)).len();
+    let closed_end = closed_disk.read_whole(&newest_wal(&closed_disk)).len();
     let open_end = end_of_last_entry(&open_disk, &newest_wal(&open_disk)) + 1;
     for (disk, end) in [(closed_disk, closed_end), (open_disk, open_end)] {
         let newest = newest_wal(&disk);
-        let bytes = content(&disk, &newest);
+        let bytes = disk.read_whole(&newest);
         let end = end.next_multiple_of(8);
         let damaged = copy(&disk);
         let half = bytes[64..64 + 60].to_vec();
@@ -256,11 +252,9 @@ fn half_a_frame_behind_the_log_is_cut_and_nothing_else() {
             bytes[end..end + half.len()].copy_from_slice(&half);
         };
         damaged.corrupt(&newest, place).unwrap();
-        assert_eq!(
-            state(&Stage::new(Arc::new(damaged.clone()))).unwrap(),
-            expected
-        );
-        assert_eq!(state(&Stage::new(Arc::new(damaged))).unwrap(), expected);
+        for open in ["first", "second"] {
+            assert_eq!(state(&damaged).unwrap(), expected, "{open} open");
+        }
     }
 }
 
@@ -270,8 +264,7 @@ fn a_lost_file_of_the_log_is_named() {
     for path in wal_paths(&disk) {
         let damaged = copy(&disk);
         damaged.remove(&path).unwrap();
-        let found = corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err());
-        assert_eq!(found.path, path);
+        assert_eq!(corrupt_file(&damaged), path);
     }
 }
 
@@ -281,7 +274,7 @@ fn a_lost_log_is_noticed_by_its_vote() {
     for path in wal_paths(&disk) {
         disk.remove(&path).unwrap();
     }
-    corruption(state(&Stage::new(Arc::new(disk))).unwrap_err());
+    corruption(state(&disk).unwrap_err());
 }
 
 #[test]
@@ -295,9 +288,9 @@ fn an_older_log_beside_a_newer_hard_state_is_corrupt() {
     stage.executor.run_until_idle();
     database.close();
     let path = directory().join(HARD_STATE);
-    let newer = content(&disk, &path);
+    let newer = disk.read_whole(&path);
     older.corrupt(&path, |bytes| *bytes = newer).unwrap();
-    corruption(state(&Stage::new(Arc::new(older))).unwrap_err());
+    corruption(state(&older).unwrap_err());
 }
 
 #[test]
@@ -313,7 +306,7 @@ fn a_vote_that_only_hard_state_holds_is_corruption() {
         hard_state
             .put_votes(&[(LogNumber::new(3), vote)], FileNumber::new(0), 0)
             .unwrap();
-        state(&Stage::new(Arc::new(copy(&disk))))
+        state(&copy(&disk))
     };
     stored(1, b"for node one").unwrap();
     corruption(stored(2, b"for node one").unwrap_err());
@@ -326,8 +319,8 @@ fn a_damaged_header_of_the_newest_file_is_corruption() {
     stage.idle();
     let newest = newest_wal(&disk);
     let damaged = copy(&disk);
-    damaged.corrupt(&newest, |bytes| bytes[9] ^= 1).unwrap();
-    let found = corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err());
+    damaged.flip(&newest, 9);
+    let found = corruption(state(&damaged).unwrap_err());
     assert_eq!((found.path, found.offset), (newest, 0));
 }
 
@@ -340,7 +333,7 @@ fn a_short_older_file_is_named_with_its_end() {
         damaged
             .corrupt(&oldest, |bytes| bytes.truncate(bytes.len() - cut))
             .unwrap();
-        let found = corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err());
+        let found = corruption(state(&damaged).unwrap_err());
         assert_eq!(found.path, oldest);
         assert!(found.offset > 0);
     }
@@ -352,11 +345,9 @@ fn one_slot_of_hard_state_may_be_damaged_but_not_both() {
     let path = directory().join(HARD_STATE);
     for slot in [0, 4096] {
         let damaged = copy(&disk);
-        damaged
-            .corrupt(&path, |bytes| bytes[slot + 20] ^= 1)
-            .unwrap();
+        damaged.flip(&path, slot + 20);
         let stage = Stage::new(Arc::new(damaged));
-        assert_eq!(state(&stage).unwrap(), expected);
+        assert_eq!(state_on(&stage).unwrap(), expected);
         assert_eq!(stage.open().unwrap().boot().get(), 1);
     }
     let damaged = copy(&disk);
@@ -365,11 +356,9 @@ fn one_slot_of_hard_state_may_be_damaged_but_not_both() {
         bytes[4096 + 20] ^= 1;
     };
     damaged.corrupt(&path, flip).unwrap();
-    let found = corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err());
-    assert_eq!(found.path, path);
+    assert_eq!(corrupt_file(&damaged), path);
     disk.remove(&path).unwrap();
-    let found = corruption(state(&Stage::new(Arc::new(disk))).unwrap_err());
-    assert_eq!(found.path, path);
+    assert_eq!(corrupt_file(&disk), path);
 }
 
 #[test]
@@ -377,13 +366,10 @@ fn a_damaged_identity_is_corrupt_and_a_missing_one_refused() {
     let (disk, _) = closed();
     let path = directory().join(IDENTITY);
     let damaged = copy(&disk);
-    damaged.corrupt(&path, |bytes| bytes[9] ^= 1).unwrap();
-    assert_eq!(
-        corruption(state(&Stage::new(Arc::new(damaged))).unwrap_err()).path,
-        path
-    );
+    damaged.flip(&path, 9);
+    assert_eq!(corrupt_file(&damaged), path);
     disk.remove(&path).unwrap();
-    let refused = state(&Stage::new(Arc::new(disk.clone()))).unwrap_err();
+    let refused = state(&disk).unwrap_err();
     assert!(
         matches!(refused, OpenError::NotADatabase { .. }),
         "{refused:?}"
@@ -395,23 +381,19 @@ fn a_damaged_identity_is_corrupt_and_a_missing_one_refused() {
 fn files_of_another_database_are_refused() {
     let (disk, _) = closed();
     let other = MemFs::new();
-    let stage = Stage::new(Arc::new(other.clone()));
-    let stage = Stage {
-        seams: Seams {
-            rng: Arc::new(SeededRng::new(99)),
-            ..stage.seams.clone()
-        },
-        ..stage
-    };
+    let mut stage = Stage::new(Arc::new(other.clone()));
+    stage.seams.rng = Arc::new(SeededRng::new(99));
     stage.open().unwrap().close();
     let identity = directory().join(IDENTITY);
+    let take_foreign = |mixed: &MemFs, name: &str| {
+        let path = directory().join(name);
+        let foreign = other.read_whole(&path);
+        mixed.corrupt(&path, |bytes| *bytes = foreign).unwrap();
+    };
     for name in [IDENTITY, HARD_STATE] {
         let mixed = copy(&disk);
-        let foreign = content(&other, &directory().join(name));
-        mixed
-            .corrupt(&directory().join(name), |bytes| *bytes = foreign)
-            .unwrap();
-        let refused = state(&Stage::new(Arc::new(mixed))).unwrap_err();
+        take_foreign(&mixed, name);
+        let refused = state(&mixed).unwrap_err();
         assert!(
             matches!(refused, OpenError::ForeignFile { .. }),
             "{refused:?}"
@@ -419,12 +401,9 @@ fn files_of_another_database_are_refused() {
     }
     let mixed = copy(&disk);
     for name in [IDENTITY, HARD_STATE] {
-        let foreign = content(&other, &directory().join(name));
-        mixed
-            .corrupt(&directory().join(name), |bytes| *bytes = foreign)
-            .unwrap();
+        take_foreign(&mixed, name);
     }
-    let refused = state(&Stage::new(Arc::new(mixed))).unwrap_err();
+    let refused = state(&mixed).unwrap_err();
     assert!(matches!(&refused, OpenError::ForeignFile { path } if *path != identity));
 }
 
@@ -438,7 +417,7 @@ fn a_newer_format_is_refused_by_its_number() {
         bytes[60..64].copy_from_slice(&check.to_le_bytes());
     })
     .unwrap();
-    let refused = state(&Stage::new(Arc::new(disk))).unwrap_err();
+    let refused = state(&disk).unwrap_err();
     assert!(matches!(
         refused,
         OpenError::NewerFormat {
@@ -453,7 +432,7 @@ fn a_newer_format_is_refused_by_its_number() {
 fn a_damaged_entry_is_found_when_it_is_read() {
     let (disk, _, _stage, database) = opened();
     let oldest = wal_paths(&disk).remove(0);
-    disk.corrupt(&oldest, |bytes| bytes[400] ^= 1).unwrap();
+    disk.flip(&oldest, 400);
     let log = database.log(LogNumber::new(3)).unwrap();
     let read = log.read(LogIndex::new(0)..LogIndex::new(1), usize::MAX);
     assert!(matches!(read, Err(StorageError::Corruption(found)) if found.path == oldest));

@@ -3,7 +3,7 @@
 
 use kelp_seams::{Rng, SeededRng};
 
-use super::stage::{Snapshot, Stage, directory, term};
+use super::stage::{Snapshot, Stage, directory, must, position, term};
 use super::*;
 use crate::base::durability::Durability;
 use crate::base::ids::LogIndex;
@@ -298,8 +298,7 @@ fn check_writable(stage: &Stage, database: Database, found: State) {
         term: term(77),
         payload: Bytes::from_static(b"more"),
     };
-    log.append(vec![entry.clone()], Box::new(|result| result.unwrap()))
-        .unwrap();
+    log.append(vec![entry.clone()], must()).unwrap();
     stage.executor.run_until_idle();
     drop((log, database));
     let mut expected = found;
@@ -337,24 +336,15 @@ fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_durable_or_
 #[test]
 fn files_filled_by_records_nobody_waits_for_are_durable_before_the_next_one() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let log = database.log(LogNumber::new(0)).unwrap();
     let rng = SeededRng::new(3);
     for index in 0..100 {
-        log.put_committed(LogPosition {
-            index: LogIndex::new(index),
-            term: term(1),
-        })
-        .unwrap();
+        log.put_committed(position(index)).unwrap();
         stage.idle();
         let image = Stage::new(Arc::new(disk.crash_clone(&rng)));
-        let found = image
-            .open()
-            .unwrap()
-            .log(LogNumber::new(0))
-            .unwrap()
-            .committed();
+        let recovered = image.open().unwrap().log(LogNumber::new(0)).unwrap();
+        let found = recovered.committed();
         assert!(found.is_none_or(|found| found.index <= LogIndex::new(index)));
     }
     assert!(database.metrics().wal_files > 1);

@@ -10,7 +10,6 @@ use super::operations::{Kinds, Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
 use crate::crash_driver::{CrashDriver, Crashes, seed_count, with_seed};
-use crate::disk::vfs::read_full;
 
 const OPERATIONS: usize = 34;
 /// How many different disks there must be for each seed.
@@ -69,11 +68,9 @@ struct Facts {
 
 fn digest(disk: &MemFs) -> u64 {
     let mut hasher = DefaultHasher::new();
-    for (path, bytes) in disk.files() {
+    for (path, _) in disk.files() {
         hasher.write(path.as_os_str().as_encoded_bytes());
-        let mut content = vec![0; usize::try_from(bytes).unwrap()];
-        read_full(&*disk.open(&path).unwrap(), &mut content, 0).unwrap();
-        hasher.write(&content);
+        hasher.write(&disk.read_whole(&path));
     }
     hasher.finish()
 }

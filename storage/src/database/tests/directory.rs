@@ -2,12 +2,11 @@
 
 use super::stage::{Stage, directory};
 use super::*;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
+use crate::disk::vfs::{FaultFs, FaultOperation, MemFs};
 
 #[test]
 fn a_second_open_of_one_directory_is_refused() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     assert!(matches!(stage.open(), Err(OpenError::Locked { .. })));
     database.close();
     stage.open().unwrap();
@@ -43,12 +42,8 @@ fn each_directory_that_an_open_makes_is_durable_in_the_one_above_it() {
     };
     for above in ["/there", "/there/above"] {
         let faults = disk();
-        let rule = FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5));
         let name = Path::new(above).file_name().unwrap();
-        faults.add(FaultRule {
-            name: Some(name.to_string_lossy().into_owned()),
-            ..rule
-        });
+        faults.fail_once(FaultOperation::Sync, &name.to_string_lossy(), 5);
         let refused = open(&faults).unwrap_err();
         assert!(matches!(refused, OpenError::Io { path, .. } if path == Path::new(above)));
     }
@@ -89,7 +84,7 @@ fn a_directory_with_a_damaged_manifest_is_refused_and_not_changed() {
     let disk = MemFs::new();
     drop(Stage::new(Arc::new(disk.clone())).open().unwrap());
     let path = directory().join("MANIFEST-000001");
-    disk.corrupt(&path, |bytes| bytes[70] ^= 1).unwrap();
+    disk.flip(&path, 70);
     let mut names = disk.list(directory()).unwrap();
     let refused = Stage::new(Arc::new(disk.clone())).open().unwrap_err();
     assert!(matches!(&refused, OpenError::Corruption(found) if found.path == path));
@@ -99,8 +94,7 @@ fn a_directory_with_a_damaged_manifest_is_refused_and_not_changed() {
 
 #[test]
 fn a_directory_is_bound_to_one_owner_for_ever() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     assert_eq!(database.owner(), None);
     assert!(matches!(
         database.bind(b""),
@@ -134,8 +128,7 @@ fn the_boot_count_rises_with_each_start() {
 
 #[test]
 fn limits_are_refused_before_anything_is_written() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (_stage, database) = Stage::opened();
     for number in 0..48 {
         database.log(LogNumber::new(number)).unwrap();
     }
@@ -157,8 +150,7 @@ fn limits_are_refused_before_anything_is_written() {
 fn files_that_hold_nothing_are_removed_at_open() {
     let disk = MemFs::new();
     for _ in 0..5 {
-        let stage = Stage::new(Arc::new(disk.clone()));
-        let database = stage.open().unwrap();
+        let (stage, database) = Stage::opened_on(&disk);
         stage.executor.run_until_idle();
         database.close();
     }

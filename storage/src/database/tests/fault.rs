@@ -170,14 +170,10 @@ fn restart_after_lost_sync(name: &str, work: impl Fn(&Database)) -> [(Snapshot, 
     log.put_vote(b"first", must()).unwrap();
     drop(log);
     stage.executor.run_until_idle();
-    let rule = FaultRule::once(
-        Some(FaultOperation::Sync),
-        0,
-        Fault::LostSync { errno: EIO },
-    );
+    let lost = Fault::LostSync { errno: EIO };
     faults.add(FaultRule {
         name: Some(name.to_owned()),
-        ..rule
+        ..FaultRule::once(Some(FaultOperation::Sync), 0, lost)
     });
     work(&database);
     stage.executor.run_until_idle();
@@ -238,9 +234,7 @@ fn nothing_is_written_after_a_failed_sync() {
 }
 
 fn check_poison(errno: i32) {
-    let faults = FaultFs::new(Arc::new(MemFs::new()));
-    let stage = Stage::new(Arc::new(faults.clone()));
-    let database = stage.open().unwrap();
+    let (faults, stage, database) = Stage::faulty();
     stage.executor.run_until_idle();
     let log = database.log(LogNumber::new(0)).unwrap();
     faults.add(FaultRule::once(
@@ -283,9 +277,7 @@ fn a_full_disk_is_waited_for() {
             errno: ENOSPC,
         },
     ] {
-        let faults = FaultFs::new(Arc::new(MemFs::new()));
-        let stage = Stage::new(Arc::new(faults.clone()));
-        let database = stage.open().unwrap();
+        let (faults, stage, database) = Stage::faulty();
         let log = database.log(LogNumber::new(0)).unwrap();
         let rule = FaultRule::once(Some(FaultOperation::Write), 0, fault);
         faults.add(FaultRule {
@@ -327,15 +319,9 @@ fn no_space_at_any_operation_ends_in_success_or_poison() {
 #[test]
 fn a_vote_that_hard_state_does_not_take_is_not_durable() {
     for operation in [FaultOperation::Write, FaultOperation::Sync] {
-        let faults = FaultFs::new(Arc::new(MemFs::new()));
-        let stage = Stage::new(Arc::new(faults.clone()));
-        let database = stage.open().unwrap();
+        let (faults, stage, database) = Stage::faulty();
         let log = database.log(LogNumber::new(0)).unwrap();
-        let rule = FaultRule::once(Some(operation), 0, Fault::Errno(EIO));
-        faults.add(FaultRule {
-            name: Some("HARDSTATE".to_owned()),
-            ..rule
-        });
+        faults.fail_once(operation, "HARDSTATE", EIO);
         let outcomes = Outcomes::default();
         log.append(vec![entry(0, "with the vote")], outcomes.callback())
             .unwrap();
@@ -352,9 +338,7 @@ fn a_vote_that_hard_state_does_not_take_is_not_durable() {
 
 #[test]
 fn the_poison_listener_gets_a_failed_write_without_a_callback() {
-    let faults = FaultFs::over(MemFs::new());
-    let stage = Stage::new(Arc::new(faults.clone()));
-    let database = stage.open().unwrap();
+    let (faults, stage, database) = Stage::faulty();
     let log = database.log(LogNumber::new(0)).unwrap();
     let outcomes = Outcomes::default();
     log.append(vec![entry(0, vec![7; 10])], outcomes.callback())
@@ -367,10 +351,7 @@ fn the_poison_listener_gets_a_failed_write_without_a_callback() {
         database.on_poisoned(Box::new(listener));
     };
     listen();
-    faults.add(FaultRule {
-        name: Some("*.wal".to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(EIO))
-    });
+    faults.fail_once(FaultOperation::Write, "*.wal", EIO);
     assert_eq!(*reported.lock().unwrap(), []);
     log.put_committed(position(0)).unwrap();
     settle(&stage);

@@ -1,6 +1,5 @@
 //! Deletes free disk space in the background, without further writes.
 
-use std::ops::Bound;
 use std::time::Duration;
 
 use kelp_seams::Rng;
@@ -43,25 +42,10 @@ impl Bench {
         }
     }
 
-    fn reopen(self) -> Self {
+    fn reopen(&mut self) {
         self.database.close();
-        let Self {
-            disk,
-            stage,
-            options,
-            random,
-            ..
-        } = self;
-        let database = stage.open_with(options.clone()).unwrap();
-        let keyspace = database.keyspace("test").unwrap();
-        Self {
-            disk,
-            stage,
-            options,
-            database,
-            keyspace,
-            random,
-        }
+        self.database = self.stage.open_with(self.options.clone()).unwrap();
+        self.keyspace = self.database.keyspace("test").unwrap();
     }
 
     fn put(&self, keys: std::ops::Range<u32>, value_bytes: usize) {
@@ -77,9 +61,7 @@ impl Bench {
 
     fn delete(&self, keys: impl Iterator<Item = u32>) {
         for key in keys {
-            let mut batch = WriteBatch::new();
-            batch.delete(key.to_be_bytes().to_vec());
-            self.keyspace.write(batch).unwrap();
+            self.keyspace.delete_one(key.to_be_bytes().to_vec());
             self.stage.executor.run_until_idle();
         }
     }
@@ -87,14 +69,12 @@ impl Bench {
     /// Advances the clock with no writes.
     fn wait(&self) {
         for _ in 0..WAIT.as_secs() {
-            self.stage.clock.advance(Duration::from_secs(1));
-            self.stage.executor.run_until_idle();
+            self.stage.pass(Duration::from_secs(1));
         }
     }
 
     fn count(&self) -> usize {
-        let all = (Bound::Unbounded, Bound::Unbounded);
-        self.keyspace.view().range(all, Direction::Forward).count()
+        self.keyspace.view().scan_all(Direction::Forward).count()
     }
 
     /// Entries of all tables, tombstones included.
@@ -114,7 +94,7 @@ fn large_values_that_are_all_deleted_leave_nothing() {
         bench.put(0..400, 200_000);
         bench.delete(0..400);
         if reopens {
-            bench = bench.reopen();
+            bench.reopen();
         }
         bench.wait();
         assert_eq!((bench.count(), bench.stored()), (0, 0));

@@ -55,8 +55,7 @@ impl Bench {
 
     fn put(&self, number: u32) -> Result<(), StorageError> {
         let start = usize::try_from(number).unwrap() % 1_000;
-        let mut batch = WriteBatch::new();
-        batch.put(key(number), self.random.slice(start..start + VALUE_BYTES));
+        let batch = WriteBatch::of_put(key(number), self.random.slice(start..start + VALUE_BYTES));
         let written = self.keyspace.write(batch).map(drop);
         self.stage.executor.run_until_idle();
         written
@@ -84,15 +83,12 @@ impl Bench {
 
     fn wait(&self, seconds: u64) {
         for _ in 0..seconds {
-            self.stage.clock.advance(Duration::from_secs(1));
-            self.stage.executor.run_until_idle();
+            self.stage.pass(Duration::from_secs(1));
         }
     }
 
     fn delete(&self, number: u32) {
-        let mut batch = WriteBatch::new();
-        batch.delete(key(number));
-        self.keyspace.write(batch).unwrap();
+        self.keyspace.delete_one(key(number));
         self.stage.executor.run_until_idle();
     }
 

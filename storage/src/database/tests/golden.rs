@@ -1,10 +1,8 @@
 //! Golden directories of version 1: the same bytes are still written, and they still open.
 
-use std::ops::Bound;
-
 use kelp_seams::WallMillis;
 
-use super::corruption::{content, wal_paths};
+use super::corruption::wal_paths;
 use super::stage::{Snapshot, Stage, directory, entry, must, position};
 use super::*;
 use crate::base::direction::Direction;
@@ -20,20 +18,19 @@ const FILES: [&str; 4] = ["IDENTITY", "HARDSTATE", "000001.wal", "000002.wal"];
 /// Writes every kind of record, a witness, a rotation and a clean end.
 fn write() -> (MemFs, Snapshot) {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     database.raise_boot().unwrap();
     database.bind(b"owner of the golden directory").unwrap();
     let log = database.log(LogNumber::new(5)).unwrap();
     for index in 0..8 {
         let payload = vec![b'a' + u8::try_from(index).unwrap(); 180];
-        log.append(vec![entry(index, payload)], must()).unwrap();
+        log.append_one(index, payload);
         stage.executor.run_until_idle();
     }
     stage.idle();
     log.put_vote(b"golden vote", must()).unwrap();
     log.truncate_suffix(LogIndex::new(6)).unwrap();
-    log.append(vec![entry(6, vec![b'z'; 300])], must()).unwrap();
+    log.append_one(6, vec![b'z'; 300]);
     log.put_committed(position(5)).unwrap();
     stage.executor.run_until_idle();
     log.discard_prefix(position(1)).unwrap();
@@ -51,7 +48,7 @@ fn the_bytes_of_version_1_are_written() {
     let wal: Vec<_> = wal_paths(&disk);
     assert_eq!(wal, [FILES[2], FILES[3]].map(|name| directory().join(name)));
     for name in FILES {
-        golden::check(name, &content(&disk, &directory().join(name)));
+        golden::check(name, &disk.read_whole(&directory().join(name)));
     }
 }
 
@@ -122,9 +119,7 @@ fn write_keyspaces() -> MemFs {
     batch.delete(&users, "eve");
     database.write(batch, WriteOptions::default()).unwrap();
     for (number, bytes) in [("2", 1_700), ("3", 20)] {
-        let mut batch = WriteBatch::new();
-        batch.put(number, vec![b'e'; bytes]);
-        events.write(batch).unwrap();
+        events.put_one(number, vec![b'e'; bytes]);
     }
     database.close();
     disk
@@ -139,7 +134,7 @@ fn the_bytes_of_logged_keyspaces_are_written() {
     expected.sort();
     assert_eq!(names, expected);
     for name in KEYSPACES {
-        let bytes = content(&disk, &directory().join(name));
+        let bytes = disk.read_whole(&directory().join(name));
         golden::check(&format!("keyspaces/{name}"), &bytes);
     }
 }
@@ -173,8 +168,7 @@ fn a_directory_of_logged_keyspaces_opens() {
     stage.clock.set_wall(after_start(10));
     let (_database, keyspaces) = open_keyspaces(&stage);
     let found = keyspaces.map(|keyspace| {
-        let all = (Bound::Unbounded, Bound::Unbounded);
-        let rows = keyspace.view().range(all, Direction::Forward);
+        let rows = keyspace.view().scan_all(Direction::Forward);
         let rows = rows.map(|row| row.map(|(key, value)| (key, value.slice(..3))));
         rows.collect::<Result<Vec<_>, _>>().unwrap()
     });
@@ -193,12 +187,9 @@ fn a_directory_of_logged_keyspaces_opens() {
 #[test]
 fn a_batch_in_pieces_is_written_as_ever_and_read() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let keyspace = database.keyspace("users").unwrap();
-    let mut batch = WriteBatch::new();
-    batch.put("small", "first");
-    keyspace.write(batch).unwrap();
+    keyspace.put_one("small", "first");
     stage.idle();
     let mut batch = WriteBatch::new();
     batch.put("large", vec![b'l'; 33 << 20]);
@@ -207,7 +198,7 @@ fn a_batch_in_pieces_is_written_as_ever_and_read() {
     database.close();
     let mut check = crc32fast::Hasher::new();
     for path in wal_paths(&disk) {
-        check.update(&content(&disk, &path));
+        check.update(&disk.read_whole(&path));
     }
     golden::check("pieces.crc", &check.finalize().to_le_bytes());
 

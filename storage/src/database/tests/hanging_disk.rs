@@ -74,8 +74,7 @@ impl Bench {
         for _ in 0..2 {
             put(&keyspace, "cold", Durability::Os).unwrap();
             put(&keyspace, "warm", Durability::Os).unwrap();
-            keyspace.flush();
-            stage.executor.run_until_idle();
+            stage.flush(&keyspace);
         }
         database.close();
 
@@ -139,8 +138,7 @@ impl Bench {
 }
 
 fn put(keyspace: &Keyspace, key: &'static str, durability: Durability) -> Result<(), StorageError> {
-    let mut batch = WriteBatch::new();
-    batch.put(key, vec![7; VALUE_BYTES]);
+    let batch = WriteBatch::of_put(key, vec![7; VALUE_BYTES]);
     let written = keyspace.write_with(batch, WriteOptions::new(durability));
     written.map(drop)
 }

@@ -8,7 +8,7 @@ mod crash;
 mod many;
 mod races;
 
-use std::ops::{Bound, Range};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,15 +74,6 @@ impl Site {
         })
     }
 
-    /// Makes every write to the files that match `name` fail.
-    fn fail_writes(&self, name: &str, errno: i32) {
-        self.faults.add(FaultRule {
-            name: Some(name.to_owned()),
-            count: u64::MAX,
-            ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(errno))
-        });
-    }
-
     /// The length of all table files on the disk.
     fn table_bytes(&self) -> u64 {
         let files = self.disk.files().into_iter().filter(|(path, _)| {
@@ -107,7 +98,7 @@ fn puts(keys: Range<u32>) -> WriteBatch {
 }
 
 fn keys_in(view: &ReadView) -> Vec<u32> {
-    let all = view.range((Bound::Unbounded, Bound::Unbounded), Direction::Forward);
+    let all = view.scan_all(Direction::Forward);
     let number = |key: Bytes| std::str::from_utf8(&key).unwrap().parse().unwrap();
     all.map(|entry| number(entry.unwrap().0)).collect()
 }

@@ -39,8 +39,11 @@ fn key(number: u32) -> Bytes {
 
 impl Fixture {
     fn new(kind: KeyspaceKind) -> Self {
-        let disk = MemFs::new();
-        Self::over(disk.clone(), Arc::new(disk), kind, options())
+        Self::on(MemFs::new(), kind, options())
+    }
+
+    fn on(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Self {
+        Self::over(disk.clone(), Arc::new(disk), kind, options)
     }
 
     fn over(disk: MemFs, vfs: Arc<dyn Vfs>, kind: KeyspaceKind, options: DatabaseOptions) -> Self {
@@ -86,6 +89,13 @@ impl Fixture {
         assert_eq!(self.keyspace.memtable_usage().entries, 0);
     }
 
+    /// Requests a rewrite and returns its outcome.
+    fn compact(&self) -> Result<(), StorageError> {
+        let outcome = self.keyspace.request_compaction();
+        self.stage.idle();
+        outcome.try_recv().unwrap()
+    }
+
     #[track_caller]
     fn check(&self) {
         assert!(rows_of(&self.keyspace.view(), self.keyspace.kind()) == self.expected);
@@ -105,7 +115,7 @@ impl Fixture {
 
 /// The contents of the keyspace after opening `disk`.
 fn reopened(disk: MemFs, kind: KeyspaceKind) -> Rows {
-    let fixture = Fixture::over(disk.clone(), Arc::new(disk), kind, options());
+    let fixture = Fixture::on(disk, kind, options());
     rows_of(&fixture.keyspace.view(), kind)
 }
 
@@ -291,7 +301,7 @@ fn a_view_that_outlives_the_close_fails_without_harm_to_the_next_open() {
     };
     for kind in KINDS {
         let disk = MemFs::new();
-        let open = || Fixture::over(disk.clone(), Arc::new(disk.clone()), kind, uncached.clone());
+        let open = || Fixture::on(disk.clone(), kind, uncached.clone());
         let mut first = open();
         first.put(0..300, 0);
         first.flush();

@@ -30,8 +30,7 @@ fn a_listener_that_panics_ends_neither_the_process_nor_the_database() {
         panic!("the listener of flushes");
     }));
     for round in 0..3 {
-        let mut batch = WriteBatch::new();
-        batch.put("key", round.to_string());
+        let batch = WriteBatch::of_put("key", round.to_string());
         let written = keyspace.write(batch).unwrap();
         let logged = written.logged().unwrap();
         logged.on_persisted(Box::new(|_| panic!("the callback")));

@@ -11,9 +11,7 @@ const EACCES: i32 = 13;
 const DENIED: &str = "permission denied";
 
 fn batch(key: &'static str) -> WriteBatch {
-    let mut batch = WriteBatch::new();
-    batch.put(key, "value");
-    batch
+    WriteBatch::of_put(key, "value")
 }
 
 /// Keeps no table in memory, so that each read needs its file.
@@ -32,8 +30,7 @@ fn filled(stage: &Stage) -> (Database, Keyspace) {
     let keyspace = database.keyspace("test").unwrap();
     for key in ["first", "second"] {
         keyspace.write(batch(key)).unwrap();
-        keyspace.flush();
-        stage.executor.run_until_idle();
+        stage.flush(&keyspace);
     }
     keyspace.write(batch("third")).unwrap();
     (database, keyspace)

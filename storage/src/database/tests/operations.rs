@@ -1,7 +1,6 @@
 //! Seeded operations on keyspaces and logs, and a model of their effects.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 use kelp_seams::{Rng, SeededRng, WallMillis};
 
@@ -251,8 +250,7 @@ impl Subject {
             }
             Operation::Ingest(number, loaded) => {
                 let keyspace = &self.keyspaces[*number];
-                keyspace.flush();
-                stage.executor.run_until_idle();
+                stage.flush(keyspace);
                 if keyspace.memtable_usage().entries > 0 {
                     // The ingest would wait for a flush that fails.
                     return Err(StorageError::Stalled);
@@ -297,7 +295,7 @@ pub(super) fn rows_of(view: &ReadView, kind: KeyspaceKind) -> Rows {
     if kind == KeyspaceKind::Hash {
         walked.sort();
     } else {
-        let backward = view.range((Bound::Unbounded, Bound::Unbounded), Direction::Reverse);
+        let backward = view.scan_all(Direction::Reverse);
         assert!(
             walked
                 .iter()

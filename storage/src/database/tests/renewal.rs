@@ -6,7 +6,6 @@ use super::stage::{Stage, directory, entry, must};
 use super::*;
 use crate::base::damage::DamageKind;
 use crate::disk::vfs::{Fault, FaultFs, FaultRule, MemFs};
-use crate::entries::batch::WriteBatch;
 use crate::log::hard_state::Boot;
 
 const EIO: i32 = 5;
@@ -24,9 +23,7 @@ fn diverge(stage: &Stage, database: &Database) {
 
 /// A directory with a log, a vote and a table, quarantined, on a disk that can fail.
 fn quarantined() -> (Stage, FaultFs, DatabaseId) {
-    let faults = FaultFs::over(MemFs::new());
-    let stage = Stage::new(Arc::new(faults.clone()));
-    let database = stage.open().unwrap();
+    let (faults, stage, database) = Stage::faulty();
     database.bind(b"owner").unwrap();
     for _ in 0..3 {
         database.raise_boot().unwrap();
@@ -37,11 +34,8 @@ fn quarantined() -> (Stage, FaultFs, DatabaseId) {
         .unwrap();
     log.put_vote(b"second", must()).unwrap();
     let keyspace = database.unlogged_keyspace("state").unwrap();
-    let mut batch = WriteBatch::new();
-    batch.put("key", "value");
-    keyspace.write(batch).unwrap();
-    keyspace.flush();
-    stage.executor.run_until_idle();
+    keyspace.put_one("key", "value");
+    stage.flush(&keyspace);
     diverge(&stage, &database);
     let id = database.id();
     database.close();
@@ -73,7 +67,7 @@ fn must_be_new(stage: &Stage, id: DatabaseId) {
     let keyspace = database.unlogged_keyspace("state").unwrap();
     assert_eq!(keyspace.view().get(b"key").unwrap(), None);
     log.put_vote(b"third", must()).unwrap();
-    log.append(vec![entry(0, "other")], must()).unwrap();
+    log.append_one(0, "other");
     stage.executor.run_until_idle();
     database.close();
     drop((log, keyspace, database));
@@ -177,11 +171,8 @@ fn tables_of_a_renewed_directory_have_births_of_their_own() {
     let keyspace = database.unlogged_keyspace("state").unwrap();
     let mut numbers = Vec::new();
     for round in 0..20 {
-        let mut batch = WriteBatch::new();
-        batch.put("key", vec![round]);
-        keyspace.write(batch).unwrap();
-        keyspace.flush();
-        stage.executor.run_until_idle();
+        keyspace.put_one("key", vec![round]);
+        stage.flush(&keyspace);
         numbers.extend(births(&database));
     }
     let same_number = |(number, _): &&(_, _)| old.iter().any(|(old, _)| old == number);
@@ -197,9 +188,7 @@ fn tables_of_a_renewed_directory_have_births_of_their_own() {
 
 #[test]
 fn a_directory_that_went_back_counts_its_starts_on_from_what_others_know() {
-    let faults = FaultFs::over(MemFs::new());
-    let stage = Stage::new(Arc::new(faults));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     database.bind(b"owner").unwrap();
     database.raise_boot().unwrap();
     let damage = Damage {

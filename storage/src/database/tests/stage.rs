@@ -3,7 +3,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kelp_seams::{Clock, Executor, ManualClock, SeededRng, SteppedExecutor};
+use kelp_seams::{
+    Clock, Executor, ManualClock, SeededRng, SteppedExecutor, SystemClock, ThreadExecutor,
+};
 
 use super::super::*;
 use crate::base::ids::LogIndex;
@@ -33,6 +35,30 @@ impl Stage {
         }
     }
 
+    /// Jobs run on threads, for calls that wait for them.
+    pub(crate) fn threaded(vfs: Arc<dyn Vfs>) -> Self {
+        let mut stage = Self::new(vfs);
+        stage.seams.executor = Arc::new(ThreadExecutor::new(Arc::new(SystemClock::new())));
+        stage
+    }
+
+    /// A new database on a disk of its own.
+    pub(crate) fn opened() -> (Self, Database) {
+        Self::opened_on(&MemFs::new())
+    }
+
+    pub(crate) fn opened_on(disk: &MemFs) -> (Self, Database) {
+        let stage = Self::new(Arc::new(disk.clone()));
+        let database = stage.open().unwrap();
+        (stage, database)
+    }
+
+    /// A new database on a disk of its own that can fail.
+    pub(crate) fn faulty() -> (FaultFs, Self, Database) {
+        let site = Site::new();
+        (site.faults, site.stage, site.database)
+    }
+
     pub(crate) fn open(&self) -> Result<Database, OpenError> {
         self.open_with(DatabaseOptions::for_tests())
     }
@@ -44,8 +70,27 @@ impl Stage {
     /// Lets the idle time of the flusher pass.
     pub(crate) fn idle(&self) {
         self.executor.run_until_idle();
-        self.clock.advance(Duration::from_millis(20));
+        self.pass(Duration::from_millis(20));
+    }
+
+    /// Advances the clock and runs the jobs that are due.
+    pub(crate) fn pass(&self, time: Duration) {
+        self.clock.advance(time);
         self.executor.run_until_idle();
+    }
+
+    /// Asks for a flush and runs the jobs.
+    pub(crate) fn flush(&self, keyspace: &Keyspace) {
+        keyspace.flush();
+        self.executor.run_until_idle();
+    }
+}
+
+/// Real files, time and threads, with seeded randomness.
+pub(crate) fn real_seams() -> Seams {
+    Seams {
+        rng: Arc::new(SeededRng::new(1)),
+        ..Seams::system().unwrap()
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_seams::blocking;
 
-use super::stage::{Snapshot, entry, position};
+use super::stage::{Snapshot, entry, position, real_seams};
 use super::*;
 
 const ROUNDS: u64 = 400;
@@ -54,14 +54,8 @@ fn work(log: &Log) -> Snapshot {
 #[test]
 fn logs_of_one_database_do_not_disturb_each_other() {
     let directory = tempfile::tempdir().unwrap();
-    let clock = Arc::new(SystemClock::new());
-    let executor = Arc::new(ThreadExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>));
-    let seams = Seams {
-        vfs: Arc::new(RealFs),
-        clock,
-        rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::clone(&executor) as Arc<dyn Executor>,
-    };
+    let seams = real_seams();
+    let executor = Arc::clone(&seams.executor);
     let open = || {
         let options = DatabaseOptions {
             wal_file_bytes: 8_192,

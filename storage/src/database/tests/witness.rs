@@ -1,6 +1,6 @@
 //! Damage to the last acknowledged entry is detected after a kill at any point.
 
-use super::corruption::{content, wal_paths};
+use super::corruption::wal_paths;
 use super::stage::{Snapshot, Stage, directory, entry, must, position};
 use super::*;
 use crate::base::ids::LogIndex;
@@ -146,7 +146,7 @@ impl Writing {
 fn damage(disk: &MemFs, index: u64, loses_sector: bool) {
     let needle = payload(index, 24);
     for path in wal_paths(disk) {
-        let bytes = content(disk, &path);
+        let bytes = disk.read_whole(&path);
         let mut starts = (0..bytes.len()).step_by(8).rev();
         let Some(start) = starts.find(|start| bytes[*start..].starts_with(&needle)) else {
             continue;
@@ -215,14 +215,13 @@ fn on_a_full_disk_the_last_sync_is_proved_without_more_space() {
     };
     let database = stage.open_with(options.clone()).unwrap();
     let log = database.log(LOG).unwrap();
-    log.append(vec![entry(0, payload(0, 100))], must()).unwrap();
+    log.append_one(0, payload(0, 100));
     stage.executor.run_until_idle();
     let ballast = disk.create(&directory().join("ballast")).unwrap();
     let left = disk.free_space(directory()).unwrap();
     ballast.allocate(left).unwrap();
     // The entry ends in the file's last sector, so the witness would lie past the end.
-    log.append(vec![entry(1, payload(1, 5_000))], must())
-        .unwrap();
+    log.append_one(1, payload(1, 5_000));
     stage.executor.run_until_idle();
     assert_eq!(log.marks().durable.map(|last| last.index.get()), Some(1));
     // Drop all other unsynced data too.

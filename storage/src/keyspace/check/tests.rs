@@ -5,9 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::*;
-use crate::database::DatabaseOptions;
 use crate::database::tests::stage::Stage;
-use crate::disk::vfs::MemFs;
 use crate::entries::memtable::{Memtable, Reclaimer};
 use crate::tables::version::Version;
 
@@ -19,8 +17,7 @@ fn memtable(start: u64, published: u64) -> Arc<Memtable> {
 
 /// Memtables, newest first, over a set of tables that ends with `last`.
 fn sources(memtables: &[Arc<Memtable>], last: u64) -> Sources {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open_with(DatabaseOptions::for_tests()).unwrap();
+    let (_stage, database) = Stage::opened();
     let keyspace = database.unlogged_keyspace("test").unwrap();
     let empty = Arc::clone(keyspace.sources().version());
     let last = SequenceNumber::new(last);
@@ -30,8 +27,7 @@ fn sources(memtables: &[Arc<Memtable>], last: u64) -> Sources {
 
 #[test]
 fn a_keyspace_in_use_is_consistent() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open_with(DatabaseOptions::for_tests()).unwrap();
+    let (stage, database) = Stage::opened();
     let keyspace = database.unlogged_keyspace("test").unwrap();
     for round in 0..40_u64 {
         let mut batch = crate::WriteBatch::new();

@@ -79,7 +79,7 @@ fn readers_never_see_part_of_a_batch() {
 fn a_view_and_its_iterators_stay_as_they_are_while_writers_go_on() {
     let keyspace = Fixture::new();
     for key in 0..1_000_u64 {
-        put(&keyspace, key.to_be_bytes().to_vec(), "old");
+        keyspace.put_one(key.to_be_bytes().to_vec(), "old");
     }
     let view = keyspace.view();
     let expected = scan(&view, Direction::Forward);

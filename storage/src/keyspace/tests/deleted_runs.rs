@@ -25,7 +25,7 @@ fn taking_the_first_key_again_and_again_passes_over_few_deleted_ones() {
     for direction in [Direction::Forward, Direction::Reverse] {
         let keyspace = Fixture::new();
         for number in 1_000..3_000 {
-            put(&keyspace, key(number), "job");
+            keyspace.put_one(key(number), "job");
         }
         for taken in 0..2_000 {
             let expected = match direction {
@@ -56,7 +56,7 @@ fn taking_the_first_key_again_and_again_passes_over_few_deleted_ones() {
 fn an_empty_queue_is_found_empty_at_once() {
     let keyspace = Fixture::new();
     for number in 0..1_000 {
-        put(&keyspace, key(number), "job");
+        keyspace.put_one(key(number), "job");
     }
     let mut batch = WriteBatch::new();
     (0..1_000).for_each(|number| batch.delete(key(number)));
@@ -64,17 +64,11 @@ fn an_empty_queue_is_found_empty_at_once() {
     // The first scan enables tracking, the second one records the run.
     for _ in 0..2 {
         assert!(scan(&keyspace.view(), Direction::Forward).is_empty());
-        put(&keyspace, key(2_000), "job");
-        keyspace
-            .write({
-                let mut batch = WriteBatch::new();
-                batch.delete(key(2_000));
-                batch
-            })
-            .unwrap();
+        keyspace.put_one(key(2_000), "job");
+        keyspace.delete_one(key(2_000));
     }
     assert_eq!(first(&keyspace, Direction::Forward), None);
-    put(&keyspace, key(500), "job");
+    keyspace.put_one(key(500), "job");
     let found = first(&keyspace, Direction::Forward);
     assert_eq!(found, Some((key(500), Bytes::from("job"))));
 }
@@ -89,7 +83,7 @@ fn any_scan_finds_what_a_map_holds() {
         let mut model = BTreeMap::new();
         let mut kept = Vec::new();
         for number in 0..KEYS {
-            put(&keyspace, key(number), "value");
+            keyspace.put_one(key(number), "value");
             model.insert(key(number), Bytes::from("value"));
         }
         for round in 0..300 {

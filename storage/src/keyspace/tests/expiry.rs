@@ -29,10 +29,9 @@ fn what_has_expired_vanishes_from_new_views_and_from_the_disk() {
     stage.clock.set_wall(WallMillis::new(1_700_000_000_000));
     let database = stage.open().unwrap();
     let sessions = database.keyspace("sessions").unwrap();
-    put(&sessions, "for ever", "value");
-    put(&sessions, "short", "an older value must not come to light");
-    sessions.flush();
-    stage.executor.run_until_idle();
+    sessions.put_one("for ever", "value");
+    sessions.put_one("short", "an older value must not come to light");
+    stage.flush(&sessions);
     let now = database.now();
     write_until(&sessions, "short", later(now, 10));
     write_until(&sessions, "long", later(now, 1_000));
@@ -47,14 +46,12 @@ fn what_has_expired_vanishes_from_new_views_and_from_the_disk() {
             Some("value".into()),
             "a view stays as it was"
         );
-        sessions.flush();
-        stage.executor.run_until_idle();
+        stage.flush(&sessions);
     }
     for round in ["1", "2", "3"] {
-        put(&sessions, "short or not", round);
-        put(&sessions, "a", round);
-        sessions.flush();
-        stage.executor.run_until_idle();
+        sessions.put_one("short or not", round);
+        sessions.put_one("a", round);
+        stage.flush(&sessions);
     }
     let sources = sessions.sources();
     let stored = sources.version().get(b"short", SequenceNumber::MAX);
@@ -69,8 +66,7 @@ fn what_has_expired_vanishes_from_new_views_and_from_the_disk() {
 
 #[test]
 fn a_clock_that_jumps_ahead_removes_nothing_until_it_is_confirmed() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let sessions = database.keyspace("sessions").unwrap();
     write_until(&sessions, "key", later(database.now(), 100_000));
     stage.clock.set_wall(WallMillis::new(u64::MAX / 2));
@@ -92,8 +88,7 @@ fn an_unlogged_keyspace_has_the_time_that_its_reader_says() {
 
 #[test]
 fn a_view_within_a_batch_has_the_time_at_which_it_was_made() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let sessions = database.keyspace("sessions").unwrap();
     let mut batch = WriteBatch::new();
     batch.put_until("key", b"value", later(database.now(), 10));
@@ -105,17 +100,15 @@ fn a_view_within_a_batch_has_the_time_at_which_it_was_made() {
 
 #[test]
 fn the_caller_sets_the_expiry_time_of_an_unlogged_keyspace() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened();
     let replicated = database.unlogged_keyspace("state").unwrap();
     let time = WallMillis::new(1_000);
     write_until(&replicated, "key", time);
     let rewrite = || {
         for round in ["1", "2", "3", "4"] {
-            put(&replicated, "a", round);
-            put(&replicated, "z", round);
-            replicated.flush();
-            stage.executor.run_until_idle();
+            replicated.put_one("a", round);
+            replicated.put_one("z", round);
+            stage.flush(&replicated);
         }
     };
     rewrite();
@@ -133,8 +126,7 @@ fn the_caller_sets_the_expiry_time_of_an_unlogged_keyspace() {
 #[test]
 fn a_keyspace_at_rest_gives_back_what_has_expired() {
     for compaction in [CompactionStyle::Leveled, CompactionStyle::SizeTiered] {
-        let stage = Stage::new(Arc::new(MemFs::new()));
-        let database = stage.open().unwrap();
+        let (stage, database) = Stage::opened();
         let options = KeyspaceOptions {
             compaction,
             ..KeyspaceOptions::default()
@@ -148,7 +140,7 @@ fn a_keyspace_at_rest_gives_back_what_has_expired() {
             sessions.write(batch).unwrap();
             stage.executor.run_until_idle();
         }
-        put(&sessions, "for ever", "value");
+        sessions.put_one("for ever", "value");
         sessions.flush();
         let tables = || {
             stage.executor.run_until_idle();
@@ -166,8 +158,7 @@ fn a_keyspace_at_rest_gives_back_what_has_expired() {
 #[test]
 fn what_had_expired_stays_so_for_the_next_process() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     let sessions = database.keyspace("sessions").unwrap();
     let start = database.now();
     write_until(&sessions, "key", later(start, 10));
@@ -191,8 +182,7 @@ fn a_clock_that_was_far_ahead_once_expires_nothing_for_good() {
     let database = stage.open().unwrap();
     let sessions = database.keyspace("sessions").unwrap();
     write_until(&sessions, "key", later(database.now(), 3_600));
-    sessions.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&sessions);
     database.close();
     drop((sessions, database));
 
@@ -202,10 +192,9 @@ fn a_clock_that_was_far_ahead_once_expires_nothing_for_good() {
     let sessions = database.keyspace("sessions").unwrap();
     assert_eq!(keys(&sessions.view()), [""; 0]);
     for round in ["1", "2", "3", "4"] {
-        put(&sessions, "a", round);
-        put(&sessions, "z", round);
-        sessions.flush();
-        stage.executor.run_until_idle();
+        sessions.put_one("a", round);
+        sessions.put_one("z", round);
+        stage.flush(&sessions);
     }
     stage.clock.set_wall(later(start, 60));
     assert_eq!(keys(&sessions.view()), ["a", "key", "z"]);

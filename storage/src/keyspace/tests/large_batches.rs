@@ -5,8 +5,6 @@ use std::sync::Mutex;
 use super::*;
 use crate::base::durability::{Durability, WriteOptions};
 use crate::database::tests::stage::directory;
-use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::Vfs;
 
 const ALWAYS: WriteOptions = WriteOptions::new(Durability::Always);
 
@@ -30,20 +28,13 @@ fn count(keyspace: &Keyspace) -> usize {
     scan(&view, Direction::Forward).len()
 }
 
-fn log_files(disk: &MemFs) -> Vec<String> {
-    let names = disk.list(directory()).unwrap().into_iter();
-    names
-        .filter(|name| FileNumber::from_wal_name(name).is_some())
-        .collect()
-}
-
 #[test]
 fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
     let disk = MemFs::new();
     let stage = Stage::new(Arc::new(disk.clone()));
     let database = stage.open_with(DatabaseOptions::default()).unwrap();
     let keyspace = database.keyspace("test").unwrap();
-    put(&keyspace, "before", "");
+    keyspace.put_one("before", "");
     // The disk as it is when all was written and nothing was synced.
     let unsynced = Arc::new(Mutex::new(None));
     let taken = Arc::clone(&unsynced);
@@ -56,7 +47,7 @@ fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
     keyspace.write_with(large(), ALWAYS).unwrap();
     assert_eq!(count(&keyspace), 200_002);
     let unsynced = unsynced.lock().unwrap().take().unwrap();
-    let logs = log_files(&unsynced);
+    let logs = unsynced.wal_names();
     let [log] = logs.as_slice() else {
         panic!("one file holds the batch");
     };
@@ -81,12 +72,11 @@ fn older_programs_refuse_only_files_with_such_a_batch() {
     let database = stage.open_with(DatabaseOptions::default()).unwrap();
     let keyspace = database.keyspace("test").unwrap();
     let version = || {
-        let path = directory().join(&log_files(&disk)[0]);
+        let path = directory().join(&disk.wal_names()[0]);
         disk.durable_bytes(&path).unwrap()[4]
     };
     let write = |bytes| {
-        let mut batch = WriteBatch::new();
-        batch.put("key", vec![0; bytes]);
+        let batch = WriteBatch::of_put("key", vec![0; bytes]);
         keyspace.write_with(batch, ALWAYS).unwrap();
     };
     write(10);

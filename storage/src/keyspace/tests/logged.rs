@@ -3,30 +3,22 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kelp_seams::{Executor, SystemClock, ThreadExecutor};
-
 use super::*;
 use crate::base::durability::Durability;
-use crate::database::tests::stage::{Outcomes, Site, directory, entry, must, position};
-use crate::disk::file_number::FileNumber;
+use crate::database::tests::stage::{Outcomes, Site, directory, must, position};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, Vfs};
 use crate::log::LogNumber;
 
 const ENOSPC: i32 = 28;
 const EIO: i32 = 5;
+const ALWAYS: WriteOptions = WriteOptions::new(Durability::Always);
 
 fn log_files(site: &Site) -> usize {
-    let names = site.disk.list(directory()).unwrap();
-    let files = names
-        .iter()
-        .filter(|name| FileNumber::from_wal_name(name).is_some());
-    files.count()
+    site.disk.wal_names().len()
 }
 
 fn one(key: &str, value: &str) -> WriteBatch {
-    let mut batch = WriteBatch::new();
-    batch.put(key.to_owned(), value.to_owned());
-    batch
+    WriteBatch::of_put(key.to_owned(), value.to_owned())
 }
 
 fn value(keyspace: &Keyspace, key: &str) -> Option<Bytes> {
@@ -71,17 +63,14 @@ fn each_durability_keeps_its_promise() {
     for (durability, expected) in durabilities {
         let site = Site::new();
         let users = site.keyspace("users");
-        users
-            .write_with(one("first", ""), WriteOptions::new(Durability::Always))
-            .unwrap();
+        users.write_with(one("first", ""), ALWAYS).unwrap();
         users
             .write_with(one("key", "value"), WriteOptions::new(durability))
             .unwrap();
         let killed = site.disk.kill_clone();
         site.stage.idle();
         let killed_later = site.disk.kill_clone();
-        site.stage.clock.advance(Duration::from_millis(480));
-        site.run();
+        site.stage.pass(Duration::from_millis(480));
         let nothing_unsynced = SeededRng::new(1);
         let mut power_cuts = (0..40).map(|_| site.disk.crash_clone(&nothing_unsynced));
         let found = |disk: MemFs| value(&Site::on(disk).keyspace("users"), "key").is_some();
@@ -163,12 +152,10 @@ fn the_log_keeps_what_is_in_no_table_and_no_more() {
         "{kept} files hold 60 values and one that is only there"
     );
     idle.flush();
-    busy.flush();
-    site.run();
+    site.stage.flush(&busy);
     for _ in 0..2 {
         // An obsolete file is removed at the next sync.
-        busy.write_with(one("last", ""), WriteOptions::new(Durability::Always))
-            .unwrap();
+        busy.write_with(one("last", ""), ALWAYS).unwrap();
         site.run();
     }
     assert!(log_files(&site) <= 2, "{} files are left", log_files(&site));
@@ -210,8 +197,7 @@ fn a_log_file_goes_once_a_slow_follower_has_its_entries() {
     );
     let log = site.database.log(LogNumber::new(1)).unwrap();
     let write = |index: u64| {
-        log.append(vec![entry(index, vec![7; 300])], must())
-            .unwrap();
+        log.append_one(index, vec![7; 300]);
         for keyspace in [&logged, &own] {
             let batch = one(&format!("key {index:04}"), &"v".repeat(300));
             keyspace.write(batch).unwrap();
@@ -243,8 +229,7 @@ fn unlogged_writes_add_no_files_to_a_log_that_a_follower_needs() {
     let own = site.database.unlogged_keyspace("own").unwrap();
     let log = site.database.log(LogNumber::new(1)).unwrap();
     for index in 0..40 {
-        log.append(vec![entry(index, vec![7; 300])], must())
-            .unwrap();
+        log.append_one(index, vec![7; 300]);
         site.run();
     }
     let needed = log_files(&site);
@@ -268,17 +253,10 @@ fn the_loss_of_a_log_file_that_a_keyspace_needs_is_corruption() {
         busy.write(one(&format!("key {number:02}"), &"v".repeat(300)))
             .unwrap();
     }
-    busy.flush();
-    site.run();
+    site.stage.flush(&busy);
     site.database.close();
-    let mut names = site.disk.list(directory()).unwrap();
-    names.sort();
-    let oldest = names
-        .iter()
-        .find(|name| FileNumber::from_wal_name(name).is_some());
-    site.disk
-        .remove(&directory().join(oldest.unwrap()))
-        .unwrap();
+    let oldest = site.disk.wal_names().into_iter().min().unwrap();
+    site.disk.remove(&directory().join(oldest)).unwrap();
     let refused = site.stage.open().unwrap_err().to_string();
     let expected = "keyspace idle had 1 operations when the file began, 0 are there";
     assert!(refused.contains(expected), "{refused}");
@@ -328,11 +306,8 @@ fn a_full_disk_refuses_writes_until_there_is_space() {
     ));
     assert!(value(&users, "caught").is_some() && value(&users, "refused").is_none());
     site.faults.clear();
-    site.stage.clock.advance(Duration::from_millis(100));
-    site.run();
-    users
-        .write_with(one("after", ""), WriteOptions::new(Durability::Always))
-        .unwrap();
+    site.stage.pass(Duration::from_millis(100));
+    users.write_with(one("after", ""), ALWAYS).unwrap();
     let site = Site::on(site.disk.crash_clone(&SeededRng::new(1)));
     let keys = scan(&site.keyspace("users").view(), Direction::Forward);
     let keys: Vec<_> = keys.into_iter().map(|(key, _)| key).collect();
@@ -347,9 +322,8 @@ fn a_failed_sync_ends_writing_and_reads_go_on() {
     let lost = Fault::LostSync { errno: EIO };
     site.faults
         .add(FaultRule::once(Some(FaultOperation::Sync), 0, lost));
-    let always = WriteOptions::new(Durability::Always);
     for key in ["caught", "later"] {
-        let refused = users.write_with(one(key, ""), always);
+        let refused = users.write_with(one(key, ""), ALWAYS);
         assert!(matches!(refused, Err(StorageError::Poisoned(_))), "{key}");
     }
     assert_eq!(value(&users, "key"), Some("value".into()));
@@ -404,10 +378,8 @@ fn a_closed_database_takes_no_writes() {
 #[test]
 fn a_writer_does_not_wait_for_space_on_a_full_disk() {
     let faults = FaultFs::over(MemFs::new());
-    let mut stage = Stage::new(Arc::new(faults.clone()));
     // The writer waits for the flush job.
-    let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-    stage.seams.executor = Arc::new(executor) as Arc<dyn Executor>;
+    let stage = Stage::threaded(Arc::new(faults.clone()));
     let database = stage.open().unwrap();
     let users = database.keyspace("users").unwrap();
     faults.add(FaultRule {

@@ -1,6 +1,7 @@
 //! Compares random histories with a model that replays all operations for each query.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeBounds;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -29,17 +30,16 @@ enum Step {
         at: Index,
         key: Bytes,
     },
-    Scan {
-        at: Index,
-        bounds: Bounds,
-        direction: Direction,
-    },
-    OpenIterator {
-        at: Index,
-        bounds: Bounds,
-        direction: Direction,
-    },
+    Scan(Query),
+    OpenIterator(Query),
     AdvanceIterators(usize),
+}
+
+#[derive(Clone, Debug)]
+struct Query {
+    at: Index,
+    bounds: Bounds,
+    direction: Direction,
 }
 
 /// All operations in order: the state at sequence number `n` is the effect of the first `n`.
@@ -73,23 +73,8 @@ impl Model {
         bounds: &Bounds,
         direction: Direction,
     ) -> VecDeque<(Bytes, Bytes)> {
-        let inside = |key: &Bytes| {
-            let after_start = match &bounds.0 {
-                Bound::Included(start) => key >= start,
-                Bound::Excluded(start) => key > start,
-                Bound::Unbounded => true,
-            };
-            let before_end = match &bounds.1 {
-                Bound::Included(end) => key <= end,
-                Bound::Excluded(end) => key < end,
-                Bound::Unbounded => true,
-            };
-            after_start && before_end
-        };
-        let entries = self
-            .state_at(sequence)
-            .into_iter()
-            .filter(|(key, _)| inside(key));
+        let state = self.state_at(sequence).into_iter();
+        let entries = state.filter(|(key, _)| bounds.contains(key));
         match direction {
             Direction::Forward => entries.collect(),
             Direction::Reverse => entries.rev().collect(),
@@ -156,26 +141,14 @@ impl Comparison {
                 let expected = self.model.state_at(sequence).remove(&key);
                 assert_eq!(view.get(&key).unwrap(), expected);
             }
-            Step::Scan {
-                at,
-                bounds,
-                direction,
-            } => {
-                let (sequence, view) = self.view(at);
-                let expected = self.model.scan(sequence, &bounds, direction);
-                let entries: VecDeque<_> =
-                    view.range(bounds, direction).map(Result::unwrap).collect();
+            Step::Scan(query) => {
+                let (iterator, expected) = self.open_iterator(query);
+                let entries: VecDeque<_> = iterator.map(Result::unwrap).collect();
                 assert_eq!(entries, expected);
             }
-            Step::OpenIterator {
-                at,
-                bounds,
-                direction,
-            } => {
-                let (sequence, view) = self.view(at);
-                let expected = self.model.scan(sequence, &bounds, direction);
-                self.iterators
-                    .push((view.range(bounds, direction), expected));
+            Step::OpenIterator(query) => {
+                let opened = self.open_iterator(query);
+                self.iterators.push(opened);
             }
             Step::AdvanceIterators(count) => {
                 for (iterator, expected) in &mut self.iterators {
@@ -185,6 +158,13 @@ impl Comparison {
                 }
             }
         }
+    }
+
+    /// An iterator, and the entries that it must yield.
+    fn open_iterator(&self, query: Query) -> (RangeIterator, VecDeque<(Bytes, Bytes)>) {
+        let (sequence, view) = self.view(query.at);
+        let expected = self.model.scan(sequence, &query.bounds, query.direction);
+        (view.range(query.bounds, query.direction), expected)
     }
 
     fn write(&mut self, mut batch: WriteBatch, operations: Vec<(Bytes, Option<u8>)>) {
@@ -258,7 +238,14 @@ fn direction() -> impl Strategy<Value = Direction> {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let question = || (any::<Index>(), (bound(), bound()), direction());
+    let query = || {
+        let parts = (any::<Index>(), (bound(), bound()), direction());
+        parts.prop_map(|(at, bounds, direction)| Query {
+            at,
+            bounds,
+            direction,
+        })
+    };
     prop_oneof![
         8 => vec((key(), any::<Option<u8>>()), 0..30).prop_map(Step::Write),
         2 => (key(), key(), vec((key(), any::<Option<u8>>()), 0..6)).prop_map(
@@ -267,10 +254,8 @@ fn step() -> impl Strategy<Value = Step> {
         1 => any::<u8>().prop_map(Step::Fill),
         1 => Just(Step::Freeze),
         4 => (any::<Index>(), key()).prop_map(|(at, key)| Step::Get { at, key }),
-        4 => question()
-            .prop_map(|(at, bounds, direction)| Step::Scan { at, bounds, direction }),
-        2 => question()
-            .prop_map(|(at, bounds, direction)| Step::OpenIterator { at, bounds, direction }),
+        4 => query().prop_map(Step::Scan),
+        2 => query().prop_map(Step::OpenIterator),
         4 => (0..40_usize).prop_map(Step::AdvanceIterators),
     ]
 }

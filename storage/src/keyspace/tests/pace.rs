@@ -60,11 +60,8 @@ impl Bench {
     fn write(&self, key: u32) -> Duration {
         let begun = self.now();
         let write = || {
-            put(
-                &self.keyspace,
-                key.to_be_bytes().to_vec(),
-                vec![7; VALUE_BYTES],
-            )
+            self.keyspace
+                .put_one(key.to_be_bytes().to_vec(), vec![7; VALUE_BYTES])
         };
         if self.keyspace.has_room() {
             write();

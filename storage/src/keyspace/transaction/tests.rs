@@ -4,32 +4,18 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::database::Database;
 use crate::database::tests::stage::Stage;
-use crate::disk::vfs::MemFs;
 use crate::entries::batch::WriteBatch;
-
-fn database() -> (Stage, Database) {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open().unwrap();
-    (stage, database)
-}
 
 fn all() -> Bounds {
     (Bound::Unbounded, Bound::Unbounded)
 }
 
-fn put(keyspace: &Keyspace, key: &'static str, value: &'static str) {
-    let mut batch = WriteBatch::new();
-    batch.put(key, value);
-    keyspace.write(batch).unwrap();
-}
-
 #[test]
 fn the_first_committer_wins() {
-    let (_stage, database) = database();
+    let (_stage, database) = Stage::opened();
     let users = database.keyspace("users").unwrap();
-    put(&users, "ann", "1");
+    users.put_one("ann", "1");
     let begin = || database.begin(Isolation::Snapshot, &[&users]).unwrap();
     let (mut first, mut second, mut third) = (begin(), begin(), begin());
     for transaction in [&mut first, &mut second] {
@@ -56,18 +42,18 @@ fn the_first_committer_wins() {
 
 #[test]
 fn a_transaction_reads_what_it_has_written_and_nothing_newer() {
-    let (_stage, database) = database();
+    let (_stage, database) = Stage::opened();
     let (users, mails) = (
         database.keyspace("users").unwrap(),
         database.keyspace("mails").unwrap(),
     );
     for key in ["a", "b", "c"] {
-        put(&users, key, "old");
+        users.put_one(key, "old");
     }
     let mut transaction = database
         .begin(Isolation::Snapshot, &[&users, &mails])
         .unwrap();
-    put(&users, "bb", "newer");
+    users.put_one("bb", "newer");
     transaction.delete(&users, "b").unwrap();
     transaction.put(&users, "c", "own").unwrap();
     transaction.put(&users, "d", "own").unwrap();
@@ -93,7 +79,7 @@ fn a_transaction_reads_what_it_has_written_and_nothing_newer() {
 
 #[test]
 fn a_swap_needs_the_value_that_is_expected() {
-    let (_stage, database) = database();
+    let (_stage, database) = Stage::opened();
     let counters = database.keyspace("counters").unwrap();
     let swap = |expected: Option<&str>, new: Option<&str>| {
         let (expected, new) = (expected.map(str::as_bytes), new.map(str::as_bytes));
@@ -152,7 +138,7 @@ struct Done {
 proptest! {
     #[test]
     fn serializable_transactions_could_have_run_one_after_the_other(steps in vec(step(), 1..60)) {
-        let (_stage, database) = database();
+        let (_stage, database) = Stage::opened();
         let keyspace = database.keyspace("test").unwrap();
         let mut open: Vec<(Transaction, Done)> = Vec::new();
         let mut committed: Vec<Done> = Vec::new();

@@ -31,7 +31,7 @@ fn id(number: u32) -> KeyspaceId {
     KeyspaceId::from_encoded(number).unwrap()
 }
 
-fn table(number: u64, smallest: &[u8], largest: &[u8]) -> TableMeta {
+pub(crate) fn table(number: u64, smallest: &[u8], largest: &[u8]) -> TableMeta {
     TableMeta {
         number: FileNumber::new(number),
         bytes: 1000 + number,
@@ -126,11 +126,7 @@ fn all() -> Vec<Edit> {
 }
 
 fn bytes_of(disk: &MemFs, name: &str) -> Vec<u8> {
-    let file = disk.open(&directory().join(name)).unwrap();
-    let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
-    let count = crate::disk::vfs::read_full(&*file, &mut bytes, 0).unwrap();
-    assert_eq!(count, bytes.len());
-    bytes
+    disk.read_whole(&directory().join(name))
 }
 
 /// Replaces the manifest with `bytes` and reads it.

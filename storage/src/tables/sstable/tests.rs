@@ -94,6 +94,12 @@ fn current(cursor: &EntryCursor) -> Option<Version> {
     Some((key.to_vec(), trailer.sequence().get(), value))
 }
 
+/// None for a tombstone.
+fn value_of(found: Found) -> Option<Vec<u8>> {
+    let now = kelp_seams::WallMillis::default();
+    found.into_change().into_value(now).map(Vec::from)
+}
+
 /// A small table of several blocks: versions, tombstones, empty keys and values.
 fn small() -> Vec<Version> {
     let mut versions = vec![(Vec::new(), 9, Some(b"the empty key".to_vec()))];

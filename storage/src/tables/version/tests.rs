@@ -1,7 +1,7 @@
 //! Lookups and scans over many tables against a map.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,7 +9,6 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::disk::vfs::MemFs;
 use crate::entries::batch::Change;
 use crate::tables::catalog::tests::fixture::{Fixture, published, state, write_changes};
 use crate::tables::catalog::{Catalog, TableChange};
@@ -83,23 +82,10 @@ fn scan(
     found
 }
 
-fn within(model: &Model, (start, end): &(Bound<Bytes>, Bound<Bytes>)) -> Model {
-    let after_start = |key: &Bytes| match start {
-        Bound::Included(start) => key >= start,
-        Bound::Excluded(start) => key > start,
-        Bound::Unbounded => true,
-    };
-    let before_end = |key: &Bytes| match end {
-        Bound::Included(end) => key <= end,
-        Bound::Excluded(end) => key < end,
-        Bound::Unbounded => true,
-    };
-    let inside = model
-        .iter()
-        .filter(|(key, _)| after_start(key) && before_end(key));
+fn within(model: &Model, bounds: &(Bound<Bytes>, Bound<Bytes>)) -> Model {
+    let mut inside = model.clone();
+    inside.retain(|key, _| bounds.contains(key));
     inside
-        .map(|(key, change)| (key.clone(), change.clone()))
-        .collect()
 }
 
 proptest! {
@@ -112,8 +98,7 @@ proptest! {
         table_keys in 1..5_usize,
         bounds in vec((any_bound(), any_bound()), 4),
     ) {
-        let fixture = Fixture::new(MemFs::new());
-        let catalog = fixture.open().unwrap();
+        let (_fixture, catalog) = Fixture::opened();
         let mut model = Model::new();
         for (sequence, (level, flush)) in (1..).zip([(6, &bottom), (2, &middle)]) {
             add(&catalog, level, table_keys, sequence, flush);
@@ -145,8 +130,7 @@ proptest! {
 
 #[test]
 fn a_scan_opens_tables_only_as_it_comes_to_them() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let flush: Flush = (0..100).map(|key| (vec![key], false)).collect();
     add(&catalog, 1, 1, 1, &flush);
     let version = state(&catalog);
@@ -154,7 +138,7 @@ fn a_scan_opens_tables_only_as_it_comes_to_them() {
     // A table in the middle is damaged; a scan that stops before does not meet it.
     let meta = version.level(1)[50].meta();
     let path = catalog.directory().join(meta.number.sstable_name());
-    fixture.disk.corrupt(&path, |bytes| bytes[0] ^= 1).unwrap();
+    fixture.disk.flip(&path, 0);
     let everything = (Bound::Unbounded, Bound::Unbounded);
     for (direction, stops) in [(Direction::Forward, 50), (Direction::Reverse, 49)] {
         let mut cursors = version.cursors(SequenceNumber::MAX, &everything, direction);
@@ -170,8 +154,7 @@ fn a_scan_opens_tables_only_as_it_comes_to_them() {
 
 #[test]
 fn a_view_of_the_past_sees_no_newer_table() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (_fixture, catalog) = Fixture::opened();
     let flush: Flush = [(b"k".to_vec(), false)].into();
     add(&catalog, 6, 1, 4, &flush);
     add(&catalog, 0, 1, 9, &flush);

@@ -8,7 +8,6 @@ mod ranges;
 mod stalls;
 mod threads;
 
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -18,10 +17,10 @@ use kelp_seams::SeededRng;
 
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
-use crate::database::tests::stage::{Stage, directory, entry, must};
+use crate::database::tests::stage::{Stage, directory, entry};
 use crate::database::{Database, DatabaseOptions};
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
+use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::{Cached, ReadView};
 use crate::keyspace::{Keyspace, Written};
@@ -80,29 +79,27 @@ impl Bench {
     }
 
     fn put(&self, key: &str, value: impl Into<Bytes>) -> Written {
-        let mut batch = WriteBatch::new();
-        batch.put(Bytes::copy_from_slice(key.as_bytes()), value);
-        self.keyspace.write(batch).unwrap()
+        self.keyspace.put_one(key.to_owned(), value)
     }
 
     fn delete(&self, key: &str) {
-        let mut batch = WriteBatch::new();
-        batch.delete(Bytes::copy_from_slice(key.as_bytes()));
-        self.keyspace.write(batch).unwrap();
+        self.keyspace.delete_one(key.to_owned());
     }
 
     fn tables(&self) -> Vec<String> {
-        let names = self.disk.list(directory()).unwrap();
-        let tables = names
-            .into_iter()
-            .filter(|name| FileNumber::from_sstable_name(name).is_some());
-        tables.collect()
+        self.disk.table_names()
+    }
+
+    /// Asserts that there are no orphan tables once the jobs have run.
+    fn check_files(&self) {
+        self.run();
+        let known = self.database.metrics().level_tables.iter().sum::<u64>();
+        assert_eq!(self.tables().len() as u64, known, "orphans");
     }
 }
 
 fn scan(view: &ReadView, direction: Direction) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
-    view.range((Bound::Unbounded, Bound::Unbounded), direction)
-        .collect()
+    view.scan_all(direction).collect()
 }
 
 #[test]
@@ -167,11 +164,9 @@ fn what_lies_in_memory_for_long_is_flushed() {
     let bench = Bench::new();
     bench.put("key", "value");
     bench.run();
-    bench.stage.clock.advance(Duration::from_millis(999));
-    bench.run();
+    bench.stage.pass(Duration::from_millis(999));
     assert_eq!(bench.database.metrics().flushes, 0);
-    bench.stage.clock.advance(Duration::from_millis(1));
-    bench.run();
+    bench.stage.pass(Duration::from_millis(1));
     assert_eq!(bench.database.metrics().flushes, 1);
     bench.stage.idle();
     assert_eq!(bench.stage.executor.next_timer(), None, "nothing waits");
@@ -265,7 +260,7 @@ fn a_damaged_table_is_an_error_that_names_it_and_never_a_missing_key() {
     let bench = bench.reopened();
     let [name] = bench.tables().try_into().unwrap();
     let path = directory().join(name);
-    bench.disk.corrupt(&path, |bytes| bytes[3] ^= 1).unwrap();
+    bench.disk.flip(&path, 3);
     let view = bench.keyspace.view();
     let Err(StorageError::Corruption(found)) = view.get(b"b") else {
         panic!("the damage was not noticed");
@@ -273,7 +268,7 @@ fn a_damaged_table_is_an_error_that_names_it_and_never_a_missing_key() {
     assert_eq!(found.path, path);
     assert_eq!(view.get_cached(b"b"), Cached::NeedsDisk);
     for direction in [Direction::Forward, Direction::Reverse] {
-        let mut entries = view.range((Bound::Unbounded, Bound::Unbounded), direction);
+        let mut entries = view.scan_all(direction);
         assert!(matches!(
             entries.next(),
             Some(Err(StorageError::Corruption(_)))
@@ -294,19 +289,12 @@ fn large_memtables_are_freed_by_the_job() {
     }
     keyspace.write(batch).unwrap();
     let view = keyspace.view();
-    keyspace.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&keyspace);
     assert_eq!(stage.executor.run_until_idle(), 0);
     drop(view);
     assert!(stage.executor.step_one(), "the job has something to free");
     stage.executor.run_until_idle();
-    assert_eq!(
-        keyspace
-            .view()
-            .range((Bound::Unbounded, Bound::Unbounded), Direction::Forward)
-            .count(),
-        2_000
-    );
+    assert_eq!(keyspace.view().scan_all(Direction::Forward).count(), 2_000);
 }
 
 #[test]
@@ -323,11 +311,8 @@ fn tables_are_read_through_few_open_files() {
     let database = stage.open_with(options).unwrap();
     let keyspace = database.keyspace("test").unwrap();
     for key in 0..20_u8 {
-        let mut batch = WriteBatch::new();
-        batch.put(vec![key], vec![key]);
-        keyspace.write(batch).unwrap();
-        keyspace.flush();
-        stage.executor.run_until_idle();
+        keyspace.put_one(vec![key], vec![key]);
+        stage.flush(&keyspace);
     }
     let metrics = database.metrics();
     assert_eq!(metrics.level_tables[0], 20);

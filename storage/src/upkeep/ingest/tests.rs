@@ -1,7 +1,4 @@
-use std::ops::Bound;
 use std::path::Path;
-
-use kelp_seams::{Executor, SystemClock, ThreadExecutor};
 
 use super::*;
 use crate::base::direction::Direction;
@@ -14,16 +11,12 @@ use crate::keyspace::transaction::Isolation;
 
 /// A database whose jobs run on threads, since an ingest waits for them.
 fn open(disk: &MemFs) -> Database {
-    let mut stage = Stage::new(Arc::new(disk.clone()));
-    let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-    stage.seams.executor = Arc::new(executor) as Arc<dyn Executor>;
+    let stage = Stage::threaded(Arc::new(disk.clone()));
     stage.open_with(DatabaseOptions::for_tests()).unwrap()
 }
 
 fn put(keyspace: &Keyspace, key: u32, value: &'static str) {
-    let mut batch = WriteBatch::new();
-    batch.put(key.to_be_bytes().to_vec(), value);
-    keyspace.write(batch).unwrap();
+    keyspace.put_one(key.to_be_bytes().to_vec(), value);
 }
 
 #[test]
@@ -49,8 +42,7 @@ fn a_load_is_newer_than_what_was_written_before_and_older_than_what_comes_after(
         let value = |key: u32| view.get(&key.to_be_bytes()).unwrap().unwrap();
         let values = [5, 6, 7, 999, 5_000].map(value);
         assert_eq!(values, ["loaded", "loaded", "after", "loaded", "before"]);
-        let all = (Bound::Unbounded, Bound::Unbounded);
-        assert_eq!(view.range(all, Direction::Forward).count(), 1_001);
+        assert_eq!(view.scan_all(Direction::Forward).count(), 1_001);
     };
     check(&database);
     database.close();
@@ -95,9 +87,7 @@ fn a_load_that_is_given_up_leaves_nothing() {
     drop(database);
     let database = open(&disk);
     assert_eq!(database.metrics().level_tables, [0; 7]);
-    let names = disk.files().into_iter().map(|(path, _)| path);
-    let tables = names.filter(|path| path.extension().is_some_and(|kind| kind == "sst"));
-    assert_eq!(tables.count(), 0);
+    assert_eq!(disk.table_names().len(), 0);
 }
 
 #[test]
@@ -123,9 +113,7 @@ fn a_transaction_notices_a_load() {
 fn ten_thousand_tables_are_read_and_opened_again() {
     let disk = MemFs::new();
     let open = || {
-        let mut stage = Stage::new(Arc::new(disk.clone()));
-        let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-        stage.seams.executor = Arc::new(executor) as Arc<dyn Executor>;
+        let stage = Stage::threaded(Arc::new(disk.clone()));
         let options = DatabaseOptions {
             table_bytes: 1,
             level_base_bytes: 1 << 30,
@@ -150,7 +138,7 @@ fn ten_thousand_tables_are_read_and_opened_again() {
             view.get(&7_777_u32.to_be_bytes()).unwrap().unwrap(),
             "value"
         );
-        let all = view.range((Bound::Unbounded, Bound::Unbounded), Direction::Reverse);
+        let all = view.scan_all(Direction::Reverse);
         assert_eq!(all.count(), 10_000);
         database.close();
     }
@@ -160,9 +148,7 @@ fn ten_thousand_tables_are_read_and_opened_again() {
 fn a_load_that_has_lost_entries_stays_aborted() {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk);
-    let mut stage = Stage::new(Arc::new(faults.clone()));
-    let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-    stage.seams.executor = Arc::new(executor) as Arc<dyn Executor>;
+    let stage = Stage::threaded(Arc::new(faults.clone()));
     let database = stage.open().unwrap();
     let keyspace = database.keyspace("test").unwrap();
     let mut ingest = database.ingest(&keyspace).unwrap();
@@ -223,12 +209,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
     source.close();
     drop((from, source));
 
-    let target = Stage::new(Arc::new(disk.clone()));
-    let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-    let seams = crate::database::Seams {
-        executor: Arc::new(executor),
-        ..target.seams
-    };
+    let seams = Stage::threaded(Arc::new(disk.clone())).seams;
     let database =
         Database::open(Path::new("/target"), DatabaseOptions::for_tests(), seams).unwrap();
     let keyspace = database.keyspace("target").unwrap();

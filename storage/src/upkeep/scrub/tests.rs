@@ -3,15 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
-
 use super::*;
 use crate::base::damage::DamageKind;
 use crate::base::error::OpenError;
-use crate::database::tests::stage::{Stage, directory, entry, must, position};
+use crate::database::tests::stage::{Stage, directory, must, position};
 use crate::database::{Database, DatabaseOptions};
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
-use crate::entries::batch::WriteBatch;
+use crate::disk::vfs::{FaultFs, FaultOperation, MemFs, Vfs};
 use crate::keyspace::Keyspace;
 use crate::log::{Log, LogNumber};
 
@@ -45,8 +42,7 @@ impl Bench {
         database.raise_boot().unwrap();
         let log = database.log(LogNumber::new(0)).unwrap();
         for index in 0..12 {
-            log.append(vec![entry(index, vec![7; 400])], must())
-                .unwrap();
+            log.append_one(index, vec![7; 400]);
             stage.executor.run_until_idle();
         }
         log.put_vote(b"for node one", must()).unwrap();
@@ -68,14 +64,7 @@ impl Bench {
     }
 
     fn put(&self, key: &'static str) {
-        let mut batch = WriteBatch::new();
-        batch.put(Bytes::from_static(key.as_bytes()), vec![7; 3000]);
-        self.keyspace.write(batch).unwrap();
-    }
-
-    fn pass_time(&self, time: Duration) {
-        self.stage.clock.advance(time);
-        self.stage.executor.run_until_idle();
+        self.keyspace.put_one(key, vec![7; 3000]);
     }
 
     /// Lets time pass until a pass has ended, or damage was found.
@@ -86,25 +75,20 @@ impl Bench {
             if metrics.scrub_passes > passes || self.database.damage().is_some() {
                 return;
             }
-            self.pass_time(Duration::from_millis(500));
+            self.stage.pass(Duration::from_millis(500));
         }
         panic!("a pass never ends");
     }
 
-    fn files(&self, ends: &str) -> Vec<PathBuf> {
+    fn files(&self, part: &str) -> Vec<PathBuf> {
         let names = self.disk.list(directory()).unwrap();
-        let names = names.into_iter().filter(|name| name.ends_with(ends));
+        let names = names.into_iter().filter(|name| name.contains(part));
         names.map(|name| directory().join(name)).collect()
     }
 
     fn length(&self, path: &Path) -> usize {
         let file = self.disk.open(path).unwrap();
         usize::try_from(file.len().unwrap()).unwrap()
-    }
-
-    fn flip(&self, path: &Path, position: usize) {
-        let flip = |bytes: &mut Vec<u8>| bytes[position] ^= 1;
-        self.disk.corrupt(path, flip).unwrap();
     }
 
     #[track_caller]
@@ -155,7 +139,7 @@ fn a_flipped_bit_anywhere_in_a_table_is_found() {
         for position in (0..length).step_by(length / 7) {
             let bench = Bench::new();
             let path = bench.files(".sst").remove(at);
-            bench.flip(&path, position);
+            bench.disk.flip(&path, position);
             bench.must_find(&path);
         }
     }
@@ -166,7 +150,7 @@ fn a_flipped_bit_in_a_closed_file_of_the_log_is_found() {
     for position in [0, 9, 40, 61, 70, 200, 700, 1200] {
         let bench = Bench::new();
         let path = bench.files(".wal").remove(0);
-        bench.flip(&path, position);
+        bench.disk.flip(&path, position);
         bench.must_find(&path);
     }
 }
@@ -176,25 +160,15 @@ fn a_flipped_bit_in_manifest_identity_or_current_is_found() {
     for name in ["MANIFEST-", "IDENTITY", "CURRENT"] {
         for position in [1, 9, 12] {
             let bench = Bench::new();
-            let names = bench.disk.list(directory()).unwrap();
-            let found = names.into_iter().find(|found| found.starts_with(name));
-            let path = directory().join(found.unwrap());
-            bench.flip(&path, position);
+            let path = bench.files(name).remove(0);
+            bench.disk.flip(&path, position);
             bench.must_find(&path);
         }
     }
     let bench = Bench::new();
-    let manifest = bench
-        .database
-        .metrics()
-        .manifest_bytes
-        .try_into()
-        .map(|end: usize| end - 8)
-        .unwrap();
-    let names = bench.disk.list(directory()).unwrap();
-    let name = names.into_iter().find(|name| name.starts_with("MANIFEST-"));
-    let path = directory().join(name.unwrap());
-    bench.flip(&path, manifest);
+    let end = usize::try_from(bench.database.metrics().manifest_bytes).unwrap();
+    let path = bench.files("MANIFEST-").remove(0);
+    bench.disk.flip(&path, end - 8);
     bench.must_find(&path);
 }
 
@@ -212,7 +186,7 @@ fn a_damaged_slot_of_the_hard_state_is_written_again() {
     for slot in [0, 4096] {
         let bench = Bench::new();
         let path = directory().join("HARDSTATE");
-        bench.flip(&path, slot + 70);
+        bench.disk.flip(&path, slot + 70);
         bench.must_be_intact();
         bench.database.close();
         bench.stage.open().unwrap();
@@ -238,12 +212,11 @@ fn a_hard_state_that_takes_nothing_any_more_stops_the_database() {
     let bench = Bench::new();
     let path = directory().join("HARDSTATE");
     for slot in [0, 4096] {
-        bench.flip(&path, slot + 70);
+        bench.disk.flip(&path, slot + 70);
     }
-    bench.faults.add(FaultRule {
-        name: Some("HARDSTATE".to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(5))
-    });
+    bench
+        .faults
+        .fail_once(FaultOperation::Write, "HARDSTATE", 5);
     bench.scrub();
     assert_eq!(bench.database.damage().unwrap().path, path);
 }
@@ -252,10 +225,7 @@ fn a_hard_state_that_takes_nothing_any_more_stops_the_database() {
 fn a_file_that_fails_once_is_checked_again() {
     for (name, errno) in [("*.sst", 5), ("*.wal", 5), ("MANIFEST*", 5), ("*.sst", 12)] {
         let bench = Bench::new();
-        bench.faults.add(FaultRule {
-            name: Some(name.to_owned()),
-            ..FaultRule::once(Some(FaultOperation::Read), 0, Fault::Errno(errno))
-        });
+        bench.faults.fail_once(FaultOperation::Read, name, errno);
         bench.must_be_intact();
         let rereads = u64::from(errno == 5);
         assert_eq!(bench.database.metrics().rereads, rereads, "{name}");
@@ -265,11 +235,7 @@ fn a_file_that_fails_once_is_checked_again() {
 #[test]
 fn a_file_that_cannot_be_read_stops_the_database() {
     let bench = Bench::new();
-    bench.faults.add(FaultRule {
-        name: Some("*.wal".to_owned()),
-        count: 2,
-        ..FaultRule::once(Some(FaultOperation::Read), 0, Fault::Errno(5))
-    });
+    bench.faults.fail_times(FaultOperation::Read, "*.wal", 2, 5);
     bench.scrub();
     let damage = bench.database.damage().unwrap();
     assert_eq!(damage.kind, DamageKind::Unreadable);
@@ -289,18 +255,15 @@ fn the_rate_is_kept_and_no_step_reads_more_than_its_share() {
 #[test]
 fn files_that_go_while_they_are_read_are_no_damage() {
     let bench = Bench::with_rate(2000);
-    bench.pass_time(FIRST_DELAY);
+    bench.stage.pass(FIRST_DELAY);
     for round in 0..60 {
         bench.put("a");
         bench.keyspace.flush();
         let index = 12 + round;
-        bench
-            .log
-            .append(vec![entry(index, vec![7; 400])], must())
-            .unwrap();
+        bench.log.append_one(index, vec![7; 400]);
         bench.stage.idle();
         bench.log.discard_prefix(position(index - 2)).unwrap();
-        bench.pass_time(Duration::from_millis(700));
+        bench.stage.pass(Duration::from_millis(700));
         assert_eq!(bench.database.damage(), None);
     }
     let metrics = bench.database.metrics();

@@ -33,8 +33,7 @@ fn shipper() -> (Fixture, PinnedVersion) {
 }
 
 fn receiver() -> (Fixture, Arc<Catalog>) {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a", "x"], 6);
     (fixture, catalog)
 }
@@ -149,8 +148,7 @@ fn an_empty_state_can_be_shipped() {
 
 #[test]
 fn a_pinned_state_can_be_read_to_its_end_while_it_is_held() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let pinned = PinnedVersion::new(flush(&catalog, &["a"], 1));
     merge(&catalog, &["a"], 2, 1);
     fixture.executor.run_until_idle();

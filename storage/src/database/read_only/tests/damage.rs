@@ -210,10 +210,7 @@ fn a_flush_that_the_writer_withdraws_loses_no_write() {
     let faults = FaultFs::over(disk.clone());
     let writer = Writer::with(faults.clone(), large_files());
     writer.write(Durability::Always);
-    faults.add(FaultRule {
-        name: Some("MANIFEST-*".into()),
-        ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5))
-    });
+    faults.fail_once(FaultOperation::Sync, "MANIFEST-*", 5);
     writer.flush("a");
     let mut reader = follow(disk);
     assert!(!reader.view("a").unwrap().is_cached_only());

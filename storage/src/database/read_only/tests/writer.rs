@@ -1,7 +1,6 @@
 //! A scripted writer that records every state that a reader may see.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -39,7 +38,7 @@ pub(super) fn dump(reader: &ReadOnlyDatabase) -> Result<Model, StorageError> {
     let mut model = Model::new();
     for name in reader.keyspaces() {
         let view = reader.view(name).unwrap();
-        for entry in view.range((Bound::Unbounded, Bound::Unbounded), Direction::Forward) {
+        for entry in view.scan_all(Direction::Forward) {
             let (key, value) = entry?;
             assert_eq!(view.get(&key)?.as_ref(), Some(&value));
             model.insert((name.to_owned(), key), value);

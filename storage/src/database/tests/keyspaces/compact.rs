@@ -141,8 +141,7 @@ fn with_two_tables() -> (Site, Keyspace) {
     let keyspace = site.keyspace("a");
     for _ in 0..2 {
         keyspace.write(puts(0..20)).unwrap();
-        keyspace.flush();
-        site.run();
+        site.stage.flush(&keyspace);
     }
     (site, keyspace)
 }
@@ -158,7 +157,7 @@ fn failed_writes_end_a_flush_or_compaction_with_their_error() {
     ];
     for (name, errno, has_unflushed) in cases {
         let (site, keyspace) = with_two_tables();
-        site.fail_writes(name, errno);
+        site.faults.fail_always(FaultOperation::Write, name, errno);
         if has_unflushed {
             let buffered = WriteOptions::new(crate::Durability::Buffered);
             keyspace.write_with(puts(0..1), buffered).unwrap();
@@ -169,8 +168,7 @@ fn failed_writes_end_a_flush_or_compaction_with_their_error() {
             _ => assert!(matches!(error, StorageError::Io(_)), "{error}"),
         }
         site.faults.clear();
-        site.stage.clock.advance(Duration::from_secs(10));
-        site.run();
+        site.stage.pass(Duration::from_secs(10));
         site.blocking_in_time(|| keyspace.compact()).unwrap();
         assert_eq!(keyspace.approximate_len(), 20);
     }
@@ -179,10 +177,8 @@ fn failed_writes_end_a_flush_or_compaction_with_their_error() {
 #[test]
 fn a_damaged_table_ends_a_compaction() {
     let (site, keyspace) = with_two_tables();
-    let names = site.disk.list(directory()).unwrap().into_iter();
-    let mut tables = names.filter(|name| FileNumber::from_sstable_name(name).is_some());
-    let path = directory().join(tables.next().unwrap());
-    site.disk.corrupt(&path, |bytes| bytes[100] ^= 1).unwrap();
+    let path = directory().join(&site.disk.table_names()[0]);
+    site.disk.flip(&path, 100);
     let error = site.blocking(|| keyspace.compact()).unwrap_err();
     assert!(matches!(error, StorageError::Damaged(_)), "{error}");
 }
@@ -223,8 +219,7 @@ fn a_listener_is_refused_instead_of_waiting_for_its_own_thread() {
         }
     }));
     keyspace.write(puts(0..1)).unwrap();
-    keyspace.flush();
-    site.run();
+    site.stage.flush(&keyspace);
     for result in reported.try_recv().unwrap() {
         assert!(matches!(result, Err(StorageError::Stalled)));
     }

@@ -92,8 +92,7 @@ fn every_keyspace_is_flushed_in_time_and_compacted_with_few_open_files() {
             keyspace.write(puts(0..1)).unwrap();
         }
         site.run();
-        site.stage.clock.advance(Duration::from_secs(1));
-        site.run();
+        site.stage.pass(Duration::from_secs(1));
     }
     let metrics = site.database.metrics();
     assert_eq!((metrics.flushes, metrics.compactions), (200, 100));
@@ -149,8 +148,7 @@ fn the_jobs_look_at_no_more_keyspaces_when_there_are_more() {
             let mut batch = WriteBatch::new();
             batch.put_until("key", b"value", WallMillis::new(u64::MAX / 2));
             keyspace.write(batch.clone()).unwrap();
-            keyspace.flush();
-            stage.executor.run_until_idle();
+            stage.flush(&keyspace);
             keyspace.write(batch).unwrap();
             stage.executor.run_until_idle();
         };

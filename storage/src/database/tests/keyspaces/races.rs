@@ -23,8 +23,7 @@ fn a_removal_after_any_step_of_a_flush_or_compaction_leaves_no_data_and_no_file(
             let site = Site::new();
             let keyspace = site.keyspace("a");
             keyspace.write(puts(0..20)).unwrap();
-            keyspace.flush();
-            site.run();
+            site.stage.flush(&keyspace);
             keyspace.write(puts(10..30)).unwrap();
             keyspace.flush();
             let is_busy = (0..step_count).all(|_| site.stage.executor.step_one());
@@ -57,13 +56,11 @@ fn a_removal_frees_the_files_of_a_compaction_that_waits_for_its_rate_limit() {
             let mut batch = puts(0..1);
             batch.put(key(round + 1), vec![7; 400 << 10]);
             keyspace.write(batch).unwrap();
-            keyspace.flush();
-            site.run();
+            site.stage.flush(&keyspace);
         }
         assert_eq!(site.database.metrics().level_tables[0], 4);
-        let names = site.disk.list(directory()).unwrap().into_iter();
-        let tables = names.filter_map(|name| FileNumber::from_sstable_name(&name));
-        assert_eq!(tables.count(), 5, "the compaction has begun its output");
+        let tables = site.disk.table_names();
+        assert_eq!(tables.len(), 5, "the compaction has begun its output");
         remove(&site.database, is_drop);
         site.run();
         assert_eq!(site.table_bytes(), 0);

@@ -8,8 +8,7 @@ const KEYS: u32 = 1_000;
 
 /// A flushed store with an unflushed write above it.
 fn filled(kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
-    let disk = MemFs::new();
-    let mut fixture = Fixture::over(disk.clone(), Arc::new(disk), kind, options);
+    let mut fixture = Fixture::on(MemFs::new(), kind, options);
     fixture.put(0..KEYS, 0);
     fixture.flush();
     fixture.put(0..1, 1);

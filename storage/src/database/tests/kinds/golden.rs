@@ -17,8 +17,7 @@ const FILES: [&str; 7] = [
 /// Each store gets two generations.
 fn write() -> MemFs {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
     for kind in KINDS {
         let keyspace = database
             .keyspace_with(&kind.to_string(), kind.into())

@@ -74,12 +74,7 @@ fn a_store_at_rest_gives_back_what_has_expired() {
 fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
     for kind in KINDS {
         let (mut fixture, faults) = faulty(kind);
-        let compact = |fixture: &Fixture| {
-            let outcome = fixture.keyspace.request_compaction();
-            fixture.stage.idle();
-            outcome.try_recv().unwrap()
-        };
-        compact(&fixture).unwrap();
+        fixture.compact().unwrap();
         fixture.put(0..300, 0);
         fixture.flush();
         let before = fixture.stores();
@@ -88,11 +83,11 @@ fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
             ..FaultRule::once(Some(FaultOperation::Write), 1, Fault::Errno(28))
         });
         assert!(matches!(
-            compact(&fixture),
+            fixture.compact(),
             Err(StorageError::DiskFull { .. })
         ));
         assert_eq!(fixture.stores(), before);
-        compact(&fixture).unwrap();
+        fixture.compact().unwrap();
         let after = fixture.stores();
         assert!(after.len() == 1 && after[0].0 != before[0].0);
         fixture.check();
@@ -137,7 +132,7 @@ fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find
         fixture.put(0..100, 0);
         fixture.flush();
         fixture.put(0..100, 1);
-        fail_sync(&faults, "MANIFEST-*");
+        faults.fail_once(FaultOperation::Sync, "MANIFEST-*", 5);
         fixture.keyspace.flush();
         fixture.stage.idle();
         assert_eq!(fixture.database.metrics().flush_failures, 1);
@@ -155,8 +150,7 @@ fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find
 #[test]
 fn a_tree_on_a_nearly_full_disk_is_flushed_in_parts_that_survive_crashes() {
     let disk = MemFs::with_capacity(4 << 20);
-    let vfs = Arc::new(disk.clone());
-    let mut fixture = Fixture::over(disk, vfs, KeyspaceKind::Tree, options());
+    let mut fixture = Fixture::on(disk, KeyspaceKind::Tree, options());
     fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
     fixture.flush();
     let other = fixture.disk.create(Path::new("/other")).unwrap();
@@ -185,13 +179,6 @@ fn faulty(kind: KeyspaceKind) -> (Fixture, FaultFs) {
     )
 }
 
-fn fail_sync(faults: &FaultFs, name: &str) {
-    faults.add(FaultRule {
-        name: Some(name.to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5))
-    });
-}
-
 #[test]
 fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
     for kind in KINDS {
@@ -200,7 +187,7 @@ fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
         fixture.flush();
         let before = fixture.stores();
         fixture.put(100..1_000, 0);
-        fail_sync(&faults, "*.store");
+        faults.fail_once(FaultOperation::Sync, "*.store", 5);
         fixture.keyspace.flush();
         fixture.stage.idle();
         assert_eq!(fixture.database.metrics().flush_failures, 1);
@@ -209,7 +196,7 @@ fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
         killed
             .corrupt(&before[0].0, |bytes| bytes.extend([7; 9_000]))
             .unwrap();
-        let again = Fixture::over(killed.clone(), Arc::new(killed), kind, options());
+        let again = Fixture::on(killed, kind, options());
         assert_eq!(again.stores(), before);
     }
 }
@@ -220,21 +207,16 @@ fn a_requested_rewrite_ends_when_the_log_has_failed() {
     fixture.put(0..100, 0);
     fixture.flush();
     fixture.put(0..1, 1);
-    fail_sync(&faults, "*.wal");
+    faults.fail_once(FaultOperation::Sync, "*.wal", 5);
     fixture.keyspace.flush();
     fixture.stage.idle();
-    let outcome = fixture.keyspace.request_compaction();
-    fixture.stage.idle();
-    assert!(matches!(
-        outcome.try_recv(),
-        Ok(Err(StorageError::Poisoned(_)))
-    ));
+    assert!(matches!(fixture.compact(), Err(StorageError::Poisoned(_))));
 }
 
 #[test]
 fn an_old_view_cannot_make_a_tree_take_the_disk_space_of_the_log() {
     let disk = MemFs::with_capacity(4 << 20);
-    let mut fixture = Fixture::over(disk.clone(), Arc::new(disk), KeyspaceKind::Tree, options());
+    let mut fixture = Fixture::on(disk, KeyspaceKind::Tree, options());
     fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
     fixture.flush();
     let other = fixture.disk.create(Path::new("/other")).unwrap();
@@ -259,7 +241,7 @@ fn a_failed_flush_is_reported_only_for_its_keyspace() {
     let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
     let other = fixture.database.keyspace("other").unwrap();
     fixture.put(0..100, 0);
-    fail_sync(&faults, "*.store");
+    faults.fail_once(FaultOperation::Sync, "*.store", 5);
     fixture.keyspace.flush();
     fixture.stage.idle();
     let failure = |keyspace: &Keyspace| {
@@ -277,10 +259,7 @@ fn a_failed_flush_is_reported_only_for_its_keyspace() {
 fn a_clear_ends_the_refusals_that_its_flush_without_space_has_caused() {
     let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
     fixture.put(0..100, 0);
-    faults.add(FaultRule {
-        name: Some("*.store".to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(28))
-    });
+    faults.fail_once(FaultOperation::Write, "*.store", 28);
     fixture.keyspace.flush();
     fixture.stage.idle();
     assert!(fixture.database.shared.flush.is_full());
@@ -290,7 +269,7 @@ fn a_clear_ends_the_refusals_that_its_flush_without_space_has_caused() {
 
 /// A store that a rewrite and the scrub take in several pieces.
 fn large(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
-    let mut fixture = Fixture::over(disk.clone(), Arc::new(disk), kind, options);
+    let mut fixture = Fixture::on(disk, kind, options);
     fixture.change(0..4_000, |_| Some(vec![1; 700].into()));
     fixture.flush();
     fixture
@@ -300,21 +279,19 @@ fn large(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
 fn a_rewrite_that_would_fit_does_not_take_the_disk_space_of_the_log() {
     for kind in KINDS {
         let fixture = large(MemFs::with_capacity(48 << 20), kind, options());
-        let compact = || {
-            let outcome = fixture.keyspace.request_compaction();
-            fixture.stage.idle();
-            outcome.try_recv().unwrap()
-        };
         let before = fixture.stores();
         let other = fixture.disk.create(Path::new("/other")).unwrap();
         let free_bytes = fixture.disk.free_space(directory()).unwrap();
         other
             .allocate(free_bytes - fixture.store_bytes() - (256 << 10))
             .unwrap();
-        assert!(matches!(compact(), Err(StorageError::DiskFull { .. })));
+        assert!(matches!(
+            fixture.compact(),
+            Err(StorageError::DiskFull { .. })
+        ));
         assert_eq!(fixture.stores(), before);
         other.set_len(0).unwrap();
-        compact().unwrap();
+        fixture.compact().unwrap();
         fixture.check();
     }
 }

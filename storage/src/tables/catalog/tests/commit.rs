@@ -6,8 +6,7 @@ use crate::disk::vfs::MemFs;
 
 #[test]
 fn a_keyspace_is_made_once_and_keeps_its_options() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let options = KeyspaceOptions {
         block_bytes: 16_384,
         ..KeyspaceOptions::unlogged()
@@ -30,8 +29,7 @@ fn a_keyspace_is_made_once_and_keeps_its_options() {
 
 #[test]
 fn a_commit_is_published_and_is_there_after_a_reopen() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let id = state(&catalog).id();
     let meta = write(&catalog, &["a", "b"], 7);
     let change = TableChange {
@@ -55,8 +53,7 @@ fn a_commit_is_published_and_is_there_after_a_reopen() {
 
 #[test]
 fn later_flushes_hide_earlier_ones_and_level_0_hides_the_deeper_levels() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a", "m"], 1);
     merge(&catalog, &["a", "m", "z"], 2, 6);
     flush(&catalog, &["m"], 3);
@@ -72,8 +69,7 @@ fn later_flushes_hide_earlier_ones_and_level_0_hides_the_deeper_levels() {
 
 #[test]
 fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let version = flush(&catalog, &["a"], 1);
     let inputs = all_of(&version);
     merge(&catalog, &["a"], 2, 1);
@@ -98,13 +94,11 @@ fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
 
 #[test]
 fn tables_that_overlap_on_a_deeper_level_are_refused() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     merge(&catalog, &["c", "f"], 1, 3);
     let before = shape(&state(&catalog));
     for keys in [["a", "c"], ["f", "g"], ["d", "e"], ["a", "z"]] {
         let change = TableChange {
-            to_deepest: false,
             added: vec![(3, write(&catalog, &keys, 2))],
             ..TableChange::default()
         };
@@ -117,8 +111,7 @@ fn tables_that_overlap_on_a_deeper_level_are_refused() {
 
 #[test]
 fn a_table_that_is_there_already_is_refused() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let version = flush(&catalog, &["a"], 1);
     let (_, table) = version.tables().next().unwrap();
     let again = TableMeta {
@@ -126,7 +119,6 @@ fn a_table_that_is_there_already_is_refused() {
         ..table.meta().clone()
     };
     let change = TableChange {
-        to_deepest: false,
         added: vec![(0, again)],
         ..TableChange::default()
     };
@@ -152,8 +144,7 @@ fn numbers_are_never_given_twice() {
 
 #[test]
 fn a_full_manifest_is_rolled_and_the_old_one_removed() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     for round in 0..50 {
         merge(&catalog, &["a", "b"], round, 6);
     }

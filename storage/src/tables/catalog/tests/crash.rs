@@ -22,8 +22,7 @@ struct Workload {
 impl Workload {
     fn new(seed: u64) -> Self {
         let rng = SeededRng::new(seed);
-        let fixture = Fixture::new(MemFs::new());
-        let catalog = fixture.open().unwrap();
+        let (fixture, catalog) = Fixture::opened();
         let driver = CrashDriver::new(shape(&state(&catalog)));
         driver.watch(&fixture.disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64());
         Self {
@@ -61,7 +60,6 @@ impl Workload {
         let (id, last, mut tables) = shape(&old);
         tables.insert(0, (0, meta.clone()));
         let change = TableChange {
-            to_deepest: false,
             added: vec![(0, meta)],
             ..TableChange::default()
         };

@@ -32,6 +32,13 @@ impl Fixture {
         Self::over(disk, vfs)
     }
 
+    /// A new catalog on a disk of its own.
+    pub(crate) fn opened() -> (Self, Arc<Catalog>) {
+        let fixture = Self::new(MemFs::new());
+        let catalog = fixture.open().unwrap();
+        (fixture, catalog)
+    }
+
     /// A fixture that accesses `disk` through `vfs`.
     pub(crate) fn over(disk: MemFs, vfs: Arc<dyn Vfs>) -> Self {
         disk.create_dir_all(directory()).unwrap();
@@ -144,7 +151,6 @@ pub(crate) fn state(catalog: &Catalog) -> Arc<Version> {
 pub(crate) fn flush(catalog: &Catalog, keys: &[&str], sequence: u64) -> Arc<Version> {
     let meta = write(catalog, keys, sequence);
     let change = TableChange {
-        to_deepest: false,
         added: vec![(0, meta)],
         ..TableChange::default()
     };

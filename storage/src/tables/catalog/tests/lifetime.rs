@@ -2,19 +2,15 @@
 
 use super::super::*;
 use super::fixture::*;
-use crate::disk::vfs::MemFs;
 
 fn tables(fixture: &Fixture) -> Vec<String> {
-    let files = fixture.files().into_iter();
-    files
-        .filter(|name| FileNumber::from_sstable_name(name).is_some())
-        .collect()
+    fixture.executor.run_until_idle();
+    fixture.disk.table_names()
 }
 
 #[test]
 fn a_dead_table_goes_with_its_last_holder() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let held = flush(&catalog, &["a"], 1);
     let bytes = held.level(0)[0].meta().bytes;
     let name = held.level(0)[0].meta().number.sstable_name();
@@ -34,8 +30,7 @@ fn a_dead_table_goes_with_its_last_holder() {
 
 #[test]
 fn a_discarded_table_goes_at_once() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     let meta = write(&catalog, &["a"], 1);
     assert_eq!(tables(&fixture).len(), 1);
     catalog.discard(&[meta.number]);
@@ -44,22 +39,12 @@ fn a_discarded_table_goes_at_once() {
 
 #[test]
 fn an_open_removes_what_no_version_needs() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a"], 1);
     write(&catalog, &["b"], 2);
-    fixture
-        .disk
-        .create(&directory().join("MANIFEST-000099"))
-        .unwrap();
-    fixture
-        .disk
-        .create(&directory().join("CURRENT.new"))
-        .unwrap();
-    fixture
-        .disk
-        .create(&directory().join("000007.wal"))
-        .unwrap();
+    for name in ["MANIFEST-000099", "CURRENT.new", "000007.wal"] {
+        fixture.disk.create(&directory().join(name)).unwrap();
+    }
     drop(catalog);
     let catalog = fixture.open().unwrap();
     assert_eq!(
@@ -71,8 +56,7 @@ fn an_open_removes_what_no_version_needs() {
 
 #[test]
 fn a_stopped_catalog_removes_nothing() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a"], 1);
     merge(&catalog, &["a"], 2, 1);
     catalog.stop();

@@ -28,8 +28,7 @@ fn a_drop_makes_space_for_a_keyspace_beyond_the_limit() {
 
 #[test]
 fn the_last_keyspace_id_leaves_a_manifest_that_opens() {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     catalog.lock().next_keyspace = KeyspaceId::LAST;
     let options = KeyspaceOptions::default();
     let last = catalog.keyspace("last", options).unwrap();

@@ -7,8 +7,7 @@ use crate::disk::identity::DatabaseId;
 use crate::disk::vfs::MemFs;
 
 fn fixture_with_tables() -> (Fixture, String) {
-    let fixture = Fixture::new(MemFs::new());
-    let catalog = fixture.open().unwrap();
+    let (fixture, catalog) = Fixture::opened();
     flush(&catalog, &["a"], 1);
     let version = flush(&catalog, &["b"], 2);
     let name = version.level(0)[1].meta().number.sstable_name();
@@ -59,9 +58,7 @@ fn a_table_of_another_length_is_an_error_that_names_it() {
 #[test]
 fn another_table_in_its_place_is_an_error_that_names_it() {
     let (fixture, name) = fixture_with_tables();
-    let other = fixture.disk.open(&directory().join("000003.sst")).unwrap();
-    let mut bytes = vec![0; usize::try_from(other.len().unwrap()).unwrap()];
-    other.read_at(&mut bytes, 0).unwrap();
+    let bytes = fixture.disk.read_whole(&directory().join("000003.sst"));
     fixture
         .disk
         .corrupt(&directory().join(&name), |file| *file = bytes)

@@ -6,39 +6,19 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::disk::file_number::FileNumber;
-use crate::disk::identity::DatabaseId;
 use crate::golden;
-use crate::tables::sstable::Birth;
-
-fn table(number: u64, smallest: &str, largest: &str) -> TableMeta {
-    TableMeta {
-        number: FileNumber::new(number),
-        bytes: 1000 + number,
-        hash: 0x0123_4567_89AB_CDEF,
-        birth: Birth {
-            origin: DatabaseId::from_bytes([7; 16]),
-            number: FileNumber::new(number),
-        },
-        smallest: Bytes::copy_from_slice(smallest.as_bytes()),
-        largest: Bytes::copy_from_slice(largest.as_bytes()),
-        sequence_min: SequenceNumber::new(number),
-        sequence_max: SequenceNumber::new(number + 1),
-        entries: 5,
-        tombstones: 1,
-        epoch: number,
-    }
-}
+use crate::tables::manifest::tests::table;
 
 fn description() -> Description {
     Description {
         options: KeyspaceOptions::unlogged(),
         last_sequence: SequenceNumber::new(50),
         tables: vec![
-            (0, table(9, "a", "z")),
-            (0, table(8, "b", "y")),
-            (3, table(4, "c", "d")),
-            (3, table(5, "e", "e")),
-            (6, table(2, "", "zz")),
+            (0, table(9, b"a", b"z")),
+            (0, table(8, b"b", b"y")),
+            (3, table(4, b"c", b"d")),
+            (3, table(5, b"e", b"e")),
+            (6, table(2, b"", b"zz")),
         ],
     }
 }

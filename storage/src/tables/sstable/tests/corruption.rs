@@ -19,10 +19,7 @@ fn table() -> (MemFs, SstableSummary) {
 }
 
 fn content(disk: &MemFs) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    disk.corrupt(&path(3), |content| bytes.clone_from(content))
-        .unwrap();
-    bytes
+    disk.read_whole(&path(3))
 }
 
 fn put(disk: &MemFs, bytes: &[u8]) {
@@ -75,13 +72,7 @@ fn reads_right(disk: &MemFs, summary: &SstableSummary) -> bool {
         match reader.get(&key, SequenceNumber::new(sequence)) {
             Ok(found) => {
                 let found = found.expect("a damaged table never hides a key");
-                assert_eq!(
-                    found
-                        .into_change()
-                        .into_value(kelp_seams::WallMillis::default())
-                        .map(Vec::from),
-                    value
-                );
+                assert_eq!(value_of(found), value);
             }
             Err(error) => {
                 check(error);

@@ -24,14 +24,7 @@ fn the_longest_keys_and_large_values_are_kept() {
     assert!(all(&reader, versions.len()).unwrap() == versions);
     for (key, sequence, value) in versions {
         let found = reader.get(&key, SequenceNumber::new(sequence)).unwrap();
-        assert!(
-            found
-                .unwrap()
-                .into_change()
-                .into_value(kelp_seams::WallMillis::default())
-                .map(Vec::from)
-                == value
-        );
+        assert!(value_of(found.unwrap()) == value);
     }
 }
 
@@ -60,9 +53,7 @@ fn a_summary_says_what_the_table_holds() {
     let versions = small();
     let disk = disk();
     let summary = write(&disk, 3, small_options(), &versions).unwrap();
-    let mut bytes = Vec::new();
-    disk.corrupt(&path(3), |content| bytes.clone_from(content))
-        .unwrap();
+    let bytes = disk.read_whole(&path(3));
     assert_eq!(summary.bytes, bytes.len() as u64);
     assert_eq!(summary.hash, xxhash_rust::xxh3::xxh3_64(&bytes));
     let properties = &summary.properties;

@@ -1,7 +1,7 @@
 //! Tables against the simplest model: the sorted list of their versions.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -80,21 +80,12 @@ fn visible<'a>(versions: &'a [Version], key: &[u8], sequence: u64) -> Option<&'a
 fn stops(
     versions: &[Version],
     sequence: u64,
-    (start, end): &(Bound<Vec<u8>>, Bound<Vec<u8>>),
+    bounds: &(Bound<Vec<u8>>, Bound<Vec<u8>>),
 ) -> Vec<(Bytes, Change)> {
     let mut keys: Vec<_> = versions.iter().map(|version| &version.0).collect();
     keys.dedup();
     keys.into_iter()
-        .filter(|key| match start {
-            Bound::Included(start) => *key >= start,
-            Bound::Excluded(start) => *key > start,
-            Bound::Unbounded => true,
-        })
-        .filter(|key| match end {
-            Bound::Included(end) => *key <= end,
-            Bound::Excluded(end) => *key < end,
-            Bound::Unbounded => true,
-        })
+        .filter(|key| bounds.contains(*key))
         .filter_map(|key| visible(versions, key, sequence))
         .map(|(key, _, value)| {
             let change = value
@@ -131,7 +122,7 @@ proptest! {
                 let expected = visible(&versions, key, sequence);
                 let version = found.clone().map(|found| {
                     let sequence = found.sequence.get();
-                    let value = found.into_change().into_value(kelp_seams::WallMillis::default()).map(Vec::from);
+                    let value = value_of(found);
                     (key.clone(), sequence, value)
                 });
                 prop_assert_eq!(version.as_ref(), expected);

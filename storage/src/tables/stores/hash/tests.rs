@@ -87,6 +87,11 @@ impl Store {
         self.state.root().clone()
     }
 
+    /// The committed state as another process sees it.
+    fn reopened(&self) -> Arc<dyn State> {
+        open(file_on(&self.disk), self.root()).unwrap()
+    }
+
     fn bytes(&self) -> Vec<u8> {
         self.disk.durable_bytes(self.file.path()).unwrap()
     }

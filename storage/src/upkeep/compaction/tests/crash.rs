@@ -10,9 +10,8 @@ use kelp_seams::{Rng, SeededRng};
 
 use super::database::{Model, Subject, check_all, open};
 use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
-use crate::database::tests::stage::directory;
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
+use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
 
 /// The state after each batch, by the sequence number of its last operation.
 type History = BTreeMap<u64, Model>;
@@ -83,16 +82,11 @@ fn random_fault(rng: &SeededRng) -> FaultRule {
 
 /// Asserts that there are no orphan tables and exactly one manifest.
 fn check_files(subject: &Subject) {
-    let names = subject.disk.list(directory()).unwrap();
-    let tables = names
-        .iter()
-        .filter(|name| FileNumber::from_sstable_name(name).is_some());
+    let tables = subject.disk.table_names();
     let known = subject.database.metrics().level_tables.iter().sum::<u64>();
-    assert_eq!(tables.count(), usize::try_from(known).unwrap());
-    let manifests = names
-        .iter()
-        .filter(|name| FileNumber::from_manifest_name(name).is_some());
-    assert_eq!(manifests.count(), 1);
+    assert_eq!(tables.len(), usize::try_from(known).unwrap());
+    let manifests = subject.disk.names_of(FileNumber::from_manifest_name);
+    assert_eq!(manifests.len(), 1);
 }
 
 fn run(seed: u64) {

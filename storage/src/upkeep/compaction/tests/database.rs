@@ -11,7 +11,6 @@ use crate::base::direction::Direction;
 use crate::crash_driver::with_seed;
 use crate::database::tests::stage::{Stage, directory};
 use crate::database::{Database, DatabaseOptions};
-use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{MemFs, Vfs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::Keyspace;
@@ -127,8 +126,7 @@ impl Subject {
 
     /// Flushes everything and lets all background work end.
     pub(super) fn settle(&self) {
-        self.keyspace.flush();
-        self.stage.executor.run_until_idle();
+        self.stage.flush(&self.keyspace);
     }
 
     /// Everything that was flushed is there after a restart.
@@ -162,19 +160,9 @@ impl Subject {
 
     /// The table files on the disk.
     pub(super) fn table_file_bytes(&self) -> u64 {
-        let names = self.disk.list(directory()).unwrap();
-        let tables = names
-            .iter()
-            .filter(|name| FileNumber::from_sstable_name(name).is_some());
-        tables
-            .map(|name| {
-                self.disk
-                    .open(&directory().join(name))
-                    .unwrap()
-                    .len()
-                    .unwrap()
-            })
-            .sum()
+        let open = |name: &String| self.disk.open(&directory().join(name)).unwrap();
+        let tables = self.disk.table_names();
+        tables.iter().map(|name| open(name).len().unwrap()).sum()
     }
 
     fn deep_levels(&self) -> usize {
@@ -283,9 +271,7 @@ fn overwriting_everything_many_times_leaves_about_one_copy_on_the_disk() {
             value[..8].copy_from_slice(&round.to_be_bytes());
             let key = number.wrapping_mul(0x9E37_79B9).to_be_bytes();
             live += key.len() + value.len();
-            let mut batch = WriteBatch::new();
-            batch.put(Bytes::copy_from_slice(&key), value);
-            subject.keyspace.write(batch).unwrap();
+            subject.keyspace.put_one(key.to_vec(), value);
             while !subject.keyspace.has_room() {
                 assert!(subject.stage.executor.step_one(), "nothing makes room");
             }
@@ -314,10 +300,7 @@ fn overwriting_everything_many_times_leaves_about_one_copy_on_the_disk() {
         metrics.level_bytes
     );
     assert_eq!(metrics.compaction_debt_bytes, 0);
-    let entries = subject
-        .keyspace
-        .view()
-        .range((Bound::Unbounded, Bound::Unbounded), Direction::Forward);
+    let entries = subject.keyspace.view().scan_all(Direction::Forward);
     assert_eq!(entries.count(), 3_000);
 }
 
@@ -333,9 +316,7 @@ fn deleting_everything_leaves_next_to_nothing() {
     subject.settle();
     let full = subject.table_file_bytes();
     for key in std::mem::take(&mut subject.model).into_keys() {
-        let mut batch = WriteBatch::new();
-        batch.delete(key);
-        subject.keyspace.write(batch).unwrap();
+        subject.keyspace.delete_one(key);
         subject.stage.executor.run_until_idle();
     }
     subject.settle();

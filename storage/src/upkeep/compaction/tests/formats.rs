@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::database::Subject;
 use crate::database::tests::stage::directory;
-use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
 use crate::entries::batch::WriteBatch;
 use crate::tables::sstable::{SstableFormat, TABLE_BYTES_MIN};
@@ -14,8 +13,7 @@ const VERSION_AT: usize = 40;
 
 /// The versions in the footers of all tables.
 fn versions(subject: &Subject) -> BTreeSet<u8> {
-    let names = subject.disk.list(directory()).unwrap().into_iter();
-    let tables = names.filter(|name| FileNumber::from_sstable_name(name).is_some());
+    let tables = subject.disk.table_names().into_iter();
     tables
         .map(|name| {
             let file = subject.disk.open(&directory().join(name)).unwrap();
@@ -30,9 +28,8 @@ fn versions(subject: &Subject) -> BTreeSet<u8> {
 /// Writes each key twice, so that all tables are merged.
 fn rewrite(subject: &Subject) {
     for number in 0..4_000_u64 {
-        let mut batch = WriteBatch::new();
-        batch.put((number % 2_000).to_be_bytes().to_vec(), vec![7; 40]);
-        subject.keyspace.write(batch).unwrap();
+        let key = (number % 2_000).to_be_bytes();
+        subject.keyspace.put_one(key.to_vec(), vec![7; 40]);
         while !subject.keyspace.has_room() {
             assert!(subject.stage.executor.step_one(), "nothing makes room");
         }

@@ -125,26 +125,13 @@ fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
     stage.flush_many(4, 100);
     let bad = stage.keyspace.version().level(0)[1].meta().number;
     let path = directory().join(bad.sstable_name());
-    stage.disk.corrupt(&path, |bytes| bytes[300] ^= 1).unwrap();
+    stage.disk.flip(&path, 300);
     let before = stage.files();
     let version = stage.keyspace.version();
 
-    let options = options_of_stage();
-    let (_, compaction) = pick(
-        &shape(&version),
-        &options,
-        &RoundRobin::default(),
-        WallMillis::default(),
-    )
-    .unwrap();
-    let mut run = Run::start(
-        &stage.catalog,
-        &version,
-        &compaction,
-        2048,
-        WallMillis::default(),
-    )
-    .unwrap();
+    let (options, now) = (options_of_stage(), WallMillis::default());
+    let (_, compaction) = pick(&shape(&version), &options, &RoundRobin::default(), now).unwrap();
+    let mut run = Run::start(&stage.catalog, &version, &compaction, 2048, now).unwrap();
     let failure = loop {
         if let Err(failure) = run.step(512) {
             break failure;

@@ -16,16 +16,17 @@ fn numbers(tables: &[Arc<TableMeta>]) -> Vec<u64> {
     tables.iter().map(|table| table.number.get()).collect()
 }
 
+fn next(plan: &Plan, rotation: &RoundRobin) -> Option<Compaction<TableMeta>> {
+    let found = pick(&levels(plan), &options(), rotation, WallMillis::default());
+    found.map(|(_, compaction)| compaction)
+}
+
 /// Upper level and its inputs, output level and its inputs, whether it is a move.
-fn picked(plan: &Plan, rotation: &RoundRobin) -> Option<Picked> {
-    let (_, found) = pick(&levels(plan), &options(), rotation, WallMillis::default())?;
+fn first_pick(plan: &Plan) -> Option<Picked> {
+    let found = next(plan, &RoundRobin::default())?;
     let (upper, lower) = (numbers(&found.upper), numbers(&found.lower));
     let (from, to) = (found.upper_level, found.output_level);
     Some((from, upper, to, lower, found.trivial_move))
-}
-
-fn first_pick(plan: &Plan) -> Option<Picked> {
-    picked(plan, &RoundRobin::default())
 }
 
 fn shared(tables: impl IntoIterator<Item = TableMeta>) -> Vec<Arc<TableMeta>> {
@@ -129,8 +130,7 @@ fn tables_with_equal_overlap_are_picked_round_robin() {
     plan[6][5] = Arc::new(table(106, "63", "68", 57));
     let mut rotation = RoundRobin::default();
     for expected in [1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 2] {
-        let (_, compaction) =
-            pick(&levels(&plan), &options(), &rotation, WallMillis::default()).unwrap();
+        let compaction = next(&plan, &rotation).unwrap();
         assert_eq!(numbers(&compaction.upper), [expected]);
         rotation.done(&compaction);
     }
@@ -156,13 +156,7 @@ fn a_level_whose_next_one_is_fuller_waits() {
         let key = format!("a{number:02}");
         table(200 + number, &key, &key, 10)
     })));
-    let (_, compaction) = pick(
-        &levels(&plan),
-        &options(),
-        &RoundRobin::default(),
-        WallMillis::default(),
-    )
-    .unwrap();
+    let compaction = next(&plan, &RoundRobin::default()).unwrap();
     assert_eq!(compaction.upper_level, 5);
 }
 
@@ -227,9 +221,7 @@ fn many_small_tables_that_share_nothing_leave_l0_and_grow_together() {
     for number in 1..1_000 {
         let key = format!("{number:03}");
         plan[0].insert(0, Arc::new(table(number, &key, &key, 1)));
-        while let Some((_, compaction)) =
-            pick(&levels(&plan), &options(), &rotation, WallMillis::default())
-        {
+        while let Some(compaction) = next(&plan, &rotation) {
             rotation.done(&compaction);
             rewritten += u64::from(!compaction.trivial_move) * compaction.input_bytes();
             apply(&mut plan, &compaction);
@@ -365,7 +357,7 @@ proptest! {
     fn inputs_are_complete_and_the_output_level_stays_disjoint(mut plan in plans()) {
         let mut rotation = RoundRobin::default();
         let mut count = 0;
-        while let Some((_, compaction)) = pick(&levels(&plan), &options(), &rotation, WallMillis::default()) {
+        while let Some(compaction) = next(&plan, &rotation) {
             check_inputs(&plan, &compaction);
             check_key_range(&plan, &compaction);
             rotation.done(&compaction);

@@ -8,7 +8,6 @@ use kelp_seams::Clock;
 use crate::database::DatabaseOptions;
 use crate::database::tests::stage::Stage;
 use crate::disk::vfs::MemFs;
-use crate::entries::batch::WriteBatch;
 use crate::tables::catalog::KeyspaceOptions;
 
 const BYTES_PER_SECOND: u64 = 2 << 20;
@@ -34,13 +33,10 @@ fn merge(rounds: u32, keys: u32, value_bytes: usize) -> (u64, Duration) {
     let begun = now;
     for round in 0..rounds {
         for key in 0..keys {
-            let mut batch = WriteBatch::new();
             let value = vec![u8::try_from(round).unwrap(); value_bytes];
-            batch.put(key.to_be_bytes().to_vec(), value);
-            keyspace.write(batch).unwrap();
+            keyspace.put_one(key.to_be_bytes().to_vec(), value);
         }
-        keyspace.flush();
-        stage.executor.run_until_idle();
+        stage.flush(&keyspace);
     }
     let mut last = begun;
     let mut merged = 0;

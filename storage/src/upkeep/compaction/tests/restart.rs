@@ -1,17 +1,15 @@
 //! Pending compactions resume after a restart, even without writes.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::SeededRng;
 
 use crate::base::direction::Direction;
-use crate::database::tests::stage::{Stage, directory};
+use crate::database::tests::stage::Stage;
 use crate::database::{Database, DatabaseOptions};
-use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{MemFs, Vfs};
+use crate::disk::vfs::MemFs;
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::Keyspace;
 use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
@@ -53,18 +51,13 @@ fn write(disk: &MemFs, options: DatabaseOptions, style: CompactionStyle) -> (Sta
             batch.put(vec![key], vec![round; 10 << 10]);
         }
         keyspace.write(batch).unwrap();
-        keyspace.flush();
-        stage.executor.run_until_idle();
+        stage.flush(&keyspace);
     }
     (stage, database)
 }
 
 fn table_files(disk: &MemFs) -> u64 {
-    let names = disk.list(directory()).unwrap();
-    let numbers = names
-        .iter()
-        .filter_map(|name| FileNumber::from_sstable_name(name));
-    numbers.map(|_| 1).sum()
+    disk.table_names().len() as u64
 }
 
 /// Opens the disk, lets jobs run, and writes nothing.
@@ -83,8 +76,7 @@ fn check(disk: &MemFs, style: CompactionStyle, place: &str) {
     assert_eq!(after.compaction_debt_bytes, 0, "{place}");
     let tables = after.level_tables.iter().sum::<u64>();
     assert_eq!(table_files(disk), tables, "{place}: files are left over");
-    let all = (Bound::Unbounded, Bound::Unbounded);
-    let found = keyspace.view().range(all, Direction::Forward);
+    let found = keyspace.view().scan_all(Direction::Forward);
     let found: BTreeMap<_, _> = found.map(Result::unwrap).collect();
     let newest = Bytes::from(vec![ROUNDS - 1; 10 << 10]);
     let expected = (0..KEYS).map(|key| (Bytes::from(vec![key]), newest.clone()));

@@ -203,9 +203,7 @@ impl Stage {
 
     /// The table files on the disk.
     pub(super) fn files(&self) -> Vec<String> {
-        let mut names = self.disk.list(directory()).unwrap();
-        names.retain(|name| FileNumber::from_sstable_name(name).is_some());
-        names
+        self.disk.table_names()
     }
 
     /// The files of the tables that are in use.

@@ -6,7 +6,6 @@ use crate::base::event::Event;
 use crate::database::DatabaseOptions;
 use crate::database::tests::stage::Stage;
 use crate::disk::vfs::MemFs;
-use crate::entries::batch::WriteBatch;
 use crate::keyspace::Keyspace;
 use crate::tables::catalog::KeyspaceOptions;
 
@@ -14,9 +13,7 @@ const VALUE_BYTES: usize = 64 << 10;
 
 fn write(keyspace: &Keyspace, keys: impl Iterator<Item = u32>) {
     for key in keys {
-        let mut batch = WriteBatch::new();
-        batch.put(key.to_be_bytes().to_vec(), vec![7; VALUE_BYTES]);
-        keyspace.write(batch).unwrap();
+        keyspace.put_one(key.to_be_bytes().to_vec(), vec![7; VALUE_BYTES]);
     }
     keyspace.flush();
 }

@@ -1,16 +1,15 @@
 //! Real threads and files: readers see complete batches during flushes and compactions.
 
-use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
-use kelp_seams::{Clock, Executor, Rng, SeededRng, SystemClock, ThreadExecutor, blocking};
+use kelp_seams::{Rng, SeededRng, blocking};
 
 use super::database::options;
 use crate::base::direction::Direction;
-use crate::database::{Database, Seams};
-use crate::disk::vfs::RealFs;
+use crate::database::Database;
+use crate::database::tests::stage::real_seams;
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::Keyspace;
 
@@ -66,9 +65,7 @@ fn audit(keyspace: &Keyspace, stop: &AtomicBool) -> u64 {
     let mut audits = 0;
     while !stop.load(Ordering::Relaxed) {
         let direction = [Direction::Forward, Direction::Reverse][usize::from(audits % 2 == 1)];
-        let range = keyspace
-            .view()
-            .range((Bound::Unbounded, Bound::Unbounded), direction);
+        let range = keyspace.view().scan_all(direction);
         let sum: u64 = range.map(|entry| amount(&entry.unwrap().1)).sum();
         assert_eq!(sum, ACCOUNTS * START);
         audits += 1;
@@ -79,14 +76,8 @@ fn audit(keyspace: &Keyspace, stop: &AtomicBool) -> u64 {
 #[test]
 fn scans_see_whole_batches_while_tables_are_flushed_and_compacted() {
     let directory = tempfile::tempdir().unwrap();
-    let clock = Arc::new(SystemClock::new());
-    let executor = Arc::new(ThreadExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>));
-    let seams = Seams {
-        vfs: Arc::new(RealFs),
-        clock,
-        rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::clone(&executor) as Arc<dyn Executor>,
-    };
+    let seams = real_seams();
+    let executor = Arc::clone(&seams.executor);
     let database = Database::open(directory.path(), options(), seams).unwrap();
     let keyspace = database.unlogged_keyspace("bank").unwrap();
     let mut batch = WriteBatch::new();

@@ -69,13 +69,7 @@ fn check_shown(disk: &MemFs) -> u64 {
         .collect();
     assert_eq!(found, model(applied), "no prefix of the entries");
     drop(view);
-    bench.run();
-    let known = bench.database.metrics().level_tables.iter().sum::<u64>();
-    assert_eq!(
-        bench.tables().len(),
-        usize::try_from(known).unwrap(),
-        "orphans"
-    );
+    bench.check_files();
     applied
 }
 
@@ -106,7 +100,7 @@ fn run(seed: u64) -> usize {
     for _ in 0..250 {
         match rng.next_u64() % 16 {
             0..8 => {
-                log.append(vec![entry(index, vec![1; 60])], must()).unwrap();
+                log.append_one(index, vec![1; 60]);
                 driver.with_facts(|entries| entries.submitted = index + 1);
                 apply(&bench.keyspace, index);
                 index += 1;
@@ -147,20 +141,17 @@ fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_that_the_log_holds() {
 fn a_flush_waits_for_the_log_and_never_overtakes_it() {
     let bench = Bench::new();
     bench.run();
-    bench.faults.add(FaultRule {
-        name: Some("*.wal".to_owned()),
-        count: u64::MAX,
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
-    });
+    bench
+        .faults
+        .fail_always(FaultOperation::Write, "*.wal", ENOSPC);
     let log = bench.database.log(LogNumber::new(0)).unwrap();
-    log.append(vec![entry(0, "entry")], must()).unwrap();
+    log.append_one(0, "entry");
     apply(&bench.keyspace, 0);
     bench.flush();
     assert_eq!(bench.database.metrics().flushes, 0);
     assert_eq!(check_shown(&bench.disk.kill_clone()), 0);
     bench.faults.clear();
-    bench.stage.clock.advance(Duration::from_millis(100));
-    bench.run();
+    bench.stage.pass(Duration::from_millis(100));
     assert_eq!(bench.database.metrics().flushes, 1);
     assert_eq!(check_shown(&bench.disk.crash_clone(&SeededRng::new(1))), 1);
 }

@@ -58,7 +58,7 @@ fn flush_with_fault(fault: &FaultRule) -> bool {
     let metrics = bench.database.metrics();
     let struck = metrics.flush_failures + metrics.compaction_failures > 0;
     assert_eq!(metrics.memtables, 0, "the flush is done: {fault:?}");
-    check_files(&bench);
+    bench.check_files();
     for _ in 0..2 {
         let killed = Bench::on(bench.disk.kill_clone());
         let view = killed.keyspace.view();
@@ -67,16 +67,9 @@ fn flush_with_fault(fault: &FaultRule) -> bool {
             expected.len()
         );
         assert_eq!(scan(&view, Direction::Forward).unwrap(), expected);
-        check_files(&killed);
+        killed.check_files();
     }
     struck
-}
-
-/// Asserts that there are no orphan tables.
-fn check_files(bench: &Bench) {
-    bench.run();
-    let known = bench.database.metrics().level_tables.iter().sum::<u64>();
-    assert_eq!(bench.tables().len(), usize::try_from(known).unwrap());
 }
 
 #[test]
@@ -124,12 +117,6 @@ fn a_disk_that_fails_for_a_while_is_overcome() {
     }
 }
 
-/// The files of a kind that are on the disk.
-fn count(bench: &Bench, kind: fn(&str) -> Option<FileNumber>) -> usize {
-    let names = bench.disk.list(directory()).unwrap();
-    names.iter().filter(|name| kind(name).is_some()).count()
-}
-
 #[test]
 fn no_files_pile_up_while_the_manifest_cannot_be_written() {
     for operation in [
@@ -140,32 +127,29 @@ fn no_files_pile_up_while_the_manifest_cannot_be_written() {
         let bench = Bench::new();
         fill(&bench);
         bench.flush();
+        let manifests = || bench.disk.names_of(FileNumber::from_manifest_name).len();
         let tables_before = bench.tables().len();
         fill(&bench);
         // The first edit fails in the existing manifest; later ones fail to create a new one.
         for (operation, count) in [(FaultOperation::Sync, 1), (operation, u64::MAX)] {
-            bench.faults.add(FaultRule {
-                name: Some("MANIFEST-*".to_owned()),
-                count,
-                ..FaultRule::once(Some(operation), 0, Fault::Errno(ENOSPC))
-            });
+            bench
+                .faults
+                .fail_times(operation, "MANIFEST-*", count, ENOSPC);
         }
         bench.keyspace.flush();
         bench.run();
         let once = bench.tables().len();
         assert!(once > tables_before, "a crash may need them");
         for _ in 0..20 {
-            bench.stage.clock.advance(Duration::from_secs(20));
-            bench.run();
+            bench.stage.pass(Duration::from_secs(20));
         }
         assert!(bench.database.metrics().flush_failures > 10);
         assert_eq!(bench.tables().len(), once, "{operation:?}");
-        assert_eq!(count(&bench, FileNumber::from_manifest_name), 1);
+        assert_eq!(manifests(), 1);
         bench.faults.clear();
-        bench.stage.clock.advance(Duration::from_secs(20));
-        bench.run();
+        bench.stage.pass(Duration::from_secs(20));
         assert_eq!(bench.database.metrics().memtables, 0, "the flush is done");
-        check_files(&bench);
-        assert_eq!(count(&bench, FileNumber::from_manifest_name), 1);
+        bench.check_files();
+        assert_eq!(manifests(), 1);
     }
 }

@@ -66,12 +66,6 @@ fn all(bench: &Bench) -> Vec<(Bytes, Bytes)> {
     scan(&bench.keyspace.view(), Direction::Forward).unwrap()
 }
 
-fn check_files(bench: &Bench) {
-    bench.run();
-    let known = bench.database.metrics().level_tables.iter().sum::<u64>();
-    assert_eq!(bench.tables().len(), usize::try_from(known).unwrap());
-}
-
 #[test]
 fn an_installed_state_replaces_everything_and_old_views_stay() {
     let (source, pinned) = shipped();
@@ -91,12 +85,12 @@ fn an_installed_state_replaces_everything_and_old_views_stay() {
     let first = bench.put("later", "value").first;
     assert!(first > newest && first > pinned.view().sequence());
     drop(old);
-    check_files(&bench);
+    bench.check_files();
     bench.flush();
     let bench = bench.reopened();
     assert_eq!(all(&bench).len(), expected.len() + 1);
     assert!(bench.keyspace.view().sequence() >= first);
-    check_files(&bench);
+    bench.check_files();
 }
 
 #[test]
@@ -105,14 +99,11 @@ fn an_install_waits_for_the_log_and_ends_the_flush_that_waits_too() {
     let bench = Bench::new();
     let staged = stage(&bench, &pinned).unwrap();
     bench.run();
-    bench.faults.add(FaultRule {
-        name: Some("*.wal".to_owned()),
-        count: u64::MAX,
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
-    });
+    bench
+        .faults
+        .fail_always(FaultOperation::Write, "*.wal", ENOSPC);
     let log = bench.database.log(LogNumber::new(0)).unwrap();
-    log.append(vec![entry(0, "a tail that may contradict it")], must())
-        .unwrap();
+    log.append_one(0, "a tail that may contradict it");
     bench.put("old", "value");
     bench.flush();
     assert_eq!(bench.database.metrics().flushes, 0);
@@ -121,12 +112,11 @@ fn an_install_waits_for_the_log_and_ends_the_flush_that_waits_too() {
     assert!(outcomes.lock().unwrap().is_empty());
     assert!(all(&Bench::on(bench.disk.kill_clone())).is_empty());
     bench.faults.clear();
-    bench.stage.clock.advance(Duration::from_millis(100));
-    bench.run();
+    bench.stage.pass(Duration::from_millis(100));
     assert!(succeeded(&outcomes));
     assert_eq!(all(&bench), all(&source));
     assert_eq!(bench.database.metrics().flushes, 0);
-    check_files(&bench);
+    bench.check_files();
 }
 
 #[test]
@@ -189,7 +179,7 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
                     assert!(found == old && !was_certain, "seed {seed}, step {step}");
                     old_seen += 1;
                 }
-                check_files(&image);
+                image.check_files();
                 let again = all(&Bench::on(disk.crash_clone(&rng)));
                 assert!(again.len().abs_diff(found.len()) <= 1, "shown is durable");
             }
@@ -226,11 +216,10 @@ fn a_failed_install_is_reported_once_and_leaves_the_keyspace_intact() {
             assert!(killed == new || killed == old, "{name} after {skip}");
             bench.put("more", "value");
             bench.flush();
-            bench.stage.clock.advance(Duration::from_secs(20));
-            bench.run();
+            bench.stage.pass(Duration::from_secs(20));
             let reopened = bench.reopened();
             assert_eq!(all(&reopened).len(), expected.len() + 1);
-            check_files(&reopened);
+            reopened.check_files();
         }
     }
     assert!(failed > 1, "only {failed} installs failed");
@@ -250,16 +239,12 @@ fn no_crash_brings_back_an_install_that_failed() {
         bench.flush();
         let staged = stage(&bench, &pinned).unwrap();
         bench.run();
-        bench.faults.add(FaultRule {
-            name: Some("MANIFEST-*".to_owned()),
-            count: if is_over { u64::MAX } else { 1 },
-            ..FaultRule::once(Some(operation), 0, Fault::Errno(5))
-        });
+        let count = if is_over { u64::MAX } else { 1 };
+        bench.faults.fail_times(operation, "MANIFEST-*", count, 5);
         let outcomes = install(&bench, staged);
         bench.run();
         assert!(matches!(outcomes.lock().unwrap().as_slice(), [Err(_)]));
-        let mut batch = WriteBatch::new();
-        batch.put("after", "value");
+        let batch = WriteBatch::of_put("after", "value");
         let written = bench.keyspace.write(batch);
         // If the state after a crash is unknown, no more writes are acknowledged.
         assert_eq!(written.is_err(), is_over, "{written:?}");

@@ -100,8 +100,7 @@ fn a_scan_seeks_past_a_deleted_range() {
         batch.put(key.to_be_bytes().to_vec(), vec![7; 20]);
     }
     keyspace.write(batch).unwrap();
-    keyspace.flush();
-    stage.executor.run_until_idle();
+    stage.flush(&keyspace);
     let mut batch = WriteBatch::new();
     batch.delete_range(
         5_u32.to_be_bytes().to_vec(),

@@ -2,12 +2,10 @@
 
 use super::*;
 
-fn no_tables(count: u64) -> FaultRule {
-    FaultRule {
-        name: Some("*.sst".to_owned()),
-        count,
-        ..FaultRule::once(Some(FaultOperation::Create), 0, Fault::Errno(ENOSPC))
-    }
+fn refuse_tables(bench: &Bench) {
+    bench
+        .faults
+        .fail_always(FaultOperation::Create, "*.sst", ENOSPC);
 }
 
 /// Writes until a write stall begins.
@@ -68,7 +66,7 @@ fn large_batches_stall_writes_before_the_count_of_memtables_does() {
 #[test]
 fn a_full_disk_stops_the_writer_and_loses_nothing() {
     let bench = Bench::new();
-    bench.faults.add(no_tables(u64::MAX));
+    refuse_tables(&bench);
     let written = fill(&bench);
     let woken = wait(&bench);
     for _ in 0..6 {
@@ -92,16 +90,14 @@ fn a_full_disk_stops_the_writer_and_loses_nothing() {
 #[test]
 fn a_failed_flush_is_tried_again_after_a_pause_that_doubles() {
     let bench = Bench::new();
-    bench.faults.add(no_tables(u64::MAX));
+    refuse_tables(&bench);
     bench.put("key", "value");
     bench.flush();
     let failures = || bench.database.metrics().flush_failures;
     for (count, pause) in (1..).zip([100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000]) {
-        bench.stage.clock.advance(Duration::from_millis(pause - 1));
-        bench.run();
+        bench.stage.pass(Duration::from_millis(pause - 1));
         assert_eq!(failures(), count, "before the end of {pause} ms");
-        bench.stage.clock.advance(Duration::from_millis(1));
-        bench.run();
+        bench.stage.pass(Duration::from_millis(1));
         assert_eq!(failures(), count + 1, "after {pause} ms");
     }
 }
@@ -109,11 +105,6 @@ fn a_failed_flush_is_tried_again_after_a_pause_that_doubles() {
 #[test]
 fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
     let bench = Bench::new();
-    let compaction = FaultRule {
-        name: Some("*.sst".to_owned()),
-        count: u64::MAX,
-        ..FaultRule::once(Some(FaultOperation::Read), 0, Fault::Errno(ENOMEM))
-    };
     let mut flushes = 0;
     while bench.keyspace.has_room() {
         bench.faults.clear();
@@ -123,7 +114,9 @@ fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
         while bench.database.metrics().flushes == flushes {
             assert!(bench.stage.executor.step_one());
         }
-        bench.faults.add(compaction.clone());
+        bench
+            .faults
+            .fail_always(FaultOperation::Read, "*.sst", ENOMEM);
         bench.run();
         flushes += 1;
         assert!(flushes < 100, "there is always room");
@@ -142,7 +135,7 @@ fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
 #[test]
 fn waiting_ends_with_the_database() {
     let bench = Bench::new();
-    bench.faults.add(no_tables(u64::MAX));
+    refuse_tables(&bench);
     fill(&bench);
     let woken = wait(&bench);
     bench.database.close();
@@ -163,17 +156,13 @@ fn waiting_ends_when_the_log_has_failed_and_writes_are_refused() {
         .unwrap();
     fill(&bench);
     let woken = wait(&bench);
-    bench.faults.add(FaultRule {
-        name: Some("*.wal".to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(EIO))
-    });
+    bench.faults.fail_once(FaultOperation::Sync, "*.wal", EIO);
     bench.run();
     assert!(bench.database.metrics().poisoned);
     assert_eq!(bench.database.metrics().flushes, 0);
     assert_eq!(woken.load(Ordering::SeqCst), 1);
     assert!(bench.keyspace.has_room());
-    let mut batch = WriteBatch::new();
-    batch.put("late", "value");
+    let batch = WriteBatch::of_put("late", "value");
     let refused = bench.keyspace.write(batch).unwrap_err();
     assert!(matches!(refused, StorageError::Poisoned(_)), "{refused:?}");
 }
@@ -187,11 +176,10 @@ fn a_keyspace_with_a_broken_table_refuses_writes_and_names_the_file() {
         panic!("one flush, one table")
     };
     let path = directory().join(table);
-    bench.disk.corrupt(&path, |bytes| bytes[20] ^= 1).unwrap();
+    bench.disk.flip(&path, 20);
     let mut refused = None;
     for number in 0..2_000 {
-        let mut batch = WriteBatch::new();
-        batch.put(Bytes::from(format!("a{number:04}")), vec![7; 100]);
+        let batch = WriteBatch::of_put(Bytes::from(format!("a{number:04}")), vec![7; 100]);
         if let Err(error) = bench.keyspace.write(batch) {
             refused = Some(error);
             break;

@@ -69,7 +69,7 @@ fn the_record_of_a_dropped_update_does_not_pass_for_that_of_its_retry() {
 fn a_reader_without_a_pin_gets_errors_when_its_pages_are_reused() {
     let mut store = Store::new();
     store.commit(&puts(0..100, 0, 1000));
-    let reader = open(file_on(&store.disk), store.root()).unwrap();
+    let reader = store.reopened();
     let (model, mut has_failed) = (store.model.clone(), false);
     for version in 1..6 {
         store.commit(&puts(version..100, version, 1000));

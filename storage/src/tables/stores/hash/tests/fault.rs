@@ -38,10 +38,7 @@ fn an_update_can_be_repeated_after_any_failed_operation() {
         failure_count += 1;
         assert_holds(&store.state, &store.model);
         store.commit(&changes);
-        assert_holds(
-            &open(file_on(&store.disk), store.root()).unwrap(),
-            &store.model,
-        );
+        assert_holds(&store.reopened(), &store.model);
     }
     assert!(failure_count >= 10, "{failure_count}");
 }

@@ -100,10 +100,7 @@ fn the_index_grows_and_shrinks_under_an_old_state() {
     store.commit(&deletes((0..25_000).filter(|number| number % 100 != 0)));
     assert_holds(&store.state, &store.model);
     store.commit(&deletes(0..25_000));
-    assert_holds(
-        &open(file_on(&store.disk), store.root()).unwrap(),
-        &Model::new(),
-    );
+    assert_holds(&store.reopened(), &Model::new());
     store.commit(&puts(0..10, 3, 1));
     assert_holds(&store.state, &store.model);
     assert_holds(&old, &old_model);
