@@ -87,7 +87,6 @@ mod tests {
     use bytes::Bytes;
     use kelp_wire::RespVersion;
 
-    use super::*;
     use crate::testing::{Server, split};
     use crate::{Outcome, Reply, Request};
 
