@@ -20,7 +20,7 @@ use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::database::{Database, DatabaseOptions};
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Fault, FaultOperation, FaultRule, MemFs, Vfs};
+use crate::disk::vfs::{Fault, FaultOperation, FaultRule, MemFs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::{AtomicBatch, Keyspace};

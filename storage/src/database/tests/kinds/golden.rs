@@ -1,6 +1,5 @@
 //! A golden directory with a tree and a hash keyspace.
 
-use super::super::corruption::content;
 use super::*;
 use crate::golden;
 
@@ -43,7 +42,7 @@ fn the_bytes_of_stores_are_written() {
     for name in FILES {
         golden::check(
             &format!("kinds/{name}"),
-            &content(&disk, &directory().join(name)),
+            &disk.read_whole(&directory().join(name)),
         );
     }
 }
