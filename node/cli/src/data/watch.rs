@@ -141,7 +141,7 @@ fn typed_line(change: &Change, collection: Option<CollectionType>, output: Outpu
     match (collection, output) {
         (None, _) => line(change, output),
         (Some(kind), OutputFormat::Json) => {
-            collection_json(&change.key, change.revision, *kind) + "\n"
+            collection_json(&change.key, change.revision, kind) + "\n"
         }
         (Some(kind), _) => format!("{}\t{}\n", kind.name(), escape(&change.key)),
     }
