@@ -25,4 +25,4 @@ pub use process::{Process, Run, output, send_signal};
 pub use program::{Kelp, kelp_program};
 pub use redis::redis_line;
 pub use rustix::process::Signal;
-pub use waiting::{eventually, poll, wait_until};
+pub use waiting::{eventually, eventually_within, poll, wait_until};

@@ -15,7 +15,12 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 ///
 /// # Panics
 /// When there is none within a minute.
-pub async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+pub async fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> T {
+    eventually_within(TIMEOUT, ask).await
+}
+
+/// Like [`eventually`], with another limit.
+pub async fn eventually_within<T>(limit: Duration, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let asked = async {
         loop {
             if let Some(answer) = ask().await {
@@ -24,9 +29,7 @@ pub async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
             sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(TIMEOUT, asked)
-        .await
-        .expect("it happens within a minute")
+    timeout(limit, asked).await.expect("it happens in time")
 }
 
 /// Polls until the condition holds.

@@ -35,7 +35,7 @@ use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
 use crate::terminal::program;
 
-pub(crate) use kelp_test_kit::{eventually, free_address, wait_until};
+pub(crate) use kelp_test_kit::free_address;
 
 /// Long enough that only a hang reaches it.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -724,4 +724,14 @@ pub(crate) fn long_timeout() -> RequestOptions {
         timeout: Some(TIMEOUT),
         ..RequestOptions::default()
     }
+}
+
+/// Polls `ask` until it returns a value. Nodes in this process need less time than real ones.
+pub(crate) async fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> T {
+    kelp_test_kit::eventually_within(TIMEOUT, ask).await
+}
+
+/// Polls until the condition holds.
+pub(crate) async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
+    eventually(async || holds().await.then_some(())).await;
 }

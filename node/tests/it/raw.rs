@@ -1,13 +1,15 @@
 //! A client that is not the client library: raw frames over a socket.
 
 use bytes::BytesMut;
-use kelp_test_kit::{Metrics, http, wait_until};
+use kelp_test_kit::{Metrics, http};
 use kelp_wire::{
     DecodeResponse, FrameLimits, Hello, ReadOptions, Request, RequestId, Status, WriteOptions,
     decode_response, encode_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+
+use crate::cluster::wait_until;
 
 /// Small, so that the node soon sees backpressure.
 const RECEIVE_BUFFER_BYTES: u32 = 16 << 10;

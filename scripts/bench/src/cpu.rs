@@ -21,7 +21,7 @@ pub(crate) fn with_children(id: u32) -> Result<Duration> {
         // Not every entry is a process, and a process may end meanwhile.
         if let Ok(line) = std::fs::read_to_string(entry?.path().join("stat"))
             && let Some(stat) = Stat::parse(&line)
-            && (stat.id == id || stat.parent == id)
+            && stat.counts_for(id)
         {
             time += stat.own + stat.ended_children;
         }
@@ -39,6 +39,11 @@ struct Stat {
 }
 
 impl Stat {
+    /// Whether it is the process `id` or a child of it.
+    fn counts_for(&self, id: u32) -> bool {
+        self.id == id || self.parent == id
+    }
+
     fn parse(line: &str) -> Option<Self> {
         // Field 2 is the name, in brackets. It may hold spaces and brackets.
         let after_name: Vec<&str> = line.rsplit_once(") ")?.1.split(' ').collect();
@@ -65,6 +70,10 @@ mod tests {
             own: TICK * 21,
             ended_children: TICK * 4_300,
         };
+        assert_eq!(
+            [7, 5, 9].map(|id| expected.counts_for(id)),
+            [true, true, false]
+        );
         assert_eq!(Stat::parse(line), Some(expected));
     }
 }

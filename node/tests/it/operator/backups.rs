@@ -142,5 +142,6 @@ fn a_restored_cluster_refuses_the_old_nodes_and_serves_applications_with_the_old
         "start --dir data2 --certs old2 --client {} --peer {} --http {} --join {}",
         other.client, other.peer, other.http, host.peer
     );
-    host.kelp.check(&line, 5, "is another cluster");
+    let refused = host.kelp.check(&line, 5, "");
+    assert!(refused.errors.contains("is another cluster"), "{refused:?}");
 }

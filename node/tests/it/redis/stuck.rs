@@ -84,7 +84,9 @@ fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_waiting
             assert!(reply.starts_with("-TRYAGAIN"), "{line}: {reply}");
         }
         until_readyz(&member.http, 503, "has stopped applying").await;
-        let report = cluster.client(at).status().await.unwrap();
+        let client = cluster.client(at);
+        let report = tokio::time::timeout(Duration::from_secs(5), client.status());
+        let report = report.await.expect("a stuck node reports").unwrap();
         assert!(report.contains(r#""behind":"has stopped"#), "{report}");
         for mut wire in waiting {
             assert_eq!(in_time(wire.next()).await, None);

@@ -148,7 +148,7 @@ fn the_jobs_look_at_no_more_keyspaces_when_there_are_more() {
             let mut batch = WriteBatch::new();
             batch.put_until("key", b"value", WallMillis::new(u64::MAX / 2));
             keyspace.write(batch.clone()).unwrap();
-            stage.flush(&keyspace);
+            stage.flush(keyspace);
             keyspace.write(batch).unwrap();
             stage.executor.run_until_idle();
         };
