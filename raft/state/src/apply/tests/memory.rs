@@ -81,20 +81,22 @@ fn appends_of_the_client_port_share_the_limit() {
 #[test]
 fn one_request_over_its_limit_is_refused_from_feature_version_10() {
     // Earlier releases write 20 such values in one request, and so must this one.
-    let script = |write_count: usize, message_count: usize| {
-        let writes = format!("for i = 1, {write_count} do redis.call('set', i, v) end");
-        let messages = format!("for i = 1, {message_count} do redis.call('publish', i, v) end");
-        [redis(&format!(
-            "eval \"local v = redis.call('get', 'long') {writes} {messages}\" 0"
-        ))]
+    let multi = |write_count: usize, read_count: usize| {
+        let write = |number| split(&format!("setrange {number} {} x", 6 * MIB - 1));
+        let reads = (0..read_count).map(|_| split("get long"));
+        let mut request = Request::command(Vec::new(), RespVersion::V2);
+        request.commands = (0..write_count).map(write).chain(reads).collect();
+        request.is_transaction = true;
+        let request = request.encode();
+        [Operation::Redis { request }]
     };
     for (version, operations, status, written_count) in [
-        (HELD_BYTES_FEATURES, script(20, 0), ReplyStatus::Ok, 20),
-        (RELEASE_0_3_FEATURES, script(1, 21), ReplyStatus::Ok, 1),
-        (HELD_BYTES_FEATURES, script(1, 20), ReplyStatus::Ok, 1),
+        (HELD_BYTES_FEATURES, multi(20, 0), ReplyStatus::Ok, 20),
+        (RELEASE_0_3_FEATURES, multi(1, 21), ReplyStatus::Ok, 1),
+        (HELD_BYTES_FEATURES, multi(1, 20), ReplyStatus::Ok, 1),
         (
             HELD_BYTES_FEATURES,
-            script(1, 21),
+            multi(1, 21),
             ReplyStatus::TransactionTooLarge,
             0,
         ),
