@@ -9,8 +9,8 @@
 //!
 //! A heartbeat reports liveness, disk health and latency. It is only a hint: it grants no vote,
 //! read or write, and a cluster with blocked UDP works the same and reports the block.
-//! [`exchange`], [`window`], [`estimate`], [`silence`] and [`gauges`] do no I/O; [`task`] owns the
-//! socket and timer; [`host`] accesses the node. Heartbeats without a valid seal are
+//! `exchange`, `window`, `estimate`, `silence` and `gauges` do no I/O; `task` owns the
+//! socket and timer; `host` accesses the node. Heartbeats without a valid seal are
 //! counted and dropped, and no datagram gets a reply. Format: `docs/formats/heartbeat.md`.
 
 use std::net::SocketAddr;
