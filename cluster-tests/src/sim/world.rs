@@ -34,8 +34,9 @@ use super::{Host, SimRng, Trace, certificates, panics};
 use active_faults::ActiveFaults;
 use deadlines::Deadlines;
 
-/// Maximum extra time after healing to reach the minimum of acknowledged operations.
-const FLOOR_DEADLINE: Duration = Duration::from_mins(1);
+/// After healing, a run that lacks acknowledged operations goes on for periods of this length, as
+/// long as each brings one per second.
+const FLOOR_PERIOD: Duration = Duration::from_mins(1);
 
 /// Minimum number of fault kinds that must take effect, if the run has that many.
 const STRIKING_KINDS_MIN: usize = 3;
@@ -228,15 +229,28 @@ impl World {
         self.heal_all();
         self.pass(self.plan.phases.calm)?;
         self.demand_service_of_all()?;
-        // With many faults and slow disks, acknowledging enough operations may take longer.
-        self.pass_until(FLOOR_DEADLINE, |world| {
-            world.cluster.may_halt()
-                || world.acknowledged() >= workload::ACKNOWLEDGED_PER_MINUTE_MIN
-        })?;
+        self.reach_floor()?;
         self.end_clients();
         self.converge()?;
         self.last_reads()?;
         self.check()
+    }
+
+    /// Goes on until enough operations are acknowledged, or a period passes with too few of them.
+    ///
+    /// On a slow disk, long values in memtables smaller than one of them commit about two per second.
+    fn reach_floor(&mut self) -> Result<(), Failure> {
+        let is_reached = |world: &Self| {
+            world.cluster.may_halt()
+                || world.acknowledged() >= workload::ACKNOWLEDGED_PER_MINUTE_MIN
+        };
+        loop {
+            let before = self.acknowledged();
+            self.pass_until(FLOOR_PERIOD, is_reached)?;
+            if is_reached(self) || self.acknowledged() - before < FLOOR_PERIOD.as_secs() {
+                return Ok(());
+            }
+        }
     }
 
     /// Runs one tick and all checks.
