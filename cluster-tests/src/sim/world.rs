@@ -54,6 +54,9 @@ const FAULT_BREAK: Duration = Duration::from_secs(3);
 /// A node that applies an entry later than this after its commit does not keep up with the load.
 const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
 
+/// Enough deadlines for the snapshot in flight and a fresh one, at 30 s each on a slow disk.
+const COPY_PERIODS_MAX: usize = 4;
+
 /// A running simulation.
 pub struct World {
     plan: Plan,
@@ -237,7 +240,6 @@ impl World {
     }
 
     /// Goes on until enough operations are acknowledged, or a period passes with too few of them.
-    ///
     /// On a slow disk, long values in memtables smaller than one of them commit about two per second.
     fn reach_floor(&mut self) -> Result<(), Failure> {
         let is_reached = |world: &Self| {
@@ -417,7 +419,7 @@ impl World {
         mut done: impl FnMut(&Self) -> bool,
     ) -> Result<bool, Failure> {
         let installed = self.count(Fact::SnapshotInstalled);
-        let before = self.cluster.statuses();
+        let (before, received) = (self.cluster.statuses(), self.snapshot_bytes_received());
         if self.pass_until(deadline.saturating_sub(APPLY_LAG_MAX), &mut done)? {
             return Ok(true);
         }
@@ -435,14 +437,40 @@ impl World {
                     .applied
                     .is_some_and(|applied| applied.next() < committed)
         });
-        if !is_outrun && self.count(Fact::SnapshotInstalled) == installed {
+        let is_copying = self.count(Fact::SnapshotInstalled) != installed
+            || self.snapshot_bytes_received() > received;
+        if !is_outrun && !is_copying {
             return Ok(false);
         }
         self.note("clients pause");
         self.env.set_paused(true);
-        let is_done = self.pass_until(deadline, done);
+        let is_done = self.pass_while_copying(deadline, done);
         self.env.set_paused(false);
         is_done
+    }
+
+    /// Like `pass_until`, and repeats the time while a snapshot keeps arriving: its receiver syncs
+    /// each table, and a plan with tiny tables has hundreds.
+    fn pass_while_copying(
+        &mut self,
+        deadline: Duration,
+        mut done: impl FnMut(&Self) -> bool,
+    ) -> Result<bool, Failure> {
+        for _ in 0..COPY_PERIODS_MAX {
+            let received = self.snapshot_bytes_received();
+            if self.pass_until(deadline, &mut done)? {
+                return Ok(true);
+            }
+            if self.snapshot_bytes_received() <= received {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    fn snapshot_bytes_received(&self) -> u64 {
+        let statuses = self.cluster.statuses().into_values();
+        statuses.map(|status| status.snapshots.received_bytes).sum()
     }
 
     fn end_faults(&mut self) {
