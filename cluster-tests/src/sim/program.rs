@@ -48,6 +48,12 @@ pub fn run() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
+    if options.scenario.as_deref() == Some("list") {
+        for scenario in scenario::all() {
+            println!("{}: {}", scenario.name, scenario.about);
+        }
+        return ExitCode::SUCCESS;
+    }
     let outcome = match (options.seed, options.shrink) {
         (Some(seed), true) => shrink::run(seed, &options),
         (Some(seed), false) if options.twice => many::twice(seed, &options),

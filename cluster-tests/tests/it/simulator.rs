@@ -33,3 +33,13 @@ fn an_unknown_name_is_refused_with_the_valid_names() {
     assert_eq!(run.code, Some(2));
     assert!(run.errors.contains("power-cut"), "{run:?}");
 }
+
+#[test]
+fn the_list_of_scenarios_is_no_error() {
+    let run = sim("--scenario list");
+    assert!(run.is_success() && run.errors.is_empty(), "{run:?}");
+    assert!(run.output.contains("\nblackouts: what was"), "{run:?}");
+    let run = sim("--seed 1 --scenario earthquake");
+    assert_eq!(run.code, Some(2));
+    assert!(run.errors.contains("--scenario list"), "{run:?}");
+}

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::Parser;
 
 use crate::sim::plan::{FaultKind, Plan};
@@ -134,12 +135,8 @@ impl Options {
         let Some(name) = &self.scenario else {
             return Ok(None);
         };
-        let found = scenario::named(name);
-        found.map(Some).ok_or_else(|| {
-            let lines = scenario::all().iter();
-            let lines = lines.map(|known| format!("\n  {}: {}", known.name, known.about));
-            anyhow::anyhow!("the scripts are{}", lines.collect::<String>())
-        })
+        let found = scenario::named(name).map(Some);
+        found.with_context(|| format!("there is no scenario {name:?}; try --scenario list"))
     }
 
     /// The arguments that repeat the run of `seed`.
