@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use crate::history::KeysReport;
 
 use super::cluster::Cluster;
-use super::facts::{Fact, Facts, Finder, Sample};
+use super::facts::{Fact, Finder, Sample};
 use super::failure::Failure;
 use super::invariants::{CommittedLog, Invariants, Observed, Process};
 use super::nemesis::Nemesis;
@@ -62,7 +62,6 @@ pub struct World {
     plan: Plan,
     cluster: Cluster,
     invariants: Invariants,
-    facts: Facts,
     finder: Finder,
     /// The number of process exits already inspected.
     ends_seen: usize,
@@ -118,11 +117,9 @@ impl World {
         });
         let named = plan.workloads.iter();
         let workloads = named.filter_map(|name| workload::named(name)).collect();
-        let facts = Facts::default();
         Self {
             plan,
-            finder: Finder::new(facts.clone()),
-            facts,
+            finder: Finder::default(),
             ends_seen: 0,
             invariants: Invariants::new(cluster.trace().clone()),
             cluster,
@@ -178,7 +175,7 @@ impl World {
 
     /// How often the run reached `fact`.
     pub fn count(&self, fact: Fact) -> u64 {
-        self.facts.count(fact)
+        self.finder.facts.count(fact)
     }
 
     /// The machines of all clients so far.
@@ -321,10 +318,10 @@ impl World {
         for ended in &self.cluster.ended()[self.ends_seen..] {
             self.ends_seen += 1;
             if ended.exit.damaged {
-                self.facts.record(Fact::DamageFound);
+                self.finder.facts.record(Fact::DamageFound);
             }
             if ended.exit.scrubbed {
-                self.facts.record(Fact::DamageFoundByScrub);
+                self.finder.facts.record(Fact::DamageFoundByScrub);
             }
         }
     }

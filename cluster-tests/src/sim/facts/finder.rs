@@ -65,37 +65,23 @@ struct Known {
 }
 
 /// Watches one run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Finder {
-    facts: Facts,
+    /// The facts so far.
+    pub facts: Facts,
     nodes: BTreeMap<NodeId, Known>,
     led: Option<EntryTerm>,
     all_down: bool,
     /// Nodes that have not been seen since all were down.
     from_blackout: BTreeSet<NodeId>,
-    two_lead: bool,
-    two_ask: bool,
-    committed_seen: LogIndex,
+    has_two_leaders: bool,
+    has_two_candidates: bool,
+    committed_seen: u64,
     /// The term in which each sub-batch was first committed.
     batches: BTreeMap<SubBatchId, EntryTerm>,
 }
 
 impl Finder {
-    /// Records what it finds in `facts`.
-    pub fn new(facts: Facts) -> Self {
-        Self {
-            facts,
-            nodes: BTreeMap::new(),
-            led: None,
-            all_down: false,
-            from_blackout: BTreeSet::new(),
-            two_lead: false,
-            two_ask: false,
-            committed_seen: LogIndex::new(0),
-            batches: BTreeMap::new(),
-        }
-    }
-
     /// Inspects all running replicas. `is_cut` is true if any network link is cut.
     pub fn observe(&mut self, now: Monotonic, is_cut: bool, samples: &[Sample]) {
         self.note_deaths(now, samples);
@@ -114,8 +100,8 @@ impl Finder {
 
     /// Inspects the entries committed since the last call.
     pub fn follow(&mut self, committed: &CommittedLog) {
-        while let Some(entry) = committed.get(self.committed_seen) {
-            self.committed_seen = self.committed_seen.next();
+        while let Some(entry) = committed.get(LogIndex::new(self.committed_seen)) {
+            self.committed_seen += 1;
             self.note_entry(entry);
         }
     }
@@ -263,68 +249,64 @@ impl Finder {
     }
 
     /// Detects facts between two observations of the same process.
-    fn note_change(&self, is_cut: bool, before: &Sample, sample: &Sample) {
-        let mut found = Vec::new();
+    fn note_change(&mut self, is_cut: bool, before: &Sample, sample: &Sample) {
         let (was, is) = (&before.replica, &sample.replica);
         if before.leads() && !sample.leads() && is.role != Role::Stopped {
-            found.push(Fact::LeaderSteppedDown);
+            self.facts.record(Fact::LeaderSteppedDown);
         }
         let installed = sample.installed_since(before);
         if installed {
-            found.push(Fact::SnapshotInstalled);
+            self.facts.record(Fact::SnapshotInstalled);
             if self.received_over_tail(before, sample) {
-                found.push(Fact::SnapshotReplacedEntries);
+                self.facts.record(Fact::SnapshotReplacedEntries);
             }
             let pending = |known: &Known| {
                 known.runs && known.sample.replica.membership > known.sample.committed()
             };
             if self.nodes.values().any(pending) {
-                found.push(Fact::SnapshotDuringMembershipChange);
+                self.facts.record(Fact::SnapshotDuringMembershipChange);
             }
         } else if is.purged == was.purged && is_cut_back(was, is) {
-            found.push(Fact::TailReplaced);
+            self.facts.record(Fact::TailReplaced);
         }
         if is.purged > was.purged && !installed {
-            found.push(Fact::LogDiscarded);
+            self.facts.record(Fact::LogDiscarded);
         }
         if is.flushed > was.flushed && !installed && is_cut {
-            found.push(Fact::FlushedDuringPartition);
+            self.facts.record(Fact::FlushedDuringPartition);
         }
         if sample.work.log_files > before.work.log_files {
-            found.push(Fact::LogFileRolled);
+            self.facts.record(Fact::LogFileRolled);
             if is_cut {
-                found.push(Fact::LogFileRolledDuringPartition);
+                self.facts.record(Fact::LogFileRolledDuringPartition);
             }
         }
         if sample.work.reads_waited > before.work.reads_waited {
-            found.push(Fact::ReadWaited);
+            self.facts.record(Fact::ReadWaited);
             if !sample.leads() {
-                found.push(Fact::FollowerReadWaited);
+                self.facts.record(Fact::FollowerReadWaited);
             }
-        }
-        for fact in found {
-            self.facts.record(fact);
         }
     }
 
     fn note_rivals(&mut self, samples: &[Sample]) {
-        let two_lead = samples.iter().filter(|sample| sample.leads()).count() > 1;
-        if two_lead && !self.two_lead {
+        let has_two_leaders = samples.iter().filter(|sample| sample.leads()).count() > 1;
+        if has_two_leaders && !self.has_two_leaders {
             self.facts.record(Fact::TwoLeaders);
         }
-        self.two_lead = two_lead;
+        self.has_two_leaders = has_two_leaders;
         let asking = samples.iter().enumerate();
         let mut asking = asking.filter(|(_, sample)| sample.replica.role == Role::Candidate);
-        let two_ask = asking.any(|(place, one)| {
+        let has_two_candidates = asking.any(|(place, one)| {
             let mut others = samples[place + 1..].iter();
             others.any(|other| {
                 other.replica.role == Role::Candidate && other.replica.term == one.replica.term
             })
         });
-        if two_ask && !self.two_ask {
+        if has_two_candidates && !self.has_two_candidates {
             self.facts.record(Fact::TwoCandidates);
         }
-        self.two_ask = two_ask;
+        self.has_two_candidates = has_two_candidates;
     }
 }
 

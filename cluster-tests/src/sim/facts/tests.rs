@@ -47,27 +47,19 @@ fn sample(node: u16, role: Role) -> Sample {
 
 /// The facts detected in `samples`, which are 10 ms apart.
 fn facts_of(is_cut: bool, samples: &[&[Sample]]) -> Vec<Fact> {
-    let facts = Facts::default();
-    let mut finder = Finder::new(facts.clone());
-    for (sights, time) in samples.iter().zip(1..) {
-        finder.observe(Monotonic::from_nanos(time * 10_000_000), is_cut, sights);
+    let mut finder = Finder::default();
+    for (nodes, time) in samples.iter().zip(1..) {
+        finder.observe(Monotonic::from_nanos(time * 10_000_000), is_cut, nodes);
     }
-    Fact::all().filter(|fact| facts.count(*fact) > 0).collect()
+    finder.facts.0.into_keys().collect()
 }
 
 #[test]
-fn each_fact_has_one_name_and_a_sentence() {
-    let facts: Vec<Fact> = Fact::all().collect();
-    let last = facts.iter().max().unwrap();
-    assert_eq!(*last, Fact::ForwardedBatchRetriedUnderNextLeader);
-    let mut sorted = facts.clone();
-    sorted.sort_unstable();
-    assert_eq!(facts, sorted, "the table has the order of the variants");
-    let mut names: Vec<_> = facts.iter().map(|fact| fact.name()).collect();
-    names.sort_unstable();
-    names.dedup();
-    assert_eq!(names.len(), facts.len());
-    assert!(facts.iter().all(|fact| fact.about().ends_with('.')));
+fn each_fact_has_a_name_of_its_own() {
+    let listed: Vec<usize> = NAMES.iter().map(|(fact, _)| *fact as usize).collect();
+    let last = Fact::ForwardedBatchRetriedUnderNextLeader as usize;
+    assert_eq!(listed, (0..=last).collect::<Vec<_>>());
+    assert_eq!(Facts::default().named().len(), NAMES.len());
 }
 
 #[test]
@@ -184,14 +176,13 @@ fn what_happens_under_a_cut_counts_for_itself() {
 
 #[test]
 fn two_that_lead_or_ask_at_once_are_one_fact_as_long_as_it_lasts() {
-    let facts = Facts::default();
-    let mut finder = Finder::new(facts.clone());
+    let mut finder = Finder::default();
     let leaders = [sample(1, Role::Leader), sample(2, Role::Leader)];
     let asking = [sample(1, Role::Candidate), sample(2, Role::Candidate)];
-    for (sights, time) in [leaders, leaders, asking, asking].iter().zip(1..) {
-        finder.observe(Monotonic::from_nanos(time), false, sights);
+    for (nodes, time) in [leaders, leaders, asking, asking].iter().zip(1..) {
+        finder.observe(Monotonic::from_nanos(time), false, nodes);
     }
-    assert_eq!(facts.count(Fact::TwoLeaders), 1);
-    assert_eq!(facts.count(Fact::TwoCandidates), 1);
-    assert_eq!(facts.count(Fact::LeaderSteppedDown), 2);
+    assert_eq!(finder.facts.count(Fact::TwoLeaders), 1);
+    assert_eq!(finder.facts.count(Fact::TwoCandidates), 1);
+    assert_eq!(finder.facts.count(Fact::LeaderSteppedDown), 2);
 }

@@ -100,7 +100,7 @@ impl World {
         if let Some(leader) = cut_off.filter(|_| before != cut_off) {
             let replica = self.cluster.node(leader).replica();
             if replica.is_some_and(|replica| replica.inspect_work().frozen_memtables > 0) {
-                self.facts.record(Fact::LeaderCutFlushing);
+                self.finder.facts.record(Fact::LeaderCutFlushing);
             }
         }
     }

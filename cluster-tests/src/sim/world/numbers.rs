@@ -48,7 +48,7 @@ impl World {
                 .map(|nemesis| (nemesis.kind().name().to_owned(), nemesis.count()))
                 .collect(),
             counters,
-            facts: self.facts.named(),
+            facts: self.finder.facts.named(),
             workloads: self
                 .workloads
                 .iter()
