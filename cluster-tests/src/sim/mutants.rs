@@ -6,7 +6,7 @@
 
 mod list;
 
-use super::plan::FaultKind;
+use super::plan::{FaultKind, Plan};
 
 pub use list::MUTANTS;
 
@@ -22,60 +22,33 @@ pub struct Mutant {
     pub place: &'static str,
     /// The bug and its consequence.
     pub bug: &'static str,
-    /// The faults under which it shows, any of them; none when traffic alone is enough.
-    pub shows_under: &'static [FaultKind],
+    /// What a run needs for it to show.
+    pub needs: Needs,
     /// The check that must detect it.
     pub finder: &'static str,
 }
 
-/// Mutants that random faults rarely expose, each with the [`scenario`](super::scenario) that does.
-const SCRIPTED: &[(&str, &str)] = &[
-    ("accept_torn_tail", "power-cut-and-partition"),
-    ("ask_no_seeds", "moved-cluster"),
-    ("backup_without_asking", "backup-of-a-straggler"),
-    ("keep_office", "transfer-then-read"),
-    ("keep_reserve", "kept-room"),
-    ("late_witness", "damaged-last-entry"),
-    ("raise_without_all", "rolling-upgrade"),
-    ("read_alone_after_growth", "sole-voter"),
-    ("read_by_append_replies", "late-replies"),
-    ("recover_without_log", "lost-majority"),
-    ("renew_nothing", "replica-differs"),
-    ("resend_late_writes", "slow-commits"),
-    ("restore_over_revisions", "backup-of-a-straggler"),
-    ("stream_to_the_slowest", "slow-link"),
-    ("truncate_mid_log", "damage-like-a-torn-end"),
-    ("trust_hung_disk", "stalled-leader"),
-    ("trust_old_disk", "rolled-back-disk"),
-    ("trust_own_state", "replica-differs"),
-];
+/// The runs that expose a planted bug.
+#[derive(Clone, Copy, Debug)]
+pub enum Needs {
+    /// Any run.
+    Traffic,
+    /// A run with any of these faults.
+    Faults(&'static [FaultKind]),
+    /// A run with this workload, because no other reaches the code.
+    Workload(&'static str),
+    /// This [`scenario`](super::scenario), because random faults rarely expose the bug.
+    Scenario(&'static str),
+}
 
-/// Mutants in code that only one workload reaches.
-const BY_WORKLOAD: &[(&str, &str)] = &[
-    ("apply_without_rights", "users"),
-    ("deliver_resent_messages", "redis-pubsub"),
-    ("drop_unsent_messages", "redis-pubsub"),
-    ("exec_by_last_command", "redis-lists"),
-    ("pop_in_doubt", "redis-queues"),
-    ("scan_without_batch", "redis-lists"),
-    ("seed_by_batch", "redis-scripts"),
-    ("wait_without_recheck", "redis-queues"),
-    ("watch_only_existence", "redis-watch"),
-    ("watch_only_revisions", "redis-watch"),
-];
-
-impl Mutant {
-    /// The workload that exposes it, if it needs a certain one.
-    pub fn workload(&self) -> Option<&'static str> {
-        let found = BY_WORKLOAD.iter().find(|(name, _)| *name == self.name);
-        found.map(|(_, workload)| *workload)
-    }
-
-    /// The scenario that exposes it, if it needs one.
-    pub fn scenario(&self) -> Option<&'static str> {
-        let mut scripted = SCRIPTED.iter();
-        let found = scripted.find(|(name, _)| *name == self.name);
-        found.map(|(_, scenario)| *scenario)
+impl Needs {
+    /// Whether a run of `plan` is worth trying. The plan of a scenario always is.
+    pub fn is_met_by(self, plan: &Plan) -> bool {
+        match self {
+            Self::Traffic | Self::Scenario(_) => true,
+            Self::Faults(kinds) => kinds.iter().any(|kind| plan.faults.contains(kind)),
+            Self::Workload(needed) => plan.workloads.iter().any(|name| name == needed),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The list of the planted bugs.
 
 use super::Mutant;
+use super::Needs::{Faults, Scenario, Traffic, Workload};
 use crate::sim::plan::FaultKind::{
     Blackout, Clock, DiskError, Flapping, Freeze, FullDisk, Halves, Isolation, Kill, Members,
     Names, Partial, PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
@@ -14,7 +15,7 @@ pub const MUTANTS: &[Mutant] = &[
         bug: "Records are believed whatever their checksums say. A torn tail comes back as \
               entries with their right places and wrong bytes, and counts as what the leader had \
               sent.",
-        shows_under: &[],
+        needs: Scenario("power-cut-and-partition"),
         finder: "log matching; equal chain hash at equal applied index; a node that cannot read \
               its entries",
     },
@@ -23,7 +24,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/log/wal/queue.rs",
         bug: "Entries are acknowledged once they are written; the sync is left to the next vote \
               or full file. A power cut takes entries back that counted for a majority.",
-        shows_under: &[Blackout, PowerCut],
+        needs: Faults(&[Blackout, PowerCut]),
         finder: "committed entries stay on a majority; log order: an acknowledged write is gone",
     },
     Mutant {
@@ -31,7 +32,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/state/src/apply/execute.rs",
         bug: "What a command reads is looked for in memory only, and taken for absent where the \
               disk would have to be asked. What is in memory differs from node to node.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "equal chain hash at equal applied index; log order of conditions, sums and \
               lengths",
     },
@@ -39,14 +40,14 @@ pub const MUTANTS: &[Mutant] = &[
         name: "apply_without_rights",
         place: "raft/state/src/apply/execute/access.rs",
         bug: "Only the port checks the rights of a write, on a table that may lag.",
-        shows_under: &[],
+        needs: Workload("users"),
         finder: "a write with a right that was taken",
     },
     Mutant {
         name: "ask_no_seeds",
         place: "node/server/src/node/core.rs",
         bug: "A node that hears of no leader asks only where the others were before.",
-        shows_under: &[],
+        needs: Scenario("moved-cluster"),
         finder: "the scenario `moved-cluster`",
     },
     Mutant {
@@ -54,14 +55,14 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica/backup.rs",
         bug: "A node gives what it has as a backup, without asking whether something was \
               acknowledged that it lacks.",
-        shows_under: &[],
+        needs: Scenario("backup-of-a-straggler"),
         finder: "the scenario `backup-of-a-straggler`",
     },
     Mutant {
         name: "deliver_resent_messages",
         place: "node/server/src/ports/redis_port/publish.rs",
         bug: "A node delivers published messages again when their sender repeats the batch.",
-        shows_under: &[],
+        needs: Workload("redis-pubsub"),
         finder: "a subscriber gets a message twice",
     },
     Mutant {
@@ -69,21 +70,21 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/upkeep/compaction/retention.rs",
         bug: "A compaction drops tombstones although an older table still holds their keys. \
               Deleted keys come back.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "log order of reads after deletes; last reads",
     },
     Mutant {
         name: "drop_unsent_messages",
         place: "node/server/src/ports/redis_port/publish.rs",
         bug: "Published messages are dropped when the call to another node fails.",
-        shows_under: &[],
+        needs: Workload("redis-pubsub"),
         finder: "a connected subscriber misses a message",
     },
     Mutant {
         name: "exec_by_last_command",
         place: "node/server/src/ports/redis_port/state/transaction.rs",
         bug: "A transaction that ends with a read runs on a read view, which drops its writes.",
-        shows_under: &[],
+        needs: Workload("redis-lists"),
         finder: "an acknowledged append is lost",
     },
     Mutant {
@@ -91,7 +92,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/upkeep/flush/job.rs",
         bug: "The state is flushed without waiting until the log before it is durable. After a \
               power cut the state is ahead of the log, which its owner has to throw away.",
-        shows_under: &[Stall],
+        needs: Faults(&[Stall]),
         finder: "flushed never beyond what the log has durable, but for a snapshot",
     },
     Mutant {
@@ -99,7 +100,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/reads/read_index.rs",
         bug: "A follower answers reads from its own state without asking the leader for a \
               position.",
-        shows_under: &[Storm, Stall, Isolation, SlowDisk, Freeze],
+        needs: Faults(&[Storm, Stall, Isolation, SlowDisk, Freeze]),
         finder: "log order of reads through followers",
     },
     Mutant {
@@ -107,7 +108,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/peer/addresses.rs",
         bug: "Each dial looks up the name again. Without a name service, a new leader gets no \
               links.",
-        shows_under: &[Names],
+        needs: Faults(&[Names]),
         finder: "a write and a read through each healthy node",
     },
     Mutant {
@@ -115,7 +116,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/replica/proposer/sender.rs",
         bug: "A sub-batch whose forwarding broke off counts as never sent. Once there is no \
               leader its writes are refused as surely not executed, and the copy executes later.",
-        shows_under: &[Kill, Isolation, Halves, Partial, Storm, Freeze],
+        needs: Faults(&[Kill, Isolation, Halves, Partial, Storm, Freeze]),
         finder: "log order: a write that was refused is in the log",
     },
     Mutant {
@@ -123,7 +124,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/ports/connections/lane.rs",
         bug: "A write joins the sub-batch that an earlier read of its key waits for, so the read \
               sees it.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "a connection's own order (workload pipeline)",
     },
     Mutant {
@@ -131,28 +132,28 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/tables/row_cache.rs",
         bug: "A flush does not update the row cache. A key that leaves the memtables has its old \
               value again.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "chain hashes; log order of reads",
     },
     Mutant {
         name: "keep_office",
         place: "raft/src/replica.rs",
         bug: "A leader reports a leadership transfer, and keeps leading.",
-        shows_under: &[],
+        needs: Scenario("transfer-then-read"),
         finder: "the scenario `transfer-then-read`",
     },
     Mutant {
         name: "keep_reserve",
         place: "storage/src/disk/reserve.rs",
         bug: "A node does not release its reserve when its disk is full.",
-        shows_under: &[],
+        needs: Scenario("kept-room"),
         finder: "the scenario `kept-room`",
     },
     Mutant {
         name: "keep_wrong_address",
         place: "node/server/src/peer/addresses.rs",
         bug: "A node that has once found a peer never returns to its name.",
-        shows_under: &[Names],
+        needs: Faults(&[Names]),
         finder: "a write and a read through each healthy node",
     },
     Mutant {
@@ -160,7 +161,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/log/wal/flusher.rs",
         bug: "The proof that the last entries were durable is written once the log is idle. \
               Before that, damage to them passes for a torn write, and they are cut off.",
-        shows_under: &[],
+        needs: Scenario("damaged-last-entry"),
         finder: "the scenario `damaged-last-entry`",
     },
     Mutant {
@@ -168,7 +169,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica/options.rs",
         bug: "A leader that restarts keeps leading its term without an election. After a power \
               cut it may lack entries that its followers have, and writes others in their places.",
-        shows_under: &[PowerCut, Blackout, Kill, Restart],
+        needs: Faults(&[PowerCut, Blackout, Kill, Restart]),
         finder: "log matching; one leader per term; a panic of the core",
     },
     Mutant {
@@ -176,7 +177,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica/members/upkeep.rs",
         bug: "A change of the voters whose leader was lost between its two halves is left as it \
               is: majorities of both the old and the new voters are needed from then on.",
-        shows_under: &[Members],
+        needs: Faults(&[Members]),
         finder: "at the end no change of the members is in flight",
     },
     Mutant {
@@ -184,7 +185,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/state/src/apply.rs",
         bug: "A state that is loaded, at a start or out of a snapshot, has forgotten which \
               sub-batches were executed. This node refuses what the others execute.",
-        shows_under: &[Kill, PowerCut, Blackout, Restart],
+        needs: Faults(&[Kill, PowerCut, Blackout, Restart]),
         finder: "equal chain hash at equal applied index",
     },
     Mutant {
@@ -192,7 +193,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "cluster-tests/src/sim/lying_peer.rs",
         bug: "One node acknowledges entries that it does not have, so entries are committed that \
               are on a minority.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "committed entries stay on a majority; a panic of the core",
     },
     Mutant {
@@ -201,14 +202,14 @@ pub const MUTANTS: &[Mutant] = &[
         bug: "HARDSTATE is written over its newest slot instead of the older one. A power cut in \
               the middle leaves the slot of the first start: votes and the count of starts are \
               gone.",
-        shows_under: &[PowerCut, Blackout],
+        needs: Faults(&[PowerCut, Blackout]),
         finder: "a node's vote never goes back; a boot number that was used before",
     },
     Mutant {
         name: "pop_in_doubt",
         place: "node/server/src/replica/proposer.rs",
         bug: "A pop that was sent is answered INDOUBT at its deadline, and commits later.",
-        shows_under: &[],
+        needs: Workload("redis-queues"),
         finder: "a popped element is lost",
     },
     Mutant {
@@ -217,7 +218,7 @@ pub const MUTANTS: &[Mutant] = &[
         bug: "A snapshot claims to hold all that is applied, while its files hold what is \
               flushed. The log is discarded before the state is durable, and shipped snapshots \
               lack entries.",
-        shows_under: &[Kill, PowerCut, Blackout],
+        needs: Faults(&[Kill, PowerCut, Blackout]),
         finder: "applied never below what was flushed; a node that cannot start",
     },
     Mutant {
@@ -225,7 +226,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/replica/features/raise.rs",
         bug: "A leader takes a member that does not answer for one that knows all. It comes back \
               with an older program, and is refused.",
-        shows_under: &[],
+        needs: Scenario("rolling-upgrade"),
         finder: "the scenario `rolling-upgrade`",
     },
     Mutant {
@@ -233,14 +234,14 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/log/sole_voter.rs",
         bug: "A node that was the only voter keeps reading without a round after others have \
               joined. It misses what another leader commits.",
-        shows_under: &[],
+        needs: Scenario("sole-voter"),
         finder: "the scenario `sole-voter`",
     },
     Mutant {
         name: "read_before_apply",
         place: "raft/src/replica.rs",
         bug: "A read finds out which entry it must see and does not wait until that is applied.",
-        shows_under: &[Transfer, Kill, Stall, SlowDisk],
+        needs: Faults(&[Transfer, Kill, Stall, SlowDisk]),
         finder: "log order of reads through followers and new leaders",
     },
     Mutant {
@@ -249,14 +250,14 @@ pub const MUTANTS: &[Mutant] = &[
         bug: "A leader is confirmed by openraft's clock, which takes the reply to an older append \
               for that to a newer one that ends at the same entry. A late reply of a follower \
               that has changed sides since lets a leader read that was replaced.",
-        shows_under: &[],
+        needs: Scenario("late-replies"),
         finder: "the scenario `late-replies`",
     },
     Mutant {
         name: "read_without_deadline",
         place: "node/server/src/ports/connections/lane.rs",
         bug: "A read in a failed round joins the next one, whatever its deadline.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "an answer to each call within its deadline",
     },
     Mutant {
@@ -264,7 +265,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/reads/read_index.rs",
         bug: "A leader answers reads from its own state without asking a majority whether it \
               still leads. Cut off and replaced, it keeps serving what others have overwritten.",
-        shows_under: &[Isolation, Halves, Partial, Freeze],
+        needs: Faults(&[Isolation, Halves, Partial, Freeze]),
         finder: "log order of register and monotonic reads",
     },
     Mutant {
@@ -272,14 +273,14 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica/survivor.rs",
         bug: "The survivor of a lost majority continues with what is flushed, and forgets the log \
               behind it.",
-        shows_under: &[],
+        needs: Scenario("lost-majority"),
         finder: "the scenario `lost-majority`",
     },
     Mutant {
         name: "renew_nothing",
         place: "storage/src/database/renewal.rs",
         bug: "A node that is rebuilt keeps its damaged data.",
-        shows_under: &[],
+        needs: Scenario("replica-differs"),
         finder: "the scenario `replica-differs`",
     },
     Mutant {
@@ -287,7 +288,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/replica/proposer/packer.rs",
         bug: "Writes are answered as done when their entry is proposed, before a majority has it \
               and before it is applied.",
-        shows_under: &[Kill, Isolation, Halves, PowerCut],
+        needs: Faults(&[Kill, Isolation, Halves, PowerCut]),
         finder: "log order: wrong replies, an acknowledged write is gone",
     },
     Mutant {
@@ -297,7 +298,7 @@ pub const MUTANTS: &[Mutant] = &[
               again, a fixed amount at a time, and only the leader says what became of it. When \
               that much takes longer to commit than the answer may, nothing is acknowledged any \
               more.",
-        shows_under: &[],
+        needs: Scenario("slow-commits"),
         finder: "the scenario `slow-commits`",
     },
     Mutant {
@@ -305,7 +306,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica/restore.rs",
         bug: "A restored cluster continues with the revisions of the backup. What a client \
               remembers of the old cluster then stands for other changes.",
-        shows_under: &[],
+        needs: Scenario("backup-of-a-straggler"),
         finder: "the scenario `backup-of-a-straggler`",
     },
     Mutant {
@@ -313,7 +314,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/log/wal/flusher.rs",
         bug: "A failed sync of the log is tried again. The second one succeeds for nothing, since \
               the system has given up the pages of the first, and a power cut shows it.",
-        shows_under: &[DiskError],
+        needs: Faults(&[DiskError]),
         finder: "committed entries stay on a majority; a log that is damaged in the middle",
     },
     Mutant {
@@ -321,7 +322,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "client/src/client/attempts.rs",
         bug: "The client sends a write again whose connection broke, although it may have been \
               executed.",
-        shows_under: &[Kill, PowerCut, Blackout, Freeze],
+        needs: Faults(&[Kill, PowerCut, Blackout, Freeze]),
         finder: "log order of the counter and append workloads: executed twice for one call",
     },
     Mutant {
@@ -329,7 +330,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/log/hard_state.rs",
         bug: "The count of starts is raised in memory only. The next process numbers its \
               sub-batches like the one before it, and gets answers that were given to others.",
-        shows_under: &[Kill, PowerCut, Blackout, Restart],
+        needs: Faults(&[Kill, PowerCut, Blackout, Restart]),
         finder: "log order: an acknowledged write is not in the log, wrong replies",
     },
     Mutant {
@@ -337,28 +338,28 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/state/src/apply.rs",
         bug: "Which id was given last is not kept, so a new node gets that of a removed one. What \
               the old one promised counts as the new one's word.",
-        shows_under: &[Members],
+        needs: Faults(&[Members]),
         finder: "no id is given twice",
     },
     Mutant {
         name: "scan_without_batch",
         place: "raft/state/src/apply/execute/pending.rs",
         bug: "A scan in apply misses the elements that earlier sub-batches have not stored yet.",
-        shows_under: &[],
+        needs: Workload("redis-lists"),
         finder: "a transaction misses elements of a list",
     },
     Mutant {
         name: "seed_by_batch",
         place: "raft/state/src/apply/execute/redis.rs",
         bug: "Random numbers depend on how many entries a replica applies together.",
-        shows_under: &[],
+        needs: Workload("redis-scripts"),
         finder: "replicas differ in what they executed",
     },
     Mutant {
         name: "session_command_twice",
         place: "raft/state/src/apply/execute/once.rs",
         bug: "A write that a client sends again, under the number that it had, is executed again.",
-        shows_under: &[Kill, PowerCut, Blackout, Freeze],
+        needs: Faults(&[Kill, PowerCut, Blackout, Freeze]),
         finder: "log order: the model executes each command of a session once; lists of the \
               workload of retries",
     },
@@ -367,7 +368,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/log/wal/files.rs",
         bug: "The name of a new log file is not made durable. A power cut takes the file, and all \
               acknowledged entries in it.",
-        shows_under: &[PowerCut, Blackout],
+        needs: Faults(&[PowerCut, Blackout]),
         finder: "committed entries stay on a majority; a log file that is missing",
     },
     Mutant {
@@ -375,7 +376,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/tables/sstable/writer.rs",
         bug: "A table joins the state before its content is durable, and the log before it is \
               discarded.",
-        shows_under: &[PowerCut, Blackout],
+        needs: Faults(&[PowerCut, Blackout]),
         finder: "a table that is damaged although nothing damaged it",
     },
     Mutant {
@@ -383,7 +384,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "storage/src/log/wal/flusher.rs",
         bug: "A vote is answered before it is durable, in the log and in HARDSTATE. After a power \
               cut the node votes again, for another candidate of the same or an older term.",
-        shows_under: &[Blackout, PowerCut],
+        needs: Faults(&[Blackout, PowerCut]),
         finder: "a node's vote never goes back; one leader per term",
     },
     Mutant {
@@ -391,7 +392,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/state/src/apply.rs",
         bug: "The membership is not a part of the state. After a start, or out of a snapshot, a \
               node knows no members: it neither votes nor leads.",
-        shows_under: &[Kill, Restart, PowerCut, Blackout],
+        needs: Faults(&[Kill, Restart, PowerCut, Blackout]),
         finder: "a healthy majority makes no progress; equal membership at equal applied index",
     },
     Mutant {
@@ -399,7 +400,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica.rs",
         bug: "A read that may be a little stale is served whatever the age of what the node \
               knows. Cut off for long, it returns what was true long ago.",
-        shows_under: &[Isolation, Halves, Partial, Stall, Freeze],
+        needs: Faults(&[Isolation, Halves, Partial, Stall, Freeze]),
         finder: "log order of reads that may be stale, by the age that they allow",
     },
     Mutant {
@@ -407,7 +408,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/reads/clocks.rs",
         bug: "A leader stamps entries with what most wall clocks show. When those are set, keys \
               die that had time left, or live for hours.",
-        shows_under: &[Clock],
+        needs: Faults(&[Clock]),
         finder: "the replicated clock shows as much time as has passed",
     },
     Mutant {
@@ -415,14 +416,14 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/snapshot/followers.rs",
         bug: "A leader keeps sending entries to a follower that is slower than the load. What is \
               still to be sent is not discarded, so its log grows until the disk is full.",
-        shows_under: &[],
+        needs: Scenario("slow-link"),
         finder: "the scenario `slow-link`",
     },
     Mutant {
         name: "sub_batch_twice",
         place: "raft/state/src/apply/deduplicate.rs",
         bug: "The last sub-batch of a node is executed again when it comes again.",
-        shows_under: &[Kill, Isolation, Halves, Storm, Flapping],
+        needs: Faults(&[Kill, Isolation, Halves, Storm, Flapping]),
         finder: "log order: the model executes each sub-batch once; counter and append workloads",
     },
     Mutant {
@@ -430,7 +431,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/state/src/apply/execute/expiry.rs",
         bug: "The sweep removes each key whose deadline has passed once, also when the key was \
               written again or given more time since.",
-        shows_under: &[],
+        needs: Traffic,
         finder: "log order of reads and writes of the workload of leases",
     },
     Mutant {
@@ -439,7 +440,7 @@ pub const MUTANTS: &[Mutant] = &[
         bug: "A bad checksum in the middle of the newest log file is taken for a torn tail, \
               although frames behind it prove that it was durable. The node comes back without \
               entries that counted for a majority.",
-        shows_under: &[],
+        needs: Scenario("damage-like-a-torn-end"),
         finder: "the node ends and says that its data is damaged",
     },
     Mutant {
@@ -447,7 +448,7 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/node/watchdog.rs",
         bug: "The disk is not probed. A leader whose disk hangs keeps leading until its memory is \
               full.",
-        shows_under: &[],
+        needs: Scenario("stalled-leader"),
         finder: "another node leads soon",
     },
     Mutant {
@@ -455,14 +456,14 @@ pub const MUTANTS: &[Mutant] = &[
         place: "node/server/src/replica/rollback/exchange.rs",
         bug: "A node takes part although others know that its disk was further. A majority \
               forgets with it what was acknowledged.",
-        shows_under: &[],
+        needs: Scenario("rolled-back-disk"),
         finder: "the scenario `rolled-back-disk`",
     },
     Mutant {
         name: "trust_own_state",
         place: "node/server/src/replica/integrity/compare.rs",
         bug: "A replica that finds a majority with another state than its own keeps its own.",
-        shows_under: &[],
+        needs: Scenario("replica-differs"),
         finder: "the scenario `replica-differs`",
     },
     Mutant {
@@ -470,28 +471,28 @@ pub const MUTANTS: &[Mutant] = &[
         place: "raft/src/replica/options.rs",
         bug: "The core of Raft waits while the queue to its state machine is full, and ticks fill \
               the queue back. Once both are full neither continues.",
-        shows_under: &[FullDisk, Stall, SlowDisk],
+        needs: Faults(&[FullDisk, Stall, SlowDisk]),
         finder: "a healthy majority makes no progress; nodes do not become equal",
     },
     Mutant {
         name: "wait_without_recheck",
         place: "node/server/src/ports/redis_port/blocking/queues.rs",
         bug: "A blocking pop misses a push between its read and the start of its wait.",
-        shows_under: &[],
+        needs: Workload("redis-queues"),
         finder: "a client still waits after a push",
     },
     Mutant {
         name: "watch_only_existence",
         place: "raft/redis/src/context.rs",
         bug: "Apply compares whether a watched key exists, and not its revision.",
-        shows_under: &[],
+        needs: Workload("redis-watch"),
         finder: "EXEC runs after its watched key was overwritten",
     },
     Mutant {
         name: "watch_only_revisions",
         place: "node/server/src/ports/redis_port/state/watched_keys.rs",
         bug: "EXEC does not check whether an absent key was created and removed again.",
-        shows_under: &[],
+        needs: Workload("redis-watch"),
         finder: "EXEC runs after its watched key was created and removed",
     },
 ];

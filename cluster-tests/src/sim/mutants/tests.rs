@@ -3,6 +3,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::*;
+use crate::sim::scenario;
 
 fn root() -> &'static Path {
     let crate_folder = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -47,15 +48,8 @@ fn plants() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn list_and_plants_agree() {
-    let listed: BTreeMap<String, BTreeSet<String>> = MUTANTS
-        .iter()
-        .map(|mutant| {
-            (
-                mutant.name.to_owned(),
-                BTreeSet::from([mutant.place.to_owned()]),
-            )
-        })
-        .collect();
+    let row = |mutant: &Mutant| (mutant.name.to_owned(), [mutant.place.to_owned()].into());
+    let listed: BTreeMap<String, BTreeSet<String>> = MUTANTS.iter().map(row).collect();
     assert_eq!(plants(), listed);
 }
 
@@ -65,28 +59,16 @@ fn list_names_mutants_that_can_be_enabled() {
     assert_eq!(listed, kelp_seams::MUTANT_NAMES);
 }
 
-/// A scenario has no random faults, so a mutant that requires one would never be run.
 #[test]
-fn scripted_bugs_need_no_fault() {
-    for (name, scenario) in SCRIPTED {
-        let mutant = named(name).unwrap_or_else(|| panic!("no mutant {name}"));
-        assert!(mutant.shows_under.is_empty(), "{name}");
-        assert!(
-            crate::sim::scenario::named(scenario).is_some(),
-            "{scenario}"
-        );
-    }
-}
-
-#[test]
-fn many_seeds_have_the_workload_that_a_bug_needs() {
-    for (name, workload) in BY_WORKLOAD {
-        assert!(named(name).is_some(), "{name}");
-        let drawn = (1..=SEEDS_MAX).flat_map(|seed| crate::sim::plan::Plan::of(seed).workloads);
-        assert!(
-            drawn.filter(|drawn| drawn == workload).count() >= 10,
-            "{workload}"
-        );
+fn the_scenario_of_a_bug_exists_and_many_seeds_have_its_workload() {
+    let plans: Vec<Plan> = (1..=SEEDS_MAX).map(Plan::of).collect();
+    for Mutant { name, needs, .. } in MUTANTS {
+        let suitable = plans.iter().filter(|plan| needs.is_met_by(plan));
+        match needs {
+            Needs::Scenario(script) => assert!(scenario::named(script).is_some(), "{name}"),
+            Needs::Workload(_) => assert!(suitable.count() >= 10, "{name}"),
+            Needs::Traffic | Needs::Faults(_) => {}
+        }
     }
 }
 

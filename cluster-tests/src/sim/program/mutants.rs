@@ -12,7 +12,7 @@ use std::thread::ScopedJoinHandle;
 
 use super::child;
 use super::options::Options;
-use crate::sim::mutants::{self, MUTANTS, Mutant, SEEDS_MAX};
+use crate::sim::mutants::{self, MUTANTS, Mutant, Needs, SEEDS_MAX};
 use anyhow::Context as _;
 
 /// Prefix of the failure message of an inconclusive run.
@@ -117,18 +117,13 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
         broken: Vec::new(),
     };
     let mut options = options.clone();
-    if let Some(scenario) = mutant.scenario() {
+    if let Needs::Scenario(scenario) = mutant.needs {
         options.scenario = Some(scenario.to_owned());
     }
     let count = options.seeds.unwrap_or(SEEDS_MAX);
     for seed in options.first..options.first.saturating_add(count) {
         let plan = options.plan(seed)?;
-        let mut faults = mutant.shows_under.iter();
-        if !mutant.shows_under.is_empty() && !faults.any(|kind| plan.faults.contains(kind)) {
-            continue;
-        }
-        let is_missing = |needed| plan.workloads.iter().all(|name| name != needed);
-        if mutant.workload().is_some_and(is_missing) {
+        if !mutant.needs.is_met_by(&plan) {
             continue;
         }
         hunt.runs += 1;
