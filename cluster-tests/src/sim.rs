@@ -43,7 +43,7 @@ pub mod world;
 
 pub use disk::{
     Damage, DamageBudget, DamageDone, DamageMode, DamageTarget, DiskCounters, DiskFault,
-    DiskFaultKind, DiskSpeed, Expectation, FileClass, IoBatch, IoTime, Lasts, SimDisk,
+    DiskFaultKind, DiskSpeed, FileClass, IoBatch, IoTime, Lasts, SimDisk,
 };
 pub use executor::SimExecutor;
 pub use facts::{Fact, Facts};

@@ -11,7 +11,7 @@ use tracing::Level;
 
 use super::clock::WorldClock;
 use super::disk::{
-    Damage, DamageBudget, DamageMode, DamageTarget, Expectation, FileClass, SimDisk, VolumeSnapshot,
+    Damage, DamageBudget, DamageMode, DamageTarget, FileClass, SimDisk, VolumeSnapshot,
 };
 use super::machine::Machine;
 use super::net::{Death, Network};
@@ -328,21 +328,17 @@ impl Cluster {
 
     /// Whether the damage allows the cluster to halt. Its replies must still be correct.
     pub fn may_halt(&self) -> bool {
-        self.budget.expect() == Expectation::MayHalt
+        self.budget.may_halt()
     }
 
     /// Corrupts a node's disk if the damage limit allows it. Returns whether it did.
     pub fn damage(&mut self, id: NodeId, damage: Damage, class: FileClass) -> bool {
-        if !self.budget.allows(id, class) {
-            return false;
+        let (disk, target) = (self.node(id).disk(), DamageTarget::Class(class));
+        let is_done = self.budget.allows(id) && disk.damage(damage, target).is_some();
+        if is_done {
+            self.lose(id);
         }
-        let disk = self.node(id).disk();
-        let Some(done) = disk.damage(damage, DamageTarget::Class(class)) else {
-            return false;
-        };
-        self.budget.record(id, &done);
-        self.newly_damaged.push(id);
-        true
+        is_done
     }
 
     /// Puts an empty disk into a node that is off.
@@ -364,7 +360,7 @@ impl Cluster {
 
     /// Records that a node has lost data, so that it may stay down permanently.
     pub fn lose(&mut self, id: NodeId) {
-        self.budget.lost(id);
+        self.budget.record(id);
         self.newly_damaged.push(id);
     }
 

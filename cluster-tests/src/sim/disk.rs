@@ -31,7 +31,7 @@ use kelp_raft::NodeId;
 use kelp_seams::{Clock, Monotonic};
 use kelp_storage::MemFs;
 
-pub use self::budget::{DamageBudget, DamageMode, Expectation};
+pub use self::budget::{DamageBudget, DamageMode};
 pub use self::counters::DiskCounters;
 pub use self::damage::{Damage, DamageDone, DamageTarget, FileClass};
 use self::fault::Operation;

@@ -76,8 +76,6 @@ pub enum DamageTarget {
 pub struct DamageDone {
     /// The kind of corruption.
     pub damage: Damage,
-    /// The class of the file.
-    pub class: FileClass,
     /// The file.
     pub path: PathBuf,
     /// The first byte that may be bad.
@@ -154,7 +152,6 @@ pub(super) fn attempt(
         };
         done.map(|place| DamageDone {
             damage,
-            class: FileClass::of(&victim.path),
             path: victim.path,
             offset: long(place.offset),
             bytes: long(place.bytes),
@@ -356,7 +353,7 @@ impl<'a> Victim<'a> {
     }
 }
 
-fn long(length: usize) -> u64 {
+pub(super) fn long(length: usize) -> u64 {
     u64::try_from(length).expect("a length fits 64 bits")
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use kelp_storage::{Vfs, VfsFile, VfsLock};
 
+use super::damage::long;
 use super::fault::{ENOSPC, Operation};
 use super::{SimDisk, lock};
 
@@ -168,8 +169,4 @@ impl SimFile {
         }
         self.disk.check_space(growth, &self.path)
     }
-}
-
-fn long(length: usize) -> u64 {
-    u64::try_from(length).expect("a length fits 64 bits")
 }

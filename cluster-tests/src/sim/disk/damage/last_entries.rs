@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kelp_storage::{MemFs, Vfs};
 
-use super::{Damage, DamageDone, FileClass, long, witnessed_bytes};
+use super::{Damage, DamageDone, long, witnessed_bytes};
 use crate::sim::SimRng;
 
 const MAGIC: &[u8] = b"KFRM";
@@ -35,7 +35,6 @@ pub(super) fn flip(memory: &MemFs, rng: &SimRng, paths: &[PathBuf]) -> Option<Da
     let done = memory.overwrite_durable(path, long(offset), &[flipped]);
     done.unwrap_or(false).then(|| DamageDone {
         damage: Damage::BitFlip,
-        class: FileClass::Wal,
         path: path.clone(),
         offset: long(offset),
         bytes: 1,

@@ -33,7 +33,6 @@ fn check(damage: Damage, check: impl Fn(&DamageDone, &[u8], &[u8])) {
         let fixture = filled(seed);
         let before = FILES.map(|name| content(&fixture.disk, name).unwrap());
         let done = fixture.disk.damage(damage, DamageTarget::Any).unwrap();
-        assert_eq!(done.class, FileClass::of(&done.path));
         for (name, before) in FILES.iter().zip(&before) {
             let after = content(&fixture.disk, name).unwrap();
             if done.path == Fixture::at(name) {
@@ -195,17 +194,6 @@ fn damage_is_done_to_the_class_that_was_asked_for_and_only_to_durable_bytes() {
     assert_eq!(disk.counters().zeroed_sectors, 1);
 }
 
-fn done(name: &str) -> DamageDone {
-    DamageDone {
-        damage: Damage::BitFlip,
-        class: FileClass::of(Path::new(name)),
-        path: Fixture::at(name),
-        offset: 0,
-        bytes: 1,
-        missing_at: None,
-    }
-}
-
 #[test]
 fn the_budget_keeps_a_majority_intact_under_any_order_of_requests() {
     for voters in 1..=7_u16 {
@@ -217,16 +205,14 @@ fn the_budget_keeps_a_majority_intact_under_any_order_of_requests() {
             let mut refused = false;
             for _ in 0..40 {
                 let node = *rng.pick(&nodes);
-                let name = *rng.pick(&FILES);
-                match rng.below(4) {
-                    0 => budget.replaced(node),
-                    1 => budget.file_gone(node, &Fixture::at(name)),
-                    _ if budget.allows(node, FileClass::Wal) => budget.record(node, &done(name)),
-                    _ => refused = true,
+                if budget.allows(node) {
+                    budget.record(node);
+                } else {
+                    refused = true;
                 }
                 let whole = nodes.iter().filter(|node| !budget.is_damaged(**node));
                 assert!(whole.count() >= majority);
-                assert_eq!(budget.expect(), Expectation::MustRecover);
+                assert!(!budget.may_halt());
             }
             assert!(refused || voters > 5);
         }
@@ -237,35 +223,22 @@ fn the_budget_keeps_a_majority_intact_under_any_order_of_requests() {
 fn the_budget_counts_nodes_not_files() {
     let nodes = [1, 2, 3, 4, 5].map(NodeId::new);
     let mut budget = DamageBudget::new(DamageMode::Recover, nodes);
-    let wal = FileClass::Wal;
-    budget.record(nodes[0], &done("1.wal"));
-    budget.record(nodes[0], &done("1.sst"));
-    assert!(budget.allows(nodes[1], wal) && budget.allows(nodes[0], wal));
-    budget.record(nodes[1], &done("1.wal"));
-    assert!(!budget.allows(nodes[2], wal));
-    budget.file_gone(nodes[1], &Fixture::at("1.wal"));
-    assert!(budget.allows(nodes[2], wal));
-    budget.change_voters(nodes[..3].iter().copied());
-    assert!(!budget.allows(nodes[2], wal), "node 1 of three is damaged");
-    assert!(
-        budget.allows(nodes[4], wal),
-        "who does not vote, does not count"
-    );
-    budget.replaced(nodes[0]);
-    assert!(budget.allows(nodes[2], wal));
-    assert_eq!(budget.damaged_files(nodes[0]).count(), 0);
+    budget.record(nodes[0]);
+    budget.record(nodes[0]);
+    assert!(budget.allows(nodes[1]) && budget.allows(nodes[0]));
+    budget.record(nodes[1]);
+    assert!(!budget.allows(nodes[2]));
+    assert!(budget.allows(NodeId::new(6)), "only voters count");
 }
 
 #[test]
 fn a_budget_that_allows_halting_allows_all_damage() {
     let nodes = [1, 2, 3].map(NodeId::new);
     let mut budget = DamageBudget::new(DamageMode::HaltNotLie, nodes);
-    assert_eq!(budget.expect(), Expectation::MustRecover);
-    budget.record(nodes[0], &done("1.wal"));
-    assert_eq!(budget.expect(), Expectation::MustRecover);
-    budget.record(nodes[1], &done("1.wal"));
-    assert_eq!(budget.expect(), Expectation::MayHalt);
-    assert!(budget.allows(nodes[2], FileClass::Wal));
-    budget.replaced(nodes[1]);
-    assert_eq!(budget.expect(), Expectation::MustRecover);
+    assert!(!budget.may_halt());
+    budget.record(nodes[0]);
+    assert!(!budget.may_halt());
+    budget.record(nodes[1]);
+    assert!(budget.may_halt());
+    assert!(budget.allows(nodes[2]));
 }
