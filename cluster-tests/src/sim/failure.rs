@@ -7,7 +7,7 @@ use kelp_raft::NodeId;
 use crate::history::Refused;
 
 use super::invariants::InvariantViolation;
-use super::workload::Violation;
+use super::workload::{Unanswered, Violation};
 
 /// The reason why a run failed.
 #[derive(Debug, thiserror::Error)]
@@ -38,19 +38,8 @@ pub enum Failure {
         reason: String,
     },
     /// A running node left a request without a reply.
-    #[error(
-        "node {node} did not answer {request}, sent at {sent:?} with a deadline of {deadline:?}"
-    )]
-    Unanswered {
-        /// The node.
-        node: NodeId,
-        /// The kind of request.
-        request: String,
-        /// The time of the run at which it was sent.
-        sent: Duration,
-        /// The time within which the reply was due.
-        deadline: Duration,
-    },
+    #[error(transparent)]
+    Unanswered(#[from] Unanswered),
     /// A scenario did not reach the situation that it tests.
     #[error("the script is void: within {deadline:?} it did not come to this: {situation}")]
     NotStaged {
@@ -77,40 +66,9 @@ pub enum Failure {
     /// A workload found a violation.
     #[error(transparent)]
     Workload(#[from] Violation),
-    /// Too many keys have too many calls for the per-key check.
-    #[error("the run is void: {passed_over} keys were passed over, only {checked} were checked")]
-    KeysSkipped {
-        /// Keys checked.
-        checked: u64,
-        /// Keys skipped.
-        passed_over: u64,
-    },
-    /// Too little was acknowledged for the run to prove anything.
-    #[error("the run is void: only {acknowledged} operations were acknowledged; {details}")]
-    Void {
-        /// Operations acknowledged.
-        acknowledged: u64,
-        /// What became of the others, and the faults.
-        details: String,
-    },
-    /// Too few kinds of faults took effect.
-    #[error("the run is void: {missing} more kinds of faults had to strike; {details}")]
-    FaultsMissed {
-        /// The number of further kinds required.
-        missing: usize,
-        /// How often each kind struck, and the outcomes of the operations.
-        details: String,
-    },
-    /// Too little was acknowledged while there were faults for them to prove anything.
-    #[error(
-        "the run is void: only {acknowledged} operations were acknowledged under faults; {details}"
-    )]
-    VoidUnderFaults {
-        /// Operations acknowledged during faults.
-        acknowledged: u64,
-        /// What became of the others, and the faults.
-        details: String,
-    },
+    /// The run proves too little: too few operations, faults or checked keys.
+    #[error("the run is void: {0}")]
+    Void(String),
 }
 
 impl From<Refused> for Failure {

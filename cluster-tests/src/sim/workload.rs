@@ -53,6 +53,7 @@ pub use any_client::{AnyClient, InvalidReply};
 pub use env::{Env, EnvParts, Transports};
 pub use factory::ClientFactory;
 pub use keys::KeyRing;
+pub use probe::Unanswered;
 pub use process::Process;
 pub use raw::RawClient;
 pub use redis::{RedisClient, RedisError, RespValue};

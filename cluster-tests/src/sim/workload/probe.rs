@@ -40,12 +40,16 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(200), Duration::from_millis(
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A request that got neither a reply nor a closed connection in time.
-#[derive(Clone, Debug)]
-pub(in crate::sim) struct Unanswered {
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(
+    "node {node} did not answer {request}, sent at {:?} with a deadline of {deadline:?}",
+    Duration::from_nanos(.sent.as_nanos())
+)]
+pub struct Unanswered {
     pub(in crate::sim) node: NodeId,
-    pub(in crate::sim) request: String,
+    request: String,
     pub(in crate::sim) sent: Monotonic,
-    pub(in crate::sim) deadline: Duration,
+    deadline: Duration,
 }
 
 /// A client of one node, on both ports.

@@ -65,14 +65,7 @@ impl Deadlines {
             let excused = self.excused_until.get(&request.node);
             cluster.has(request.node) && excused.is_some_and(|until| *until < request.sent)
         };
-        match self.unanswered.try_iter().find(is_owed) {
-            None => Ok(()),
-            Some(request) => Err(Failure::Unanswered {
-                node: request.node,
-                request: request.request,
-                sent: Duration::from_nanos(request.sent.as_nanos()),
-                deadline: request.deadline,
-            }),
-        }
+        let missed = self.unanswered.try_iter().find(is_owed);
+        missed.map_or(Ok(()), |request| Err(request.into()))
     }
 }

@@ -114,46 +114,37 @@ impl World {
         self.keys = check_keys(history, KeyLimits::default())?;
         let (checked, passed_over) = (self.keys.keys, self.keys.passed_over);
         if passed_over > checked / CHECKED_PER_SKIPPED {
-            return Err(Failure::KeysSkipped {
-                checked,
-                passed_over,
-            });
+            return Err(Failure::Void(format!(
+                "{passed_over} keys were passed over, only {checked} were checked"
+            )));
         }
-        let acknowledged = self.env.tally().acknowledged();
+        let acknowledged = self.acknowledged();
         if acknowledged < workload::ACKNOWLEDGED_PER_MINUTE_MIN {
-            return Err(Failure::Void {
-                acknowledged,
-                details: self.void_details(),
-            });
+            return Err(self.void(&format!("only {acknowledged} operations were acknowledged")));
         }
         let missing = self.kinds_missing();
         if missing > 0 {
-            return Err(Failure::FaultsMissed {
-                missing,
-                details: self.void_details(),
-            });
+            return Err(self.void(&format!("{missing} more kinds of faults had to strike")));
         }
         let under_faults = self.under_faults.unwrap_or(u64::MAX);
         if under_faults < workload::acknowledged_under_faults_min(self.plan.phases.chaos) {
-            return Err(Failure::VoidUnderFaults {
-                acknowledged: under_faults,
-                details: self.void_details(),
-            });
+            let lack = format!("only {under_faults} operations were acknowledged under faults");
+            return Err(self.void(&lack));
         }
         Ok(())
     }
 
-    /// What shows why a run proves too little.
-    fn void_details(&self) -> String {
+    /// The failure of a run that proves too little, with the figures that show why.
+    fn void(&self, lack: &str) -> Failure {
         let counts = self.env.tally().counts();
         let struck = self.nemeses.iter();
         let struck = struck.map(|nemesis| (nemesis.kind().name(), nemesis.count()));
-        format!(
-            "{} refused, {} unknown, workloads {:?}, faults {:?}",
+        Failure::Void(format!(
+            "{lack}; {} refused, {} unknown, workloads {:?}, faults {:?}",
             counts.failed,
             counts.unknown,
             self.plan.workloads,
             struck.collect::<Vec<_>>()
-        )
+        ))
     }
 }
