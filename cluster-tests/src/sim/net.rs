@@ -79,8 +79,7 @@ impl Network {
     /// Sets the default network conditions. Packets in flight keep their arrival times.
     pub fn set_profile(&self, profile: NetProfile) {
         self.with(|state| {
-            let note = format_args!("conditions {profile:?}");
-            state.trace.note(state.now, "net", note);
+            state.note(format_args!("conditions {profile:?}"));
             state.routes.set_common(profile);
         });
     }
@@ -88,8 +87,7 @@ impl Network {
     /// Overrides the conditions of one route, or restores the default with `None`.
     pub fn set_profile_between(&self, from: Host, to: Host, profile: Option<NetProfile>) {
         self.with(|state| {
-            let note = format_args!("conditions {from}>{to} {profile:?}");
-            state.trace.note(state.now, "net", note);
+            state.note(format_args!("conditions {from}>{to} {profile:?}"));
             state.routes.set_own(from, to, profile);
         });
     }
@@ -98,8 +96,9 @@ impl Network {
     /// classes have their own connections and are not affected, nor are streams.
     pub fn set_entry_rate(&self, from: Host, to: Host, bytes_per_second: Option<u64>) {
         self.with(|state| {
-            let note = format_args!("entries {from}>{to} {bytes_per_second:?} per second");
-            state.trace.note(state.now, "net", note);
+            state.note(format_args!(
+                "entries {from}>{to} {bytes_per_second:?} per second"
+            ));
             state.routes.set_rate(from, to, bytes_per_second);
         });
     }

@@ -4,7 +4,7 @@ use super::damage::Damage;
 use super::fault::DiskFaultKind;
 
 /// Counts across all boots of a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct DiskCounters {
     /// Reads.
     pub reads: u64,
@@ -53,34 +53,6 @@ pub struct DiskCounters {
 }
 
 impl DiskCounters {
-    /// The counts by name, for a table.
-    pub fn named(&self) -> [(&'static str, u64); 22] {
-        [
-            ("reads", self.reads),
-            ("writes", self.writes),
-            ("written bytes", self.written_bytes),
-            ("syncs", self.syncs),
-            ("kills", self.kills),
-            ("power cuts", self.power_cuts),
-            ("lossy power cuts", self.lossy_power_cuts),
-            ("lost names", self.lost_names),
-            ("lost sectors", self.lost_sectors),
-            ("lost lengths", self.lost_lengths),
-            ("torn writes", self.torn_writes),
-            ("empty growths", self.empty_growths),
-            ("read errors", self.read_errors),
-            ("write errors", self.write_errors),
-            ("sync errors", self.sync_errors),
-            ("lost syncs", self.lost_syncs),
-            ("no space errors", self.no_space_errors),
-            ("stalls", self.stalls),
-            ("bit flips", self.bit_flips),
-            ("zeroed sectors", self.zeroed_sectors),
-            ("stale sectors", self.stale_sectors),
-            ("misdirected sectors", self.misdirected_sectors),
-        ]
-    }
-
     /// Failed operations, excluding `ENOSPC`.
     pub fn errors(&self) -> u64 {
         self.read_errors + self.write_errors + self.sync_errors + self.lost_syncs

@@ -1,7 +1,7 @@
 //! Network event counters.
 
 /// Counts since the network was made.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct NetCounters {
     /// Packets handed to the network: segments of streams, datagrams, messages and their replies.
     pub sent: u64,
@@ -22,6 +22,7 @@ pub struct NetCounters {
     /// Connections that broke.
     pub broken: u64,
     /// Those of them in which a node lost a client, such as one that gave up before its reply.
+    #[serde(skip)]
     pub clients_lost: u64,
     /// Dials that were refused.
     pub refused: u64,
@@ -31,25 +32,4 @@ pub struct NetCounters {
     pub withdrawn: u64,
     /// Cuts that were made.
     pub cuts: u64,
-}
-
-impl NetCounters {
-    /// Each count with its name, for a table.
-    pub fn named(&self) -> [(&'static str, u64); 13] {
-        [
-            ("sent", self.sent),
-            ("delivered", self.delivered),
-            ("lost", self.lost),
-            ("retransmitted", self.retransmitted),
-            ("duplicated", self.duplicated),
-            ("reordered", self.reordered),
-            ("held", self.held),
-            ("late", self.late),
-            ("broken", self.broken),
-            ("refused", self.refused),
-            ("unanswered", self.unanswered),
-            ("withdrawn", self.withdrawn),
-            ("cuts", self.cuts),
-        ]
-    }
 }

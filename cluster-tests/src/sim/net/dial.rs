@@ -172,12 +172,8 @@ impl State {
 
     /// Forgets what `host` dialled, whose process is gone.
     pub(super) fn forget_dials(&mut self, host: Host) {
-        let of_host = |(id, dial): (&DialId, &Dial)| (dial.from.host == host).then_some(*id);
-        let dials: Vec<_> = self.dials.iter().filter_map(of_host).collect();
-        for id in dials {
-            if let Some(dial) = self.dials.remove(&id) {
-                self.effects.retire(dial.waker);
-            }
+        for (_, dial) in self.dials.extract_if(.., |_, dial| dial.from.host == host) {
+            self.effects.retire(dial.waker);
         }
     }
 
@@ -195,11 +191,7 @@ impl State {
             (Passage::Reset, DialStep::Arrives) => self.refuse_dial(id),
             (Passage::Reset, _) | (Passage::Open, DialStep::Refused) => {
                 self.counters.refused += 1;
-                self.trace.note(
-                    self.now,
-                    "net",
-                    format_args!("{from}>{to} refuses the dial"),
-                );
+                self.note(format_args!("{from}>{to} refuses the dial"));
                 self.end_dial(id, Err(io::ErrorKind::ConnectionRefused));
             }
             (Passage::Open, DialStep::Arrives) => self.dial_arrives(id),
@@ -233,8 +225,7 @@ impl State {
         }
         let number = connection.0;
         let (from, to) = (from.host, to.host);
-        let note = format_args!("{from}>{to} stream {number} opens");
-        self.trace.note(self.now, "net", note);
+        self.note(format_args!("{from}>{to} stream {number} opens"));
         let due = self.now + self.routes.delay(&self.rng, to, from);
         self.schedule.at(due, Event::Dial(id, DialStep::Answered));
     }
@@ -296,12 +287,9 @@ impl State {
 
     /// Closes a listener and resets the connections in its backlog.
     pub(super) fn stop_listening(&mut self, host: Host, port: u16) {
-        if let Some(port) = self.host(host).listeners.close(port) {
-            self.close_port(port);
-        }
-    }
-
-    pub(super) fn close_port(&mut self, port: Port) {
+        let Some(port) = self.host(host).listeners.close(port) else {
+            return;
+        };
         self.effects.retire(port.wakers);
         for id in port.waiting {
             self.abort(id, Side::Acceptor);

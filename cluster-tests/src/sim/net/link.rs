@@ -25,10 +25,9 @@ use kelp_raft::{BusError, NodeId, PeerClass, SendPermit};
 use kelp_seams::Monotonic;
 use tokio::sync::oneshot;
 
-use super::connection::RETRY_MIN;
 use super::effects::Answer;
 use super::state::State;
-use crate::sim::Host;
+use crate::sim::{Host, SimRng};
 
 /// Calls that may be open on one link, as in production.
 const CALLS_MAX: usize = 16 * 1024;
@@ -40,6 +39,9 @@ const WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// or take a ping.
 const SILENCE: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(6));
 
+/// The first and the longest pause after failures, as in production.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(500));
+
 /// Names a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LinkKey {
@@ -49,13 +51,15 @@ pub(super) struct LinkKey {
 }
 
 impl LinkKey {
-    fn hosts(self) -> (Host, Host) {
+    pub(super) fn hosts(self) -> (Host, Host) {
         (Host::Node(self.from), Host::Node(self.to))
     }
 }
 
-pub(super) enum Phase {
+#[derive(Default)]
+enum Phase {
     /// Nothing; the next call dials.
+    #[default]
     Idle,
     /// Waiting for the peer; calls are queued.
     Dialling,
@@ -70,6 +74,7 @@ pub(super) enum Phase {
 /// The dialling side of a link.
 ///
 /// Invariant: requests are in flight only while it is open, and queued only while it dials.
+#[derive(Default)]
 pub(super) struct Link {
     /// A unique number of the current dial and its connection.
     incarnation: u64,
@@ -83,6 +88,7 @@ pub(super) struct Link {
     stalled_until: Option<Monotonic>,
     /// The connection breaks at this time if replies are still blocked.
     silent_until: Option<Monotonic>,
+    /// The pause before blocked requests are sent again; set when they stall.
     retry: Duration,
     calls: BTreeMap<u64, oneshot::Sender<Answer>>,
     failures: u32,
@@ -111,22 +117,16 @@ impl Link {
         self.waiting_bytes
     }
 
-    fn new() -> Self {
-        Self {
-            incarnation: 0,
-            phase: Phase::Idle,
-            queue: VecDeque::new(),
-            in_flight: VecDeque::new(),
-            waiting_bytes: 0,
-            last_due: Monotonic::default(),
-            stalled_until: None,
-            silent_until: None,
-            retry: RETRY_MIN,
-            calls: BTreeMap::new(),
-            failures: 0,
-            opened: Monotonic::default(),
-            peer_incarnation: 0,
-            peer_features: 0,
+    /// After the first failure the next call dials at once, as in production.
+    fn phase_after_failure(&self, reason: &str, now: Monotonic, rng: &SimRng) -> Phase {
+        if self.failures <= 1 {
+            return Phase::Idle;
+        }
+        let doublings = (self.failures - 2).min(16);
+        let longest = BACKOFF.1.min(BACKOFF.0.saturating_mul(1 << doublings));
+        Phase::Waiting {
+            until: now + rng.duration(longest / 2, longest),
+            reason: reason.to_owned(),
         }
     }
 
@@ -145,21 +145,17 @@ impl Link {
         now >= *self.silent_until.get_or_insert(now + time_limit)
     }
 
-    pub(super) fn enter(&mut self, phase: Phase) {
-        self.phase = phase;
-    }
-
     pub(super) fn take_call(&mut self, call: u64) -> Option<oneshot::Sender<Answer>> {
         self.calls.remove(&call)
     }
 
     /// The calls that were sent.
-    pub(super) fn take_calls(&mut self) -> impl Iterator<Item = oneshot::Sender<Answer>> {
+    fn take_calls(&mut self) -> impl Iterator<Item = oneshot::Sender<Answer>> {
         std::mem::take(&mut self.calls).into_values()
     }
 
     /// The calls that were not sent.
-    pub(super) fn take_queue(&mut self) -> impl Iterator<Item = oneshot::Sender<Answer>> {
+    fn take_queue(&mut self) -> impl Iterator<Item = oneshot::Sender<Answer>> {
         let queue = std::mem::take(&mut self.queue);
         self.waiting_bytes -= bytes_of(queue.iter().map(|queued| &queued.request));
         queue.into_iter().map(|queued| queued.sender)
@@ -220,7 +216,7 @@ impl State {
     ) -> Result<(u64, oneshot::Receiver<Answer>), BusError> {
         let id = self.next_number();
         let now = self.now;
-        let link = self.links.entry(key).or_insert_with(Link::new);
+        let link = self.links.entry(key).or_default();
         if link.calls.len() + link.queue.len() >= CALLS_MAX {
             return Err(unreachable("too many calls are open"));
         }
@@ -253,6 +249,21 @@ impl State {
                 }
                 Ok((id, receiver))
             }
+        }
+    }
+
+    /// Fails the calls of a link whose connection is gone, and those that wait for one.
+    fn fail_calls(&mut self, key: LinkKey, reason: &str) {
+        let Some(link) = self.links.get_mut(&key) else {
+            return;
+        };
+        link.phase = link.phase_after_failure(reason, self.now, &self.rng);
+        for call in link.take_calls() {
+            let error = BusError::Lost(reason.to_owned());
+            self.effects.answer(call, Err(error));
+        }
+        for call in link.take_queue() {
+            self.effects.answer(call, Err(unreachable(reason)));
         }
     }
 

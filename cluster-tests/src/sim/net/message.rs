@@ -5,12 +5,12 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{BusError, NodeId};
+use kelp_raft::NodeId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::connection::RETRY_MIN;
 use super::datagram::OVERTAKEN;
-use super::link::{LinkKey, Phase};
+use super::link::LinkKey;
 use super::routes::Passage;
 use super::schedule::{Event, LinkStep, ReplyInFlight};
 use super::state::State;
@@ -147,18 +147,16 @@ impl State {
 
     /// Delivers a stray request.
     pub(super) fn stray_due(&mut self, stray: Box<Stray>) {
-        let LinkKey { from, to, .. } = stray.key;
-        match self.routes.passage(Host::Node(from), Host::Node(to)) {
+        let (from, to) = stray.key.hosts();
+        match self.routes.passage(from, to) {
             Passage::Open => {}
-            Passage::Late => {
-                return self.hold(Host::Node(from), Host::Node(to), Event::Stray(stray));
-            }
+            Passage::Late => return self.hold(from, to, Event::Stray(stray)),
             Passage::Blocked | Passage::Reset => {
                 self.counters.lost += 1;
                 return;
             }
         }
-        let served = self.host(Host::Node(to)).served.as_ref();
+        let served = self.host(to).served.as_ref();
         if served.is_none_or(Served::is_full) {
             self.counters.lost += 1;
             return;
@@ -180,7 +178,7 @@ impl State {
         let Some((incarnation, call)) = place else {
             return;
         };
-        let (to, from) = (Host::Node(key.from), Host::Node(key.to));
+        let (to, from) = key.hosts();
         let profile = self.routes.profile(from, to);
         let mut delay = profile.delay(&self.rng);
         let Some(bytes) = reply else {
@@ -253,21 +251,5 @@ impl State {
         self.counters.retransmitted += 1;
         let due = self.now + self.rng.duration(RETRY_MIN, 2 * RETRY_MIN);
         self.schedule.at(due, Event::Reply(reply));
-    }
-
-    /// Fails the calls of a link whose connection is gone, and those that wait for one.
-    pub(super) fn fail_calls(&mut self, key: LinkKey, phase: Phase, reason: &str) {
-        let Some(link) = self.links.get_mut(&key) else {
-            return;
-        };
-        link.enter(phase);
-        for call in link.take_calls() {
-            let error = BusError::Lost(reason.to_owned());
-            self.effects.answer(call, Err(error));
-        }
-        for call in link.take_queue() {
-            let error = BusError::Unreachable(reason.to_owned());
-            self.effects.answer(call, Err(error));
-        }
     }
 }

@@ -117,8 +117,7 @@ impl Network {
     fn change_names(&self, change: impl FnOnce(&mut Names)) {
         self.with(|state| {
             change(&mut state.names);
-            let note = format_args!("{:?}", state.names);
-            state.trace.note(state.now, "net", note);
+            state.note(format_args!("{:?}", state.names));
         });
     }
 }

@@ -1,7 +1,6 @@
 //! The event queue of the network.
 
-use std::cmp::Ordering;
-use std::collections::BinaryHeap;
+use std::collections::BTreeMap;
 
 use kelp_seams::Monotonic;
 
@@ -56,61 +55,28 @@ pub(super) enum LinkStep {
     Broken,
 }
 
-struct Entry {
-    due: Monotonic,
-    sequence: u64,
-    event: Event,
-}
-
-impl PartialEq for Entry {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Entry {}
-
-impl PartialOrd for Entry {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Entry {
-    /// The earliest is the greatest, as the heap gives the greatest first.
-    fn cmp(&self, other: &Self) -> Ordering {
-        let key = |entry: &Self| (entry.due, entry.sequence);
-        key(other).cmp(&key(self))
-    }
-}
-
 /// Events by time, and those of one time in the order in which they were scheduled.
 #[derive(Default)]
 pub(super) struct Schedule {
-    heap: BinaryHeap<Entry>,
+    events: BTreeMap<(Monotonic, u64), Event>,
     sequence: u64,
 }
 
 impl Schedule {
     pub(super) fn at(&mut self, due: Monotonic, event: Event) {
         self.sequence += 1;
-        self.heap.push(Entry {
-            due,
-            sequence: self.sequence,
-            event,
-        });
+        self.events.insert((due, self.sequence), event);
     }
 
     /// The next event that is due at `now`.
     pub(super) fn next(&mut self, now: Monotonic) -> Option<(Monotonic, Event)> {
-        if self.heap.peek()?.due > now {
-            return None;
-        }
-        self.heap.pop().map(|entry| (entry.due, entry.event))
+        let first = self.events.first_entry()?;
+        let (due, _) = *first.key();
+        (due <= now).then(|| (due, first.remove()))
     }
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.heap.len()
+        self.events.len()
     }
 }

@@ -85,6 +85,10 @@ impl State {
             .is_some_and(|host| host.incarnation == incarnation)
     }
 
+    pub(super) fn note(&self, text: std::fmt::Arguments<'_>) {
+        self.trace.note(self.now, "net", text);
+    }
+
     /// A number that was not given before.
     pub(super) fn next_number(&mut self) -> u64 {
         self.numbers += 1;
@@ -134,8 +138,7 @@ impl State {
 
     pub(super) fn cut(&mut self, from: Host, to: Host, cut: Cut) {
         self.counters.cuts += 1;
-        let note = format_args!("cut {from}>{to} {cut:?}");
-        self.trace.note(self.now, "net", note);
+        self.note(format_args!("cut {from}>{to} {cut:?}"));
         self.routes.cut(from, to, cut);
         if cut == Cut::Reset {
             self.break_between(from, to);
@@ -145,8 +148,7 @@ impl State {
 
     pub(super) fn heal(&mut self, from: Host, to: Host) {
         if self.routes.heal(from, to) {
-            let note = format_args!("heal {from}>{to}");
-            self.trace.note(self.now, "net", note);
+            self.note(format_args!("heal {from}>{to}"));
         }
         let mut held = self.held.remove(&(from, to)).unwrap_or_default();
         self.rng.shuffle(&mut held);
@@ -158,8 +160,7 @@ impl State {
     }
 
     pub(super) fn unplug(&mut self, host: Host, death: Death) {
-        let note = format_args!("unplug {host} {death:?}");
-        self.trace.note(self.now, "net", note);
+        self.note(format_args!("unplug {host} {death:?}"));
         let unpowered = death == Death::Power;
         if unpowered {
             self.routes.power_off(host);

@@ -15,7 +15,7 @@ use super::Network;
 use super::connection::{Endpoint, Side};
 use super::dial::DialId;
 use super::names::node_named;
-use super::state::State;
+use super::state::{HostState, State};
 use super::stream::SimStream;
 use crate::sim::Host;
 
@@ -36,14 +36,18 @@ impl HostTransport {
         })
     }
 
+    /// Runs `act`, unless this process has been unplugged.
+    fn if_plugged<T>(&self, act: impl FnOnce(&mut State) -> T) -> Option<T> {
+        self.network.with(|state| {
+            let is_plugged = state.is_current(self.host, self.incarnation);
+            is_plugged.then(|| act(state))
+        })
+    }
+
     /// Runs `act`, or fails if this process has been unplugged.
     fn alive<T>(&self, act: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
-        self.network.with(|state| {
-            if !state.is_current(self.host, self.incarnation) {
-                return Err(io::ErrorKind::NetworkDown.into());
-            }
-            act(state)
-        })
+        let down = || Err(io::ErrorKind::NetworkDown.into());
+        self.if_plugged(act).unwrap_or_else(down)
     }
 
     /// Whether this is an address of this machine.
@@ -62,11 +66,20 @@ impl HostTransport {
             .ok_or_else(|| io::ErrorKind::HostUnreachable.into())
     }
 
-    fn check_own(&self, address: SocketAddr) -> io::Result<()> {
-        if self.is_own(address.ip()) {
-            return Ok(());
+    /// Binds an address of this machine. `open` opens the port, and chooses one for 0.
+    fn bind(
+        &self,
+        address: SocketAddr,
+        open: fn(&mut HostState, u16) -> io::Result<u16>,
+    ) -> io::Result<Bound> {
+        if !self.is_own(address.ip()) {
+            return Err(io::ErrorKind::AddrNotAvailable.into());
         }
-        Err(io::ErrorKind::AddrNotAvailable.into())
+        let port = self.alive(|state| open(state.host(self.host), address.port()))?;
+        Ok(Bound {
+            transport: self.clone(),
+            address: SocketAddr::new(address.ip(), port),
+        })
     }
 
     /// The address that a "host:port" stands for.
@@ -131,17 +144,8 @@ fn machine_named(name: &str) -> Option<IpAddr> {
 
 impl Transport for HostTransport {
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
-        let port = self.check_own(address).and_then(|()| {
-            self.alive(|state| state.host(self.host).listeners.open(address.port()))
-        });
-        let listener = port.map(|port| {
-            let listener = SimListener {
-                transport: self.clone(),
-                address: SocketAddr::new(address.ip(), port),
-            };
-            Box::new(listener) as Box<dyn Listener>
-        });
-        ready(listener).boxed()
+        let bound = self.bind(address, |host, port| host.listeners.open(port));
+        ready(bound.map(|bound| Box::new(SimListener(bound)) as Box<dyn Listener>)).boxed()
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
@@ -149,17 +153,8 @@ impl Transport for HostTransport {
     }
 
     fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
-        let port = self
-            .check_own(address)
-            .and_then(|()| self.alive(|state| state.host(self.host).sockets.open(address.port())));
-        let socket = port.map(|port| {
-            let socket = SimDatagrams {
-                transport: self.clone(),
-                address: SocketAddr::new(address.ip(), port),
-            };
-            Box::new(socket) as Box<dyn Datagrams>
-        });
-        ready(socket).boxed()
+        let bound = self.bind(address, |host, port| host.sockets.open(port));
+        ready(bound.map(|bound| Box::new(SimDatagrams(bound)) as Box<dyn Datagrams>)).boxed()
     }
 
     fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
@@ -167,29 +162,32 @@ impl Transport for HostTransport {
     }
 }
 
-struct SimListener {
+/// A port of a process, for streams or for datagrams.
+struct Bound {
     transport: HostTransport,
     address: SocketAddr,
 }
 
+impl Bound {
+    /// Runs `act` with its machine and port number, unless the process has been unplugged.
+    fn with<T>(&self, act: impl FnOnce(&mut State, Host, u16) -> T) -> Option<T> {
+        let (host, port) = (self.transport.host, self.address.port());
+        self.transport.if_plugged(|state| act(state, host, port))
+    }
+}
+
+struct SimListener(Bound);
+
 impl Listener for SimListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
-        let HostTransport {
-            network,
-            host,
-            incarnation,
-        } = &self.transport;
-        let port = self.address.port();
         poll_fn(move |context| {
-            let accepted = network.with(|state| {
-                if !state.is_current(*host, *incarnation) {
-                    // The process is dead, so no wakeup is needed.
-                    return Poll::Pending;
-                }
-                state.accept(*host, port, context.waker())
-            });
-            accepted.map_ok(|(id, address)| {
-                let stream = SimStream::new(network.clone(), id, Side::Acceptor);
+            let waker = context.waker();
+            let accepted = self
+                .0
+                .with(|state, host, port| state.accept(host, port, waker));
+            // A dead process needs no wakeup.
+            accepted.unwrap_or(Poll::Pending).map_ok(|(id, address)| {
+                let stream = SimStream::new(self.0.transport.network.clone(), id, Side::Acceptor);
                 (Box::new(stream) as BoxStream, address)
             })
         })
@@ -197,76 +195,49 @@ impl Listener for SimListener {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.address)
+        Ok(self.0.address)
     }
 }
 
 impl Drop for SimListener {
     fn drop(&mut self) {
-        let HostTransport {
-            host, incarnation, ..
-        } = self.transport;
-        let port = self.address.port();
-        self.transport.network.with(|state| {
-            if state.is_current(host, incarnation) {
-                state.stop_listening(host, port);
-            }
-        });
+        self.0.with(State::stop_listening);
     }
 }
 
-struct SimDatagrams {
-    transport: HostTransport,
-    address: SocketAddr,
-}
+struct SimDatagrams(Bound);
 
 impl Datagrams for SimDatagrams {
     fn try_send_to(&self, datagram: &[u8], target: SocketAddr) -> io::Result<usize> {
+        let Bound { transport, address } = &self.0;
         let to = Endpoint {
-            host: self.transport.machine(target)?,
+            host: transport.machine(target)?,
             address: target,
         };
-        let from = Endpoint::local(self.transport.host, self.address.port());
-        self.transport
-            .alive(|state| state.send_datagram(from, to, datagram))
+        let from = Endpoint::local(transport.host, address.port());
+        transport.alive(|state| state.send_datagram(from, to, datagram))
     }
 
     fn receive_from<'a>(
         &'a self,
         buffer: &'a mut [u8],
     ) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>> {
-        let HostTransport {
-            network,
-            host,
-            incarnation,
-        } = &self.transport;
-        let port = self.address.port();
         poll_fn(move |context| {
-            network.with(|state| {
-                if !state.is_current(*host, *incarnation) {
-                    return Poll::Pending;
-                }
-                state.receive_datagram(*host, port, buffer, context.waker())
-            })
+            let waker = context.waker();
+            let receive =
+                |state: &mut State, host, port| state.receive_datagram(host, port, buffer, waker);
+            self.0.with(receive).unwrap_or(Poll::Pending)
         })
         .boxed()
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.address)
+        Ok(self.0.address)
     }
 }
 
 impl Drop for SimDatagrams {
     fn drop(&mut self) {
-        let HostTransport {
-            host, incarnation, ..
-        } = self.transport;
-        let port = self.address.port();
-        self.transport.network.with(|state| {
-            if state.is_current(host, incarnation) {
-                state.close_socket(host, port);
-            }
-        });
+        self.0.with(State::close_socket);
     }
 }

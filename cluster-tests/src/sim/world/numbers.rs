@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::Serialize;
+
 use super::World;
 use crate::sim::node::SimNode;
 use crate::sim::report::Report;
@@ -12,15 +14,10 @@ impl World {
         let trace = self.cluster.trace();
         let counts = self.env.tally().counts();
         let faults = self.nemeses.iter();
-        let named = self.cluster.network().counters().named();
-        let mut counters: BTreeMap<String, u64> = named
-            .into_iter()
-            .map(|(name, count)| (format!("net {name}"), count))
-            .collect();
+        let mut counters = BTreeMap::new();
+        add_counts(&mut counters, "net", self.cluster.network().counters());
         for node in self.cluster.nodes() {
-            for (name, count) in node.disk().counters().named() {
-                *counters.entry(format!("disk {name}")).or_default() += count;
-            }
+            add_counts(&mut counters, "disk", node.disk().counters());
         }
         let starts = self.cluster.nodes().map(SimNode::starts).sum();
         counters.insert("processes started".to_owned(), starts);
@@ -56,5 +53,15 @@ impl World {
                 .collect(),
             history: self.env.history().to_jsonl(),
         }
+    }
+}
+
+/// Adds each field of `counts` to the row of its name.
+fn add_counts(rows: &mut BTreeMap<String, u64>, part: &str, counts: impl Serialize) {
+    let fields = serde_json::to_value(counts).and_then(serde_json::from_value);
+    let fields: BTreeMap<String, u64> = fields.expect("each field is a count");
+    for (field, count) in fields {
+        let name = format!("{part} {}", field.replace('_', " "));
+        *rows.entry(name).or_default() += count;
     }
 }

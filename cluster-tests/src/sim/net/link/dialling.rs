@@ -1,4 +1,4 @@
-//! Link setup and reconnect backoff.
+//! Link setup.
 
 use std::time::Duration;
 
@@ -13,9 +13,6 @@ const DIAL: Duration = Duration::from_secs(2);
 
 /// The pause before a dial is sent again.
 const DIAL_RETRY: Duration = Duration::from_secs(1);
-
-/// The first and the longest pause after failures, as in production.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(500));
 
 impl State {
     pub(super) fn dial_link(&mut self, key: LinkKey) {
@@ -89,8 +86,7 @@ impl State {
         let peer_incarnation = self.host(to).incarnation;
         let peer_features = self.host(to).served.as_ref().map_or(0, Served::features);
         let class = key.class;
-        let note = format_args!("{from}>{to} {class:?} opens {incarnation}");
-        self.trace.note(self.now, "net", note);
+        self.note(format_args!("{from}>{to} {class:?} opens {incarnation}"));
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
@@ -119,22 +115,6 @@ impl State {
         if let Some(link) = self.links.get_mut(&key) {
             link.failures += 1;
         }
-        let phase = self.phase_after_failure(key, reason);
-        self.fail_calls(key, phase, reason);
-    }
-
-    /// After the first failure the next call dials at once, as in production.
-    pub(super) fn phase_after_failure(&mut self, key: LinkKey, reason: &str) -> Phase {
-        let failures = self.links.get(&key).map_or(0, |link| link.failures);
-        if failures <= 1 {
-            return Phase::Idle;
-        }
-        let doublings = (failures - 2).min(16);
-        let longest = BACKOFF.1.min(BACKOFF.0.saturating_mul(1 << doublings));
-        let pause = self.rng.duration(longest / 2, longest);
-        Phase::Waiting {
-            until: self.now + pause,
-            reason: reason.to_owned(),
-        }
+        self.fail_calls(key, reason);
     }
 }

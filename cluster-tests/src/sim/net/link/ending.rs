@@ -9,7 +9,7 @@ use super::super::datagram::OVERTAKEN;
 use super::super::message::Stray;
 use super::super::schedule::{Event, LinkStep};
 use super::super::state::State;
-use super::{Link, LinkKey, Phase, SILENCE};
+use super::{LinkKey, Phase, SILENCE};
 use crate::sim::Host;
 
 /// A connection that lived shorter than this counts as a failed dial, as in production.
@@ -101,24 +101,13 @@ impl State {
         let incarnation = link.incarnation;
         self.counters.broken += 1;
         let LinkKey { from, to, class } = key;
-        let note = format_args!("n{from}>n{to} {class:?} breaks {incarnation}");
-        self.trace.note(self.now, "net", note);
-        let phase = self.phase_after_failure(key, reason);
-        self.fail_calls(key, phase, reason);
+        self.note(format_args!("n{from}>n{to} {class:?} breaks {incarnation}"));
+        self.fail_calls(key, reason);
     }
 
     /// Ends all links of a node whose process is gone. What it sent may still arrive.
     pub(in crate::sim::net) fn end_links_of(&mut self, node: NodeId, unpowered: bool) {
-        let of_node: Vec<_> = self
-            .links
-            .keys()
-            .filter(|key| key.from == node)
-            .copied()
-            .collect();
-        for key in of_node {
-            let Some(mut link) = self.links.remove(&key) else {
-                continue;
-            };
+        for (key, mut link) in self.links.extract_if(.., |key, _| key.from == node) {
             let outlives = self.rng.chance(STRAYS_PERMILLE);
             for sent in link.take_in_flight() {
                 let bytes = sent.request;
@@ -141,35 +130,27 @@ impl State {
 
     /// Lets the peers of a node find out that it is gone.
     pub(in crate::sim::net) fn end_links_to(&mut self, node: NodeId, unpowered: bool) {
-        let to_node =
-            |(key, link): (&LinkKey, &Link)| (key.to == node).then_some((*key, link.incarnation));
-        let links: Vec<_> = self.links.iter().filter_map(to_node).collect();
-        for (key, incarnation) in links {
+        for (key, link) in self.links.iter().filter(|(key, _)| key.to == node) {
             let (from, to) = key.hosts();
             let after = if unpowered {
                 self.rng.duration(SILENCE.0, SILENCE.1)
             } else {
                 self.routes.delay(&self.rng, to, from)
             };
-            let due = self.now + after;
-            self.schedule
-                .at(due, Event::Link(key, incarnation, LinkStep::Broken));
+            let event = Event::Link(*key, link.incarnation, LinkStep::Broken);
+            self.schedule.at(self.now + after, event);
         }
     }
 
     /// Breaks all links between two machines.
     pub(in crate::sim::net) fn break_links_between(&mut self, first: Host, second: Host) {
-        let between = |(key, link): (&LinkKey, &Link)| {
-            let hosts = key.hosts();
-            let between = hosts == (first, second) || hosts == (second, first);
-            between.then_some((*key, link.incarnation))
-        };
-        let links: Vec<_> = self.links.iter().filter_map(between).collect();
-        for (key, incarnation) in links {
+        for (key, link) in &self.links {
             let (from, to) = key.hosts();
-            let due = self.now + self.routes.delay(&self.rng, to, from);
-            self.schedule
-                .at(due, Event::Link(key, incarnation, LinkStep::Broken));
+            if (from, to) == (first, second) || (from, to) == (second, first) {
+                let due = self.now + self.routes.delay(&self.rng, to, from);
+                let event = Event::Link(*key, link.incarnation, LinkStep::Broken);
+                self.schedule.at(due, event);
+            }
         }
     }
 }
