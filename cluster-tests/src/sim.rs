@@ -36,10 +36,11 @@ mod rng;
 pub mod scenario;
 pub mod setup;
 mod states;
-mod time;
 mod trace;
 pub mod workload;
 pub mod world;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use disk::{
     Damage, DamageBudget, DamageDone, DamageMode, DamageTarget, DiskCounters, DiskFault,
@@ -55,3 +56,8 @@ pub use net::{Cut, Death, NetCounters, NetProfile, Network};
 pub use report::{Outcome, Report};
 pub use rng::SimRng;
 pub use trace::Trace;
+
+/// Ignores poison: the run fails with the panic itself, and its report must still be made.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

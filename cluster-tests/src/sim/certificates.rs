@@ -37,22 +37,19 @@ const ANY_NODE: &str = "localhost";
 macro_rules! bundle {
     ($folder:literal, $name:literal) => {
         [
-            include_str!(concat!("../../fixtures/certificates/", $folder, "/ca.crt")),
-            include_str!(concat!(
-                "../../fixtures/certificates/",
-                $folder,
-                "/",
-                $name,
-                ".crt"
-            )),
-            include_str!(concat!(
-                "../../fixtures/certificates/",
-                $folder,
-                "/",
-                $name,
-                ".key"
-            )),
+            bundle!($folder, "ca", ".crt"),
+            bundle!($folder, $name, ".crt"),
+            bundle!($folder, $name, ".key"),
         ]
+    };
+    ($folder:literal, $name:literal, $extension:literal) => {
+        include_str!(concat!(
+            "../../fixtures/certificates/",
+            $folder,
+            "/",
+            $name,
+            $extension
+        ))
     };
 }
 
@@ -91,13 +88,14 @@ pub fn material(node: NodeId, clock: Arc<dyn Clock>) -> TlsMaterial {
     let index = usize::from(node.get()).checked_sub(1);
     let parts = index.and_then(|index| NODES.get(index));
     let parts = parts.expect("simulated nodes have small ids");
-    TlsMaterial::from_bundle(&bundle(BundleKind::Node, *parts), provider(), clock)
-        .expect("the fixtures are whole")
-}
-
-/// The TLS credentials of [`CLIENT`].
-pub fn client_bundle() -> Bundle {
-    bundle(BundleKind::Client, CLIENT_PARTS)
+    let [authority_pem, certificate_pem, key_pem] = parts.map(str::to_owned);
+    let bundle = Bundle {
+        kind: BundleKind::Node,
+        authority_pem,
+        certificate_pem,
+        key_pem,
+    };
+    TlsMaterial::from_bundle(&bundle, provider(), clock).expect("the fixtures are whole")
 }
 
 /// Server TLS configuration that requires client certificates.
@@ -147,15 +145,5 @@ impl TimeProvider for ClockTime {
     fn current_time(&self) -> Option<UnixTime> {
         let since_epoch = Duration::from_millis(self.0.wall().get());
         Some(UnixTime::since_unix_epoch(since_epoch))
-    }
-}
-
-fn bundle(kind: BundleKind, parts: [&str; 3]) -> Bundle {
-    let [authority_pem, certificate_pem, key_pem] = parts.map(str::to_owned);
-    Bundle {
-        kind,
-        authority_pem,
-        certificate_pem,
-        key_pem,
     }
 }

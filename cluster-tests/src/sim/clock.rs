@@ -28,6 +28,11 @@ impl WorldClock {
         let nanos = u64::try_from(distance.as_nanos()).unwrap_or(u64::MAX);
         self.nanos.fetch_add(nanos, Ordering::Relaxed);
     }
+
+    /// Sets the intercepted OS clock to this time. No effect without interception.
+    pub(super) fn set_os_clock(&self) {
+        kelp_sim_shims::set_time(self.monotonic().as_nanos());
+    }
 }
 
 impl Clock for WorldClock {

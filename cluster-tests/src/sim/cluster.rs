@@ -39,7 +39,6 @@ pub struct Ended {
 /// The machines of a simulation.
 pub struct Cluster {
     clock: WorldClock,
-    tick: Duration,
     network: Network,
     setup: Arc<Setup>,
     nodes: BTreeMap<NodeId, SimNode>,
@@ -64,13 +63,12 @@ impl Cluster {
     /// The machines, all of them off, with empty disks. Nodes print log lines of at least `log`.
     pub fn new(knobs: Knobs, log: Option<Level>, rng: &SimRng, trace: Trace) -> Self {
         let clock = WorldClock::new();
-        super::time::show(&clock);
+        clock.set_os_clock();
         if let Some(level) = log {
             // A second cluster in the process reuses the subscriber of the first.
             let _ = super::logs::print(level, clock.clone());
         }
         let network = Network::new(rng.fork("network"), trace.clone());
-        let tick = knobs.tick;
         let setup = Arc::new(Setup::new(knobs, &rng.fork("setup")));
         let node = |id: NodeId| {
             let rng = rng.fork(&format!("node {id}"));
@@ -80,7 +78,6 @@ impl Cluster {
             nodes: setup.nodes().map(node).collect(),
             clients: Machine::new(&clock, 0),
             clock,
-            tick,
             network,
             departed: BTreeSet::new(),
             joins_enabled: false,
@@ -273,13 +270,14 @@ impl Cluster {
 
     /// Runs one tick: delivers messages, runs the machines, then the supervisor.
     pub fn tick(&mut self) {
-        self.clock.advance(self.tick);
-        super::time::show(&self.clock);
+        let tick = self.setup.knobs.tick;
+        self.clock.advance(tick);
+        self.clock.set_os_clock();
         let now = self.clock.monotonic();
         self.network.advance(now);
-        self.clients.advance(self.tick);
+        self.clients.advance(tick);
         for node in self.nodes.values_mut() {
-            node.advance(self.tick);
+            node.advance(tick);
         }
         self.record_exits(now);
         self.drop_removed();
@@ -346,7 +344,7 @@ impl Cluster {
         let rng = self.rng.fork(&format!("empty disk of {id}"));
         let clock = Arc::new(self.clock.clone()) as Arc<dyn Clock>;
         let disk = SimDisk::new(id, rng, self.trace.clone(), clock);
-        disk.set_speed(self.setup.disk_speed());
+        disk.set_speed(self.setup.knobs.disk_speed);
         self.node_mut(id).replace_disk(disk);
         self.lose(id);
     }
@@ -405,6 +403,6 @@ fn new_node(
 ) -> SimNode {
     let disk_clock = Arc::new(clock.clone()) as Arc<dyn Clock>;
     let disk = SimDisk::new(id, rng.fork("disk"), trace.clone(), disk_clock);
-    disk.set_speed(setup.disk_speed());
+    disk.set_speed(setup.knobs.disk_speed);
     SimNode::new(id, Arc::clone(setup), disk, rng)
 }

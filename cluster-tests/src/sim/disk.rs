@@ -24,7 +24,7 @@ mod timeline;
 use std::fmt;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_raft::NodeId;
@@ -39,7 +39,7 @@ pub use self::fault::{DiskFault, DiskFaultKind, Lasts};
 use self::power::PowerCut;
 pub use self::speed::{DiskSpeed, IoBatch, IoTime};
 use self::timeline::{BatchEnd, Timeline};
-use super::{SimRng, Trace};
+use super::{SimRng, Trace, lock};
 
 /// How many overwritten sectors of a file the drive can bring back, for [`Damage::StaleSector`].
 const EARLIER_SECTORS_MAX: usize = 64;
@@ -422,10 +422,6 @@ impl fmt::Debug for SimDisk {
             .field("frozen", &self.is_frozen())
             .finish_non_exhaustive()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@
 //! step -> the disk says how long that took -> that time passes -> completions -> next step
 //! ```
 
-use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_seams::{BlockingWork, Completion, Executor, Job, JobControl, JobHandle, Monotonic, Next};
@@ -14,7 +13,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::clock::NodeClock;
 use super::disk::SimDisk;
-use super::rng::SimRng;
+use super::{SimRng, lock};
 
 /// The simulated wait for a free thread.
 const SLOW_WORK_PAUSE: Duration = Duration::from_millis(1);
@@ -48,7 +47,6 @@ impl Executor for SimExecutor {
         let runner = Runner {
             cell: Arc::clone(&cell),
             clock: Arc::clone(&self.clock),
-            disk: self.disk.clone(),
         };
         self.runtime.spawn(runner.run());
         JobHandle::new(cell)
@@ -67,12 +65,6 @@ impl Executor for SimExecutor {
             io.wait().await;
             complete();
         });
-    }
-}
-
-impl fmt::Debug for SimExecutor {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("SimExecutor")
     }
 }
 
@@ -104,13 +96,9 @@ impl Cell {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stores the job after a step unless it was stopped. Returns true if it was stopped.
     fn put_back(&self, job: Box<dyn Job>, completions: Vec<Completion>) -> bool {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.completions = completions;
         if !state.stopped {
             state.job = Some(job);
@@ -119,7 +107,7 @@ impl Cell {
     }
 
     fn run_completions(&self) {
-        let completions = std::mem::take(&mut self.lock().completions);
+        let completions = std::mem::take(&mut lock(&self.state).completions);
         for completion in completions {
             completion();
         }
@@ -132,7 +120,7 @@ impl JobControl for Cell {
     }
 
     fn stop(&self) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.stopped = true;
         let job = state.job.take();
         drop(state);
@@ -147,7 +135,6 @@ impl JobControl for Cell {
 struct Runner {
     cell: Arc<Cell>,
     clock: Arc<NodeClock>,
-    disk: SimDisk,
 }
 
 impl Runner {
@@ -159,10 +146,10 @@ impl Runner {
                 Next::Idle => self.cell.notify.notified().await,
                 Next::At(time) => self.notified_or(time).await,
             }
-            let Some(mut job) = self.cell.lock().job.take() else {
+            let Some(mut job) = lock(&self.cell.state).job.take() else {
                 return;
             };
-            let io = self.disk.begin();
+            let io = self.cell.disk.begin();
             let step = job.step();
             let stopped = self.cell.put_back(job, step.completions);
             if stopped {

@@ -26,14 +26,14 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use kelp_client::Transport;
 use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
 use kelp_server::peer::PeerMesh;
 
-use super::{Host, SimRng, Trace};
+use super::{Host, SimRng, Trace, lock};
 use mesh::NodeMesh;
 use state::State;
 use transport::HostTransport;
@@ -169,7 +169,7 @@ impl Network {
 
     /// Runs `act` under the lock, then runs the deferred effects without it.
     fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         let result = act(&mut state);
         let effects = std::mem::take(&mut state.effects);
         drop(state);

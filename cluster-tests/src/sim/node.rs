@@ -1,8 +1,9 @@
 //! One simulated node across restarts: its disk, its process and its exit status.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anyhow::Chain;
 use kelp_raft::{KnownFeatures, NodeId, Raft};
 use kelp_seams::Clock;
 use kelp_server::node::{Node, NodeNetwork, NodeOptions, ReplicaWatcher, StartError};
@@ -16,7 +17,7 @@ use super::invariants::ShownClock;
 use super::machine::Machine;
 use super::net::{Death, Network};
 use super::setup::Setup;
-use super::{Host, SimRng, lying_peer};
+use super::{Host, SimRng, lock, lying_peer};
 
 /// The name of the span in which the machine of a node runs.
 pub(super) const SPAN: &str = "sim";
@@ -86,7 +87,7 @@ impl SimNode {
     pub fn new(id: NodeId, setup: Arc<Setup>, disk: SimDisk, rng: SimRng) -> Self {
         Self {
             id,
-            features: setup.features(),
+            features: setup.knobs.features,
             setup,
             rng,
             disk,
@@ -196,19 +197,14 @@ impl SimNode {
         Some(incarnation.machine.inside(|| observe(inside)))
     }
 
-    /// Spawns a task with the node's internals. Returns false if the node is not serving.
-    pub fn spawn_inside<F>(&self, task: impl FnOnce(Inside) -> F) -> bool
+    /// Spawns a task with the node's internals. Nothing happens unless it serves.
+    pub fn spawn_inside<F>(&self, task: impl FnOnce(Inside) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let Some(incarnation) = &self.incarnation else {
-            return false;
-        };
-        let Phase::Running(inside) = lock(&incarnation.phase).clone() else {
-            return false;
-        };
-        incarnation.machine.spawn(task(inside));
-        true
+        if let (Some(incarnation), Some(inside)) = (&self.incarnation, self.inside()) {
+            incarnation.machine.spawn(task(inside));
+        }
     }
 
     /// Starts its process; nothing happens while there is one.
@@ -242,7 +238,7 @@ impl SimNode {
         let host = Host::Node(self.id);
         let network = NodeNetwork {
             transport: network.transport(host),
-            mesh: (!self.setup.wire)
+            mesh: (!self.setup.knobs.wire)
                 .then(|| lying_peer::wrap(network.mesh(self.id), self.id, &clock)),
             watcher: Some(watcher),
         };
@@ -402,24 +398,15 @@ async fn run_node(
 }
 
 fn exit_of(error: &StartError) -> Exit {
-    let mut reason = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(error) = source {
-        reason = format!("{reason}: {error}");
-        source = error.source();
-    }
+    let causes: Vec<String> = Chain::new(error).map(ToString::to_string).collect();
     let damaged = matches!(
         error,
         StartError::Directory(OpenError::Corruption(_) | OpenError::Quarantined { .. })
     );
     Exit {
-        reason,
+        reason: causes.join(": "),
         damaged,
         scrubbed: false,
         removed: false,
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

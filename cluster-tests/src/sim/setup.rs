@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kelp_raft::{
-    ClusterId, KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing,
-};
+use kelp_raft::{KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing};
 use kelp_server::node::{EntryLimits, NodeLimits, NodeOptions, TelemetryMode};
 use kelp_server::tls::PortTls;
 use kelp_storage::DatabaseOptions;
@@ -20,8 +18,8 @@ use super::disk::DiskSpeed;
 use super::net::peer_name;
 use super::{Host, SimRng};
 
-/// The data directory of every node.
-const DIRECTORY: &str = "/data";
+/// The data directory of every node, on a disk of its own.
+pub const DIRECTORY: &str = "/data";
 
 /// The port for native clients.
 pub const CLIENT_PORT: u16 = 4800;
@@ -35,22 +33,10 @@ pub const RESP_PORT: u16 = 6379;
 
 /// The configuration shared by all nodes.
 pub struct Setup {
-    pub(super) cluster: ClusterId,
-    pub(super) members: BTreeMap<NodeId, Member>,
-    pub(super) timing: Timing,
-    pub(super) database: DatabaseOptions,
-    pub(super) disk_free_min: u64,
-    pub(super) retention: LogRetention,
-    pub(super) features: KnownFeatures,
-    entries: EntryLimits,
-    pub(super) drifts: BTreeMap<NodeId, i32>,
-    pub(super) disk_speed: DiskSpeed,
-    /// Whether peers talk over TLS streams instead of in whole messages.
-    pub(super) wire: bool,
-    /// Whether clients of both protocols have to use TLS and a certificate.
-    pub(super) client_tls: bool,
-    /// Whether peers are known by names instead of addresses.
-    peer_names: bool,
+    /// What the seed has decided.
+    pub knobs: Knobs,
+    members: BTreeMap<NodeId, Member>,
+    drifts: BTreeMap<NodeId, i32>,
     /// Whether nodes start with `MOVED_PEER_PORT`.
     moved: AtomicBool,
 }
@@ -97,22 +83,12 @@ impl Setup {
             drawn - knobs.drift_ppm_max
         };
         Self {
-            cluster: certificates::CLUSTER,
             members: nodes
                 .iter()
                 .map(|node| (*node, member(*node, knobs.peer_names)))
                 .collect(),
-            timing: knobs.timing,
-            database: knobs.database,
-            disk_free_min: knobs.disk_free_min,
-            retention: knobs.retention,
-            entries: knobs.entries,
-            features: knobs.features,
             drifts: nodes.iter().map(|node| (*node, drift())).collect(),
-            disk_speed: knobs.disk_speed,
-            wire: knobs.wire,
-            peer_names: knobs.peer_names,
-            client_tls: knobs.client_tls,
+            knobs,
             moved: AtomicBool::new(false),
         }
     }
@@ -136,33 +112,13 @@ impl Setup {
     pub fn learner(&self, node: NodeId) -> Member {
         Member {
             voter: false,
-            ..member(node, self.peer_names)
+            ..member(node, self.knobs.peer_names)
         }
     }
 
     /// The initial members.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.members.keys().copied()
-    }
-
-    /// The feature versions that the initial binaries support.
-    pub fn features(&self) -> KnownFeatures {
-        self.features
-    }
-
-    /// Where each node has its data, on a disk of its own.
-    pub fn directory(&self) -> &'static Path {
-        Path::new(DIRECTORY)
-    }
-
-    /// Raft's timing.
-    pub fn timing(&self) -> Timing {
-        self.timing
-    }
-
-    /// How fast disks are between faults.
-    pub fn disk_speed(&self) -> DiskSpeed {
-        self.disk_speed
     }
 
     pub(super) fn drift_ppm(&self, node: NodeId) -> i32 {
@@ -172,7 +128,7 @@ impl Setup {
     /// The start options of `node`.
     pub(super) fn options(&self, node: NodeId, clock: Arc<NodeClock>) -> NodeOptions {
         let material = certificates::material(node, clock);
-        let port = if self.client_tls {
+        let port = if self.knobs.client_tls {
             certificates::port(&material)
         } else {
             PortTls::plaintext()
@@ -187,12 +143,12 @@ impl Setup {
             (BTreeMap::new(), Some(own), seeds.into_iter().collect())
         } else {
             // Otherwise discovery would spread the address that never changes.
-            let own = self.peer_names.then(|| member(node, true));
+            let own = self.knobs.peer_names.then(|| member(node, true));
             (self.members.clone(), own, Vec::new())
         };
         NodeOptions {
             node,
-            cluster: self.cluster,
+            cluster: certificates::CLUSTER,
             directory: PathBuf::from(DIRECTORY),
             client: address(node, CLIENT_PORT),
             peer: self.peer_address(node),
@@ -201,19 +157,19 @@ impl Setup {
             members,
             advertised,
             seeds,
-            timing: self.timing,
+            timing: self.knobs.timing,
             material,
             client_tls: port.clone(),
             http_tls: PortTls::plaintext(),
             resp_tls: port,
             telemetry: TelemetryMode::Off,
             limits: NodeLimits::default(),
-            database: self.database.clone(),
-            disk_free_min: self.disk_free_min,
-            retention: self.retention,
-            entries: self.entries,
+            database: self.knobs.database.clone(),
+            disk_free_min: self.knobs.disk_free_min,
+            retention: self.knobs.retention,
+            entries: self.knobs.entries,
             snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
-            features: self.features,
+            features: self.knobs.features,
             memory: || None,
         }
     }

@@ -5,10 +5,12 @@
 
 use std::fmt::{Arguments, Write as _};
 use std::io::Write;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use kelp_seams::Monotonic;
 use xxhash_rust::xxh3::Xxh3;
+
+use super::lock;
 
 /// The trace of one simulation. Clones write to the same one.
 #[derive(Clone)]
@@ -52,7 +54,7 @@ impl Trace {
     /// # Panics
     /// When writing to the sink fails.
     pub fn note(&self, now: Monotonic, part: &'static str, note: Arguments<'_>) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         let inner = &mut *inner;
         inner.line.clear();
         inner
@@ -76,21 +78,17 @@ impl Trace {
     /// # Errors
     /// When writing to the sink fails.
     pub fn flush(&self) -> std::io::Result<()> {
-        self.lock().sink.as_mut().map_or(Ok(()), Write::flush)
+        lock(&self.inner).sink.as_mut().map_or(Ok(()), Write::flush)
     }
 
     /// The hash of all notes so far.
     pub fn digest(&self) -> u64 {
-        self.lock().hash.digest()
+        lock(&self.inner).hash.digest()
     }
 
     /// How many notes there are.
     pub fn count(&self) -> u64 {
-        self.lock().count
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner).count
     }
 }
 

@@ -108,7 +108,6 @@ impl World {
             transports: Arc::new(move |host| network.transport(host)),
             nodes: cluster.ids(),
             clients: plan.clients,
-            has_redis: true,
             nodes_leave: plan.faults.contains(&FaultKind::Members),
             tls: is_tls.then(|| certificates::client_tls(Arc::clone(&clock))),
             rng: rng.fork("workload"),

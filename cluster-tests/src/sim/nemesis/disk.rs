@@ -50,7 +50,7 @@ pub(super) fn slow_down(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> 
 
 pub(super) fn speed_up(cluster: &Cluster, nodes: &[NodeId]) {
     for node in nodes {
-        let usual = cluster.setup().disk_speed();
+        let usual = cluster.setup().knobs.disk_speed;
         cluster.node(*node).disk().set_speed(usual);
     }
 }
@@ -112,7 +112,7 @@ pub(super) fn refused(cluster: &Cluster, kind: FaultKind) -> Option<u64> {
     match kind {
         FaultKind::DiskError => Some(counters.map(|disk| disk.errors()).sum()),
         // With a free space limit, nodes refuse writes before the disk does.
-        FaultKind::FullDisk if cluster.setup().disk_free_min > 0 => None,
+        FaultKind::FullDisk if cluster.setup().knobs.disk_free_min > 0 => None,
         FaultKind::FullDisk => Some(counters.map(|disk| disk.no_space_errors).sum()),
         _ => None,
     }

@@ -128,7 +128,7 @@ pub(super) fn delay_replies(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remed
         return None;
     }
     let (witness, leader) = (Host::Node(*rng.pick(&others)), Host::Node(leader));
-    let timing = cluster.setup().timing();
+    let timing = cluster.setup().knobs.timing;
     let late = NetProfile {
         delay_min: timing.election_max + timing.election_min,
         delay_max: 2 * timing.election_max,

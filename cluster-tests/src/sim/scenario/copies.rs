@@ -13,6 +13,7 @@ use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, MemFs, Seams
 use super::asking::ask;
 use super::{Scenario, demand, isolate, leader, others, reach_enough_load, reconnect, staged};
 use crate::sim::net::Death;
+use crate::sim::setup::DIRECTORY;
 use crate::sim::states::{Held, difference, records};
 use crate::sim::world::World;
 use crate::sim::{Cut, Failure, NetProfile};
@@ -171,7 +172,7 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
 /// Makes a copy of the node's disk the data of a cluster of one.
 fn recover(world: &World, node: NodeId, held: &StateView) -> Result<(), String> {
     let text = |error: &dyn std::error::Error| format!("the survivor is of no use: {error}");
-    let directory = world.cluster().setup().directory();
+    let directory = Path::new(DIRECTORY);
     let copy = copy_of(world.cluster().node(node).disk(), directory);
     let database = open(Arc::new(copy.map_err(|error| text(&error))?), directory)?;
     let survivor = kelp_raft::survivor(&database, GROUP).map_err(|error| text(&error))?;

@@ -1,5 +1,6 @@
 //! Silent divergence of a replica.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use kelp_storage::{Keyspace, Renewal, Seams, WriteBatch};
 
 use super::{Scenario, demand, demand_detection, leader, others, staged};
 use crate::sim::net::Death;
+use crate::sim::setup::DIRECTORY;
 use crate::sim::world::World;
 use crate::sim::{Failure, NetProfile};
 
@@ -131,7 +133,7 @@ fn renew(world: &World, node: NodeId) -> Result<(), Failure> {
         rng: Arc::new(SeededRng::new(1)),
         clock,
     };
-    let renewal = Renewal::prepare(world.cluster().setup().directory(), seams);
+    let renewal = Renewal::prepare(Path::new(DIRECTORY), seams);
     let renewed = renewal.and_then(Renewal::finish);
     renewed.map_err(|error| Failure::Demand(format!("the directory cannot be reset: {error}")))
 }

@@ -217,7 +217,7 @@ fn slow_follower(world: &mut World) -> Result<(), Failure> {
     let slow = others(world, first)[0];
     world.cluster().node(slow).disk().set_speed(SLOW_DISK);
     watch_kept(world, slow)?;
-    let speed = world.cluster().setup().disk_speed();
+    let speed = world.cluster().setup().knobs.disk_speed;
     world.cluster().node(slow).disk().set_speed(speed);
     catch_up(world, slow, START_MAX)
 }

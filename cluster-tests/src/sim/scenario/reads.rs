@@ -165,7 +165,7 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
 }
 
 fn late_replies(world: &mut World) -> Result<(), Failure> {
-    let timing = world.cluster().setup().timing();
+    let timing = world.cluster().setup().knobs.timing;
     // Others have elected a leader by then, and the old one still waits for replies.
     let late = NetProfile {
         delay_min: timing.election_max * 3 / 2,

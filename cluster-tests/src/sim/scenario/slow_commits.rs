@@ -77,7 +77,7 @@ fn slow_commits(world: &mut World) -> Result<(), Failure> {
             }
         }
     }
-    let usual = world.cluster().setup().disk_speed();
+    let usual = world.cluster().setup().knobs.disk_speed;
     for node in world.cluster().nodes() {
         node.disk().set_speed(usual);
     }

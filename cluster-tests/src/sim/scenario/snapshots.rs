@@ -445,7 +445,7 @@ fn await_point(world: &mut World, node: NodeId, point: CutPoint) -> Result<(), F
                 let committed = seen(world, node).and_then(|seen| seen.core_committed);
                 committed.is_some_and(|last| last.index >= end) && installed(world, node) == count
             })?;
-            let usual = world.cluster().setup().disk_speed();
+            let usual = world.cluster().setup().knobs.disk_speed;
             world.cluster().node(node).disk().set_speed(usual);
             Ok(())
         }

@@ -1,9 +1,8 @@
 //! The environment of workload clients: network, nodes, randomness, time and history.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use kelp_client::{Tls, Transport};
@@ -15,16 +14,13 @@ use super::Violation;
 use super::tally::Tally;
 use super::tls_transport::TlsTransport;
 use crate::history::{Call, CallId, History, Operation, Outcome, ProcessId};
-use crate::sim::{Host, SimRng};
-
-const CLIENT_PORT: u16 = 4_800;
-
-const REDIS_PORT: u16 = 6_379;
+use crate::sim::setup::{CLIENT_PORT, RESP_PORT, address};
+use crate::sim::{Host, SimRng, lock};
 
 /// The transport of a host.
 pub type Transports = Arc<dyn Fn(Host) -> Arc<dyn Transport> + Send + Sync>;
 
-/// The inputs of a `Env`.
+/// The inputs of an [`Env`].
 pub struct EnvParts {
     /// The network, as each host sees it.
     pub transports: Transports,
@@ -32,8 +28,6 @@ pub struct EnvParts {
     pub nodes: Vec<NodeId>,
     /// The approximate number of clients per workload.
     pub clients: u8,
-    /// Whether the nodes have a port for Redis clients.
-    pub has_redis: bool,
     /// Whether nodes may leave for good: then each client knows all of them.
     pub nodes_leave: bool,
     /// TLS for clients of both protocols; plaintext without.
@@ -54,19 +48,12 @@ pub struct Env {
 }
 
 struct Shared {
-    transports: Transports,
-    nodes: Vec<NodeId>,
-    clients: u8,
-    has_redis: bool,
-    nodes_leave: bool,
-    tls: Option<Tls>,
-    clock: Arc<dyn Clock>,
-    stop: watch::Receiver<bool>,
+    parts: EnvParts,
     paused: watch::Sender<bool>,
     tally: Tally,
     history: History,
-    /// Descriptions of invalid replies.
-    invalid_reply: Mutex<Vec<String>>,
+    /// The description of the first invalid reply.
+    invalid_reply: OnceLock<String>,
     hosts: AtomicU8,
     /// Nodes that are gone for good.
     gone: Mutex<BTreeSet<NodeId>>,
@@ -79,19 +66,13 @@ struct Shared {
 impl Env {
     /// Creates an environment with an empty history.
     pub fn new(parts: EnvParts) -> Self {
+        let rng = parts.rng.clone();
         let shared = Shared {
-            transports: parts.transports,
-            nodes: parts.nodes,
-            clients: parts.clients,
-            has_redis: parts.has_redis,
-            nodes_leave: parts.nodes_leave,
-            tls: parts.tls,
-            clock: parts.clock,
-            stop: parts.stop,
+            parts,
             paused: watch::Sender::new(false),
             tally: Tally::default(),
             history: History::new(),
-            invalid_reply: Mutex::default(),
+            invalid_reply: OnceLock::new(),
             hosts: AtomicU8::new(0),
             gone: Mutex::default(),
             down: Mutex::default(),
@@ -100,7 +81,7 @@ impl Env {
         };
         Self {
             shared: Arc::new(shared),
-            rng: parts.rng,
+            rng,
         }
     }
 
@@ -120,57 +101,48 @@ impl Env {
 
     /// The nodes, in order.
     pub fn nodes(&self) -> &[NodeId] {
-        &self.shared.nodes
+        &self.shared.parts.nodes
     }
 
     /// The nodes that must serve once everything is healed, in order.
     pub fn healthy_nodes(&self) -> Vec<NodeId> {
-        let gone = self.shared.gone.lock();
-        let gone = gone.unwrap_or_else(PoisonError::into_inner);
+        let gone = lock(&self.shared.gone);
         let nodes = self.nodes().iter();
         nodes.filter(|node| !gone.contains(node)).copied().collect()
     }
 
     /// Excludes a permanently lost node from the final reads.
     pub fn give_up(&self, node: NodeId) {
-        let gone = self.shared.gone.lock();
-        gone.unwrap_or_else(PoisonError::into_inner).insert(node);
+        lock(&self.shared.gone).insert(node);
     }
 
     /// Records that `node` has no serving process now.
     pub fn record_down(&self, node: NodeId) {
-        let down = self.shared.down.lock();
-        let mut down = down.unwrap_or_else(PoisonError::into_inner);
+        let mut down = lock(&self.shared.down);
         let second = self.now().as_nanos() / 1_000_000_000;
         down.entry(node).or_default().insert(second);
     }
 
     /// Whether `node` had no serving process at about these milliseconds of the run.
     pub(super) fn was_down(&self, node: NodeId, from: u64, to: u64) -> bool {
-        let down = self.shared.down.lock();
-        let down = down.unwrap_or_else(PoisonError::into_inner);
+        let down = lock(&self.shared.down);
         let seconds = down.get(&node);
         seconds.is_some_and(|all| all.range(from / 1_000..=to / 1_000).next().is_some())
     }
 
     /// The approximate number of clients per workload.
     pub fn clients(&self) -> u8 {
-        self.shared.clients
-    }
-
-    /// Whether the nodes have a port for Redis clients.
-    pub fn has_redis(&self) -> bool {
-        self.shared.has_redis
+        self.shared.parts.clients
     }
 
     /// Whether nodes may leave for good.
     pub fn nodes_leave(&self) -> bool {
-        self.shared.nodes_leave
+        self.shared.parts.nodes_leave
     }
 
     /// TLS for clients of both protocols; plaintext without.
     pub fn tls(&self) -> Option<&Tls> {
-        self.shared.tls.as_ref()
+        self.shared.parts.tls.as_ref()
     }
 
     /// How many operations had which outcome, over all workloads of the run.
@@ -192,9 +164,7 @@ impl Env {
         workload: &'static str,
         verify: impl FnOnce(&[Call]) -> Result<(), String>,
     ) -> Result<(), Violation> {
-        let invalid_reply = self.shared.invalid_reply.lock();
-        let invalid_reply = invalid_reply.unwrap_or_else(PoisonError::into_inner);
-        let checked = match invalid_reply.first() {
+        let checked = match self.shared.invalid_reply.get() {
             Some(text) => Err(format!("a reply makes no sense: {text}")),
             None => self.shared.history.with_calls(verify),
         };
@@ -203,20 +173,17 @@ impl Env {
 
     /// Records an invalid reply, which fails the run.
     pub(super) fn record_invalid(&self, text: String) {
-        let invalid_reply = self.shared.invalid_reply.lock();
-        invalid_reply
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(text);
+        self.shared.invalid_reply.get_or_init(|| text);
     }
 
     /// The current simulated time.
     pub fn now(&self) -> Monotonic {
-        self.shared.clock.monotonic()
+        self.shared.parts.clock.monotonic()
     }
 
     /// The stop signal for clients.
     pub fn stopped(&self) -> watch::Receiver<bool> {
-        self.shared.stop.clone()
+        self.shared.parts.stop.clone()
     }
 
     /// Makes clients wait before their next operation, or continue.
@@ -292,7 +259,7 @@ impl Env {
 
     /// The network as `host` sees it.
     pub fn transport(&self, host: Host) -> Arc<dyn Transport> {
-        (self.shared.transports)(host)
+        (self.shared.parts.transports)(host)
     }
 
     /// The network as `host` sees it, with TLS in each of its streams if clients are to use it.
@@ -306,11 +273,11 @@ impl Env {
 
     /// Where `node` listens for clients of the binary protocol.
     pub fn client_endpoint(&self, node: NodeId) -> String {
-        SocketAddr::new(Host::Node(node).address(), CLIENT_PORT).to_string()
+        address(node, CLIENT_PORT).to_string()
     }
 
     /// Where `node` listens for Redis clients.
     pub fn redis_endpoint(&self, node: NodeId) -> String {
-        SocketAddr::new(Host::Node(node).address(), REDIS_PORT).to_string()
+        address(node, RESP_PORT).to_string()
     }
 }

@@ -85,11 +85,8 @@ impl ClientFactory {
         self.process(&env, node, AnyClient::Kelp(client))
     }
 
-    /// The next Redis client, or a native client if there is no Redis port.
+    /// The next Redis client.
     pub fn redis(&mut self) -> Process {
-        if !self.env.has_redis() {
-            return self.kelp();
-        }
         let (env, reach) = self.next();
         let nodes = self.nodes(reach);
         let endpoints: Vec<String> = nodes.iter().map(|node| env.redis_endpoint(*node)).collect();

@@ -4,12 +4,12 @@
 //! of unknown outcome: each of those stays possible for ever. So a key is retired, and a fresh one
 //! takes its place, before it becomes expensive.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
 use crate::history::Outcome;
-use crate::sim::SimRng;
+use crate::sim::{SimRng, lock};
 
 /// Operations after which a key is retired: a key of 500 is checked in milliseconds.
 const OPERATIONS_MAX: u32 = 400;
@@ -63,13 +63,13 @@ impl KeyRing {
     /// checking time grows with the number of their permutations.
     #[must_use]
     pub fn open_at_most(self, open_max: u32) -> Self {
-        self.lock().open_max = open_max;
+        lock(&self.inner).open_max = open_max;
         self
     }
 
     /// Picks a key for one operation. The caller must call `ended` afterwards.
     pub fn pick(&self, rng: &SimRng) -> Bytes {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         let place = rng.index(inner.used.len());
         let used = &inner.used[place];
         let open = used.unknowns + used.in_flight;
@@ -84,12 +84,12 @@ impl KeyRing {
 
     /// A new key outside the rotation.
     pub fn fresh(&self) -> Bytes {
-        self.lock().fresh().key
+        lock(&self.inner).fresh().key
     }
 
     /// Takes note of the end of an operation on `key`, which was picked for it.
     pub fn ended(&self, key: &[u8], outcome: &Outcome) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         let Some(place) = inner.used.iter().position(|used| used.key == key) else {
             return;
         };
@@ -103,12 +103,8 @@ impl KeyRing {
 
     /// Every key so far.
     pub fn all(&self) -> Vec<Bytes> {
-        let inner = self.lock();
+        let inner = lock(&self.inner);
         (0..inner.next).map(|number| inner.key(number)).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

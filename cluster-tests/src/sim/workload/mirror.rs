@@ -4,7 +4,7 @@
 //! At the end it must equal the cluster's data.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
 use crate::history::{Change as Part, Operation};
+use crate::sim::lock;
 
 const NAME: &str = "mirror";
 const PREFIX: &str = "mirror/";
@@ -57,10 +58,6 @@ impl Mirror {
             keys: KeyRing::new(PREFIX, KEYS),
             copy: Arc::default(),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Copy> {
-        lock(&self.copy)
     }
 }
 
@@ -101,7 +98,7 @@ impl Workload for Mirror {
     }
 
     fn check(&self, env: &Env) -> Result<(), Violation> {
-        if let Some(text) = self.lock().problem.take() {
+        if let Some(text) = lock(&self.copy).problem.take() {
             return Err(Violation {
                 workload: NAME,
                 text,
@@ -246,8 +243,4 @@ async fn compare(client: &Client, copy: &Mutex<Copy>) -> Result<(), String> {
         "at {:?} it is {:?}, and at {revision:?} the cluster holds {records:?}",
         copy.revision, copy.records
     ))
-}
-
-fn lock(copy: &Mutex<Copy>) -> MutexGuard<'_, Copy> {
-    copy.lock().unwrap_or_else(PoisonError::into_inner)
 }

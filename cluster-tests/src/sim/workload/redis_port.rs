@@ -11,7 +11,7 @@ mod scripts;
 mod session;
 mod watches;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::factory::BEAT;
 use super::{Env, Violation, Workload, final_reads};
+use crate::sim::lock;
 use session::Session;
 
 /// All of these workloads.
@@ -65,7 +66,7 @@ struct Shared<T> {
 
 impl<T> Shared<T> {
     fn lock(&self) -> MutexGuard<'_, T> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.record)
     }
 }
 

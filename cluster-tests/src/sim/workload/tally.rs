@@ -1,9 +1,11 @@
 //! Counts of a run's operations by outcome.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use kelp_raft::NodeId;
+
+use crate::sim::lock;
 
 /// Numbers of operations by outcome. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +42,6 @@ impl Tally {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner)
     }
 }

@@ -24,7 +24,6 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
         transports: Arc::new(move |_| Arc::new(network.clone())),
         nodes: vec![NodeId::new(1)],
         clients: 5,
-        has_redis: true,
         nodes_leave: false,
         tls: None,
         rng: SimRng::new(seed),

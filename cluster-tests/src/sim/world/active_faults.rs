@@ -117,7 +117,7 @@ fn reached(node: NodeId, nodes: &[NodeId], cut: &[(Host, Host)]) -> usize {
 
 fn active_faults(cluster: &Cluster, usual: NetProfile) -> Vec<ActiveFault> {
     let mut all = Vec::new();
-    let usual_speed = cluster.setup().disk_speed();
+    let usual_speed = cluster.setup().knobs.disk_speed;
     for node in cluster.nodes() {
         let id = node.id();
         if !node.is_up() {

@@ -18,7 +18,6 @@ fn env() -> Env {
         transports: Arc::new(move |_| Arc::new(network.clone())),
         nodes: vec![NodeId::new(1)],
         clients: 1,
-        has_redis: true,
         nodes_leave: false,
         tls: None,
         rng: SimRng::new(1),
