@@ -1,7 +1,7 @@
 //! Client workloads for a simulated cluster, and their checks.
 //!
 //! A [`Workload`] is a set of clients and a check. The clients run on one simulated machine, each
-//! in a loop of request, reply and pause. A [`Env`] gives them the network, nodes, randomness,
+//! in a loop of request, reply and pause. An [`Env`] gives them the network, nodes, randomness,
 //! time and the history. General checkers verify the history; the workload checks its own rules,
 //! such as that no element appears in a list twice.
 //!
@@ -83,11 +83,14 @@ pub trait Workload: Send + Sync {
     /// A node did not serve the reads in time.
     fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>>;
 
-    /// Checks the workload's own rules against the history.
+    /// Checks the workload's own rules against the history. By default there are none, and only
+    /// an invalid reply that a client has recorded is a violation.
     ///
     /// # Errors
     /// The violation found.
-    fn check(&self, env: &Env) -> Result<(), Violation>;
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(self.name(), |_| Ok(()))
+    }
 }
 
 /// A violation of a workload's rules.
@@ -109,14 +112,14 @@ pub fn all() -> Vec<Arc<dyn Workload>> {
 pub(super) fn general() -> Vec<Arc<dyn Workload>> {
     vec![
         Arc::new(register::workload()),
-        Arc::new(set::Set::new()),
+        Arc::new(set::Set::default()),
         Arc::new(counter::workload()),
         Arc::new(append::workload()),
-        Arc::new(monotonic::Monotonic::new()),
+        Arc::new(monotonic::Monotonic::default()),
         Arc::new(scans::workload()),
         Arc::new(batches::workload()),
         Arc::new(retries::Retries::new()),
-        Arc::new(pipeline::Pipeline::new()),
+        Arc::new(pipeline::workload()),
         Arc::new(leases::workload()),
         Arc::new(mirror::Mirror::new()),
         Arc::new(bank::workload()),

@@ -19,7 +19,7 @@ use crate::history::{Operation, Outcome};
 pub struct InvalidReply(pub String);
 
 /// The outcome of an operation that returned an error.
-fn after(is_write: bool, executed: Executed, reason: String) -> Outcome {
+pub(super) fn outcome_of_error(is_write: bool, executed: Executed, reason: String) -> Outcome {
     match executed {
         // An executed write without a known result counts as unknown.
         Executed::Unknown | Executed::Yes if is_write => Outcome::Info(reason),

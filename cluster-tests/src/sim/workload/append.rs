@@ -2,6 +2,7 @@
 //!
 //! Appends go through the Redis port, reads through both.
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::env::Env;
@@ -29,23 +30,17 @@ pub(super) fn workload() -> Keyed {
 
 fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
     ClientFactory::new(env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
-        run(process, keys.clone())
+        process.ask_about(keys.clone(), generator)
     })
 }
 
-async fn run(mut process: Process, keys: KeyRing) {
-    while process.pause().await {
-        let key = keys.pick(process.rng());
-        let append = Operation::Append {
-            key: key.clone(),
-            value: process.element(),
-        };
-        let operation = if process.can(&append) && process.rng().chance(700) {
-            append
-        } else {
-            Operation::Read { key: key.clone() }
-        };
-        let outcome = process.ask(operation).await;
-        keys.ended(&key, &outcome);
+fn generator(process: &mut Process, key: Bytes) -> Operation {
+    let append = Operation::Append {
+        key: key.clone(),
+        value: process.element(),
+    };
+    if process.can(&append) && process.rng().chance(700) {
+        return append;
     }
+    Operation::Read { key }
 }

@@ -27,25 +27,19 @@ pub(super) fn workload() -> Keyed {
 
 fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
     ClientFactory::new(env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
-        run(process, keys.clone())
+        process.ask_about(keys.clone(), generator)
     })
 }
 
-async fn run(mut process: Process, keys: KeyRing) {
-    while process.pause().await {
-        let key = keys.pick(process.rng());
-        let add = Operation::Increment {
-            key: key.clone(),
-            delta: process.delta(),
-        };
-        let operation = if process.can(&add) && process.rng().chance(700) {
-            add
-        } else {
-            Operation::Read { key: key.clone() }
-        };
-        let outcome = process.ask(operation).await;
-        keys.ended(&key, &outcome);
+fn generator(process: &mut Process, key: Bytes) -> Operation {
+    let add = Operation::Increment {
+        key: key.clone(),
+        delta: process.delta(),
+    };
+    if process.can(&add) && process.rng().chance(700) {
+        return add;
     }
+    Operation::Read { key }
 }
 
 /// The calls on one counter.

@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use kelp_client::{Tls, Transport};
+use kelp_client::{ConnectError, Connection, ConnectionOptions, Login, Tls, Transport};
 use kelp_raft::NodeId;
 use kelp_seams::{Clock, Monotonic};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::Violation;
 use super::tally::Tally;
@@ -269,6 +270,23 @@ impl Env {
             Some(tls) => Arc::new(TlsTransport::new(transport, tls)),
             None => transport,
         }
+    }
+
+    /// Opens a connection of the binary protocol, with TLS if clients are to use it.
+    pub(super) async fn connect(
+        &self,
+        transport: &dyn Transport,
+        node: NodeId,
+        login: Option<Login>,
+        time_limit: Duration,
+    ) -> Result<Connection, ConnectError> {
+        let options = ConnectionOptions {
+            login,
+            tls: self.tls().cloned(),
+            ..ConnectionOptions::default()
+        };
+        let deadline = Instant::now() + time_limit;
+        Connection::open(transport, &self.client_endpoint(node), &options, deadline).await
     }
 
     /// Where `node` listens for clients of the binary protocol.

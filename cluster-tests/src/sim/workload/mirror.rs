@@ -178,7 +178,7 @@ async fn follow(client: &Client, copy: &Mutex<Copy>) -> Result<(), ClientError> 
     let mut watch: Watch = client.watch(WatchOptions::prefix(PREFIX).after(known));
     match watch.next().await {
         Ok(next) => {
-            lock(copy).take(next.changes, next.revision);
+            lock(copy).apply(next.changes, next.revision);
             Ok(())
         }
         Err(ClientError::Refused {
@@ -193,7 +193,7 @@ async fn follow(client: &Client, copy: &Mutex<Copy>) -> Result<(), ClientError> 
 }
 
 impl Copy {
-    fn take(&mut self, changes: Vec<Change>, through: Revision) {
+    fn apply(&mut self, changes: Vec<Change>, through: Revision) {
         let mut last = self.revision.unwrap_or_default();
         let known = last;
         for change in changes {

@@ -29,17 +29,10 @@ const LINKS: u32 = 3;
 /// operations.
 const NUMBERS_MAX: u32 = 100;
 
+#[derive(Default)]
 pub(super) struct Monotonic {
     /// The chain in use.
     chain: Arc<AtomicU32>,
-}
-
-impl Monotonic {
-    pub(super) fn new() -> Self {
-        Self {
-            chain: Arc::default(),
-        }
-    }
 }
 
 impl Workload for Monotonic {

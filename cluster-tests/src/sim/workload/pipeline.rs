@@ -10,18 +10,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_client::wire::{ReadOptions, Request, WriteOptions};
-use kelp_client::{
-    CallError, Connection, ConnectionOptions, Executed, PendingReply, Reply, Status, Transport,
-};
+use kelp_client::{CallError, Connection, PendingReply, Reply, Status, Transport};
 use kelp_raft::NodeId;
 use tokio::time::Instant;
 
+use super::any_client::outcome_of_error;
 use super::env::Env;
 use super::factory::ClientFactory;
+use super::keyed::Keyed;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload, final_reads};
+use super::raw::put_or_get;
 use crate::history::{CallId, Operation, Outcome, ProcessId, Reply as Answer, Seen};
 
 const NAME: &str = "pipeline";
@@ -38,50 +37,27 @@ const DEADLINE: Duration = Duration::from_millis(630);
 /// Bursts on one connection; then another connection takes a fresh key.
 const BURSTS_MAX: u32 = 25;
 
-pub(super) struct Pipeline {
-    keys: KeyRing,
+/// The clients record violations as they see them.
+pub(super) fn workload() -> Keyed {
+    Keyed::new(NAME, KeyRing::new("pipeline/", 1), clients)
 }
 
-impl Pipeline {
-    pub(super) fn new() -> Self {
-        Self {
-            keys: KeyRing::new("pipeline/", 1),
-        }
-    }
-}
-
-impl Workload for Pipeline {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
-        let env = env.fork(NAME);
-        let mut factory = ClientFactory::new(&env);
-        // Each of them does as much as two that wait for their answers.
-        (0..env.clients().div_ceil(2))
-            .map(|client| {
-                let nodes = env.nodes();
-                let node = nodes[usize::from(client) % nodes.len()];
-                let part = env.fork(&format!("pipe {client}"));
-                let pipe = Pipe {
-                    transport: part.transport(part.next_host()),
-                    env: part,
-                    node,
-                };
-                run(pipe, factory.at(node), self.keys.clone()).boxed()
-            })
-            .collect()
-    }
-
-    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
-        final_reads::read_all(NAME, env, self.keys.all())
-    }
-
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        // The clients record violations as they see them.
-        env.verify(NAME, |_| Ok(()))
-    }
+fn clients(env: &Env, keys: &KeyRing) -> Vec<BoxFuture<'static, ()>> {
+    let mut factory = ClientFactory::new(env);
+    // Each of them does as much as two that wait for their answers.
+    (0..env.clients().div_ceil(2))
+        .map(|client| {
+            let nodes = env.nodes();
+            let node = nodes[usize::from(client) % nodes.len()];
+            let part = env.fork(&format!("pipe {client}"));
+            let pipe = Pipe {
+                transport: part.transport(part.next_host()),
+                env: part,
+                node,
+            };
+            run(pipe, factory.at(node), keys.clone()).boxed()
+        })
+        .collect()
 }
 
 /// Opens connections to one node.
@@ -101,14 +77,8 @@ struct Sent {
 /// Paces itself by the pauses of `process`.
 async fn run(pipe: Pipe, mut process: Process, keys: KeyRing) {
     while process.pause().await {
-        let options = ConnectionOptions {
-            tls: pipe.env.tls().cloned(),
-            ..ConnectionOptions::default()
-        };
-        let endpoint = pipe.env.client_endpoint(pipe.node);
-        let deadline = Instant::now() + TIMEOUT;
-        let opened = Connection::open(pipe.transport.as_ref(), &endpoint, &options, deadline).await;
-        let Ok(connection) = opened else {
+        let opened = pipe.env.connect(&*pipe.transport, pipe.node, None, TIMEOUT);
+        let Ok(connection) = opened.await else {
             continue;
         };
         let mut own = [OwnKey::new(keys.fresh()), OwnKey::new(keys.fresh())];
@@ -155,18 +125,8 @@ impl Pipe {
         deadline: Instant,
     ) -> Option<Sent> {
         let request = match &operation {
-            Operation::Write { key, value } => Request::Put {
-                database: 0,
-                key,
-                value,
-                options: WriteOptions::default(),
-            },
-            operation => Request::Get {
-                database: 0,
-                key: operation.keys().first()?,
-                without_value: false,
-                options: ReadOptions::default(),
-            },
+            Operation::Write { key, value } => put_or_get(0, key, Some(value)),
+            operation => put_or_get(0, operation.keys().first()?, None),
         };
         let request = request.with_deadline(DEADLINE);
         let call = self.env.invoke(process, Some(self.node), &operation);
@@ -199,7 +159,7 @@ impl Pipe {
                 .returned(call, Some(self.node), &operation, &outcome);
             let keys = operation.keys();
             for key in own.iter_mut().filter(|own| keys.contains(&&own.key)) {
-                if let Err(text) = key.take(&operation, &outcome) {
+                if let Err(text) = key.check_next(&operation, &outcome) {
                     self.env.record_invalid(text);
                 }
             }
@@ -222,11 +182,7 @@ fn outcome(operation: &Operation, result: Result<Reply, CallError>) -> Outcome {
         Ok(reply) => (reply.status.executed(), reply.error_text()),
         Err(error) => (error.executed(), error.to_string()),
     };
-    if operation.is_write() && executed != Executed::No {
-        Outcome::Info(reason)
-    } else {
-        Outcome::Fail(reason)
-    }
+    outcome_of_error(operation.is_write(), executed, reason)
 }
 
 /// A key that only one connection writes, and its possible values at the next request.
@@ -244,8 +200,8 @@ impl OwnKey {
         }
     }
 
-    /// Takes the next request in the order of sending, with its outcome.
-    fn take(&mut self, operation: &Operation, outcome: &Outcome) -> Result<(), String> {
+    /// Checks the next request in the order of sending, with its outcome.
+    fn check_next(&mut self, operation: &Operation, outcome: &Outcome) -> Result<(), String> {
         match (operation, outcome) {
             (Operation::Write { value, .. }, Outcome::Ok(_)) => {
                 self.possible = vec![Some(value.clone())];

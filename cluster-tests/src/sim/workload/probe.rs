@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use kelp_client::{CallError, Connection, ConnectionOptions};
+use kelp_client::{CallError, Connection};
 use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
-use kelp_wire::{ReadOptions, Request, Status, WriteOptions};
+use kelp_wire::Status;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Env, redis};
+use super::{Env, raw, redis};
 use crate::sim::Host;
 
 /// The machine of all probes. No fault slows it down.
@@ -114,28 +114,8 @@ impl Probe {
             Some(connection) => connection,
             None => self.connect_binary().await?,
         };
-        let (database, key) = (DATABASE, KEY.as_bytes());
-        let request = if is_write {
-            Request::Put {
-                database,
-                key,
-                value: key,
-                options: WriteOptions {
-                    deadline: Some(deadline),
-                    ..WriteOptions::default()
-                },
-            }
-        } else {
-            Request::Get {
-                database,
-                key,
-                without_value: false,
-                options: ReadOptions {
-                    deadline: Some(deadline),
-                    ..ReadOptions::default()
-                },
-            }
-        };
+        let value = is_write.then_some(KEY.as_bytes());
+        let request = raw::put_or_get(DATABASE, KEY.as_bytes(), value).with_deadline(deadline);
         let overdue = self.overdue(if is_write { "a put" } else { "a get" }, deadline);
         let until = Instant::now() + deadline + TRANSIT_MAX;
         let reply = match connection.call(&request, until).await {
@@ -151,17 +131,11 @@ impl Probe {
     }
 
     async fn connect_binary(&mut self) -> Result<Connection, Missed> {
-        let options = ConnectionOptions {
-            tls: self.env.tls().cloned(),
-            ..ConnectionOptions::default()
-        };
-        let (transport, address) = (
-            self.env.transport(HOST),
-            self.env.client_endpoint(self.node),
-        );
-        let deadline = Instant::now() + CONNECT_TIME_MAX;
-        let opened = Connection::open(&*transport, &address, &options, deadline).await;
-        opened.map_err(|error| Missed::Refused(error.to_string()))
+        let (env, transport) = (&self.env, self.env.transport(HOST));
+        let opened = env.connect(&*transport, self.node, None, CONNECT_TIME_MAX);
+        opened
+            .await
+            .map_err(|error| Missed::Refused(error.to_string()))
     }
 
     async fn ask_redis(&mut self, is_write: bool) -> Result<(), Missed> {
@@ -183,7 +157,7 @@ impl Probe {
         let transport = self.env.secure_transport(HOST);
         let address = self.env.redis_endpoint(self.node);
         let dialled = redis::dial(&*transport, &address, Instant::now() + CONNECT_TIME_MAX).await;
-        let mut connection = dialled.map_err(|error| Missed::Refused(error.to_string()))?;
+        let mut connection = dialled.map_err(|error| Missed::Refused(error.text))?;
         let database = DATABASE.to_string();
         self.exchange(&mut connection, &["SELECT", &database])
             .await?;

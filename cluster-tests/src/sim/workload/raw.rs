@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kelp_client::wire::{
-    Hello, Request, RequestId, Session, SessionAction, SessionId, WriteOptions, encode_request,
+    Hello, ReadOptions, Request, RequestId, Session, SessionAction, SessionId, WriteOptions,
+    encode_request,
 };
 use kelp_client::{Connection, ConnectionOptions, Executed, Reply, Status, Transport};
 use tokio::io::AsyncWriteExt;
@@ -176,12 +177,7 @@ impl RawClient {
     async fn send_torn(&mut self, key: &Bytes, value: &Bytes) -> std::io::Result<()> {
         let mut frames = BytesMut::new();
         let hello = Request::Hello(Hello::default());
-        let put = Request::Put {
-            database: 0,
-            key,
-            value,
-            options: WriteOptions::default(),
-        };
+        let put = put_or_get(0, key, Some(value));
         let invalid = |error| std::io::Error::new(std::io::ErrorKind::InvalidInput, error);
         encode_request(&mut frames, RequestId::new(1), &hello).map_err(invalid)?;
         let whole = frames.len();
@@ -195,5 +191,23 @@ impl RawClient {
             stream.shutdown().await?;
         }
         Ok(())
+    }
+}
+
+/// A write of `value`, or a read if there is none, with the default options.
+pub(super) fn put_or_get<'a>(database: u8, key: &'a [u8], value: Option<&'a [u8]>) -> Request<'a> {
+    match value {
+        Some(value) => Request::Put {
+            database,
+            key,
+            value,
+            options: WriteOptions::default(),
+        },
+        None => Request::Get {
+            database,
+            key,
+            without_value: false,
+            options: ReadOptions::default(),
+        },
     }
 }

@@ -18,45 +18,21 @@ pub use value::RespValue;
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// Why a command has no result.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RedisError {
-    /// Connecting failed.
-    #[error("no connection to {endpoint}: {reason}")]
-    Unreached {
-        /// The node that was dialled.
-        endpoint: String,
-        /// The network error.
-        reason: String,
-    },
-    /// The connection ended, or the reply did not come in time.
-    #[error("{endpoint}: {reason}")]
-    Lost {
-        /// The node that was asked.
-        endpoint: String,
-        /// The cause.
-        reason: String,
-        /// Whether the command may have been executed.
-        executed: Executed,
-    },
-    /// The node answered with an error.
-    #[error("{endpoint}: {text}")]
-    Refused {
-        /// The node that was asked.
-        endpoint: String,
-        /// The error text.
-        text: String,
-    },
+#[derive(Clone, Debug)]
+pub struct RedisError {
+    /// The node and the cause.
+    pub text: String,
+    /// Whether the command may have been executed.
+    pub executed: Executed,
 }
 
-impl RedisError {
-    /// Whether the command may have been executed. A node says `INDOUBT` when it cannot tell; all
-    /// its other errors mean that it was not.
-    pub fn executed(&self) -> Executed {
-        match self {
-            Self::Lost { executed, .. } => *executed,
-            Self::Refused { text, .. } if text.starts_with("INDOUBT ") => Executed::Unknown,
-            Self::Unreached { .. } | Self::Refused { .. } => Executed::No,
-        }
+/// A node says `INDOUBT` when it cannot tell whether a command was executed. All its other errors
+/// mean that it was not.
+fn executed_despite(error: &str) -> Executed {
+    if error.starts_with("INDOUBT ") {
+        Executed::Unknown
+    } else {
+        Executed::No
     }
 }
 
@@ -85,17 +61,6 @@ impl RedisClient {
         }
     }
 
-    /// Which of the endpoints the next command goes to.
-    pub fn place(&self) -> usize {
-        self.place
-    }
-
-    /// Leaves this endpoint for the next.
-    pub fn move_on(&mut self) {
-        self.connection = None;
-        self.place = (self.place + 1) % self.endpoints.len();
-    }
-
     /// Sends one command and waits for its reply. After an error the next command goes to another
     /// endpoint, if there is one, by a new connection.
     ///
@@ -107,16 +72,8 @@ impl RedisClient {
         deadline: Instant,
     ) -> Result<RespValue, RedisError> {
         let result = self.attempt(arguments, deadline).await;
-        let endpoint = || self.endpoints[self.place].clone();
-        let result = match result {
-            Ok(RespValue::Error(text)) => Err(RedisError::Refused {
-                endpoint: endpoint(),
-                text,
-            }),
-            result => result,
-        };
         if result.is_err() {
-            self.move_on();
+            self.place = (self.place + 1) % self.endpoints.len();
         }
         result
     }
@@ -126,27 +83,27 @@ impl RedisClient {
         arguments: &[&[u8]],
         deadline: Instant,
     ) -> Result<RespValue, RedisError> {
-        let endpoint = self.endpoints[self.place].clone();
+        let endpoint = &self.endpoints[self.place];
         // An early return drops the connection, so that no later command gets this reply.
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => dial(self.transport.as_ref(), &endpoint, deadline).await?,
+            None => dial(self.transport.as_ref(), endpoint, deadline).await?,
         };
-        let lost = |reason: String, executed| RedisError::Lost {
-            endpoint: endpoint.clone(),
-            reason,
+        let failed = |reason: &str, executed| RedisError {
+            text: format!("{endpoint}: {reason}"),
             executed,
         };
         let sent = timeout_at(deadline, connection.send(&[arguments])).await;
         match sent {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(lost(error.to_string(), Executed::No)),
-            Err(_) => return Err(lost("not sent in time".to_owned(), Executed::No)),
+            Ok(Err(error)) => return Err(failed(&error.to_string(), Executed::No)),
+            Err(_) => return Err(failed("not sent in time", Executed::No)),
         }
         let reply = match timeout_at(deadline, connection.reply()).await {
+            Ok(Ok(RespValue::Error(text))) => return Err(failed(&text, executed_despite(&text))),
             Ok(Ok(reply)) => reply,
-            Ok(Err(error)) => return Err(lost(error.to_string(), Executed::Unknown)),
-            Err(_) => return Err(lost("no reply in time".to_owned(), Executed::Unknown)),
+            Ok(Err(error)) => return Err(failed(&error.to_string(), Executed::Unknown)),
+            Err(_) => return Err(failed("no reply in time", Executed::Unknown)),
         };
         self.connection = Some(connection);
         Ok(reply)
@@ -159,14 +116,14 @@ pub(super) async fn dial(
     deadline: Instant,
 ) -> Result<Connection, RedisError> {
     let deadline = deadline.min(Instant::now() + CONNECT_TIME_MAX);
-    let unreached = |reason: String| RedisError::Unreached {
-        endpoint: endpoint.to_owned(),
-        reason,
+    let unreached = |reason: &str| RedisError {
+        text: format!("no connection to {endpoint}: {reason}"),
+        executed: Executed::No,
     };
     let stream = timeout_at(deadline, transport.connect(endpoint))
         .await
-        .map_err(|_| unreached("no answer in time".to_owned()))?
-        .map_err(|error| unreached(error.to_string()))?;
+        .map_err(|_| unreached("no answer in time"))?
+        .map_err(|error| unreached(&error.to_string()))?;
     Ok(Connection {
         stream,
         incoming: BytesMut::new(),

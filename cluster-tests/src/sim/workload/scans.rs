@@ -49,22 +49,15 @@ async fn run(mut process: Process, groups: KeyRing) {
         let group = groups.pick(process.rng());
         let number = process.rng().below(GROUP_KEYS);
         let kind = process.rng().below(100);
-        let scan = Operation::Scan(page(&process, &group, number));
-        let operation = match scan {
-            Operation::Scan(page) if kind >= 55 && process.can(&Operation::Scan(page.clone())) => {
-                let outcome = process.scan(page).await;
-                groups.ended(&group, &outcome);
-                continue;
-            }
-            _ if kind % 55 < 35 => Operation::Write {
-                key: key(&group, number),
-                value: process.value(),
-            },
-            _ => Operation::Delete {
-                key: key(&group, number),
-            },
+        let (page, key) = (page(&process, &group, number), key(&group, number));
+        let outcome = if kind >= 55 && process.can(&Operation::Scan(page.clone())) {
+            process.scan(page).await
+        } else if kind % 55 < 35 {
+            let value = process.value();
+            process.ask(Operation::Write { key, value }).await
+        } else {
+            process.ask(Operation::Delete { key }).await
         };
-        let outcome = process.ask(operation).await;
         groups.ended(&group, &outcome);
     }
 }

@@ -27,16 +27,9 @@ const ELEMENTS: u32 = 60;
 /// Most records of a page; drawn for each scan, so that some take several pages.
 const PAGE_RECORDS_MAX: u64 = 80;
 
+#[derive(Default)]
 pub(super) struct Set {
     added: Arc<AtomicU32>,
-}
-
-impl Set {
-    pub(super) fn new() -> Self {
-        Self {
-            added: Arc::default(),
-        }
-    }
 }
 
 impl Workload for Set {

@@ -7,18 +7,18 @@
 //! Each round has a new user whose rights only shrink, so a change of unknown outcome can be repeated
 //! and may arrive late. The keys are in a database that no other workload or check uses.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
-use kelp_client::{BoxStream, Client, ClientError, Connection, ConnectionOptions, Login};
+use kelp_client::{BoxStream, Client, ClientError, ConnectError, Connection, Login};
 use kelp_raft::NodeId;
 use kelp_server::administration::{AccessRequest, Changed};
-use kelp_wire::{ReadOptions, Request, Status, WriteOptions};
+use kelp_wire::Status;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::raw::put_or_get;
 use super::{ClientFactory, Env, Violation, Workload};
 use crate::sim::Host;
 
@@ -58,11 +58,6 @@ impl Workload for Users {
 
     fn last_reads(&self, _: &Env) -> BoxFuture<'static, Result<(), Violation>> {
         std::future::ready(Ok(())).boxed()
-    }
-
-    /// The clients report a wrong decision as an invalid reply.
-    fn check(&self, env: &Env) -> Result<(), Violation> {
-        env.verify(NAME, |_| Ok(()))
     }
 }
 
@@ -167,31 +162,19 @@ impl Rounds {
     }
 
     async fn open_binary(&self, node: NodeId, login: &Login) -> Result<Link, Option<Decision>> {
-        let options = ConnectionOptions {
-            login: Some(login.clone()),
-            tls: self.env.tls().cloned(),
-            ..ConnectionOptions::default()
-        };
-        let (transport, address) = (
-            self.env.transport(self.host),
-            self.env.client_endpoint(node),
-        );
-        let deadline = Instant::now() + CALL_TIME_MAX;
-        let opened = Connection::open(Arc::as_ref(&transport), &address, &options, deadline).await;
-        opened
-            .map(Link::Binary)
-            .map_err(|error| error.refusal().and_then(decision_of))
+        let (transport, login) = (self.env.transport(self.host), Some(login.clone()));
+        let opened = self.env.connect(&*transport, node, login, CALL_TIME_MAX);
+        let decision = |error: ConnectError| error.refusal().and_then(decision_of);
+        opened.await.map(Link::Binary).map_err(decision)
     }
 
     async fn open_redis(&self, node: NodeId, login: &Login) -> Result<Link, Option<Decision>> {
-        let (transport, address) = (
-            self.env.secure_transport(self.host),
-            self.env.redis_endpoint(node),
-        );
+        let transport = self.env.secure_transport(self.host);
+        let address = self.env.redis_endpoint(node);
         let mut stream = BufReader::new(transport.connect(&address).await.map_err(|_| None)?);
         let auth = format!("AUTH {} {}", login.user, login.password);
         for command in [auth, format!("SELECT {DATABASE}")] {
-            match ask(&mut stream, &command).await {
+            match call_inline(&mut stream, &command).await {
                 Some(Decision::Allowed) => {}
                 other => return Err(other),
             }
@@ -224,22 +207,7 @@ impl Link {
     async fn call(&mut self, key: &str, is_write: bool) -> Option<Decision> {
         match self {
             Self::Binary(connection) => {
-                let (database, key) = (DATABASE, key.as_bytes());
-                let request = if is_write {
-                    Request::Put {
-                        database,
-                        key,
-                        value: b"v",
-                        options: WriteOptions::default(),
-                    }
-                } else {
-                    Request::Get {
-                        database,
-                        key,
-                        without_value: false,
-                        options: ReadOptions::default(),
-                    }
-                };
+                let request = put_or_get(DATABASE, key.as_bytes(), is_write.then_some(b"v"));
                 let reply = connection
                     .call(&request, Instant::now() + CALL_TIME_MAX)
                     .await;
@@ -251,7 +219,9 @@ impl Link {
                 } else {
                     format!("STRLEN {key}")
                 };
-                timeout(CALL_TIME_MAX, ask(stream, &command)).await.ok()?
+                timeout(CALL_TIME_MAX, call_inline(stream, &command))
+                    .await
+                    .ok()?
             }
             Self::Broken => None,
         }
@@ -259,7 +229,7 @@ impl Link {
 }
 
 /// Sends an inline command whose reply is one line.
-async fn ask(stream: &mut BufReader<BoxStream>, command: &str) -> Option<Decision> {
+async fn call_inline(stream: &mut BufReader<BoxStream>, command: &str) -> Option<Decision> {
     stream
         .write_all(format!("{command}\r\n").as_bytes())
         .await

@@ -8,7 +8,7 @@ use kelp_client::{
     Swapped, Transaction,
 };
 
-use super::{InvalidReply, after};
+use super::{InvalidReply, outcome_of_error};
 use crate::history::{Change, Condition, Operation, Outcome, Page, Record, Reply, Seen, Step};
 
 pub(super) async fn ask(
@@ -71,7 +71,7 @@ pub(super) async fn ask(
             if is_invalid && executed != Executed::Yes {
                 return Err(InvalidReply(text));
             }
-            Ok(after(operation.is_write(), executed, text))
+            Ok(outcome_of_error(operation.is_write(), executed, text))
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{InvalidReply, after};
+use super::{InvalidReply, outcome_of_error};
 use crate::history::{Change, Condition, Operation, Outcome, Reply, Seen};
 use crate::sim::workload::redis::{RedisClient, RespValue};
 
@@ -23,8 +23,11 @@ pub(super) async fn ask(
     let reply = match called {
         Ok(reply) => reply,
         Err(error) => {
-            let is_write = operation.is_write();
-            return Ok(after(is_write, error.executed(), error.to_string()));
+            return Ok(outcome_of_error(
+                operation.is_write(),
+                error.executed,
+                error.text,
+            ));
         }
     };
     let seen = seen(operation, &reply).map(Reply::new);

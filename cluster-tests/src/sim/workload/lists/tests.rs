@@ -1,6 +1,7 @@
 use bytes::Bytes;
 use kelp_seams::Monotonic;
 
+use self::Step::{Append, Read};
 use super::verify;
 use crate::history::{History, Operation, Outcome, ProcessId, Reply, Seen};
 
@@ -12,79 +13,54 @@ fn call(history: &History, operation: Operation, outcome: Outcome) {
     history.finish(call, now, outcome);
 }
 
-fn append(history: &History, element: &'static str, length: Option<i64>) {
-    let value = Bytes::from_static(element.as_bytes());
-    let outcome = match length {
-        Some(length) => Outcome::Ok(Reply::new(Seen::Number(length))),
-        None => Outcome::Info(String::new()),
-    };
-    call(history, Operation::Append { key: KEY, value }, outcome);
+/// An append with the length that it returned, if any, or a read with its result.
+#[derive(Debug)]
+enum Step {
+    Append(&'static str, Option<i64>),
+    Read(&'static str),
 }
 
-fn read(history: &History, value: &'static str) {
-    let value = Some(Bytes::from_static(value.as_bytes()));
-    let outcome = Outcome::Ok(Reply::new(Seen::Value(value)));
-    call(history, Operation::Read { key: KEY }, outcome);
-}
-
-fn checked(scenario: impl FnOnce(&History)) -> Result<(), String> {
+fn checked(steps: &[Step]) -> Result<(), String> {
     let history = History::new();
-    scenario(&history);
+    let succeeded = |seen| Outcome::Ok(Reply::new(seen));
+    for step in steps {
+        match *step {
+            Append(element, length) => {
+                let value = element.into();
+                let outcome = length.map(Seen::Number).map(succeeded);
+                let outcome = outcome.unwrap_or(Outcome::Info(String::new()));
+                call(&history, Operation::Append { key: KEY, value }, outcome);
+            }
+            Read(value) => {
+                let outcome = succeeded(Seen::Value(Some(value.into())));
+                call(&history, Operation::Read { key: KEY }, outcome);
+            }
+        }
+    }
     history.with_calls(|calls| verify(calls, "list/"))
 }
 
 #[test]
 fn a_list_in_which_each_append_has_its_place_is_good() {
-    let good = checked(|history| {
-        append(history, "a;", Some(2));
-        append(history, "b;", None);
-        read(history, "a;");
-        append(history, "c;", Some(6));
-        read(history, "a;b;c;");
-    });
-    assert_eq!(good, Ok(()));
+    let (known, unknown) = (Append("a;", Some(2)), Append("b;", None));
+    let later = Append("c;", Some(6));
+    let steps = [known, unknown, Read("a;"), later, Read("a;b;c;")];
+    assert_eq!(checked(&steps), Ok(()));
 }
 
 #[test]
-fn an_append_that_is_there_twice_is_found() {
-    let bad = checked(|history| {
-        append(history, "a;", Some(2));
-        read(history, "a;a;");
-    });
-    assert!(bad.is_err_and(|text| text.contains("twice")));
-}
-
-#[test]
-fn a_lost_append_is_found_whether_it_was_ever_seen_or_not() {
-    let never_seen = checked(|history| {
-        append(history, "a;", Some(2));
-        read(history, "");
-    });
-    assert!(never_seen.is_err());
-    let seen_and_lost = checked(|history| {
-        append(history, "a;", Some(2));
-        read(history, "a;");
-        read(history, "");
-    });
-    assert!(seen_and_lost.is_err());
-}
-
-#[test]
-fn reads_of_two_different_lists_are_found() {
-    let bad = checked(|history| {
-        append(history, "a;", None);
-        append(history, "b;", None);
-        read(history, "a;");
-        read(history, "b;a;");
-    });
-    assert!(bad.is_err());
-}
-
-#[test]
-fn a_read_of_what_was_appended_later_is_found() {
-    let bad = checked(|history| {
-        read(history, "a;");
-        append(history, "a;", Some(2));
-    });
-    assert!(bad.is_err());
+fn repeated_lost_reordered_and_early_elements_are_found() {
+    let known = || Append("a;", Some(2));
+    let unknown = |element| Append(element, None);
+    let two_lists = vec![unknown("a;"), unknown("b;"), Read("a;"), Read("b;a;")];
+    for (steps, finding) in [
+        (vec![known(), Read("a;a;")], "twice"),
+        (vec![known(), Read("")], "is lost"),
+        (vec![known(), Read("a;"), Read("")], "the time of"),
+        (two_lists, "not of one list"),
+        (vec![Read("a;"), known()], "the time of"),
+    ] {
+        let text = checked(&steps).unwrap_err();
+        assert!(text.contains(finding), "{steps:?}: {text}");
+    }
 }

@@ -16,14 +16,15 @@ fn write(key: &mut OwnKey, text: &'static str, is_acknowledged: bool) {
         Outcome::Info(String::new())
     };
     let value = value(text);
-    key.take(&Operation::Write { key: KEY, value }, &outcome)
+    key.check_next(&Operation::Write { key: KEY, value }, &outcome)
         .unwrap();
 }
 
 fn read(key: &mut OwnKey, text: Option<&'static str>) -> bool {
     let seen = Seen::Value(text.map(value));
     let outcome = Outcome::Ok(Reply::new(seen));
-    key.take(&Operation::Read { key: KEY }, &outcome).is_ok()
+    key.check_next(&Operation::Read { key: KEY }, &outcome)
+        .is_ok()
 }
 
 #[test]

@@ -1,7 +1,7 @@
 use bytes::{Bytes, BytesMut};
 use kelp_client::Executed;
 
-use super::{RedisError, RespValue};
+use super::{RespValue, executed_despite};
 
 fn parse(text: &[u8]) -> Option<RespValue> {
     RespValue::take(&mut BytesMut::from(text)).unwrap()
@@ -57,15 +57,12 @@ fn what_is_no_reply_is_refused() {
 
 #[test]
 fn only_indoubt_errors_have_an_unknown_outcome() {
-    let refused = |text: &str| RedisError::Refused {
-        endpoint: String::new(),
-        text: text.to_owned(),
-    };
-    assert_eq!(refused("INDOUBT deadline").executed(), Executed::Unknown);
-    assert_eq!(refused("TRYAGAIN not executed").executed(), Executed::No);
-    assert_eq!(refused("CLUSTERDOWN no leader").executed(), Executed::No);
-    assert_eq!(
-        refused("ERR value is not an integer").executed(),
-        Executed::No
-    );
+    for (error, executed) in [
+        ("INDOUBT deadline", Executed::Unknown),
+        ("TRYAGAIN not executed", Executed::No),
+        ("CLUSTERDOWN no leader", Executed::No),
+        ("ERR value is not an integer", Executed::No),
+    ] {
+        assert_eq!(executed_despite(error), executed, "{error}");
+    }
 }

@@ -72,7 +72,7 @@ impl Traffic for Queues {
                 push(shared, &mut session, &key).await;
             } else {
                 let moves = generation.is_multiple_of(2) || session.rng().chance(200);
-                take(shared, &mut session, &key, moves).await;
+                pop_or_move(shared, &mut session, &key, moves).await;
             }
         }
     }
@@ -129,7 +129,7 @@ async fn push(shared: &Shared<Queues>, session: &mut Session, key: &str) -> bool
     is_done
 }
 
-async fn take(shared: &Shared<Queues>, session: &mut Session, key: &str, moves: bool) {
+async fn pop_or_move(shared: &Shared<Queues>, session: &mut Session, key: &str, moves: bool) {
     let timeout = format!("0.{:03}", session.rng().within(1, BLOCK_MILLIS_MAX));
     let line = if moves {
         format!("BLMOVE {key} {key}/moved LEFT RIGHT {timeout}")
