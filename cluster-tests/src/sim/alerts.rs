@@ -134,8 +134,8 @@ struct Watched {
 impl Watched {
     /// Advances time while scraping.
     fn pass(&mut self, time: Duration) -> Result<(), Failure> {
-        let until = self.world.cluster().now() + time;
-        while self.world.cluster().now() < until {
+        let until = self.world.cluster.now() + time;
+        while self.world.cluster.now() < until {
             self.scraper.scrape(&mut self.world)?;
         }
         Ok(())
@@ -150,9 +150,9 @@ impl Watched {
         threshold: f64,
         hold: Duration,
     ) -> Result<(), Failure> {
-        let until = self.world.cluster().now() + 3 * hold;
+        let until = self.world.cluster.now() + 3 * hold;
         while self.scraper.sampled().time_above(metric, threshold) <= hold
-            && self.world.cluster().now() < until
+            && self.world.cluster.now() < until
         {
             self.scraper.scrape(&mut self.world)?;
         }

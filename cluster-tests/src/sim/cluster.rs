@@ -25,17 +25,6 @@ const RESTART_PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duratio
 /// Interval of the check for new members without a machine; a multiple of every tick length.
 const MEMBER_POLL_NANOS: u64 = 20_000_000;
 
-/// A process that exited without being killed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
-    /// The time of the exit.
-    pub at: Monotonic,
-    /// The node.
-    pub node: NodeId,
-    /// The exit status.
-    pub exit: Exit,
-}
-
 /// The machines of a simulation.
 pub struct Cluster {
     clock: WorldClock,
@@ -49,7 +38,7 @@ pub struct Cluster {
     joins_enabled: bool,
     /// Scheduled restarts.
     restarts: BTreeMap<NodeId, Monotonic>,
-    ended: Vec<Ended>,
+    ended: Vec<(NodeId, Exit)>,
     budget: DamageBudget,
     /// Nodes whose disks were damaged since the last `take_damaged`.
     newly_damaged: Vec<NodeId>,
@@ -212,21 +201,50 @@ impl Cluster {
         self.nodes.get_mut(&id).expect("only ids of nodes are used")
     }
 
-    /// The processes that ended by themselves so far.
-    pub fn ended(&self) -> &[Ended] {
+    /// The disk of a node.
+    pub fn disk(&self, id: NodeId) -> &SimDisk {
+        self.node(id).disk()
+    }
+
+    /// Makes the disk of a node as fast as it is between faults.
+    pub fn reset_disk_speed(&self, id: NodeId) {
+        self.disk(id).set_speed(self.setup.knobs.disk_speed);
+    }
+
+    /// The ids of all nodes except `but`.
+    pub fn others(&self, but: NodeId) -> Vec<NodeId> {
+        self.nodes.keys().copied().filter(|id| *id != but).collect()
+    }
+
+    /// The highest id that a node has or had.
+    pub fn newest_id(&self) -> Option<NodeId> {
+        self.nodes.keys().chain(&self.departed).max().copied()
+    }
+
+    /// Writes to the trace what happens now in `part`.
+    pub fn note(&self, part: &'static str, text: std::fmt::Arguments<'_>) {
+        self.trace.note(self.now(), part, text);
+    }
+
+    /// The exits of the processes that ended by themselves so far.
+    pub fn ended(&self) -> &[(NodeId, Exit)] {
         &self.ended
+    }
+
+    /// Those of one node.
+    pub fn exits(&self, id: NodeId) -> impl Iterator<Item = &Exit> {
+        let own = self.ended.iter().filter(move |(node, _)| *node == id);
+        own.map(|(_, exit)| exit)
     }
 
     /// Starts the process of a node, unless there is one.
     pub fn start(&mut self, id: NodeId) {
         self.restarts.remove(&id);
-        let now = self.clock.monotonic();
         let node = self.nodes.get_mut(&id).expect("only ids of nodes are used");
         if !node.is_up() {
             node.start(&self.clock, &self.network);
             let starts = node.starts();
-            self.trace
-                .note(now, "node", format_args!("n{id} starts, boot {starts}"));
+            self.note("node", format_args!("n{id} starts, boot {starts}"));
         }
     }
 
@@ -240,9 +258,7 @@ impl Cluster {
     /// Kills a node's process or cuts its power. The node stays down until it is started.
     pub fn kill(&mut self, id: NodeId, death: Death) {
         self.restarts.remove(&id);
-        let now = self.clock.monotonic();
-        self.trace
-            .note(now, "node", format_args!("n{id} dies: {death:?}"));
+        self.note("node", format_args!("n{id} dies: {death:?}"));
         let network = self.network.clone();
         let node = self.node_mut(id);
         if node.is_up() {
@@ -252,19 +268,28 @@ impl Cluster {
         }
     }
 
+    /// Ends a node's process as `death` does, and starts another in the same tick.
+    pub fn restart(&mut self, id: NodeId, death: Death) {
+        self.kill(id, death);
+        self.start(id);
+    }
+
+    /// Kills the processes of these nodes or cuts their power, in this order.
+    pub fn kill_all(&mut self, ids: &[NodeId], death: Death) {
+        for id in ids {
+            self.kill(*id, death);
+        }
+    }
+
     /// Freezes or resumes the process of a node.
     pub fn freeze(&mut self, id: NodeId, frozen: bool) {
-        let now = self.clock.monotonic();
-        self.trace
-            .note(now, "node", format_args!("n{id} frozen: {frozen}"));
+        self.note("node", format_args!("n{id} frozen: {frozen}"));
         self.node_mut(id).freeze(frozen);
     }
 
     /// Asks a node to end gracefully; the supervisor starts it again.
     pub fn stop(&mut self, id: NodeId, grace: Duration) {
-        let now = self.clock.monotonic();
-        self.trace
-            .note(now, "node", format_args!("n{id} is asked to stop"));
+        self.note("node", format_args!("n{id} is asked to stop"));
         self.node_mut(id).stop(grace);
     }
 
@@ -280,7 +305,7 @@ impl Cluster {
             node.advance(tick);
         }
         self.record_exits(now);
-        self.drop_removed();
+        self.nodes.retain(|id, _| !self.departed.contains(id));
         if self.joins_enabled && now.as_nanos().is_multiple_of(MEMBER_POLL_NANOS) {
             self.start_new_members();
         }
@@ -305,18 +330,8 @@ impl Cluster {
                 let pause = self.rng.duration(RESTART_PAUSE.0, RESTART_PAUSE.1);
                 self.restarts.insert(*id, now + pause);
             }
-            self.ended.push(Ended {
-                at: now,
-                node: *id,
-                exit,
-            });
+            self.ended.push((*id, exit));
         }
-    }
-
-    /// Takes away the machines of nodes that were removed.
-    fn drop_removed(&mut self) {
-        let departed = &self.departed;
-        self.nodes.retain(|id, _| !departed.contains(id));
     }
 
     /// Sets the damage limit. Call it before any damage is done.
@@ -342,7 +357,7 @@ impl Cluster {
     /// Puts an empty disk into a node that is off.
     pub fn wipe(&mut self, id: NodeId) {
         let rng = self.rng.fork(&format!("empty disk of {id}"));
-        let clock = Arc::new(self.clock.clone()) as Arc<dyn Clock>;
+        let clock = Arc::new(self.clock.clone());
         let disk = SimDisk::new(id, rng, self.trace.clone(), clock);
         disk.set_speed(self.setup.knobs.disk_speed);
         self.node_mut(id).replace_disk(disk);

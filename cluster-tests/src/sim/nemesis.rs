@@ -70,26 +70,6 @@ pub(crate) enum Remedy {
     Disks(Vec<NodeId>),
 }
 
-impl Remedy {
-    /// The nodes that it applies to, if any.
-    fn nodes(&mut self) -> Option<&mut Vec<NodeId>> {
-        match self {
-            Self::Start(nodes)
-            | Self::Thaw(nodes)
-            | Self::Clocks(nodes)
-            | Self::Unstall(nodes)
-            | Self::Speed(nodes)
-            | Self::FreeSpace(nodes)
-            | Self::Disks(nodes) => Some(nodes),
-            Self::Heal(_)
-            | Self::Calm(_)
-            | Self::ResetDelay(..)
-            | Self::FastClients(_)
-            | Self::Names => None,
-        }
-    }
-}
-
 /// Faults of one kind.
 pub struct Nemesis {
     kind: FaultKind,
@@ -180,11 +160,9 @@ impl Nemesis {
         self.count += u64::from(has_waited && !self.is_unmet(cluster));
         self.refused = None;
         for remedy in &remedies {
-            note(
-                cluster,
-                format_args!("{} ends: {remedy:?}", self.kind.name()),
-            );
-            apply(cluster, remedy.clone());
+            let name = self.kind.name();
+            cluster.note("nemesis", format_args!("{name} ends: {remedy:?}"));
+            apply(cluster, remedy);
         }
         self.next = cluster.now() + self.rng.duration(Duration::from_millis(50), self.pause_max);
         if self.kind == FaultKind::LongStall {
@@ -244,9 +222,9 @@ impl Nemesis {
         let target = self.target.take();
         let target = target.filter(|nodes| nodes.iter().all(|node| cluster.has(*node)));
         let remedies = match self.kind {
-            FaultKind::Kill => process::kill(cluster, rng, target)?,
-            FaultKind::PowerCut => process::cut_power(cluster, rng, target)?,
-            FaultKind::Blackout => process::black_out(cluster)?,
+            FaultKind::Kill => process::kill(cluster, rng, target, Death::Process)?,
+            FaultKind::PowerCut => process::kill(cluster, rng, target, Death::Power)?,
+            FaultKind::Blackout => process::kill(cluster, rng, Some(cluster.ids()), Death::Power)?,
             FaultKind::Freeze => process::freeze(cluster, rng)?,
             FaultKind::Restart => process::restart(cluster, rng)?,
             FaultKind::Isolation => network::isolate(cluster, rng, target)?,
@@ -272,7 +250,7 @@ impl Nemesis {
 
     fn hold(&mut self, cluster: &Cluster, remedies: Vec<Remedy>) {
         let name = self.kind.name();
-        note(cluster, format_args!("{name} begins: {remedies:?}"));
+        cluster.note("nemesis", format_args!("{name} begins: {remedies:?}"));
         self.refused = disk::refused(cluster, self.kind);
         self.count += u64::from(self.refused.is_none());
         let hold = hold_of(self.kind, &self.rng);
@@ -293,41 +271,37 @@ fn hold_of(kind: FaultKind, rng: &SimRng) -> Duration {
     Duration::from_millis(rng.within(low, high))
 }
 
-fn apply(cluster: &mut Cluster, mut remedy: Remedy) {
-    if let Some(nodes) = remedy.nodes() {
-        // Some may have been removed since.
-        nodes.retain(|node| cluster.has(*node));
-    }
-    match remedy {
-        Remedy::Start(nodes) => nodes.into_iter().for_each(|node| cluster.start(node)),
-        Remedy::Thaw(nodes) => {
-            for node in nodes {
-                cluster.freeze(node, false);
+fn apply(cluster: &mut Cluster, remedy: &Remedy) {
+    let mut each = |nodes: &[NodeId], heal: fn(&mut Cluster, NodeId)| {
+        for node in nodes {
+            // It may have been removed since.
+            if cluster.has(*node) {
+                heal(cluster, *node);
             }
         }
+    };
+    match remedy {
+        Remedy::Start(nodes) => each(nodes, Cluster::start),
+        Remedy::Thaw(nodes) => each(nodes, |cluster, node| cluster.freeze(node, false)),
+        Remedy::Clocks(nodes) => each(nodes, |cluster, node| cluster.node_mut(node).skew(0)),
+        Remedy::Unstall(nodes) => each(nodes, |cluster, id| cluster.disk(id).set_stalled(false)),
+        Remedy::Speed(nodes) => each(nodes, |cluster, node| cluster.reset_disk_speed(node)),
+        Remedy::FreeSpace(nodes) => each(nodes, |cluster, id| cluster.disk(id).set_capacity(None)),
+        Remedy::Disks(nodes) => each(nodes, |cluster, node| cluster.disk(node).heal()),
         Remedy::Heal(routes) => {
             for (from, to) in routes {
-                cluster.network().heal(from, to);
+                cluster.network().heal(*from, *to);
             }
         }
-        Remedy::Calm(profile) => cluster.network().set_profile(profile),
-        Remedy::ResetDelay(from, to) => cluster.network().set_profile_between(from, to, None),
+        Remedy::Calm(profile) => cluster.network().set_profile(*profile),
+        Remedy::ResetDelay(from, to) => cluster.network().set_profile_between(*from, *to, None),
         Remedy::FastClients(routes) => {
             for (from, to) in routes {
-                cluster.network().set_profile_between(from, to, None);
+                cluster.network().set_profile_between(*from, *to, None);
             }
         }
         Remedy::Names => cluster.network().heal_names(),
-        Remedy::Clocks(nodes) => clock::set_right(cluster, &nodes),
-        Remedy::Unstall(nodes) => disk::release(cluster, &nodes),
-        Remedy::Speed(nodes) => disk::speed_up(cluster, &nodes),
-        Remedy::FreeSpace(nodes) => disk::free_space(cluster, &nodes),
-        Remedy::Disks(nodes) => disk::repair(cluster, &nodes),
     }
-}
-
-fn note(cluster: &Cluster, text: std::fmt::Arguments<'_>) {
-    cluster.trace().note(cluster.now(), "nemesis", text);
 }
 
 /// Returns `nodes` if any of them is running.

@@ -104,8 +104,8 @@ impl Network {
     }
 
     /// Sets a fault for all further datagrams.
-    pub fn set_datagrams(&self, fault_state: DatagramFault) {
-        self.with(|state| state.datagrams = fault_state);
+    pub fn set_datagrams(&self, fault: DatagramFault) {
+        self.with(|state| state.datagrams = fault);
     }
 
     /// Cuts the route in one direction only. A connection needs both.

@@ -27,12 +27,12 @@ pub(super) use differences::write_unlogged;
 
 use std::time::Duration;
 
-use kelp_raft::{Inspection, NodeId, Role};
+use kelp_raft::{Inspection, LogIndex, NodeId, Role};
 
 use super::plan::{Phases, Plan};
 use super::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use super::world::World;
-use super::{Cut, Failure, Host, Outcome, Trace};
+use super::{Cut, Failure, Host};
 
 /// A scripted run.
 pub struct Scenario {
@@ -119,18 +119,9 @@ impl Scenario {
     }
 
     /// Runs the script.
-    pub fn run(&self, plan: Plan, trace: &Trace) -> Outcome {
-        let mut world = World::new(plan, trace.clone());
-        let failure = self.act(&mut world).err();
-        Outcome {
-            report: world.report(),
-            failure,
-        }
-    }
-
-    fn act(&self, world: &mut World) -> Result<(), Failure> {
+    pub(super) fn run(&self, world: &mut World) -> Result<(), Failure> {
         world.start();
-        world.pass(world.plan().phases.warm_up)?;
+        world.pass(world.plan.phases.warm_up)?;
         world.note(self.name);
         (self.script)(world)?;
         world.finish()
@@ -140,48 +131,41 @@ impl Scenario {
 /// Waits for a leader.
 pub(super) fn leader(world: &mut World) -> Result<NodeId, Failure> {
     let deadline = Duration::from_secs(10);
-    let mut leader = None;
-    world.pass_until(deadline, |world| {
-        leader = world.cluster().leader();
-        leader.is_some()
-    })?;
-    if let Some(leader) = leader {
-        return Ok(leader);
-    }
-    let core = world.cluster().ids();
-    Err(Failure::Stuck { core, deadline })
+    let leader = world.pass_until_some(deadline, |world| world.cluster.leader())?;
+    let core = world.cluster.ids();
+    leader.ok_or(Failure::Stuck { core, deadline })
 }
 
-/// All nodes except `but`.
-pub(super) fn others(world: &World, but: NodeId) -> Vec<NodeId> {
-    let ids = world.cluster().ids().into_iter();
-    ids.filter(|id| *id != but).collect()
+/// Waits for a leader, and returns the first node that does not lead.
+pub(super) fn follower(world: &mut World) -> Result<NodeId, Failure> {
+    let leader = leader(world)?;
+    Ok(world.cluster.others(leader)[0])
 }
 
 /// Cuts both directions between two nodes.
-fn part(world: &World, one: NodeId, other: NodeId, cut: Cut) {
-    let network = world.cluster().network();
+pub(super) fn part(world: &World, one: NodeId, other: NodeId, cut: Cut) {
+    let network = world.cluster.network();
     network.cut(Host::Node(one), Host::Node(other), cut);
     network.cut(Host::Node(other), Host::Node(one), cut);
 }
 
 /// Heals both directions between two nodes.
 fn join(world: &World, one: NodeId, other: NodeId) {
-    let network = world.cluster().network();
+    let network = world.cluster.network();
     network.heal(Host::Node(one), Host::Node(other));
     network.heal(Host::Node(other), Host::Node(one));
 }
 
 /// Cuts a node off from all other nodes; clients reach it.
-fn isolate(world: &World, node: NodeId, cut: Cut) {
-    for other in others(world, node) {
+pub(super) fn isolate(world: &World, node: NodeId, cut: Cut) {
+    for other in world.cluster.others(node) {
         part(world, node, other, cut);
     }
 }
 
 /// Heals the routes between a node and all other nodes.
 fn reconnect(world: &World, node: NodeId) {
-    for other in others(world, node) {
+    for other in world.cluster.others(node) {
         join(world, node, other);
     }
 }
@@ -193,24 +177,22 @@ fn reach(
     situation: &str,
     reached: impl FnMut(&World) -> bool,
 ) -> Result<(), Failure> {
-    if world.pass_until(deadline, reached)? {
-        return Ok(());
-    }
-    let situation = situation.to_owned();
-    Err(Failure::NotStaged {
-        situation,
-        deadline,
-    })
+    let is_reached = world.pass_until(deadline, reached)?;
+    let failure = || not_staged(situation, deadline);
+    is_reached.then_some(()).ok_or_else(failure)
 }
 
 /// Fails with `NotStaged` unless a precondition of the scenario holds now.
-fn staged(reached: bool, situation: &str) -> Result<(), Failure> {
-    let situation = situation.to_owned();
-    let deadline = Duration::ZERO;
-    reached.then_some(()).ok_or(Failure::NotStaged {
-        situation,
+fn staged(is_reached: bool, situation: &str) -> Result<(), Failure> {
+    let failure = || not_staged(situation, Duration::ZERO);
+    is_reached.then_some(()).ok_or_else(failure)
+}
+
+fn not_staged(situation: &str, deadline: Duration) -> Failure {
+    Failure::NotStaged {
+        situation: situation.to_owned(),
         deadline,
-    })
+    }
 }
 
 /// Fails the run unless `holds`; `otherwise` says what is wrong then.
@@ -228,8 +210,8 @@ fn demand_steady_progress(
     time: Duration,
     outage_max: Duration,
 ) -> Result<(), Failure> {
-    let until = world.cluster().now() + time;
-    while world.cluster().now() < until {
+    let until = world.cluster.now() + time;
+    while world.cluster.now() < until {
         world.demand_progress(core, outage_max)?;
     }
     Ok(())
@@ -242,19 +224,22 @@ fn demand_serving(
     deadline: Duration,
     after: &str,
 ) -> Result<(), Failure> {
-    let serves = |world: &World| world.cluster().node(node).inside().is_some();
+    let serves = |world: &World| world.cluster.node(node).inside().is_some();
     demand(world.pass_until(deadline, serves)?, || {
         format!("node {node} does not serve {deadline:?} after {after}")
     })
 }
 
+/// Whether a node has applied all entries before `end`.
+fn has_applied(world: &World, node: NodeId, end: LogIndex) -> bool {
+    let applied = seen(world, node).and_then(|seen| seen.applied);
+    applied.is_some_and(|applied| applied.next() >= end)
+}
+
 /// Fails the run unless a node applies all entries committed so far within `deadline`.
 fn catch_up(world: &mut World, node: NodeId, deadline: Duration) -> Result<(), Failure> {
     let end = world.committed().end();
-    let done = world.pass_until(deadline, |world| {
-        let applied = seen(world, node).and_then(|seen| seen.applied);
-        applied.is_some_and(|applied| applied.next() >= end)
-    })?;
+    let done = world.pass_until(deadline, |world| has_applied(world, node, end))?;
     demand(done, || {
         let seen = seen(world, node);
         format!("node {node} has not applied all before {end} within {deadline:?}: {seen:?}")
@@ -278,14 +263,13 @@ fn reach_enough_load(world: &mut World, deadline: Duration) -> Result<(), Failur
 
 /// Inspects the replica of a node, if it has one.
 fn seen(world: &World, node: NodeId) -> Option<Inspection> {
-    let replica = world.cluster().node(node).replica()?;
+    let replica = world.cluster.node(node).replica()?;
     Some(replica.inspect()).filter(|seen| seen.reported)
 }
 
 /// Whether the node has exited because its data is corrupt or has diverged.
 fn is_out(world: &World, node: NodeId) -> bool {
-    let mut ended = world.cluster().ended().iter();
-    ended.any(|ended| ended.node == node && ended.exit.damaged)
+    world.cluster.exits(node).any(|exit| exit.damaged)
 }
 
 /// Whether a node considers itself the leader.
@@ -295,12 +279,8 @@ fn leads(world: &World, node: NodeId) -> bool {
 
 /// Runs until a node other than `old` claims leadership, and returns it.
 fn successor(world: &mut World, old: NodeId, deadline: Duration) -> Result<NodeId, Failure> {
-    let mut next = None;
-    let candidates = others(world, old);
-    reach(world, deadline, "another leader", |world| {
-        let mut leaders = candidates.iter().filter(|node| leads(world, **node));
-        next = leaders.next().copied();
-        next.is_some()
-    })?;
-    next.ok_or_else(|| Failure::Demand("a leader is reached and not there".to_owned()))
+    let candidates = world.cluster.others(old);
+    let find = |world: &World| candidates.iter().copied().find(|node| leads(world, *node));
+    let next = world.pass_until_some(deadline, find)?;
+    next.ok_or_else(|| not_staged("another leader", deadline))
 }

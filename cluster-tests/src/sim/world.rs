@@ -15,7 +15,7 @@ mod numbers;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Raft};
+use kelp_raft::NodeId;
 use kelp_seams::Clock;
 use tokio::sync::watch;
 
@@ -59,8 +59,8 @@ const COPY_PERIODS_MAX: usize = 4;
 
 /// A running simulation.
 pub struct World {
-    plan: Plan,
-    cluster: Cluster,
+    pub(super) plan: Plan,
+    pub(super) cluster: Cluster,
     invariants: Invariants,
     finder: Finder,
     /// The number of process exits already inspected.
@@ -79,10 +79,14 @@ pub struct World {
     rng: SimRng,
 }
 
-/// Runs `plan` to its end or to the first failure.
-pub fn run(plan: Plan, trace: &Trace) -> Outcome {
+/// Runs `script` in a world of `plan`, to its end or to the first failure.
+pub fn run(
+    plan: Plan,
+    trace: &Trace,
+    script: impl FnOnce(&mut World) -> Result<(), Failure>,
+) -> Outcome {
     let mut world = World::new(plan, trace.clone());
-    let failure = world.run().err();
+    let failure = script(&mut world).err();
     Outcome {
         report: world.report(),
         failure,
@@ -134,21 +138,6 @@ impl World {
         }
     }
 
-    /// The cluster.
-    pub fn cluster(&self) -> &Cluster {
-        &self.cluster
-    }
-
-    /// Mutable access to the cluster.
-    pub fn cluster_mut(&mut self) -> &mut Cluster {
-        &mut self.cluster
-    }
-
-    /// The plan of the run.
-    pub fn plan(&self) -> &Plan {
-        &self.plan
-    }
-
     /// All entries that some node has shown as committed.
     pub fn committed(&self) -> &CommittedLog {
         self.invariants.committed()
@@ -197,7 +186,8 @@ impl World {
         }
     }
 
-    fn run(&mut self) -> Result<(), Failure> {
+    /// Runs all phases, with the random faults of the plan.
+    pub(super) fn run(&mut self) -> Result<(), Failure> {
         let phases = self.plan.phases;
         self.start();
         self.deadlines = Some(Deadlines::new());
@@ -294,19 +284,18 @@ impl World {
         let nodes = self.cluster.nodes().filter(|node| !node.is_frozen());
         let shown: Vec<_> = nodes.filter_map(SimNode::shown_clock).collect();
         self.invariants.check_clocks(self.cluster.now(), &shown)?;
-        self.find_facts(&replicas);
+        self.find_facts();
         Ok(())
     }
 
-    fn find_facts(&mut self, replicas: &[(NodeId, u64, Option<u64>, Option<Raft>)]) {
-        let samples = replicas.iter().filter_map(|(node, incarnation, _, raft)| {
-            let disk = self.cluster.node(*node).disk();
+    fn find_facts(&mut self) {
+        let samples = self.cluster.nodes().filter_map(|node| {
             Some(Sample {
-                node: *node,
-                incarnation: *incarnation,
-                replica: *self.invariants.last_seen(*node)?,
-                work: raft.as_ref()?.inspect_work(),
-                torn_writes: disk.counters().torn_writes,
+                node: node.id(),
+                incarnation: node.starts(),
+                replica: *self.invariants.last_seen(node.id())?,
+                work: node.replica()?.inspect_work(),
+                torn_writes: node.disk().counters().torn_writes,
             })
         });
         let samples: Vec<_> = samples.collect();
@@ -314,12 +303,12 @@ impl World {
         self.finder
             .observe(self.cluster.now(), network.is_cut(), &samples);
         self.finder.follow(self.invariants.committed());
-        for ended in &self.cluster.ended()[self.ends_seen..] {
+        for (_, exit) in &self.cluster.ended()[self.ends_seen..] {
             self.ends_seen += 1;
-            if ended.exit.damaged {
+            if exit.damaged {
                 self.finder.facts.record(Fact::DamageFound);
             }
-            if ended.exit.scrubbed {
+            if exit.scrubbed {
                 self.finder.facts.record(Fact::DamageFoundByScrub);
             }
         }
@@ -393,14 +382,27 @@ impl World {
         deadline: Duration,
         mut done: impl FnMut(&Self) -> bool,
     ) -> Result<bool, Failure> {
+        let found = self.pass_until_some(deadline, |world| done(world).then_some(()))?;
+        Ok(found.is_some())
+    }
+
+    /// Runs until `find` returns something; `None` if `deadline` passes first.
+    ///
+    /// # Errors
+    /// A panic or a violated invariant.
+    pub fn pass_until_some<T>(
+        &mut self,
+        deadline: Duration,
+        mut find: impl FnMut(&Self) -> Option<T>,
+    ) -> Result<Option<T>, Failure> {
         let until = self.cluster.now() + deadline;
         while self.cluster.now() < until {
             self.tick()?;
-            if done(self) {
-                return Ok(true);
+            if let Some(found) = find(self) {
+                return Ok(Some(found));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Like `pass_until`, for a condition that needs nodes to catch up. If the load is too much for
@@ -488,9 +490,6 @@ impl World {
 
     /// Notes what the run is about to do.
     pub fn note(&self, text: &str) {
-        let now = self.cluster.now();
-        self.cluster
-            .trace()
-            .note(now, "world", format_args!("{text}"));
+        self.cluster.note("world", format_args!("{text}"));
     }
 }

@@ -13,7 +13,7 @@ pub(super) const CAUSES: &[Cause] = &[
         let follower = watched.follower()?;
         // Repeated, because a fault may hit an unfinished table, which is then just rewritten.
         for _ in 0..12 {
-            let disk = watched.world.cluster().node(follower).disk();
+            let disk = watched.world.cluster.disk(follower);
             disk.inject(DiskFault::once(DiskFaultKind::Read, "*.sst"));
             watched.pass(Duration::from_secs(5))?;
         }
@@ -42,12 +42,7 @@ pub(super) const CAUSES: &[Cause] = &[
     }),
     Cause::new("KelpStuckSync", |watched| {
         let follower = watched.follower()?;
-        watched
-            .world
-            .cluster()
-            .node(follower)
-            .disk()
-            .set_stalled(true);
+        watched.world.cluster.disk(follower).set_stalled(true);
         watched.pass(Duration::from_secs(18))
     }),
     Cause::new("KelpFlushFails", no_tables).prepared(small),
@@ -64,10 +59,10 @@ pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpStalls", |watched| {
         let follower = watched.follower()?;
         for _ in 0..6 {
-            let disk = watched.world.cluster().node(follower).disk();
+            let disk = watched.world.cluster.disk(follower);
             disk.inject(DiskFault::sticky(DiskFaultKind::Write, "*.sst"));
             watched.pass(Duration::from_secs(30))?;
-            watched.world.cluster().node(follower).disk().heal();
+            watched.world.cluster.disk(follower).heal();
             watched.pass(Duration::from_secs(10))?;
         }
         Ok(())
@@ -76,16 +71,11 @@ pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpCompactionDebt", |watched| {
         let follower = watched.follower()?;
         // Flushes are short, compactions are long.
-        watched
-            .world
-            .cluster()
-            .node(follower)
-            .disk()
-            .set_speed(DiskSpeed {
-                read: (Duration::from_millis(400), Duration::from_millis(800)),
-                read_misses_permille: 1_000,
-                ..DiskSpeed::FAST
-            });
+        watched.world.cluster.disk(follower).set_speed(DiskSpeed {
+            read: (Duration::from_millis(400), Duration::from_millis(800)),
+            read_misses_permille: 1_000,
+            ..DiskSpeed::FAST
+        });
         // While the tables are few, a compaction that ends takes the debt below the threshold.
         watched.pass_until_held_above(
             "kelp_storage_compaction_debt_bytes",
@@ -114,7 +104,7 @@ fn small(plan: &mut Plan) {
 /// Makes all table writes fail on a follower.
 fn no_tables(watched: &mut Watched) -> Result<(), Failure> {
     let follower = watched.follower()?;
-    let disk = watched.world.cluster().node(follower).disk();
+    let disk = watched.world.cluster.disk(follower);
     disk.inject(DiskFault::sticky(DiskFaultKind::Write, "*.sst"));
     watched.pass(Duration::from_mins(4))
 }
@@ -122,8 +112,8 @@ fn no_tables(watched: &mut Watched) -> Result<(), Failure> {
 impl Watched {
     /// Leaves `free` bytes on the disk of the first node.
     fn leave_free(&self, free: u64) {
-        let first = self.world.cluster().ids()[0];
-        let disk = self.world.cluster().node(first).disk();
+        let first = self.world.cluster.ids()[0];
+        let disk = self.world.cluster.disk(first);
         disk.set_capacity(Some(disk.used_bytes() + free));
     }
 }

@@ -7,7 +7,7 @@ use kelp_raft::{LogRetention, NodeId};
 use super::{Cause, Watched};
 use crate::sim::net::{Cut, DatagramFault, Death, NetProfile};
 use crate::sim::plan::Plan;
-use crate::sim::scenario::write_unlogged;
+use crate::sim::scenario::{self, isolate, part, write_unlogged};
 use crate::sim::{DiskFault, DiskFaultKind, Failure, Host};
 
 pub(super) const CAUSES: &[Cause] = &[
@@ -35,20 +35,19 @@ pub(super) const CAUSES: &[Cause] = &[
     }),
     Cause::new("KelpReplicationLag", |watched| {
         let follower = watched.follower()?;
-        watched.cut_off(follower, Cut::Silent);
+        isolate(&watched.world, follower, Cut::Silent);
         watched.pass(Duration::from_mins(5))
     })
     .shrunk("10000", "300"),
     Cause::new("KelpLinkCut", |watched| {
         let (leader, follower) = (watched.leader()?, watched.follower()?);
-        watched.cut(leader, follower, Cut::Reset);
-        watched.cut(follower, leader, Cut::Reset);
+        part(&watched.world, leader, follower, Cut::Reset);
         watched.pass(Duration::from_secs(100))
     })
     .prepared(connected),
     Cause::new("KelpPeersRefused", |watched| {
         let follower = watched.follower()?;
-        let cluster = watched.world.cluster_mut();
+        let cluster = &mut watched.world.cluster;
         cluster.kill(follower, Death::Power);
         cluster.wipe(follower);
         cluster.start(follower);
@@ -57,8 +56,8 @@ pub(super) const CAUSES: &[Cause] = &[
     .prepared(connected),
     Cause::new("KelpQuarantined", |watched| {
         let follower = watched.follower()?;
-        watched.world.cluster_mut().lose(follower);
-        let disk = watched.world.cluster().node(follower).disk();
+        watched.world.cluster.lose(follower);
+        let disk = watched.world.cluster.disk(follower);
         disk.inject(DiskFault::sticky(DiskFaultKind::Read, "*"));
         watched.pass(Duration::from_mins(1))
     })
@@ -66,13 +65,13 @@ pub(super) const CAUSES: &[Cause] = &[
     // One of three nodes is down, so the other two cannot decide which replica is correct.
     Cause::new("KelpReplicasDiffer", |watched| {
         let (follower, leader) = (watched.follower()?, watched.leader()?);
-        let mut all = watched.world.cluster().ids().into_iter();
+        let mut all = watched.world.cluster.ids().into_iter();
         let third = all.find(|node| *node != follower && *node != leader);
         if let Some(third) = third {
-            watched.world.cluster_mut().kill(third, Death::Process);
+            watched.world.cluster.kill(third, Death::Process);
         }
-        watched.world.cluster_mut().lose(follower);
-        let node = watched.world.cluster().node(follower);
+        watched.world.cluster.lose(follower);
+        let node = watched.world.cluster.node(follower);
         node.observe(|inside| {
             inside
                 .database
@@ -88,8 +87,8 @@ pub(super) const CAUSES: &[Cause] = &[
     })
     .prepared(connected),
     Cause::new("KelpHeartbeatsLost", |watched| {
-        let network = watched.world.cluster().network();
-        let hosts = watched.world.cluster().ids().into_iter().map(Host::Node);
+        let network = watched.world.cluster.network();
+        let hosts = watched.world.cluster.ids().into_iter().map(Host::Node);
         let hosts: Vec<Host> = hosts.collect();
         let bad = NetProfile {
             loss_permille: 400,
@@ -110,16 +109,16 @@ pub(super) const CAUSES: &[Cause] = &[
     .prepared(connected),
     Cause::new("KelpClockOffset", |watched| {
         let follower = watched.follower()?;
-        watched.world.cluster_mut().node_mut(follower).skew(500);
+        watched.world.cluster.node_mut(follower).skew(500);
         watched.pass(Duration::from_mins(4))
     })
     .prepared(connected),
     Cause::new("KelpSnapshotsRepeat", |watched| {
         for _ in 0..8 {
             let follower = watched.follower()?;
-            watched.world.cluster_mut().kill(follower, Death::Process);
+            watched.world.cluster.kill(follower, Death::Process);
             watched.pass(Duration::from_secs(15))?;
-            watched.world.cluster_mut().start(follower);
+            watched.world.cluster.start(follower);
             watched.pass(Duration::from_secs(15))?;
         }
         Ok(())
@@ -150,50 +149,35 @@ fn scrubbed(plan: &mut Plan) {
 
 impl Watched {
     pub(super) fn leader(&mut self) -> Result<NodeId, Failure> {
-        crate::sim::scenario::leader(&mut self.world)
+        scenario::leader(&mut self.world)
     }
 
     /// The first node that does not lead.
     pub(super) fn follower(&mut self) -> Result<NodeId, Failure> {
-        let leader = self.leader()?;
-        Ok(crate::sim::scenario::others(&self.world, leader)[0])
+        scenario::follower(&mut self.world)
     }
 
     /// Kills one follower if `count` is 1, else `count - 1` followers and then the leader.
     fn kill(&mut self, count: usize) -> Result<(), Failure> {
         let leader = self.leader()?;
-        let mut nodes = crate::sim::scenario::others(&self.world, leader);
+        let mut nodes = self.world.cluster.others(leader);
         nodes.truncate(count.max(2) - 1);
         if count > 1 {
             nodes.push(leader);
         }
-        for node in nodes {
-            self.world.cluster_mut().kill(node, Death::Process);
-        }
+        self.world.cluster.kill_all(&nodes, Death::Process);
         Ok(())
     }
 
     fn restart_leader(&mut self, pause: Duration) -> Result<(), Failure> {
         let leader = self.leader()?;
-        self.world.cluster_mut().kill(leader, Death::Process);
+        self.world.cluster.kill(leader, Death::Process);
         self.pass(pause)?;
-        self.world.cluster_mut().start(leader);
+        self.world.cluster.start(leader);
         self.pass(pause)
     }
 
-    fn cut(&self, from: NodeId, to: NodeId, cut: Cut) {
-        let network = self.world.cluster().network();
-        network.cut(Host::Node(from), Host::Node(to), cut);
-    }
-
-    fn cut_off(&self, node: NodeId, cut: Cut) {
-        for other in crate::sim::scenario::others(&self.world, node) {
-            self.cut(node, other, cut);
-            self.cut(other, node, cut);
-        }
-    }
-
-    fn datagrams(&self, fault_state: DatagramFault) {
-        self.world.cluster().network().set_datagrams(fault_state);
+    fn datagrams(&self, fault: DatagramFault) {
+        self.world.cluster.network().set_datagrams(fault);
     }
 }

@@ -21,9 +21,8 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpErrors", |watched| {
         let leader = watched.leader()?;
-        for node in crate::sim::scenario::others(&watched.world, leader) {
-            watched.world.cluster_mut().kill(node, Death::Process);
-        }
+        let others = watched.world.cluster.others(leader);
+        watched.world.cluster.kill_all(&others, Death::Process);
         watched.pass(Duration::from_mins(5))
     }),
     Cause::new("KelpSlowRequests", slow_syncs).prepared(long_timeouts),
@@ -46,7 +45,7 @@ fn slow_syncs(watched: &mut Watched) -> Result<(), Failure> {
         sync: (Duration::from_millis(700), Duration::from_millis(800)),
         ..DiskSpeed::FAST
     };
-    for node in watched.world.cluster().nodes() {
+    for node in watched.world.cluster.nodes() {
         node.disk().set_speed(slow);
     }
     watched.pass(LONG)
@@ -64,10 +63,10 @@ fn long_timeouts(plan: &mut Plan) {
 impl Watched {
     /// Opens idle connections beyond the limit of unauthenticated connections.
     fn open_idle(&self, node: NodeId) {
-        let transport = self.world.cluster().network().transport(Host::Client(251));
+        let transport = self.world.cluster.network().transport(Host::Client(251));
         for number in 0..IDLE_CONNECTIONS {
             let transport: Arc<dyn Transport> = Arc::clone(&transport);
-            self.world.cluster().clients().spawn(async move {
+            self.world.cluster.clients().spawn(async move {
                 tokio::time::sleep(IDLE_INTERVAL * number).await;
                 let address = address(node, CLIENT_PORT).to_string();
                 if let Ok(stream) = transport.connect(&address).await {

@@ -103,20 +103,20 @@ pub(super) struct Scraper {
 impl Scraper {
     pub(super) fn new(world: &World) -> Self {
         Self {
-            transport: world.cluster().network().transport(HOST),
-            nodes: world.cluster().ids(),
+            transport: world.cluster.network().transport(HOST),
+            nodes: world.cluster.ids(),
             sampled: Sampled::new(INTERVAL),
         }
     }
 
     /// Takes one sample and waits until the next one is due.
     pub(super) fn scrape(&mut self, world: &mut World) -> Result<(), Failure> {
-        let due = world.cluster().now() + INTERVAL;
+        let due = world.cluster.now() + INTERVAL;
         self.sampled.begin();
         let (sender, receiver) = mpsc::channel();
         for node in &self.nodes {
             let (node, sender, transport) = (*node, sender.clone(), Arc::clone(&self.transport));
-            world.cluster().clients().spawn(async move {
+            world.cluster.clients().spawn(async move {
                 let asked = ask(&*transport, address(node, HTTP_PORT));
                 let answer = tokio::time::timeout(ANSWER_TIME_MAX, asked).await;
                 drop(sender.send((node, answer.ok().flatten())));
@@ -131,7 +131,7 @@ impl Scraper {
         for (node, answer) in answers {
             self.sampled.add(&format!("n{node}"), answer.as_deref());
         }
-        let left = due.saturating_duration_since(world.cluster().now());
+        let left = due.saturating_duration_since(world.cluster.now());
         world.pass(left)
     }
 

@@ -1,7 +1,5 @@
 //! Faults of wall clocks.
 
-use kelp_raft::NodeId;
-
 use super::{Remedy, hit, some};
 use crate::sim::SimRng;
 use crate::sim::cluster::Cluster;
@@ -27,10 +25,4 @@ pub(super) fn jump(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
         cluster.node_mut(*node).skew(millis);
     }
     Some(vec![Remedy::Clocks(nodes)])
-}
-
-pub(super) fn set_right(cluster: &mut Cluster, nodes: &[NodeId]) {
-    for node in nodes {
-        cluster.node_mut(*node).skew(0);
-    }
 }

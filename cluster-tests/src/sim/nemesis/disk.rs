@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kelp_raft::NodeId;
-
 use super::{Remedy, hit, one, some};
 use crate::sim::SimRng;
 use crate::sim::cluster::Cluster;
@@ -23,15 +21,9 @@ const START_ON_IT_PERMILLE: u64 = 400;
 pub(super) fn stall(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = hit(cluster, some(cluster, rng))?;
     for node in &nodes {
-        cluster.node(*node).disk().set_stalled(true);
+        cluster.disk(*node).set_stalled(true);
     }
     Some(vec![Remedy::Unstall(nodes)])
-}
-
-pub(super) fn release(cluster: &Cluster, nodes: &[NodeId]) {
-    for node in nodes {
-        cluster.node(*node).disk().set_stalled(false);
-    }
 }
 
 pub(super) fn slow_down(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
@@ -43,37 +35,25 @@ pub(super) fn slow_down(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> 
         ..DiskSpeed::SLOW
     };
     for node in &nodes {
-        cluster.node(*node).disk().set_speed(speed);
+        cluster.disk(*node).set_speed(speed);
     }
     Some(vec![Remedy::Speed(nodes)])
-}
-
-pub(super) fn speed_up(cluster: &Cluster, nodes: &[NodeId]) {
-    for node in nodes {
-        let usual = cluster.setup().knobs.disk_speed;
-        cluster.node(*node).disk().set_speed(usual);
-    }
 }
 
 pub(super) fn fill(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = hit(cluster, some(cluster, rng))?;
     for node in &nodes {
-        let disk = cluster.node(*node).disk();
+        let disk = cluster.disk(*node);
         let free_bytes = rng.below(*rng.pick(&FREE_BYTES_MAX));
         disk.set_capacity(Some(disk.used_bytes() + free_bytes));
     }
     Some(vec![Remedy::FreeSpace(nodes)])
 }
 
-pub(super) fn free_space(cluster: &Cluster, nodes: &[NodeId]) {
-    for node in nodes {
-        cluster.node(*node).disk().set_capacity(None);
-    }
-}
-
 /// Fails one future operation, or all operations of one kind until healed.
 pub(super) fn fail(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
-    let nodes = hit(cluster, vec![one(cluster, rng)])?;
+    let node = one(cluster, rng);
+    let nodes = hit(cluster, vec![node])?;
     let kind = *rng.pick(&[
         DiskFaultKind::Sync,
         DiskFaultKind::LostSync,
@@ -94,14 +74,9 @@ pub(super) fn fail(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     } else {
         2
     });
-    for node in &nodes {
-        let fault = fault.clone();
-        let disk = cluster.node(*node).disk();
-        disk.inject(DiskFault { skip, ..fault });
-        if kind == DiskFaultKind::Read && rng.chance(START_ON_IT_PERMILLE) {
-            cluster.kill(*node, Death::Process);
-            cluster.start(*node);
-        }
+    cluster.disk(node).inject(DiskFault { skip, ..fault });
+    if kind == DiskFaultKind::Read && rng.chance(START_ON_IT_PERMILLE) {
+        cluster.restart(node, Death::Process);
     }
     Some(vec![Remedy::Disks(nodes)])
 }
@@ -115,12 +90,6 @@ pub(super) fn refused(cluster: &Cluster, kind: FaultKind) -> Option<u64> {
         FaultKind::FullDisk if cluster.setup().knobs.disk_free_min > 0 => None,
         FaultKind::FullDisk => Some(counters.map(|disk| disk.no_space_errors).sum()),
         _ => None,
-    }
-}
-
-pub(super) fn repair(cluster: &Cluster, nodes: &[NodeId]) {
-    for node in nodes {
-        cluster.node(*node).disk().heal();
     }
 }
 

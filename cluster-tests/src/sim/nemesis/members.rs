@@ -21,11 +21,7 @@ pub(super) fn change(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>>
     let leader = cluster.leader()?;
     let status = cluster.statuses().remove(&leader)?;
     let first: Vec<NodeId> = cluster.setup().nodes().collect();
-    let newest = cluster
-        .ids()
-        .into_iter()
-        .chain(cluster.departed().iter().copied())
-        .max()?;
+    let newest = cluster.newest_id()?;
     let may_grow = status.members.len() < first.len() + MORE_MAX && newest.get() < NODE_COUNT;
     let change = if may_grow && rng.chance(500) {
         MemberChange::Add {

@@ -35,8 +35,7 @@ fn move_nodes(cluster: &mut Cluster, rng: &SimRng) {
     };
     for node in restarted {
         if cluster.node(node).is_up() {
-            cluster.kill(node, Death::Process);
-            cluster.start(node);
+            cluster.restart(node, Death::Process);
         }
     }
 }

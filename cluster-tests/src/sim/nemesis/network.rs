@@ -17,10 +17,9 @@ pub(super) fn isolate(
     target: Option<Vec<NodeId>>,
 ) -> Option<Vec<Remedy>> {
     let node = target.map_or_else(|| one(cluster, rng), |nodes| nodes[0]);
-    let others = cluster.ids().into_iter().filter(|other| *other != node);
     let directions = rng.below(4);
     let mut routes = Vec::new();
-    for other in others {
+    for other in cluster.others(node) {
         // Both directions in half of the cases, else only inbound or only outbound.
         if directions != 0 {
             routes.push((node, other));
@@ -60,8 +59,7 @@ pub(super) fn cut_some(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy
 
 pub(super) fn flap(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let node = one(cluster, rng);
-    let others = cluster.ids().into_iter().filter(|other| *other != node);
-    let others: Vec<NodeId> = others.collect();
+    let others = cluster.others(node);
     if others.is_empty() {
         return None;
     }
@@ -122,8 +120,7 @@ pub(super) fn delay_replies(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remed
     if unacknowledged < UNACKNOWLEDGED_MIN && !rng.chance(ANYWAY_PERMILLE) {
         return None;
     }
-    let mut others = cluster.ids();
-    others.retain(|node| *node != leader);
+    let others = cluster.others(leader);
     if others.len() < 2 {
         return None;
     }

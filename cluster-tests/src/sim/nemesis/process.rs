@@ -12,33 +12,15 @@ use crate::sim::net::Death;
 /// Time that a process is given to end gracefully.
 const GRACE: Duration = Duration::from_secs(2);
 
+/// Ends the processes of `target`, or of some nodes.
 pub(super) fn kill(
     cluster: &mut Cluster,
     rng: &SimRng,
     target: Option<Vec<NodeId>>,
+    death: Death,
 ) -> Option<Vec<Remedy>> {
-    let nodes = target.unwrap_or_else(|| some(cluster, rng));
-    end(cluster, nodes, Death::Process)
-}
-
-pub(super) fn cut_power(
-    cluster: &mut Cluster,
-    rng: &SimRng,
-    target: Option<Vec<NodeId>>,
-) -> Option<Vec<Remedy>> {
-    let nodes = target.unwrap_or_else(|| some(cluster, rng));
-    end(cluster, nodes, Death::Power)
-}
-
-pub(super) fn black_out(cluster: &mut Cluster) -> Option<Vec<Remedy>> {
-    end(cluster, cluster.ids(), Death::Power)
-}
-
-fn end(cluster: &mut Cluster, nodes: Vec<NodeId>, death: Death) -> Option<Vec<Remedy>> {
-    let nodes = hit(cluster, nodes)?;
-    for node in &nodes {
-        cluster.kill(*node, death);
-    }
+    let nodes = hit(cluster, target.unwrap_or_else(|| some(cluster, rng)))?;
+    cluster.kill_all(&nodes, death);
     Some(vec![Remedy::Start(nodes)])
 }
 
@@ -55,8 +37,7 @@ pub(super) fn freeze(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>>
 /// Stalls processes or disks. With all followers stalled, the leader takes writes that commit late.
 pub(super) fn stall(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let leader = cluster.leader()?;
-    let mut nodes = cluster.ids();
-    nodes.retain(|node| *node != leader);
+    let mut nodes = cluster.others(leader);
     match rng.below(5) {
         _ if nodes.is_empty() => nodes = vec![leader],
         0 => nodes = vec![leader],
@@ -66,7 +47,7 @@ pub(super) fn stall(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> 
     let nodes = hit(cluster, nodes)?;
     if rng.chance(500) {
         for node in &nodes {
-            cluster.node(*node).disk().set_stalled(true);
+            cluster.disk(*node).set_stalled(true);
         }
         return Some(vec![Remedy::Unstall(nodes)]);
     }
@@ -88,8 +69,7 @@ pub(super) fn restart(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>
 /// Transfers leadership to a random other node.
 pub(super) fn transfer(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let leader = cluster.leader()?;
-    let others = cluster.ids().into_iter().filter(|other| *other != leader);
-    let others: Vec<NodeId> = others.collect();
+    let others = cluster.others(leader);
     if others.is_empty() {
         return None;
     }

@@ -6,7 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::child;
 use super::folder::{self, Written};
 use super::options::Options;
-use crate::sim::{Failure, Outcome, Report, world};
+use crate::sim::world::{self, World};
+use crate::sim::{Failure, Outcome, Report};
 
 /// Runs `seed` and prints the report. Returns true if it passes.
 pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
@@ -15,8 +16,8 @@ pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
     let trace = written.trace()?;
     kelp_sim_shims::take_over(seed);
     let outcome = catch_unwind(AssertUnwindSafe(|| match script {
-        Some(scenario) => scenario.run(plan, &trace),
-        None => world::run(plan, &trace),
+        Some(scenario) => world::run(plan, &trace, |world| scenario.run(world)),
+        None => world::run(plan, &trace, World::run),
     }));
     kelp_sim_shims::give_back();
     let outcome = outcome.unwrap_or_else(|panic| Outcome {

@@ -1,6 +1,6 @@
 //! Direct calls from a scenario to a replica, bypassing clients and listeners.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use kelp_raft::{LogIndex, NodeId, ReadError, ReadPoint};
@@ -14,13 +14,17 @@ use crate::sim::world::World;
 const READ_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The future result of a task inside a node.
-pub(super) struct Answer<T>(Arc<Mutex<Option<T>>>);
+pub(super) struct Answer<T>(Receiver<T>);
 
 impl<T> Answer<T> {
     /// The answer; once only.
     pub(super) fn take(&self) -> Option<T> {
-        let mut answer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        answer.take()
+        self.0.try_recv().ok()
+    }
+
+    /// Runs until the answer is there; `None` if `deadline` passes first.
+    pub(super) fn wait(&self, world: &mut World, deadline: Duration) -> Result<Option<T>, Failure> {
+        world.pass_until_some(deadline, |_| self.take())
     }
 }
 
@@ -34,17 +38,9 @@ where
     T: Send + 'static,
     F: Future<Output = T> + Send + 'static,
 {
-    let answer = Arc::new(Mutex::new(None));
-    let slot = Arc::clone(&answer);
-    world
-        .cluster()
-        .node(node)
-        .spawn_inside(|inside| async move {
-            let result = task(inside).await;
-            slot.lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .replace(result);
-        });
+    let (sender, answer) = channel();
+    let node = world.cluster.node(node);
+    node.spawn_inside(|inside| async move { drop(sender.send(task(inside).await)) });
     Answer(answer)
 }
 
@@ -61,8 +57,6 @@ pub(super) struct Reads {
     open: Vec<PendingRead>,
     /// Reads that got a read index.
     pub(super) served: u64,
-    /// How many were refused.
-    pub(super) refused: u64,
 }
 
 impl Reads {
@@ -80,39 +74,22 @@ impl Reads {
 
     /// Checks all completed reads.
     pub(super) fn verify(&mut self) -> Result<(), Failure> {
-        let mut stale = Ok(());
-        self.open.retain(|question| {
-            let Some(answer) = question.answer.take() else {
-                return true;
-            };
-            match answer {
-                Ok(point) => {
+        for read in std::mem::take(&mut self.open) {
+            match read.answer.take() {
+                None => self.open.push(read),
+                Some(Err(_)) => {}
+                Some(Ok(point)) => {
                     self.served += 1;
-                    if point.index.next() < question.committed && stale.is_ok() {
-                        stale = demand(false, || question.describe(point));
-                    }
+                    demand(point.index.next() >= read.committed, || {
+                        format!(
+                            "a read at node {} is to be served from {point:?}, but when it was \
+                             asked all entries before {} were committed",
+                            read.node, read.committed
+                        )
+                    })?;
                 }
-                Err(_) => self.refused += 1,
             }
-            false
-        });
-        stale
-    }
-
-    /// Forgets all that is not answered yet.
-    pub(super) fn forget(&mut self) {
-        self.open.clear();
-    }
-}
-
-impl PendingRead {
-    fn describe(&self, point: ReadPoint) -> String {
-        let Self {
-            node, committed, ..
-        } = self;
-        format!(
-            "a read at node {node} is to be served from {point:?}, but when it was asked all \
-             entries before {committed} were committed"
-        )
+        }
+        Ok(())
     }
 }

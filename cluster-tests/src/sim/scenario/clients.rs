@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Scenario, demand, leader, others, reach, staged};
+use super::{Scenario, demand, follower, leader, reach, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Fact, Failure, NetProfile};
@@ -58,10 +58,10 @@ fn retried(world: &mut World) -> Result<(), Failure> {
     while deaths < DEATHS_MIN || (deaths < DEATHS_MAX && retried(world) == 0) {
         deaths += 1;
         let old = leader(world)?;
-        world.cluster_mut().kill(old, Death::Process);
-        let rest = others(world, old);
+        world.cluster.kill(old, Death::Process);
+        let rest = world.cluster.others(old);
         world.demand_progress(&rest, OUTAGE_MAX)?;
-        world.cluster_mut().start(old);
+        world.cluster.start(old);
         world.pass(Duration::from_secs(1))?;
     }
     staged(retried(world) > 0, "a write that was handed to two leaders")
@@ -69,21 +69,20 @@ fn retried(world: &mut World) -> Result<(), Failure> {
 
 fn wiped(world: &mut World) -> Result<(), Failure> {
     world.pass(ANNOUNCED)?;
-    let first = leader(world)?;
-    let node = others(world, first)[0];
-    let rest = others(world, node);
-    world.cluster_mut().kill(node, Death::Power);
-    world.cluster_mut().wipe(node);
-    world.cluster_mut().start(node);
+    let node = follower(world)?;
+    let rest = world.cluster.others(node);
+    world.cluster.kill(node, Death::Power);
+    world.cluster.wipe(node);
+    world.cluster.start(node);
     let refused = |world: &World| {
-        let mut ended = world.cluster().ended().iter();
-        ended.any(|ended| ended.node == node && ended.exit.reason.contains("emptied or replaced"))
+        let mut exits = world.cluster.exits(node);
+        exits.any(|exit| exit.reason.contains("emptied or replaced"))
     };
     reach(world, REFUSED_MAX, "a node that is refused", refused)?;
-    let until = world.cluster().now() + WATCHED;
-    while world.cluster().now() < until {
+    let until = world.cluster.now() + WATCHED;
+    while world.cluster.now() < until {
         world.demand_progress(&rest, OUTAGE_MAX)?;
-        demand(world.cluster().node(node).inside().is_none(), || {
+        demand(world.cluster.node(node).inside().is_none(), || {
             format!("node {node} serves on an empty disk")
         })?;
     }

@@ -1,5 +1,6 @@
 //! Backup, restore, and recovery from a lost majority.
 
+use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,9 @@ use kelp_seams::{Clock, SeededRng, SystemClock, ThreadExecutor, WallMillis};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, MemFs, Seams, Vfs};
 
 use super::asking::ask;
-use super::{Scenario, demand, isolate, leader, others, reach_enough_load, reconnect, staged};
+use super::{
+    Scenario, demand, follower, isolate, leader, not_staged, reach_enough_load, reconnect, staged,
+};
 use crate::sim::net::Death;
 use crate::sim::setup::DIRECTORY;
 use crate::sim::states::{Held, difference, records};
@@ -72,7 +75,7 @@ fn backup(world: &mut World) -> Result<(), Failure> {
     let mut newest: Option<PinnedState> = None;
     for round in 0..ROUNDS {
         let first = leader(world)?;
-        let node = others(world, first)[round % 2];
+        let node = world.cluster.others(first)[round % 2];
         let is_cut = round % 3 == 1;
         if is_cut {
             isolate(world, node, Cut::Silent);
@@ -82,11 +85,7 @@ fn backup(world: &mut World) -> Result<(), Failure> {
         let answer = ask(world, node, |inside| async move {
             inside.raft.pin_state(PIN_TIME_MAX).await
         });
-        let mut pinned = None;
-        world.pass_until(PIN_TIME_MAX * 2, |_| {
-            pinned = answer.take();
-            pinned.is_some()
-        })?;
+        let pinned = answer.wait(world, PIN_TIME_MAX * 2)?;
         reconnect(world, node);
         if let Some(Ok(state)) = pinned {
             let applied = StateView::new(state.files.view()).applied().ok().flatten();
@@ -99,13 +98,12 @@ fn backup(world: &mut World) -> Result<(), Failure> {
             newest = Some(state);
         }
     }
-    staged(newest.is_some(), "a backup")?;
-    newest.map_or(Ok(()), |state| restore(&state).map_err(Failure::Demand))
+    let state = newest.ok_or_else(|| not_staged("a backup", Duration::ZERO))?;
+    restore(&state).map_err(|error| Failure::Demand(format!("the backup is of no use: {error}")))
 }
 
 /// Copies the files of a state as a backup, and begins a cluster with them.
-fn restore(state: &PinnedState) -> Result<(), String> {
-    let text = |error: &dyn std::error::Error| format!("the backup is of no use: {error}");
+fn restore(state: &PinnedState) -> Result<(), Box<dyn Error>> {
     let backup = Backup {
         owner: [1; 16],
         taken: WallMillis::new(1),
@@ -113,18 +111,15 @@ fn restore(state: &PinnedState) -> Result<(), String> {
         description: state.files.description(),
     };
     let folder = BackupFolder::new(Arc::new(MemFs::new()), Path::new("/backup"));
-    let _lock = folder.prepare().map_err(|error| text(&error))?;
+    let _lock = folder.prepare()?;
     for (number, file) in backup.files()?.iter().enumerate() {
-        let length = usize::try_from(file.bytes).map_err(|error| text(&error))?;
-        let bytes = state
-            .files
-            .read(number, 0, length)
-            .map_err(|error| text(&error))?;
-        let mut copy = folder.copy(file).map_err(|error| text(&error))?;
-        copy.write(&bytes).map_err(|error| text(&error))?;
-        copy.finish().map_err(|error| text(&error))?;
+        let length = usize::try_from(file.bytes)?;
+        let bytes = state.files.read(number, 0, length)?;
+        let mut copy = folder.copy(file)?;
+        copy.write(&bytes)?;
+        copy.finish()?;
     }
-    folder.seal(&backup).map_err(|error| text(&error))?;
+    folder.seal(&backup)?;
     let database = open(Arc::new(MemFs::new()), Path::new("/new"))?;
     let founder = NewCluster {
         cluster: ClusterId::new([2; 16]),
@@ -132,11 +127,9 @@ fn restore(state: &PinnedState) -> Result<(), String> {
         node: NodeId::new(1),
         member: Member::default(),
     };
-    let begins = kelp_raft::restore(&database, &folder, &founder).map_err(|error| text(&error))?;
+    let begins = kelp_raft::restore(&database, &folder, &founder)?;
     if begins.get() < state.revision.get() + REVISIONS_SINCE {
-        return Err(format!(
-            "the new cluster begins with revision {begins}, and the old one may have given that since"
-        ));
+        return Err(format!("the old cluster may have given the first revision, {begins}").into());
     }
     let held = StateView::new(state.files.view());
     same(&held, &database)
@@ -147,7 +140,7 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
     world.end_clients();
     let still = world.pass_until(APPLY_TIME_MAX, |world| {
         let end = world.committed().end();
-        let statuses = world.cluster().statuses();
+        let statuses = world.cluster.statuses();
         let mut ends = statuses
             .values()
             .map(|status| status.applied.map(LogIndex::next));
@@ -156,27 +149,25 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
     staged(still, "nodes that have applied all there is")?;
     // A follower may apply entries before they are durable on its disk.
     world.pass(APPLY_TIME_MAX / 4)?;
-    let last = leader(world)?;
-    let node = others(world, last)[0];
+    let node = follower(world)?;
     let view = world
-        .cluster()
+        .cluster
         .node(node)
         .observe(|inside| inside.raft.state().view());
     let held = view.ok_or_else(|| Failure::Demand(format!("node {node} does not serve")))?;
-    world.cluster_mut().kill(node, Death::Power);
+    world.cluster.kill(node, Death::Power);
     let recovered = recover(world, node, &held);
-    world.cluster_mut().start(node);
-    recovered.map_err(Failure::Demand)
+    world.cluster.start(node);
+    recovered.map_err(|error| Failure::Demand(format!("the survivor is of no use: {error}")))
 }
 
 /// Makes a copy of the node's disk the data of a cluster of one.
-fn recover(world: &World, node: NodeId, held: &StateView) -> Result<(), String> {
-    let text = |error: &dyn std::error::Error| format!("the survivor is of no use: {error}");
+fn recover(world: &World, node: NodeId, held: &StateView) -> Result<(), Box<dyn Error>> {
     let directory = Path::new(DIRECTORY);
-    let copy = copy_of(world.cluster().node(node).disk(), directory);
-    let database = open(Arc::new(copy.map_err(|error| text(&error))?), directory)?;
-    let survivor = kelp_raft::survivor(&database, GROUP).map_err(|error| text(&error))?;
-    kelp_raft::recover(&database, GROUP, &survivor).map_err(|error| text(&error))?;
+    let copy = copy_of(world.cluster.disk(node), directory);
+    let database = open(Arc::new(copy?), directory)?;
+    let survivor = kelp_raft::survivor(&database, GROUP)?;
+    kelp_raft::recover(&database, GROUP, &survivor)?;
     same(held, &database)
 }
 
@@ -219,10 +210,10 @@ fn open(disk: Arc<dyn Vfs>, directory: &Path) -> Result<Database, String> {
 
 /// Checks that `database` has the records of `held` and one more audit record, that of the restore or
 /// recovery. Closes the database.
-fn same(held: &StateView, database: &Database) -> Result<(), String> {
-    let state = StateReader::open(database, GROUP).map_err(|error| error.to_string())?;
-    let mut expected = records(held).map_err(|error| error.to_string())?;
-    let mut found = records(&state.view()).map_err(|error| error.to_string())?;
+fn same(held: &StateView, database: &Database) -> Result<(), Box<dyn Error>> {
+    let state = StateReader::open(database, GROUP)?;
+    let mut expected = records(held)?;
+    let mut found = records(&state.view())?;
     database.close();
     let is_audit = |held: &Held| matches!(held, Held::Row((key, _)) if key.starts_with(AUDIT));
     let newest = found.iter().rposition(is_audit);
@@ -233,6 +224,6 @@ fn same(held: &StateView, database: &Database) -> Result<(), String> {
         all.retain(|held| !matches!(held, Held::Row((key, _)) if counts.contains(key)));
     }
     difference(&expected, &found).map_or(Ok(()), |difference| {
-        Err(format!("the copy holds something else: {difference}"))
+        Err(format!("the copy holds something else: {difference}").into())
     })
 }

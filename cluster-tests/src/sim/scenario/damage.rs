@@ -6,7 +6,8 @@ use std::time::Duration;
 use kelp_raft::NodeId;
 
 use super::{
-    Scenario, demand, demand_detection, is_out, leader, others, reach, reach_enough_load, staged,
+    Scenario, demand, demand_detection, follower, is_out, leader, not_staged, reach,
+    reach_enough_load, staged,
 };
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
@@ -117,12 +118,12 @@ fn scrubs(plan: &mut Plan) {
 const TABLES_MAX: usize = 1_000;
 
 fn everywhere(world: &mut World) -> Result<(), Failure> {
-    let rng = SimRng::new(world.plan().seed).fork("damage");
+    let rng = SimRng::new(world.plan.seed).fork("damage");
     reach_enough_load(world, LOAD_MAX)?;
-    let all = world.cluster().ids();
+    let all = world.cluster.ids();
     for _ in 0..ROUNDS {
         for node in &all {
-            world.cluster_mut().kill(*node, Death::Process);
+            world.cluster.kill(*node, Death::Process);
             let class = *rng.pick(&[
                 FileClass::Wal,
                 FileClass::Wal,
@@ -131,30 +132,29 @@ fn everywhere(world: &mut World) -> Result<(), Failure> {
                 FileClass::Manifest,
                 FileClass::HardState,
             ]);
-            world.cluster_mut().damage(*node, Damage::BitFlip, class);
+            world.cluster.damage(*node, Damage::BitFlip, class);
         }
-        world.cluster_mut().start_all();
+        world.cluster.start_all();
         world.pass(ROUND)?;
     }
     reach(world, ROUND, "damage on each node", |world| {
-        world.cluster().may_halt() && all.iter().all(|node| world.cluster().is_damaged(*node))
+        world.cluster.may_halt() && all.iter().all(|node| world.cluster.is_damaged(*node))
     })
 }
 
 fn bad_log(world: &mut World) -> Result<(), Failure> {
-    let old = leader(world)?;
-    let node = others(world, old)[0];
-    let rest = others(world, node);
+    let node = follower(world)?;
+    let rest = world.cluster.others(node);
     several_log_files(world, node)?;
-    world.cluster_mut().kill(node, Death::Process);
+    world.cluster.kill(node, Death::Process);
     // A single bit may lie between two records, where it means nothing.
     corrupt(world, node, Damage::ZeroSector, DamageTarget::ClosedLog)?;
-    world.cluster_mut().start(node);
-    let until = world.cluster().now() + 2 * ROUND;
-    while world.cluster().now() < until {
-        let first = world.cluster().leader();
+    world.cluster.start(node);
+    let until = world.cluster.now() + 2 * ROUND;
+    while world.cluster.now() < until {
+        let first = world.cluster.leader();
         if let Some(first) = first.filter(|first| *first != node) {
-            let leader = world.cluster().node(first);
+            let leader = world.cluster.node(first);
             leader.spawn_inside(|inside| async move {
                 // The transfer may be refused.
                 drop(inside.raft.transfer_leader(node).await);
@@ -166,50 +166,43 @@ fn bad_log(world: &mut World) -> Result<(), Failure> {
     demand_detection(world, node, UNNOTICED_MAX)?;
     // The leader dies too, and the damaged one must not be needed.
     let first = leader(world)?;
-    world.cluster_mut().kill(first, Death::Power);
+    world.cluster.kill(first, Death::Power);
     world.demand_progress(&rest, OUTAGE_MAX)
 }
 
 fn bad_end(world: &mut World) -> Result<(), Failure> {
     reach_enough_load(world, LOAD_MAX)?;
-    let first = leader(world)?;
-    let node = others(world, first)[0];
-    world.cluster_mut().kill(node, Death::Process);
+    let node = follower(world)?;
+    world.cluster.kill(node, Death::Process);
     let target = DamageTarget::Class(FileClass::Wal);
     corrupt(world, node, Damage::ZeroSector, target)?;
-    world.cluster_mut().start(node);
+    world.cluster.start(node);
     demand_detection(world, node, UNNOTICED_MAX)?;
     // Check the reason, because rollback detection by peers would also stop the node.
-    let ended = world.cluster().ended().iter();
-    let reasons: Vec<_> = ended
-        .filter(|ended| ended.node == node && ended.exit.damaged)
-        .map(|ended| ended.exit.reason.clone())
-        .collect();
+    let exits = world.cluster.exits(node).filter(|exit| exit.damaged);
+    let reasons: Vec<_> = exits.map(|exit| &exit.reason).collect();
     let is_found = reasons
         .iter()
         .any(|reason| reason.contains(".wal is corrupt"));
     demand(is_found, || {
         format!("node {node} does not find its log damaged: {reasons:?}")
     })?;
-    let rest = others(world, node);
+    let rest = world.cluster.others(node);
     world.demand_progress(&rest, OUTAGE_MAX)
 }
 
 fn cold_start(world: &mut World) -> Result<(), Failure> {
-    let first = leader(world)?;
-    let node = others(world, first)[0];
-    let rest = others(world, node);
+    let node = follower(world)?;
+    let rest = world.cluster.others(node);
     for _ in 0..ROUNDS {
         world.pass(ROUND)?;
-        for node in world.cluster().ids() {
-            world.cluster_mut().kill(node, Death::Process);
-        }
+        world.cluster.kill_all(&world.cluster.ids(), Death::Process);
         let target = DamageTarget::Class(FileClass::Table);
         let table = corrupt(world, node, Damage::BitFlip, target)?;
-        world.cluster_mut().start_all();
+        world.cluster.start_all();
         world.demand_progress(&rest, OUTAGE_MAX)?;
         // The table may be obsolete after a compaction, or become so.
-        let is_gone = |world: &World| !world.cluster().node(node).disk().has(&table);
+        let is_gone = |world: &World| !world.cluster.disk(node).has(&table);
         world.pass_until(UNNOTICED_MAX, |world| is_out(world, node) || is_gone(world))?;
         if is_out(world, node) || !is_gone(world) {
             demand_detection(world, node, UNNOTICED_MAX)?;
@@ -220,14 +213,13 @@ fn cold_start(world: &mut World) -> Result<(), Failure> {
 }
 
 fn unreadable(world: &mut World) -> Result<(), Failure> {
-    let first = leader(world)?;
-    let node = others(world, first)[0];
-    let rest = others(world, node);
+    let node = follower(world)?;
+    let rest = world.cluster.others(node);
     several_log_files(world, node)?;
-    let is_even = world.plan().seed.is_multiple_of(2);
+    let is_even = world.plan.seed.is_multiple_of(2);
     let files = if is_even { "*.sst" } else { "*.wal" };
-    world.cluster_mut().lose(node);
-    let disk = world.cluster().node(node).disk();
+    world.cluster.lose(node);
+    let disk = world.cluster.disk(node);
     disk.inject(DiskFault::sticky(DiskFaultKind::Read, files));
     demand_detection(world, node, UNNOTICED_MAX)?;
     world.demand_progress(&rest, OUTAGE_MAX)
@@ -236,7 +228,7 @@ fn unreadable(world: &mut World) -> Result<(), Failure> {
 /// Runs until the log of a node has closed files.
 fn several_log_files(world: &mut World, node: NodeId) -> Result<(), Failure> {
     reach(world, LOAD_MAX, "a log of several files", |world| {
-        let replica = world.cluster().node(node).replica();
+        let replica = world.cluster.node(node).replica();
         replica.is_some_and(|replica| replica.inspect_work().log_files > 2)
     })
 }
@@ -248,12 +240,9 @@ fn corrupt(
     damage: Damage,
     target: DamageTarget,
 ) -> Result<PathBuf, Failure> {
-    let disk = world.cluster().node(node).disk();
-    let done = disk.damage(damage, target);
-    let done = done.ok_or_else(|| Failure::NotStaged {
-        situation: "a damaged file of the right kind".to_owned(),
-        deadline: Duration::ZERO,
-    })?;
-    world.cluster_mut().lose(node);
+    let done = world.cluster.disk(node).damage(damage, target);
+    let done =
+        done.ok_or_else(|| not_staged("a damaged file of the right kind", Duration::ZERO))?;
+    world.cluster.lose(node);
     Ok(done.path)
 }

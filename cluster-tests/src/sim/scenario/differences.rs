@@ -8,7 +8,7 @@ use kelp_raft::{Member, MemberChange, NodeId, Record, Revision, StateKey};
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
 use kelp_storage::{Keyspace, Renewal, Seams, WriteBatch};
 
-use super::{Scenario, demand, demand_detection, leader, others, staged};
+use super::{Scenario, demand, demand_detection, leader, staged};
 use crate::sim::net::Death;
 use crate::sim::setup::DIRECTORY;
 use crate::sim::world::World;
@@ -43,14 +43,14 @@ const UNUSED_DATABASE: u8 = 200;
 
 fn unnoticed(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
-    let leads = world.plan().seed.is_multiple_of(2);
+    let leads = world.plan.seed.is_multiple_of(2);
     let node = if leads {
         first
     } else {
-        others(world, first)[0]
+        world.cluster.others(first)[0]
     };
-    let rest = others(world, node);
-    let running = world.cluster().node(node);
+    let rest = world.cluster.others(node);
+    let running = world.cluster.node(node);
     let renewal = running.observe(|inside| {
         write_unlogged(&inside.database.unlogged_keyspace("state.0").ok()?);
         Some(MemberChange::Renew {
@@ -63,25 +63,25 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     let Some(renewal) = renewal.flatten() else {
         return staged(false, "a record that one node alone holds");
     };
-    world.cluster_mut().lose(node);
+    world.cluster.lose(node);
     demand_detection(world, node, UNNOTICED_MAX)?;
     world.demand_progress(&rest, OUTAGE_MAX)?;
     world.renewed(node);
     take_back(world, node, &renewal)?;
     renew(world, node)?;
-    world.cluster_mut().start(node);
+    world.cluster.start(node);
     world.settle()?;
     // Check that it votes again: with another node down, the quorum needs it.
     let gone = rest[0];
-    world.cluster_mut().kill(gone, Death::Power);
-    let core = others(world, gone);
+    world.cluster.kill(gone, Death::Power);
+    let core = world.cluster.others(gone);
     world.demand_progress(&core, OUTAGE_MAX)?;
-    let has_record = world.cluster().node(node).observe(|inside| {
+    let has_record = world.cluster.node(node).observe(|inside| {
         let view = inside.raft.state().view();
         view.get(UNUSED_DATABASE, b"ghost")
             .is_ok_and(|found| found.is_some())
     });
-    world.cluster_mut().start(gone);
+    world.cluster.start(gone);
     demand(has_record == Some(false), || {
         format!("node {node} still holds what nobody else does")
     })
@@ -106,12 +106,12 @@ pub(in crate::sim) fn write_unlogged(state: &Keyspace) {
 /// Removes the node and adds it again as a learner without data.
 fn take_back(world: &mut World, node: NodeId, renewal: &MemberChange) -> Result<(), Failure> {
     let is_back = |world: &World| {
-        let statuses = world.cluster().statuses();
+        let statuses = world.cluster.statuses();
         let mut members = statuses.values().map(|status| status.members.get(&node));
         members.all(|member| member.is_some_and(|member| !member.voter))
     };
     let back = world.pass_until(CHANGE_TIME_MAX * 3, |world| {
-        let cluster = world.cluster();
+        let cluster = &world.cluster;
         if cluster.now().as_nanos() % 500_000_000 == 0
             && let Some(leading) = cluster.leader()
         {
@@ -125,7 +125,7 @@ fn take_back(world: &mut World, node: NodeId, renewal: &MemberChange) -> Result<
 
 /// Resets the directory of a stopped node, as `kelp rebuild` does.
 fn renew(world: &World, node: NodeId) -> Result<(), Failure> {
-    let node = world.cluster().node(node);
+    let node = world.cluster.node(node);
     let clock = Arc::new(ManualClock::new()) as Arc<dyn Clock>;
     let seams = Seams {
         vfs: Arc::new(node.disk().clone()),

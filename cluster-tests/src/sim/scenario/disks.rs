@@ -6,7 +6,7 @@ use kelp_raft::{NodeId, Timing};
 
 use super::asking::Reads;
 use super::{
-    Scenario, demand, demand_serving, demand_steady_progress, leader, leads, members, others,
+    Scenario, demand, demand_serving, demand_steady_progress, follower, leader, leads, members,
     reach, successor,
 };
 use crate::sim::net::Death;
@@ -113,9 +113,8 @@ fn failed_sync(world: &mut World) -> Result<(), Failure> {
     for kind in [DiskFaultKind::Sync, DiskFaultKind::LostSync] {
         let first = leader(world)?;
         fail_sync(world, first, kind, LOG)?;
-        let first = leader(world)?;
-        let follower = others(world, first)[0];
-        fail_sync(world, follower, kind, LOG)?;
+        let other = follower(world)?;
+        fail_sync(world, other, kind, LOG)?;
         let first = leader(world)?;
         fail_sync(world, first, kind, "MANIFEST*")?;
         fail_vote(world, kind)?;
@@ -131,85 +130,83 @@ fn fail_sync(
     files: &str,
 ) -> Result<(), Failure> {
     let before = failed_syncs(world, node);
-    let disk = world.cluster().node(node).disk();
+    let disk = world.cluster.disk(node);
     disk.inject(DiskFault::once(kind, files));
     let situation = format!("a sync of {files} that fails on node {node}");
-    let ends = ends_of(world, node);
+    let ends = exit_count(world, node);
     reach(world, STRIKE_MAX, &situation, |world| {
         failed_syncs(world, node) > before
     })?;
     // A manifest failure is not fatal: the file is rewritten, and the log still has the data.
     if files == LOG {
-        gone(world, node, ends)?;
+        demand_exit(world, node, ends)?;
     }
-    back(world, node)
+    demand_recovery(world, node)
 }
 
 /// Asserts that the process exits after a failed log sync.
-fn gone(world: &mut World, node: NodeId, ends: usize) -> Result<(), Failure> {
-    let ended = world.pass_until(OUTAGE_MAX, |world| ends_of(world, node) > ends)?;
+fn demand_exit(world: &mut World, node: NodeId, ends: usize) -> Result<(), Failure> {
+    let ended = world.pass_until(OUTAGE_MAX, |world| exit_count(world, node) > ends)?;
     demand(ended, || {
         format!("the process of node {node} continues after a sync failed")
     })
 }
 
 /// How often the process of a node ended by itself.
-fn ends_of(world: &World, node: NodeId) -> usize {
-    let ended = world.cluster().ended().iter();
-    ended.filter(|ended| ended.node == node).count()
+fn exit_count(world: &World, node: NodeId) -> usize {
+    world.cluster.exits(node).count()
 }
 
 /// Lets the sync of a vote fail: the next one of a follower that has lost its leader.
 fn fail_vote(world: &mut World, kind: DiskFaultKind) -> Result<(), Failure> {
     let old = leader(world)?;
-    let voter = others(world, old)[0];
-    world.cluster_mut().kill(old, Death::Process);
+    let voter = world.cluster.others(old)[0];
+    world.cluster.kill(old, Death::Process);
     world.pass(DRAIN_TIME)?;
     let term = |world: &World| {
-        let status = world.cluster().statuses().remove(&voter);
+        let status = world.cluster.statuses().remove(&voter);
         status.map(|status| status.term)
     };
     let before = term(world);
     let failed = failed_syncs(world, voter);
-    let ends = ends_of(world, voter);
-    let disk = world.cluster().node(voter).disk();
-    disk.inject(DiskFault::once(kind, LOG));
+    let ends = exit_count(world, voter);
+    world.cluster.disk(voter).inject(DiskFault::once(kind, LOG));
     let situation = format!("the sync of a vote that fails on node {voter}");
     reach(world, STRIKE_MAX, &situation, |world| {
         failed_syncs(world, voter) > failed || term(world) > before
     })?;
-    world.cluster_mut().start(old);
+    world.cluster.start(old);
     reach(world, STRIKE_MAX, &situation, |world| {
         failed_syncs(world, voter) > failed
     })?;
-    gone(world, voter, ends)?;
-    back(world, voter)
+    demand_exit(world, voter, ends)?;
+    demand_recovery(world, voter)
 }
 
 /// Asserts that the cluster makes progress and the node serves again.
-fn back(world: &mut World, node: NodeId) -> Result<(), Failure> {
+fn demand_recovery(world: &mut World, node: NodeId) -> Result<(), Failure> {
     world.pass(DRAIN_TIME)?;
-    let all = world.cluster().ids();
+    let all = world.cluster.ids();
     world.demand_progress(&all, OUTAGE_MAX)?;
     demand_serving(world, node, OUTAGE_MAX, "a sync failed")
 }
 
 fn failed_syncs(world: &World, node: NodeId) -> u64 {
-    let counters = world.cluster().node(node).disk().counters();
+    let counters = world.cluster.disk(node).counters();
     counters.sync_errors + counters.lost_syncs
 }
 
 fn full_disks(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
-    let mut all = others(world, first);
+    let mut all = world.cluster.others(first);
     all.push(first);
     let majority = all.len() / 2 + 1;
     fill(world, &all[..1]);
-    full(world, all[0])?;
+    reach_no_space(world, all[0])?;
     demand_steady_progress(world, &all[1..], FAULT_TIME, OUTAGE_MAX)?;
     fill(world, &all[..majority]);
     for node in &all[..majority] {
-        full(world, *node)?;
+        reach_no_space(world, *node)?;
     }
     // Reads may stop too: openraft answers a heartbeat only after earlier writes, which wait for
     // disk space, and votes need space as well. Nodes with a reserve continue; see below.
@@ -219,21 +216,21 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
         "everything was acknowledged while the disks of a majority were full".to_owned()
     })?;
     for node in &all {
-        world.cluster().node(*node).disk().set_capacity(None);
+        world.cluster.disk(*node).set_capacity(None);
     }
     world.demand_progress(&all, OUTAGE_MAX)
 }
 
 fn kept_reserve(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
-    let mut all = others(world, first);
+    let mut all = world.cluster.others(first);
     all.push(first);
-    world.cluster_mut().kill(all[0], Death::Process);
+    world.cluster.kill(all[0], Death::Process);
     fill(world, &all[..1]);
-    world.cluster_mut().start(all[0]);
+    world.cluster.start(all[0]);
     demand_serving(world, all[0], OUTAGE_MAX, "a start without a free byte")?;
     world.demand_progress(&all[1..], OUTAGE_MAX)?;
-    world.cluster_mut().enable_joins();
+    world.cluster.enable_joins();
     fill(world, &all);
     let refused = |world: &World| world.unacknowledged();
     let before = refused(world);
@@ -255,7 +252,7 @@ fn kept_reserve(world: &mut World) -> Result<(), Failure> {
         "no node could come and go while all disks were full".to_owned()
     })?;
     for node in &all {
-        world.cluster().node(*node).disk().set_capacity(None);
+        world.cluster.disk(*node).set_capacity(None);
     }
     world.demand_progress(&all, OUTAGE_MAX)
 }
@@ -263,54 +260,52 @@ fn kept_reserve(world: &mut World) -> Result<(), Failure> {
 /// Leaves no free space on these disks.
 fn fill(world: &World, nodes: &[NodeId]) {
     for node in nodes {
-        let disk = world.cluster().node(*node).disk();
+        let disk = world.cluster.disk(*node);
         disk.set_capacity(Some(disk.used_bytes()));
     }
 }
 
 /// Runs until an operation of the node fails with `ENOSPC`.
-fn full(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    let errors = |world: &World| world.cluster().node(node).disk().counters().no_space_errors;
+fn reach_no_space(world: &mut World, node: NodeId) -> Result<(), Failure> {
+    let errors = |world: &World| world.cluster.disk(node).counters().no_space_errors;
     let situation = format!("no space on the disk of node {node}");
     reach(world, STRIKE_MAX, &situation, |world| errors(world) > 0)
 }
 
 fn stalled_leader(world: &mut World) -> Result<(), Failure> {
     let old = leader(world)?;
-    let rest = others(world, old);
-    let ends = ends_of(world, old);
-    let disk = world.cluster().node(old).disk();
-    disk.set_stalled(true);
+    let rest = world.cluster.others(old);
+    let ends = exit_count(world, old);
+    world.cluster.disk(old).set_stalled(true);
     successor(world, old, FAILOVER_MAX)?;
     demand_steady_progress(world, &rest, 2 * FAULT_TIME, OUTAGE_MAX)?;
-    demand(ends_of(world, old) > ends, || {
+    demand(exit_count(world, old) > ends, || {
         format!(
             "node {old} continues though its disk has not answered for {:?}",
             2 * FAULT_TIME
         )
     })?;
-    world.cluster().node(old).disk().set_stalled(false);
+    world.cluster.disk(old).set_stalled(false);
     demand_serving(world, old, OUTAGE_MAX, "the stall of its disk ended")
 }
 
 fn stalled_followers(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
-    let followers = others(world, first);
+    let followers = world.cluster.others(first);
     let mut reads = Reads::default();
     for _ in 0..STALLS {
         for is_stalled in [true, false] {
             for follower in &followers {
-                let disk = world.cluster().node(*follower).disk();
-                disk.set_stalled(is_stalled);
+                world.cluster.disk(*follower).set_stalled(is_stalled);
             }
-            let until = world.cluster().now() + STALL;
-            while world.cluster().now() < until {
-                let (asked, served) = (world.cluster().now(), reads.served);
+            let until = world.cluster.now() + STALL;
+            while world.cluster.now() < until {
+                let (asked, served) = (world.cluster.now(), reads.served);
                 reads.ask(world, first);
                 while reads.served == served {
                     world.pass(Duration::from_millis(1))?;
                     reads.verify()?;
-                    demand(world.cluster().now() < asked + READ_TIME_MAX, || {
+                    demand(world.cluster.now() < asked + READ_TIME_MAX, || {
                         format!("no read in {READ_TIME_MAX:?}, disks stalled: {is_stalled}")
                     })?;
                 }

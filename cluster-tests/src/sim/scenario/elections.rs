@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_raft::{LogIndex, NodeId, Timing};
 
-use super::{Scenario, demand, isolate, leader, leads, others, reconnect, seen, staged};
+use super::{Scenario, demand, has_applied, isolate, leader, leads, reconnect, seen, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Cut, DiskSpeed, Failure, Host, NetProfile};
@@ -49,27 +49,25 @@ fn false_majority(world: &mut World) -> Result<(), Failure> {
     let mut ticks = 0;
     for _ in 0..ROUNDS {
         let first = leader(world)?;
-        let rest = others(world, first);
+        let rest = world.cluster.others(first);
         let (near, slow, stale) = (rest[0], [rest[1], rest[2]], rest[3]);
         isolate(world, stale, Cut::Silent);
         for (node, delay) in slow.into_iter().zip([20, 45]) {
             delay_between(world, first, node, Some(delay));
         }
-        let until = world.cluster().now() + ORDER;
-        while world.cluster().now() < until && leads(world, first) {
+        let until = world.cluster.now() + ORDER;
+        while world.cluster.now() < until && leads(world, first) {
             world.pass(Duration::from_millis(1))?;
             ticks += u64::from(two_are_ahead(world, [first, near], slow));
         }
         // Only entries that no other node has may be lost.
         let two = [first, near];
-        for node in two {
-            world.cluster_mut().kill(node, Death::Power);
-        }
+        world.cluster.kill_all(&two, Death::Power);
         reconnect(world, stale);
         let three = [slow[0], slow[1], stale];
         world.demand_progress(&three, OUTAGE_MAX)?;
         for node in two {
-            world.cluster_mut().start(node);
+            world.cluster.start(node);
         }
         for node in slow {
             delay_between(world, first, node, None);
@@ -104,7 +102,7 @@ fn delay_between(world: &World, one: NodeId, other: NodeId, delay: Option<u64>) 
         delay_max: Duration::from_millis(delay + 10),
         ..NetProfile::CALM
     });
-    let network = world.cluster().network();
+    let network = world.cluster.network();
     let (one, other) = (Host::Node(one), Host::Node(other));
     network.set_profile_between(one, other, profile);
     network.set_profile_between(other, one, profile);
@@ -119,30 +117,25 @@ const RESTART_PAUSE: Duration = Duration::from_secs(3);
 const BACK_MAX: Duration = Duration::from_secs(10);
 
 fn restart_storm(world: &mut World) -> Result<(), Failure> {
-    let until = world.cluster().now() + STORM;
+    let until = world.cluster.now() + STORM;
     let mut restarts = 0;
-    while world.cluster().now() < until {
-        for node in world.cluster().ids() {
-            world.cluster_mut().kill(node, Death::Process);
-            world.cluster_mut().start(node);
+    while world.cluster.now() < until {
+        for node in world.cluster.ids() {
+            world.cluster.restart(node, Death::Process);
         }
         restarts += 1;
         world.pass(RESTART_PAUSE)?;
     }
-    let all = world.cluster().ids();
-    let starts = all.iter().map(|node| world.cluster().node(*node).starts());
+    let all = world.cluster.ids();
+    let starts = all.iter().map(|node| world.cluster.node(*node).starts());
     staged(starts.min() > Some(restarts), "starts after each kill")?;
     world.demand_progress(&all, BACK_MAX)?;
     let end = world.committed().end();
-    let is_behind = |world: &World, node: NodeId| {
-        let applied = seen(world, node).and_then(|seen| seen.applied);
-        applied.is_none_or(|applied| applied.next() < end)
-    };
     let back = world.pass_until(BACK_MAX, |world| {
-        !all.iter().any(|node| is_behind(world, *node))
+        all.iter().all(|node| has_applied(world, *node, end))
     })?;
     demand(back, || {
-        let statuses = world.cluster().statuses();
+        let statuses = world.cluster.statuses();
         format!(
             "some have not applied all before {end} {BACK_MAX:?} after the storm: {statuses:#?}"
         )

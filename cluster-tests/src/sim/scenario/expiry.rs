@@ -61,18 +61,18 @@ const KILL_PAUSE: Duration = Duration::from_millis(800);
 const IDLE_MAX: Duration = Duration::from_secs(8);
 
 fn clocks_apart(world: &mut World) -> Result<(), Failure> {
-    let nodes = world.cluster().ids();
+    let nodes = world.cluster.ids();
     for (node, skew) in nodes.iter().zip([-APART_MILLIS, 0, APART_MILLIS]) {
-        world.cluster_mut().node_mut(*node).skew(skew);
+        world.cluster.node_mut(*node).skew(skew);
     }
     world.pass(WARM_UP)?;
-    let until = world.cluster().now() + STORM;
+    let until = world.cluster.now() + STORM;
     let mut deaths = 0;
-    while world.cluster().now() < until {
+    while world.cluster.now() < until {
         let first = leader(world)?;
-        world.cluster_mut().kill(first, Death::Process);
+        world.cluster.kill(first, Death::Process);
         world.pass(AWAY)?;
-        world.cluster_mut().start(first);
+        world.cluster.start(first);
         world.pass(KILL_PAUSE)?;
         let millis = SET[deaths % SET.len()];
         // By turns all clocks are set, and a single one.
@@ -82,7 +82,7 @@ fn clocks_apart(world: &mut World) -> Result<(), Failure> {
             &nodes[..1]
         };
         for node in set {
-            world.cluster_mut().node_mut(*node).skew(millis);
+            world.cluster.node_mut(*node).skew(millis);
         }
         deaths += 1;
         if deaths == 20 {
@@ -93,7 +93,7 @@ fn clocks_apart(world: &mut World) -> Result<(), Failure> {
     staged(world.acknowledged_of("lease") > 100, "keys with a deadline")?;
     world.end_clients();
     let all_dead = |world: &World| {
-        world.cluster().nodes().all(|node| {
+        world.cluster.nodes().all(|node| {
             let first = node.observe(|inside| {
                 let view = inside.raft.state().view();
                 view.first_deadline(Deadline::Clock(StampMillis::default()))
@@ -109,16 +109,16 @@ fn clocks_apart(world: &mut World) -> Result<(), Failure> {
 
 /// Freezes a node, then ends all processes and starts them again, with wall clocks that were set meanwhile.
 fn stop_all(world: &mut World) -> Result<(), Failure> {
-    let nodes = world.cluster().ids();
+    let nodes = world.cluster.ids();
     let leader = leader(world)?;
-    world.cluster_mut().freeze(leader, true);
+    world.cluster.freeze(leader, true);
     world.pass(DOWN)?;
-    world.cluster_mut().freeze(leader, false);
+    world.cluster.freeze(leader, false);
     for node in &nodes {
-        world.cluster_mut().kill(*node, Death::Process);
-        world.cluster_mut().node_mut(*node).skew(HOUR_MILLIS);
+        world.cluster.kill(*node, Death::Process);
+        world.cluster.node_mut(*node).skew(HOUR_MILLIS);
     }
     world.pass(DOWN)?;
-    world.cluster_mut().start_all();
+    world.cluster.start_all();
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_raft::{MemberChange, NodeId, Role};
 
-use super::{Scenario, demand, leader, others, staged};
+use super::{Scenario, demand, leader, not_staged, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Failure, NetProfile};
@@ -46,22 +46,18 @@ const CHANGE_TIME_MAX: Duration = Duration::from_secs(10);
 const ROUNDS: usize = 2;
 
 fn half_changed(world: &mut World) -> Result<(), Failure> {
-    world.cluster_mut().enable_joins();
+    world.cluster.enable_joins();
     for _ in 0..ROUNDS {
         let first = leader(world)?;
         add(world, first);
         // The automatic promotion of the new learner is the voter change.
-        let mut leading = None;
-        let begun = world.pass_until(CHANGE_TIME_MAX * 3, |world| {
-            leading = half_way(world);
-            leading.is_some()
-        })?;
-        staged(begun, "a follower that has the first half of a change")?;
-        let lost = leading.unwrap_or(first);
-        world.cluster_mut().kill(lost, Death::Power);
-        let rest = others(world, lost);
+        let leading = world.pass_until_some(CHANGE_TIME_MAX * 3, half_way)?;
+        let situation = "a follower that has the first half of a change";
+        let lost = leading.ok_or_else(|| not_staged(situation, Duration::ZERO))?;
+        world.cluster.kill(lost, Death::Power);
+        let rest = world.cluster.others(lost);
         world.demand_progress(&rest, CHANGE_TIME_MAX)?;
-        world.cluster_mut().start(lost);
+        world.cluster.start(lost);
         world.settle()?;
     }
     Ok(())
@@ -69,7 +65,7 @@ fn half_changed(world: &mut World) -> Result<(), Failure> {
 
 /// The leader, if it and a follower are in joint consensus.
 fn half_way(world: &World) -> Option<NodeId> {
-    let statuses = world.cluster().statuses();
+    let statuses = world.cluster.statuses();
     let changing = statuses
         .values()
         .filter(|status| status.members_are_changing);
@@ -82,7 +78,7 @@ fn half_way(world: &World) -> Option<NodeId> {
 }
 
 fn replaced(world: &mut World) -> Result<(), Failure> {
-    world.cluster_mut().enable_joins();
+    world.cluster.enable_joins();
     // Clients know the first nodes only, so two of them stay.
     for gone in [3, 4].map(NodeId::new) {
         let new = grow(world)?;
@@ -94,7 +90,7 @@ fn replaced(world: &mut World) -> Result<(), Failure> {
         )?;
         world.settle()?;
     }
-    let all = world.cluster().ids();
+    let all = world.cluster.ids();
     world.demand_progress(&all, CHANGE_TIME_MAX)
 }
 
@@ -102,16 +98,16 @@ fn replaced(world: &mut World) -> Result<(), Failure> {
 pub(super) fn grow(world: &mut World) -> Result<Option<NodeId>, Failure> {
     let leading = leader(world)?;
     add(world, leading);
-    let count = world.cluster().ids().len();
-    let is_here = |world: &World| world.cluster().ids().len() > count;
+    let count = world.cluster.ids().len();
+    let is_here = |world: &World| world.cluster.ids().len() > count;
     let here = world.pass_until(CHANGE_TIME_MAX, is_here)?;
-    Ok(world.cluster().ids().into_iter().max().filter(|_| here))
+    Ok(world.cluster.ids().into_iter().max().filter(|_| here))
 }
 
 /// Removes a node. Returns whether it exited in time.
 pub(super) fn remove_node(world: &mut World, gone: NodeId) -> Result<bool, Failure> {
     world.pass_until(CHANGE_TIME_MAX * 3, |world| {
-        let cluster = world.cluster();
+        let cluster = &world.cluster;
         // A leader first transfers leadership, and its successor removes it.
         if cluster.now().as_nanos() % 500_000_000 == 0
             && cluster.has(gone)
@@ -121,45 +117,32 @@ pub(super) fn remove_node(world: &mut World, gone: NodeId) -> Result<bool, Failu
                 node: gone,
                 force: false,
             };
-            ask(world, leading, change);
+            cluster.change_members(leading, change, CHANGE_TIME_MAX);
         }
         !cluster.has(gone)
     })
 }
 
 pub(super) fn add(world: &World, leader: NodeId) {
-    let cluster = world.cluster();
-    let newest = cluster
-        .ids()
-        .into_iter()
-        .chain(cluster.departed().iter().copied());
-    let next = newest.max().map_or(1, |newest| newest.get() + 1);
+    let cluster = &world.cluster;
+    let next = cluster.newest_id().map_or(1, |newest| newest.get() + 1);
     let change = MemberChange::Add {
         node: None,
         member: cluster.setup().learner(NodeId::new(next)),
     };
-    ask(world, leader, change);
-}
-
-fn ask(world: &World, leader: NodeId, change: MemberChange) {
-    // The change may be refused.
-    world
-        .cluster()
-        .change_members(leader, change, CHANGE_TIME_MAX);
+    cluster.change_members(leader, change, CHANGE_TIME_MAX);
 }
 
 fn moved(world: &mut World) -> Result<(), Failure> {
     leader(world)?;
-    let all = world.cluster().ids();
-    for node in &all {
-        world.cluster_mut().kill(*node, Death::Process);
-    }
-    world.cluster().setup().move_peers();
-    world.cluster_mut().start_all();
+    let all = world.cluster.ids();
+    world.cluster.kill_all(&all, Death::Process);
+    world.cluster.setup().move_peers();
+    world.cluster.start_all();
     world.demand_progress(&all, CHANGE_TIME_MAX * 3)?;
     // The membership must have the new addresses, for nodes that join later.
     let are_known = |world: &World| {
-        let cluster = world.cluster();
+        let cluster = &world.cluster;
         let statuses = cluster.statuses();
         let known = statuses.values().flat_map(|status| &status.members);
         let mut peers =

@@ -55,15 +55,15 @@ const ALONE: Duration = Duration::from_secs(5);
 const NOTICED_MAX: Duration = Duration::from_secs(20);
 
 fn rolled_back(world: &mut World) -> Result<(), Failure> {
-    let rng = SimRng::new(world.plan().seed).fork("rollback");
+    let rng = SimRng::new(world.plan.seed).fork("rollback");
     reach_enough_load(world, LOAD_MAX)?;
-    let mut nodes = world.cluster().ids();
+    let mut nodes = world.cluster.ids();
     rng.shuffle(&mut nodes);
     let (old, behind, intact) = (nodes[0], nodes[1], nodes[2]);
     let snapshot = take_snapshot(world, old, &rng)?;
     // One node misses what comes now.
     let death = *rng.pick(&[Death::Process, Death::Power]);
-    world.cluster_mut().kill(behind, death);
+    world.cluster.kill(behind, death);
     let committed = world.committed().end();
     world.demand_progress(&[old, intact], OUTAGE_MAX)?;
     // That operation may have been a read.
@@ -73,43 +73,43 @@ fn rolled_back(world: &mut World) -> Result<(), Failure> {
     let mut ends = [old, intact];
     rng.shuffle(&mut ends);
     for node in ends {
-        world.cluster_mut().kill(node, Death::Process);
+        world.cluster.kill(node, Death::Process);
         world.pass(rng.duration(Duration::ZERO, Duration::from_millis(500)))?;
     }
-    world.cluster_mut().roll_back(old, &snapshot);
+    world.cluster.roll_back(old, &snapshot);
     let mut starts = [old, behind];
     rng.shuffle(&mut starts);
     for node in starts {
-        world.cluster_mut().start(node);
+        world.cluster.start(node);
         world.pass(rng.duration(Duration::ZERO, Duration::from_secs(2)))?;
     }
     world.pass(ALONE)?;
     demand_detection(world, old, NOTICED_MAX)?;
-    world.cluster_mut().start(intact);
+    world.cluster.start(intact);
     world.demand_progress(&[behind, intact], OUTAGE_MAX)
 }
 
 /// A snapshot of the running node, or of the stopped one before its next start.
 fn take_snapshot(world: &mut World, node: NodeId, rng: &SimRng) -> Result<VolumeSnapshot, Failure> {
     if rng.chance(500) {
-        let snapshot = world.cluster().node(node).disk().snapshot();
-        let all = world.cluster().ids();
+        let snapshot = world.cluster.disk(node).snapshot();
+        let all = world.cluster.ids();
         world.demand_progress(&all, OUTAGE_MAX)?;
         world.pass(REPORT_TIME)?;
         return Ok(snapshot);
     }
-    world.cluster_mut().kill(node, Death::Process);
-    let snapshot = world.cluster().node(node).disk().snapshot();
-    world.cluster_mut().start(node);
+    world.cluster.kill(node, Death::Process);
+    let snapshot = world.cluster.disk(node).snapshot();
+    world.cluster.start(node);
     reach(world, OUTAGE_MAX, "a node that takes part again", |world| {
-        world.cluster().node(node).boot().is_some()
+        world.cluster.node(node).boot().is_some()
     })?;
     Ok(snapshot)
 }
 
 fn last_entry(world: &mut World) -> Result<(), Failure> {
     reach_enough_load(world, LOAD_MAX)?;
-    let nodes = world.cluster().ids();
+    let nodes = world.cluster.ids();
     let leader = super::leader(world)?;
     let follower = nodes.iter().copied().find(|node| *node != leader);
     let (node, death) = follower.map_or((leader, Death::Process), |node| (node, Death::Power));
@@ -119,13 +119,13 @@ fn last_entry(world: &mut World) -> Result<(), Failure> {
         world.pass(REPORT_TIME)?;
     }
     let damaged = world.pass_until(LOAD_MAX, |world| {
-        let disk = world.cluster().node(node).disk();
+        let disk = world.cluster.disk(node);
         let done = disk.damage(Damage::BitFlip, DamageTarget::LastEntries);
         done.is_some()
     })?;
     staged(damaged, "a log that has synced its last entries")?;
-    world.cluster_mut().lose(node);
-    world.cluster_mut().kill(node, death);
-    world.cluster_mut().start(node);
+    world.cluster.lose(node);
+    world.cluster.kill(node, death);
+    world.cluster.start(node);
     demand_detection(world, node, NOTICED_MAX)
 }

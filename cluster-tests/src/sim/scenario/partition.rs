@@ -5,8 +5,8 @@ use std::time::Duration;
 use kelp_raft::{LogRetention, NodeId, Term};
 
 use super::{
-    Scenario, catch_up, demand, demand_steady_progress, isolate, join, leader, leads, others, part,
-    reach, reconnect, seen, staged,
+    Scenario, catch_up, demand, demand_steady_progress, follower, isolate, join, leader, leads,
+    part, reach, reconnect, seen, staged,
 };
 use crate::sim::net::Death;
 use crate::sim::world::World;
@@ -85,7 +85,7 @@ pub(super) const SLOW_LINK: Scenario = Scenario {
 
 fn partial(world: &mut World) -> Result<(), Failure> {
     let old = leader(world)?;
-    let rest = others(world, old);
+    let rest = world.cluster.others(old);
     let (bridge, left, right, alone) = (rest[0], rest[1], rest[2], rest[3]);
     for other in [left, right] {
         part(world, old, other, Cut::Silent);
@@ -106,7 +106,7 @@ const POWER_CUTS: usize = 3;
 fn power_cut(world: &mut World) -> Result<(), Failure> {
     for _ in 0..ROUNDS {
         let first = leader(world)?;
-        let rest = others(world, first);
+        let rest = world.cluster.others(first);
         let (unpowered, stale) = (rest[0], rest[1]);
         isolate(world, stale, Cut::Silent);
         for _ in 0..POWER_CUTS {
@@ -115,9 +115,9 @@ fn power_cut(world: &mut World) -> Result<(), Failure> {
                 let seen = seen(world, unpowered);
                 seen.is_some_and(|seen| seen.last > seen.durable.max(seen.committed))
             })?;
-            world.cluster_mut().kill(unpowered, Death::Power);
+            world.cluster.kill(unpowered, Death::Power);
             world.pass(Duration::from_millis(300))?;
-            world.cluster_mut().start(unpowered);
+            world.cluster.start(unpowered);
         }
         reach(
             world,
@@ -128,9 +128,9 @@ fn power_cut(world: &mut World) -> Result<(), Failure> {
                 last.is_none_or(|last| last.index.next() < world.committed().end())
             },
         )?;
-        world.cluster_mut().kill(unpowered, Death::Power);
+        world.cluster.kill(unpowered, Death::Power);
         isolate(world, first, Cut::Silent);
-        world.cluster_mut().start(unpowered);
+        world.cluster.start(unpowered);
         join(world, unpowered, stale);
         world.demand_progress(&[unpowered, stale], START_MAX)?;
         reconnect(world, first);
@@ -148,14 +148,14 @@ const ELECTION_EVERY: Duration = Duration::from_secs(10);
 
 fn flapping(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
-    let other = others(world, first)[0];
+    let other = world.cluster.others(first)[0];
     let cuts = [Cut::Silent, Cut::Reset, Cut::Late];
-    let seed = usize::try_from(world.plan().seed).unwrap_or(0);
+    let seed = usize::try_from(world.plan.seed).unwrap_or(0);
     let cut = cuts[seed % cuts.len()];
     let before = newest_term(world);
     let acknowledged = world.acknowledged();
-    let until = world.cluster().now() + FLAPPED;
-    while world.cluster().now() < until {
+    let until = world.cluster.now() + FLAPPED;
+    while world.cluster.now() < until {
         part(world, first, other, cut);
         world.pass(BEAT)?;
         join(world, first, other);
@@ -172,7 +172,7 @@ fn flapping(world: &mut World) -> Result<(), Failure> {
 }
 
 fn newest_term(world: &World) -> Term {
-    let ids = world.cluster().ids().into_iter();
+    let ids = world.cluster.ids().into_iter();
     let terms = ids.filter_map(|node| seen(world, node).map(|seen| seen.term));
     terms.max().unwrap_or_default()
 }
@@ -213,12 +213,10 @@ const SLOW_DISK: DiskSpeed = DiskSpeed {
 };
 
 fn slow_follower(world: &mut World) -> Result<(), Failure> {
-    let first = leader(world)?;
-    let slow = others(world, first)[0];
-    world.cluster().node(slow).disk().set_speed(SLOW_DISK);
+    let slow = follower(world)?;
+    world.cluster.disk(slow).set_speed(SLOW_DISK);
     watch_kept(world, slow)?;
-    let speed = world.cluster().setup().knobs.disk_speed;
-    world.cluster().node(slow).disk().set_speed(speed);
+    world.cluster.reset_disk_speed(slow);
     catch_up(world, slow, START_MAX)
 }
 
@@ -229,8 +227,7 @@ fn slow_link(world: &mut World) -> Result<(), Failure> {
     let before = written_bytes(world);
     world.pass(MEASURED)?;
     let rate = (written_bytes(world) - before) / MEASURED.as_secs() / 4;
-    let first = leader(world)?;
-    let slow = others(world, first)[0];
+    let slow = follower(world)?;
     limit(world, slow, Some(rate));
     watch_kept(world, slow)?;
     limit(world, slow, None);
@@ -243,8 +240,8 @@ fn slow_link(world: &mut World) -> Result<(), Failure> {
 
 /// Limits the append bandwidth from each other node to `node`.
 fn limit(world: &World, node: NodeId, bytes_per_second: Option<u64>) {
-    let network = world.cluster().network();
-    for other in others(world, node) {
+    let network = world.cluster.network();
+    for other in world.cluster.others(node) {
         let (from, to) = (Host::Node(other), Host::Node(node));
         network.set_entry_rate(from, to, bytes_per_second);
     }
@@ -253,12 +250,12 @@ fn limit(world: &World, node: NodeId, bytes_per_second: Option<u64>) {
 /// Checks log retention for a slow node, for at least two minutes and `WRITTEN_MIN` bytes.
 fn watch_kept(world: &mut World, slow: NodeId) -> Result<(), Failure> {
     let written = written_bytes(world);
-    let begun = world.cluster().now();
+    let begun = world.cluster.now();
     let mut lag_max = 0;
     let mut samples = vec![written];
     loop {
         let (now, much) = (
-            world.cluster().now(),
+            world.cluster.now(),
             written_bytes(world) - written > WRITTEN_MIN,
         );
         if now >= begun + SLOW_MAX || (much && now >= begun + SLOW) {
@@ -294,17 +291,17 @@ fn written_bytes(world: &World) -> u64 {
 
 /// Asserts the limits on the leader's log size, plus `written`, and on its bytes in flight.
 fn check_kept(world: &World, slow: NodeId, written: u64) -> Result<(), Failure> {
-    let mut leaders = others(world, slow).into_iter();
+    let mut leaders = world.cluster.others(slow).into_iter();
     let Some(leader) = leaders.find(|node| leads(world, *node)) else {
         return Ok(());
     };
-    let node = world.cluster().node(leader);
+    let node = world.cluster.node(leader);
     let bytes = node.observe(|inside| inside.raft.status().snapshots.log_bytes);
     let bytes_max = LOG_BYTES_MAX + written;
     demand(bytes.unwrap_or(0) <= bytes_max, || {
         format!("leader {leader} has {bytes:?} bytes of log, of at most {bytes_max}")
     })?;
-    let waiting = world.cluster().network().waiting_bytes(leader, slow);
+    let waiting = world.cluster.network().waiting_bytes(leader, slow);
     demand(waiting <= WAITING_BYTES_MAX, || {
         format!("leader {leader} has {waiting} bytes in flight to node {slow}")
     })

@@ -36,19 +36,17 @@ const LOAD_MAX: Duration = Duration::from_millis(1_500);
 const BACK_MAX: Duration = Duration::from_secs(10);
 
 fn black_out(world: &mut World) -> Result<(), Failure> {
-    let rng = SimRng::new(world.plan().seed).fork("power cuts");
-    let all = world.cluster().ids();
+    let rng = SimRng::new(world.plan.seed).fork("power cuts");
+    let all = world.cluster.ids();
     let dark = world.count(Fact::AllNodesDown);
     let lossy = lossy_cuts(world);
     let mut cuts = 0;
     while cuts < CUTS_MIN || (cuts < CUTS_MAX && lossy_cuts(world) == lossy) {
         cuts += 1;
         world.pass(rng.duration(Duration::ZERO, LOAD_MAX))?;
-        for node in &all {
-            world.cluster_mut().kill(*node, Death::Power);
-        }
+        world.cluster.kill_all(&all, Death::Power);
         world.pass(rng.duration(Duration::from_millis(1), Duration::from_secs(1)))?;
-        world.cluster_mut().start_all();
+        world.cluster.start_all();
         world.demand_progress(&all, BACK_MAX)?;
     }
     staged(
@@ -60,7 +58,7 @@ fn black_out(world: &mut World) -> Result<(), Failure> {
         "a power cut that takes what was not synced",
     )?;
     let serve = |world: &World| {
-        let nodes = world.cluster().nodes();
+        let nodes = world.cluster.nodes();
         nodes.filter(|node| node.inside().is_some()).count() == all.len()
     };
     let back = world.pass_until(BACK_MAX, serve)?;
@@ -71,7 +69,7 @@ fn black_out(world: &mut World) -> Result<(), Failure> {
 
 /// The number of power cuts that lost unsynced data.
 fn lossy_cuts(world: &World) -> u64 {
-    let nodes = world.cluster().nodes();
+    let nodes = world.cluster.nodes();
     nodes
         .map(|node| node.disk().counters().lossy_power_cuts)
         .sum()

@@ -9,9 +9,7 @@ use kelp_raft::{EntryBuilder, NodeId, Role, Timing};
 use kelp_storage::LogPosition;
 
 use super::asking::{Reads, ask};
-use super::{
-    Scenario, demand, isolate, leader, leads, others, reach, reconnect, seen, staged, successor,
-};
+use super::{Scenario, demand, isolate, leader, leads, reach, reconnect, seen, staged, successor};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Cut, Failure, Host, NetProfile};
@@ -106,9 +104,9 @@ fn frozen_leader(world: &mut World) -> Result<(), Failure> {
     reads.ask(world, old);
     world.pass(Duration::from_millis(1))?;
     reads.ask(world, old);
-    world.cluster_mut().freeze(old, true);
+    world.cluster.freeze(old, true);
     let before = world.committed().end();
-    world.demand_progress(&others(world, old), ELECTION_MAX)?;
+    world.demand_progress(&world.cluster.others(old), ELECTION_MAX)?;
     world.pass(FROZEN)?;
     staged(
         world.committed().end() > before,
@@ -118,12 +116,8 @@ fn frozen_leader(world: &mut World) -> Result<(), Failure> {
         leads(world, old),
         "a frozen node that still takes itself for the leader",
     )?;
-    world.cluster_mut().freeze(old, false);
-    for _ in 0..2_000 {
-        reads.ask(world, old);
-        world.pass(Duration::from_millis(1))?;
-        reads.verify()?;
-    }
+    world.cluster.freeze(old, false);
+    read_for(world, &mut reads, old, Duration::from_secs(2))?;
     demand(reads.served > 0, || {
         format!("node {old} serves no read within 2 s after it was frozen")
     })
@@ -134,15 +128,15 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
         let old = leader(world)?;
         let mut reads = Reads::default();
         // Hold the followers' replies until another node leads.
-        for other in others(world, old) {
-            let network = world.cluster().network();
+        for other in world.cluster.others(old) {
+            let network = world.cluster.network();
             network.cut(Host::Node(other), Host::Node(old), Cut::Late);
         }
         read_for(world, &mut reads, old, Duration::from_millis(200))?;
         isolate(world, old, Cut::Late);
         let next = successor(world, old, ELECTION_MAX)?;
-        world.demand_progress(&others(world, old), ELECTION_MAX)?;
-        let held = world.cluster().network().counters().held;
+        world.demand_progress(&world.cluster.others(old), ELECTION_MAX)?;
+        let held = world.cluster.network().counters().held;
         staged(held > 0, "answers to the old leader that are kept")?;
         reads.ask(world, old);
         reconnect(world, old);
@@ -153,10 +147,8 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
             reads.verify()?;
         }
         demand(reads.served > 0, || "no read is served".to_owned())?;
-        // Drop unanswered reads before the next round.
-        reads.forget();
     }
-    let counters = world.cluster().network().counters();
+    let counters = world.cluster.network().counters();
     staged(counters.duplicated > 0, "messages that come twice")?;
     staged(
         counters.late > 0,
@@ -165,7 +157,7 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
 }
 
 fn late_replies(world: &mut World) -> Result<(), Failure> {
-    let timing = world.cluster().setup().knobs.timing;
+    let timing = world.cluster.setup().knobs.timing;
     // Others have elected a leader by then, and the old one still waits for replies.
     let late = NetProfile {
         delay_min: timing.election_max * 3 / 2,
@@ -175,9 +167,9 @@ fn late_replies(world: &mut World) -> Result<(), Failure> {
     let mut replaced_in_time = 0;
     for _ in 0..2 * ROUNDS {
         let old = leader(world)?;
-        let followers = others(world, old);
+        let followers = world.cluster.others(old);
         // With further entries, no later request would end where a reply does.
-        cut_clients(world, &world.cluster().ids());
+        cut_clients(world, &world.cluster.ids());
         reach(
             world,
             ELECTION_MAX,
@@ -185,14 +177,14 @@ fn late_replies(world: &mut World) -> Result<(), Failure> {
             |world| {
                 let last = seen(world, old).and_then(|seen| seen.last);
                 let committed = |node| seen(world, node).and_then(|seen| seen.core_committed);
-                let mut nodes = world.cluster().ids().into_iter();
+                let mut nodes = world.cluster.ids().into_iter();
                 nodes.all(|node| committed(node) == last)
             },
         )?;
         hold_replies(world, old, &followers, late)?;
-        let replies_from = world.cluster().now() + late.delay_min;
+        let replies_from = world.cluster.now() + late.delay_min;
         for follower in &followers {
-            let network = world.cluster().network();
+            let network = world.cluster.network();
             network.cut(Host::Node(old), Host::Node(*follower), Cut::Silent);
         }
         heal_clients(world, &followers);
@@ -202,17 +194,17 @@ fn late_replies(world: &mut World) -> Result<(), Failure> {
         reach(world, ELECTION_MAX, situation, |world| {
             world.committed().end() > before
         })?;
-        replaced_in_time += u32::from(world.cluster().now() < replies_from);
+        replaced_in_time += u32::from(world.cluster.now() < replies_from);
         let mut reads = Reads::default();
         read_for(world, &mut reads, old, timing.election_max * 2)?;
         for follower in &followers {
             let route = (Host::Node(*follower), Host::Node(old));
-            let network = world.cluster().network();
+            let network = world.cluster.network();
             network.set_profile_between(route.0, route.1, None);
         }
         reconnect(world, old);
         heal_clients(world, &[old]);
-        world.demand_progress(&world.cluster().ids(), ELECTION_MAX)?;
+        world.demand_progress(&world.cluster.ids(), ELECTION_MAX)?;
     }
     staged(replaced_in_time > 0, "another leader before the replies")
 }
@@ -224,7 +216,7 @@ fn hold_replies(
     followers: &[NodeId],
     late: NetProfile,
 ) -> Result<(), Failure> {
-    let network = world.cluster().network();
+    let network = world.cluster.network();
     let deaf = Host::Node(leader);
     network.set_profile_between(Host::Node(followers[0]), deaf, Some(late));
     network.cut(Host::Node(followers[1]), deaf, Cut::Silent);
@@ -245,7 +237,7 @@ fn hold_replies(
 pub(super) fn cut_clients(world: &World, from: &[NodeId]) {
     for node in from {
         for client in world.client_hosts() {
-            let network = world.cluster().network();
+            let network = world.cluster.network();
             network.cut(client, Host::Node(*node), Cut::Silent);
         }
     }
@@ -254,7 +246,7 @@ pub(super) fn cut_clients(world: &World, from: &[NodeId]) {
 pub(super) fn heal_clients(world: &World, to: &[NodeId]) {
     for node in to {
         for client in world.client_hosts() {
-            world.cluster().network().heal(client, Host::Node(*node));
+            world.cluster.network().heal(client, Host::Node(*node));
         }
     }
 }
@@ -266,8 +258,8 @@ fn read_for(
     node: NodeId,
     time: Duration,
 ) -> Result<(), Failure> {
-    let until = world.cluster().now() + time;
-    while world.cluster().now() < until {
+    let until = world.cluster.now() + time;
+    while world.cluster.now() < until {
         reads.ask(world, node);
         world.pass(Duration::from_millis(1))?;
         reads.verify()?;
@@ -278,7 +270,7 @@ fn read_for(
 fn before_first_entry(world: &mut World) -> Result<(), Failure> {
     for _ in 0..ROUNDS {
         let old = leader(world)?;
-        let followers = others(world, old);
+        let followers = world.cluster.others(old);
         reach(
             world,
             ELECTION_MAX,
@@ -287,7 +279,7 @@ fn before_first_entry(world: &mut World) -> Result<(), Failure> {
         )?;
         let committed = world.committed().end();
         isolate(world, old, Cut::Silent);
-        world.cluster_mut().kill(old, Death::Process);
+        world.cluster.kill(old, Death::Process);
         let next = successor(world, old, ELECTION_MAX)?;
         isolate(world, next, Cut::Silent);
         let known = seen(world, next).and_then(|seen| seen.committed);
@@ -308,7 +300,7 @@ fn before_first_entry(world: &mut World) -> Result<(), Failure> {
         reconnect(world, next);
         read_for(world, &mut reads, next, Duration::from_secs(1))?;
         demand(reads.served > 0, || format!("node {next} serves no read"))?;
-        world.cluster_mut().start(old);
+        world.cluster.start(old);
         reconnect(world, old);
         world.pass(Duration::from_secs(1))?;
     }
@@ -329,7 +321,7 @@ fn transfer(world: &mut World) -> Result<(), Failure> {
     let mut transfers = 0;
     for round in 0..2 * ROUNDS {
         let old = leader(world)?;
-        let targets = others(world, old);
+        let targets = world.cluster.others(old);
         let to = targets[round % targets.len()];
         let mut reads = Reads::default();
         let done = ask(world, old, move |inside| async move {
@@ -344,7 +336,7 @@ fn transfer(world: &mut World) -> Result<(), Failure> {
             transfers += 1;
         }
         demand(reads.served > 0, || format!("node {old} serves no read"))?;
-        world.demand_progress(&world.cluster().ids(), ELECTION_MAX)?;
+        world.demand_progress(&world.cluster.ids(), ELECTION_MAX)?;
     }
     staged(transfers > 0, "a leadership transfer")
 }

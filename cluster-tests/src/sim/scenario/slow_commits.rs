@@ -57,15 +57,15 @@ fn slow_commits(world: &mut World) -> Result<(), Failure> {
         write_kibibyte: KIBIBYTE,
         ..DiskSpeed::FAST
     };
-    for node in world.cluster().nodes() {
+    for node in world.cluster.nodes() {
         node.disk().set_speed(slow);
     }
     let before = world.unacknowledged();
     world.pass(FLOOD)?;
     staged(world.unacknowledged() > before, "more writes than fit")?;
-    let until = world.cluster().now() + WATCHED;
-    while world.cluster().now() < until {
-        for node in world.cluster().ids() {
+    let until = world.cluster.now() + WATCHED;
+    while world.cluster.now() < until {
+        for node in world.cluster.ids() {
             let before = world.acknowledged_at(node);
             let continues =
                 world.pass_until(PROGRESS_MAX, |world| world.acknowledged_at(node) > before)?;
@@ -77,9 +77,8 @@ fn slow_commits(world: &mut World) -> Result<(), Failure> {
             }
         }
     }
-    let usual = world.cluster().setup().knobs.disk_speed;
-    for node in world.cluster().nodes() {
-        node.disk().set_speed(usual);
+    for node in world.cluster.ids() {
+        world.cluster.reset_disk_speed(node);
     }
     Ok(())
 }

@@ -9,8 +9,8 @@ use kelp_raft::{
 
 use super::asking::ask;
 use super::{
-    Scenario, catch_up, demand, isolate, leader, leads, others, reach, reconnect, seen, staged,
-    successor,
+    Scenario, catch_up, demand, follower, isolate, leader, leads, not_staged, reach, reconnect,
+    seen, staged, successor,
 };
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
@@ -145,13 +145,13 @@ fn end_of_log(world: &World, node: NodeId) -> LogIndex {
 }
 
 fn installed(world: &World, node: NodeId) -> u64 {
-    let replica = world.cluster().node(node).replica();
+    let replica = world.cluster.node(node).replica();
     replica.map_or(0, |replica| replica.inspect_work().snapshots_installed)
 }
 
 /// Runs until another node leads and has purged the next entry that `node` needs.
 fn await_purge(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    let rest = others(world, node);
+    let rest = world.cluster.others(node);
     reach(
         world,
         DISCARD_MAX,
@@ -186,7 +186,7 @@ fn divergent_tail(world: &mut World) -> Result<(), Failure> {
             drop(inside.raft.propose(entry.clone()).await);
         }
     });
-    let rest = others(world, old);
+    let rest = world.cluster.others(old);
     reach(
         world,
         ELECTION_MAX,
@@ -210,16 +210,14 @@ fn divergent_tail(world: &mut World) -> Result<(), Failure> {
     demand(left.is_none() || left.map(term) > tail.map(term), || {
         format!("node {old} has {left:?} after a snapshot took the place of {tail:?}")
     })?;
-    if world.plan().seed.is_multiple_of(2) {
-        world.cluster_mut().kill(old, Death::Power);
-        world.cluster_mut().start(old);
+    if world.plan.seed.is_multiple_of(2) {
+        world.cluster.restart(old, Death::Power);
     }
     catch_up(world, old, CATCH_UP_MAX)
 }
 
 fn in_a_row(world: &mut World) -> Result<(), Failure> {
-    let leader = leader(world)?;
-    let node = others(world, leader)[0];
+    let node = follower(world)?;
     for count in 1..=SNAPSHOTS {
         // From one to the next the node gets nothing but a snapshot.
         isolate(world, node, Cut::Reset);
@@ -227,29 +225,27 @@ fn in_a_row(world: &mut World) -> Result<(), Failure> {
         reconnect(world, node);
         wait_installed(world, node, count)?;
     }
-    if world.plan().seed.is_multiple_of(2) {
-        world.cluster_mut().kill(node, Death::Power);
-        world.cluster_mut().start(node);
+    if world.plan.seed.is_multiple_of(2) {
+        world.cluster.restart(node, Death::Power);
     }
     catch_up(world, node, CATCH_UP_MAX)
 }
 
 /// Sets the conditions of all routes to a node.
 fn slow_down(world: &World, node: NodeId, profile: Option<NetProfile>) {
-    for other in others(world, node) {
+    for other in world.cluster.others(node) {
         let (from, to) = (Host::Node(other), Host::Node(node));
-        let network = world.cluster().network();
+        let network = world.cluster.network();
         network.set_profile_between(from, to, profile);
     }
 }
 
 fn empty_log(world: &mut World) -> Result<(), Failure> {
-    let old = leader(world)?;
-    let node = others(world, old)[0];
+    let node = follower(world)?;
     isolate(world, node, Cut::Reset);
     await_purge(world, node)?;
     silence(world, true);
-    let rest = others(world, node);
+    let rest = world.cluster.others(node);
     reach(world, DISCARD_MAX, "a leader with an empty log", |world| {
         let is_empty = |other: &NodeId| {
             let seen = seen(world, *other);
@@ -261,14 +257,14 @@ fn empty_log(world: &mut World) -> Result<(), Failure> {
     catch_up(world, node, CATCH_UP_MAX)?;
     wait_installed(world, node, 1)?;
     silence(world, false);
-    world.demand_progress(&world.cluster().ids(), ELECTION_MAX)
+    world.demand_progress(&world.cluster.ids(), ELECTION_MAX)
 }
 
 /// Cuts all clients off, or lets them work again.
 fn silence(world: &World, silent: bool) {
-    let network = world.cluster().network();
+    let network = world.cluster.network();
     for client in world.client_hosts() {
-        for node in world.cluster().ids().into_iter().map(Host::Node) {
+        for node in world.cluster.ids().into_iter().map(Host::Node) {
             if silent {
                 network.cut(client, node, Cut::Reset);
             } else {
@@ -279,8 +275,7 @@ fn silence(world: &World, silent: bool) {
 }
 
 fn carries(world: &mut World) -> Result<(), Failure> {
-    let old = leader(world)?;
-    let node = others(world, old)[0];
+    let node = follower(world)?;
     let members = members_of(world, node);
     isolate(world, node, Cut::Reset);
     await_purge(world, node)?;
@@ -291,8 +286,7 @@ fn carries(world: &mut World) -> Result<(), Failure> {
     demand(members_of(world, node).voters == members.voters, || {
         format!("node {node} has other members by a snapshot: {members:?}")
     })?;
-    world.cluster_mut().kill(node, Death::Process);
-    world.cluster_mut().start(node);
+    world.cluster.restart(node, Death::Process);
     catch_up(world, node, CATCH_UP_MAX)?;
     demand(members_of(world, node).voters == members.voters, || {
         format!("node {node} has other members after its start: {members:?}")
@@ -302,7 +296,7 @@ fn carries(world: &mut World) -> Result<(), Failure> {
 }
 
 fn members_of(world: &World, node: NodeId) -> InspectedMembership {
-    let replica = world.cluster().node(node).replica();
+    let replica = world.cluster.node(node).replica();
     replica.map_or_else(InspectedMembership::default, |replica| {
         replica.inspect_membership()
     })
@@ -317,39 +311,31 @@ fn newest_entry(world: &World, through: Option<LogIndex>) -> Result<Bytes, Failu
         InspectedPayload::Normal(bytes) => Some(bytes.clone()),
         _ => None,
     });
-    found.ok_or_else(|| Failure::NotStaged {
-        situation: "an entry of clients under a snapshot".to_owned(),
-        deadline: Duration::ZERO,
-    })
+    found.ok_or_else(|| not_staged("an entry of clients under a snapshot", Duration::ZERO))
 }
 
 /// Transfers leadership to `node`, with retries.
 fn make_leader(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    let until = world.cluster().now() + DISCARD_MAX;
-    while world.cluster().now() < until && !leads(world, node) {
+    let until = world.cluster.now() + DISCARD_MAX;
+    while world.cluster.now() < until && !leads(world, node) {
         let old = leader(world)?;
         let done = ask(world, old, move |inside| async move {
             inside.raft.transfer_leader(node).await.is_ok()
         });
-        world.pass_until(ELECTION_MAX, |_| done.take().is_some())?;
+        done.wait(world, ELECTION_MAX)?;
     }
     staged(leads(world, node), "a leader by a snapshot")
 }
 
 /// Proposes an old entry again and asserts that none of it is executed twice.
 fn check_duplicate(world: &mut World, node: NodeId, entry: &Bytes) -> Result<(), Failure> {
-    let until = world.cluster().now() + ELECTION_MAX;
-    while world.cluster().now() < until {
+    let until = world.cluster.now() + ELECTION_MAX;
+    while world.cluster.now() < until {
         let entry = entry.clone();
         let again = ask(world, node, |inside| async move {
             inside.raft.propose(entry).await?.await
         });
-        let mut answer = None;
-        world.pass_until(ELECTION_MAX, |_| {
-            answer = again.take();
-            answer.is_some()
-        })?;
-        if let Some(Ok(outcome)) = answer {
+        if let Some(Ok(outcome)) = again.wait(world, ELECTION_MAX)? {
             let is_again = |batch: &SubBatchOutcome| matches!(batch, SubBatchOutcome::Executed(_));
             let twice = outcome.sub_batches.iter().any(is_again);
             return demand(!twice, || {
@@ -362,13 +348,12 @@ fn check_duplicate(world: &mut World, node: NodeId, entry: &Bytes) -> Result<(),
 
 fn new_leader(world: &mut World) -> Result<(), Failure> {
     for _ in 0..ROUNDS_MAX {
-        let first = leader(world)?;
-        let node = others(world, first)[0];
+        let node = follower(world)?;
         isolate(world, node, Cut::Reset);
         await_purge(world, node)?;
         slow_down(world, node, Some(SLOW_ROUTE));
         let old = leader(world)?;
-        let mut targets = others(world, old).into_iter();
+        let mut targets = world.cluster.others(old).into_iter();
         let Some(to) = targets.find(|other| *other != node) else {
             return staged(false, "three nodes");
         };
@@ -391,13 +376,12 @@ fn new_leader(world: &mut World) -> Result<(), Failure> {
 }
 
 fn received(world: &World, node: NodeId) -> u64 {
-    let replica = world.cluster().node(node).replica();
+    let replica = world.cluster.node(node).replica();
     replica.map_or(0, |replica| replica.inspect_work().snapshot_bytes_received)
 }
 
 fn interrupted(world: &mut World) -> Result<(), Failure> {
-    let first = leader(world)?;
-    let node = others(world, first)[0];
+    let node = follower(world)?;
     let receiving = (0..CUT_POINTS).map(CutPoint::Receiving);
     for point in receiving.chain([CutPoint::Complete, CutPoint::Installed]) {
         isolate(world, node, Cut::Reset);
@@ -406,9 +390,9 @@ fn interrupted(world: &mut World) -> Result<(), Failure> {
         let slow = matches!(point, CutPoint::Receiving(millis) if millis.is_multiple_of(2));
         slow_down(world, node, slow.then_some(SLOW_ROUTE));
         await_point(world, node, point)?;
-        world.cluster_mut().kill(node, Death::Power);
+        world.cluster.kill(node, Death::Power);
         world.pass(Duration::from_millis(10))?;
-        world.cluster_mut().start(node);
+        world.cluster.start(node);
         let at_work = world.pass_until(START_MAX, |world| seen(world, node).is_some())?;
         demand(at_work, || {
             format!("node {node} is not at work {START_MAX:?} after its power came back")
@@ -428,8 +412,7 @@ fn await_point(world: &mut World, node: NodeId, point: CutPoint) -> Result<(), F
     let end = end_of_log(world, node);
     if matches!(point, CutPoint::Complete) {
         // Make the install span several ticks.
-        let disk = world.cluster().node(node).disk();
-        disk.set_speed(DiskSpeed::SLOW);
+        world.cluster.disk(node).set_speed(DiskSpeed::SLOW);
     }
     reconnect(world, node);
     match point {
@@ -445,8 +428,7 @@ fn await_point(world: &mut World, node: NodeId, point: CutPoint) -> Result<(), F
                 let committed = seen(world, node).and_then(|seen| seen.core_committed);
                 committed.is_some_and(|last| last.index >= end) && installed(world, node) == count
             })?;
-            let usual = world.cluster().setup().knobs.disk_speed;
-            world.cluster().node(node).disk().set_speed(usual);
+            world.cluster.reset_disk_speed(node);
             Ok(())
         }
         CutPoint::Installed => wait_installed(world, node, count + 1),

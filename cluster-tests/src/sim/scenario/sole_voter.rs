@@ -6,7 +6,7 @@ use kelp_raft::{LogIndex, MemberChange, NodeId};
 
 use super::asking::{Answer, ask};
 use super::reads::{cut_clients, heal_clients};
-use super::{Scenario, demand, isolate, leads, members, others, reconnect, seen, staged};
+use super::{Scenario, demand, isolate, leads, members, reconnect, seen, staged};
 use crate::sim::world::World;
 use crate::sim::{Cut, Failure, NetProfile};
 
@@ -36,13 +36,13 @@ struct Reader {
 }
 
 fn grow_and_shrink(world: &mut World) -> Result<(), Failure> {
-    world.cluster_mut().enable_joins();
+    world.cluster.enable_joins();
     let mut reader = Reader::default();
     reader.demand_reads_alone(world)?;
     for count in [2, 3] {
         members::add(world, FIRST);
         reader.read_until(world, "a new voter", |world, _| {
-            world.cluster().ids().len() == count && world.cluster().is_settled()
+            world.cluster.ids().len() == count && world.cluster.is_settled()
         })?;
     }
 
@@ -61,16 +61,16 @@ fn grow_and_shrink(world: &mut World) -> Result<(), Failure> {
     reconnect(world, FIRST);
     heal_clients(world, &[FIRST]);
 
-    for node in others(world, FIRST) {
+    for node in world.cluster.others(FIRST) {
         reader.read_until(world, "a removed node", |world, millis| {
             // A leader first transfers leadership, and its successor removes it.
-            if let Some(leader) = world.cluster().leader().filter(|_| millis % 500 == 0) {
+            if let Some(leader) = world.cluster.leader().filter(|_| millis % 500 == 0) {
                 let change = MemberChange::Remove { node, force: false };
                 world
-                    .cluster()
+                    .cluster
                     .change_members(leader, change, Duration::from_secs(10));
             }
-            !world.cluster().has(node)
+            !world.cluster.has(node)
         })?;
     }
     reader.read_until(world, "the first node as leader", |world, _| {
@@ -137,6 +137,6 @@ impl Reader {
 }
 
 fn newest_applied(world: &World) -> Option<LogIndex> {
-    let nodes = world.cluster().ids().into_iter();
+    let nodes = world.cluster.ids().into_iter();
     nodes.filter_map(|node| seen(world, node)?.applied).max()
 }

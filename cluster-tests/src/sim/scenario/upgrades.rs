@@ -6,7 +6,7 @@ use kelp_raft::{KnownFeatures, NodeId};
 use kelp_server::features::{FIRST_RELEASE_FEATURES as OLD, KNOWN_FEATURES};
 
 use super::asking::Reads;
-use super::{Scenario, demand, others};
+use super::{Scenario, demand};
 use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Failure, NetProfile};
@@ -34,12 +34,12 @@ const AWAY: Duration = Duration::from_secs(3);
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 fn rolling(world: &mut World) -> Result<(), Failure> {
-    let all = world.cluster().ids();
+    let all = world.cluster.ids();
     for node in &all {
         // First it is only away for a while: the others must wait for it.
-        world.cluster_mut().kill(*node, Death::Process);
+        world.cluster.kill(*node, Death::Process);
         world.pass(AWAY)?;
-        world.cluster_mut().start(*node);
+        world.cluster.start(*node);
         world.settle()?;
         must_use(world, OLD.newest)?;
         install(world, *node, KNOWN_FEATURES);
@@ -54,13 +54,13 @@ fn rolling(world: &mut World) -> Result<(), Failure> {
     let back = all[0];
     install(world, back, OLD);
     let refused = world.pass_until(OUTAGE_MAX, |world| {
-        let mut ended = world.cluster().ended().iter();
-        ended.any(|ended| ended.node == back && ended.exit.reason.contains("install a newer one"))
+        let mut exits = world.cluster.exits(back);
+        exits.any(|exit| exit.reason.contains("install a newer one"))
     })?;
     demand(refused, || {
         format!("node {back} works with a program that is too old")
     })?;
-    let rest = others(world, back);
+    let rest = world.cluster.others(back);
     world.demand_progress(&rest, OUTAGE_MAX)?;
     install(world, back, KNOWN_FEATURES);
     world.settle()
@@ -70,11 +70,11 @@ fn rolling(world: &mut World) -> Result<(), Failure> {
 fn read_from_all(world: &mut World) -> Result<(), Failure> {
     world.settle()?;
     let broken = |world: &World| {
-        let counters = world.cluster().network().counters();
+        let counters = world.cluster.network().counters();
         counters.broken - counters.clients_lost
     };
     let before = broken(world);
-    for node in world.cluster().ids() {
+    for node in world.cluster.ids() {
         let mut reads = Reads::default();
         for _ in 0..100 {
             reads.ask(world, node);
@@ -91,14 +91,14 @@ fn read_from_all(world: &mut World) -> Result<(), Failure> {
 
 /// Restarts the node with another binary version.
 fn install(world: &mut World, node: NodeId, known: KnownFeatures) {
-    world.cluster_mut().kill(node, Death::Process);
-    world.cluster_mut().node_mut(node).install(known);
-    world.cluster_mut().start(node);
+    world.cluster.kill(node, Death::Process);
+    world.cluster.node_mut(node).install(known);
+    world.cluster.start(node);
 }
 
 /// The feature versions that running nodes see in their state.
 fn used(world: &World) -> Vec<u32> {
-    let nodes = world.cluster().nodes();
+    let nodes = world.cluster.nodes();
     let used = nodes.filter_map(|node| {
         node.observe(|inside| inside.raft.state().view().features().ok())
             .flatten()

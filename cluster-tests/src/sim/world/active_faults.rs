@@ -55,7 +55,7 @@ impl World {
         let all = active_faults(&self.cluster, self.plan.profile);
         let starts = self.cluster.nodes().map(SimNode::starts).sum();
         let before = std::mem::replace(&mut self.active_faults.starts, starts);
-        let was_down = |fault_state: &ActiveFault| matches!(fault_state, ActiveFault::Down(_));
+        let was_down = |fault: &ActiveFault| matches!(fault, ActiveFault::Down(_));
         if before > 0 && starts > before && !self.active_faults.all.iter().any(was_down) {
             // A process was restarted within one tick.
             history.nemesis(now, "a process ends and starts", Mark::Done);
@@ -63,18 +63,11 @@ impl World {
         if all == self.active_faults.all {
             return;
         }
-        for ended in self
-            .active_faults
-            .all
-            .iter()
-            .filter(|old| !all.contains(old))
-        {
+        let before = &self.active_faults.all;
+        for ended in before.iter().filter(|old| !all.contains(old)) {
             history.nemesis(now, ended.to_string(), Mark::Ended);
         }
-        for begun in all
-            .iter()
-            .filter(|new| !self.active_faults.all.contains(new))
-        {
+        for begun in all.iter().filter(|new| !before.contains(new)) {
             history.nemesis(now, begun.to_string(), Mark::Begun);
         }
         self.active_faults.all = all;
@@ -83,14 +76,10 @@ impl World {
 
     /// Records a fact if the leader has just been cut off during a flush.
     fn find_leader_cut_off(&mut self) {
-        let cut = self
-            .active_faults
-            .all
-            .iter()
-            .find_map(|fault_state| match fault_state {
-                ActiveFault::Cut(routes) => Some(routes),
-                _ => None,
-            });
+        let cut = self.active_faults.all.iter().find_map(|fault| match fault {
+            ActiveFault::Cut(routes) => Some(routes),
+            _ => None,
+        });
         let cut_off = cut.and_then(|routes| {
             let leader = self.cluster.leader()?;
             let nodes = self.cluster.ids();
@@ -132,8 +121,8 @@ fn active_faults(cluster: &Cluster, usual: NetProfile) -> Vec<ActiveFault> {
         if node.skew_millis() != 0 {
             all.push(ActiveFault::Clock(id));
         }
-        if let Some(fault_state) = node.disk().fault_state(usual_speed) {
-            all.push(ActiveFault::Disk(id, fault_state));
+        if let Some(fault) = node.disk().fault_state(usual_speed) {
+            all.push(ActiveFault::Disk(id, fault));
         }
     }
     if cluster.network().profile() != usual {
@@ -156,7 +145,7 @@ impl fmt::Display for ActiveFault {
             Self::Frozen(node) => write!(formatter, "n{node} frozen"),
             Self::Damaged(node) => write!(formatter, "n{node} damaged"),
             Self::Clock(node) => write!(formatter, "n{node} clock"),
-            Self::Disk(node, fault_state) => write!(formatter, "n{node} disk {fault_state}"),
+            Self::Disk(node, fault) => write!(formatter, "n{node} disk {fault}"),
             Self::Names => formatter.write_str("names"),
             Self::Storm => formatter.write_str("storm"),
             Self::Cut(routes) if routes.len() > NAMED_ROUTES_MAX => {

@@ -88,10 +88,7 @@ impl World {
             // Keep waiting while reads make progress.
             while outcome.is_none() && answered != Some(self.acknowledged()) {
                 answered = Some(self.acknowledged());
-                self.pass_until(READ_DEADLINE, |_| {
-                    outcome = receiver.try_recv().ok();
-                    outcome.is_some()
-                })?;
+                outcome = self.pass_until_some(READ_DEADLINE, |_| receiver.try_recv().ok())?;
             }
             match outcome {
                 Some(Ok(())) => {}
