@@ -17,12 +17,13 @@ fn sim(line: &str) -> Run {
     Run::of(command.args(line.split(' ')), b"").expect("the simulator starts")
 }
 
-/// One run shows that the simulator works. CI runs many seeds twice, and all scenarios.
+/// One run shows that the simulator works. `scripts/checks/simulator` runs this seed and
+/// others twice, and all scenarios, in a release build.
 #[test]
-fn a_seed_passes_under_faults_and_gives_the_same_run_in_two_processes() {
+fn a_seed_passes_under_faults() {
     let workloads = "register,redis-lists,redis-watch,redis-queues,redis-scripts,redis-pubsub";
     let run = sim(&format!(
-        "--seed 18 --twice --nodes 3 --chaos-ms 3000 --workloads {workloads} --no-folder"
+        "--seed 18 --nodes 3 --chaos-ms 3000 --workloads {workloads} --no-folder"
     ));
     assert!(run.is_success(), "{}", run.text());
 }
