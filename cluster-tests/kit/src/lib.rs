@@ -10,6 +10,7 @@
 )]
 
 mod dev_cluster;
+mod effort;
 pub mod http;
 mod metrics;
 mod ports;
@@ -19,6 +20,7 @@ mod redis;
 mod waiting;
 
 pub use dev_cluster::{ClusterNode, DevCluster};
+pub use effort::quick_or_full;
 pub use metrics::Metrics;
 pub use ports::{free_address, free_ports, own_host};
 pub use process::{Process, Run, output, send_signal};

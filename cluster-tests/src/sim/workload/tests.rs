@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::NodeId;
+use kelp_test_kit::quick_or_full;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -50,7 +51,7 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
 
 #[tokio::test(start_paused = true)]
 async fn every_workload_does_enough_and_finds_nothing_wrong_with_a_node_that_nothing_happens_to() {
-    for workload in all() {
+    for workload in all().into_iter().step_by(quick_or_full(5, 1)) {
         let env = run(Arc::clone(&workload), 1, Duration::from_secs(6)).await;
         let counts = env.tally().counts();
         workload.check(&env).expect("nothing is wrong");

@@ -2,6 +2,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use kelp_client::{BoxStream, Listener};
+use kelp_test_kit::quick_or_full;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 
@@ -63,7 +64,7 @@ async fn read_to_end(mut stream: impl AsyncReadExt + Unpin) -> Vec<u8> {
 
 #[test]
 fn bytes_arrive_intact_and_in_order_despite_packet_faults() {
-    for seed in 0..24 {
+    for seed in 0..quick_or_full(6, 24) {
         let mut world = World::coarse(seed);
         let rng = SimRng::new(seed).fork("test");
         world.network.set_profile(storm(rng.below(200)));
