@@ -9,7 +9,7 @@ use std::fs;
 
 use kelp_test_kit::{DevCluster, Kelp, output};
 
-use crate::driver::program;
+use crate::driver::{client_of, program};
 
 const INDEX: &str = include_str!("../../testdata/debian-packages.txt");
 
@@ -42,8 +42,8 @@ fn through(kelp: &Kelp, cluster: &DevCluster, id: u16) -> Kelp {
     kelp.with_endpoints(&node.client).with_long_timeout()
 }
 
-#[test]
-fn every_package_comes_back_byte_for_byte_through_other_nodes() {
+#[tokio::test]
+async fn every_package_comes_back_byte_for_byte_through_other_nodes() {
     let kelp = program();
     let cluster = kelp.start_cluster(3);
     let [first, second, third] = [1, 2, 3].map(|id| through(&kelp, &cluster, id));
@@ -68,8 +68,9 @@ fn every_package_comes_back_byte_for_byte_through_other_nodes() {
     );
 
     third.succeeds("export packages.tsv");
+    let client = client_of(&cluster.node(1).unwrap().client);
     for name in packages.keys() {
-        first.succeeds(&format!("del {name}"));
+        assert!(client.delete(name).await.unwrap().existed, "{name}");
     }
     first.succeeds("import packages.tsv");
     let again = second.succeeds("export --format jsonl");

@@ -107,7 +107,8 @@ fn a_misdirected_sector_is_in_another_place_and_missing_in_its_own() {
         let mut places: Vec<usize> = sector.chain(home).collect();
         places.sort_unstable();
         let different = differences(before, after);
-        assert!(different.iter().all(|place| places.contains(place)));
+        let is_expected = |place| places.binary_search(place).is_ok();
+        assert!(different.iter().all(is_expected));
         assert!(!different.is_empty());
     });
 }
