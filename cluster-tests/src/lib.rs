@@ -16,5 +16,5 @@ mod ledger;
 pub mod sim;
 
 pub use kelp_history as history;
-pub use kelp_test_kit::{ClusterNode, DevCluster, eventually as until, kelp_program};
+pub use kelp_test_kit::{DevCluster, kelp_program};
 pub use ledger::{Effect, Ledger, Outcome, Violation};

@@ -1,8 +1,4 @@
 //! Given bad input, the real binary fails fast with one line and an exit code, and loses no data.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test starts programs and changes their files"
-)]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

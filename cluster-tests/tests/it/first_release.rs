@@ -2,10 +2,6 @@
 //!
 //! `fixtures/first_release.jsonl` holds what the program of that release answered, in order. Lines may be added for commands
 //! that it had; what stands there is never changed. Fields of JSON, lines and columns may have come since.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test writes the input of a command"
-)]
 
 use kelp_test_kit::Run;
 use serde::Deserialize;

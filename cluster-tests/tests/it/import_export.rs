@@ -1,8 +1,4 @@
 //! Imports part of the Debian package index through one node and exports it unchanged from another.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test writes the input of commands"
-)]
 
 use std::collections::BTreeMap;
 use std::fs;

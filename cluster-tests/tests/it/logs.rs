@@ -1,8 +1,4 @@
 //! Logs must report leader changes with their cause, unreachable nodes, and admin actions.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test reads the logs of real nodes"
-)]
 
 use std::fs;
 use std::time::Duration;

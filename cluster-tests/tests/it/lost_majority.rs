@@ -1,8 +1,4 @@
 //! A node's behaviour after losing its majority, and recovery as a single node.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test reads the files of a node"
-)]
 
 use std::fs;
 use std::path::Path;

@@ -1,9 +1,5 @@
 //! All nodes of a cluster get other addresses, one after the other, while it serves clients that check names in
 //! certificates: the steps of "Change all addresses" in docs/operations/members.md.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test replaces the files of nodes"
-)]
 
 use kelp_test_kit::{Kelp, Process, Signal, own_host, wait_until};
 

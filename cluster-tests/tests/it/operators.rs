@@ -1,8 +1,4 @@
 //! Operator commands for inspecting a running cluster and changing its members.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test reads the files that commands write"
-)]
 
 use std::collections::BTreeSet;
 use std::fs;

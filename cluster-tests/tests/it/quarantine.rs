@@ -1,6 +1,5 @@
 //! The scrub finds a corrupt file on one node, which exits and is not restarted. The other nodes
 //! raise an alarm and continue, and one command rebuilds the node.
-#![expect(clippy::disallowed_methods, reason = "this test damages a file")]
 
 use std::fs;
 use std::io::Write as _;

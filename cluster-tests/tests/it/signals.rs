@@ -1,8 +1,4 @@
 //! SIGHUP reloads a node's certificate, and other servers' control signals do not terminate it.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "this test changes files and opens a socket as any client does"
-)]
 
 use std::fs;
 use std::path::Path;

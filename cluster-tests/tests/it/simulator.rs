@@ -1,10 +1,5 @@
 //! Runs the `sim` binary as users do, one process per run.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a run of the simulator is a process"
-)]
-
 use std::process::Command;
 
 use kelp_test_kit::Run;

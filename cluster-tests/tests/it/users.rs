@@ -1,5 +1,4 @@
 //! The commands for users and logins, and every other command once authentication is on.
-#![expect(clippy::disallowed_methods, reason = "this test looks at files")]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
