@@ -23,7 +23,9 @@ mod shrink;
 mod table;
 
 use std::process::ExitCode;
+use std::thread::ScopedJoinHandle;
 
+use anyhow::{Context as _, anyhow};
 use clap::Parser;
 use kelp_seams::MUTANT_VARIABLE;
 
@@ -69,4 +71,30 @@ pub fn run() -> ExitCode {
             ExitCode::from(2)
         }
     }
+}
+
+/// Runs `work` on as many threads as `--jobs` says. Fails if one of them does.
+fn in_parallel(
+    options: &Options,
+    work: impl Fn() -> anyhow::Result<()> + Sync,
+) -> anyhow::Result<()> {
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..options.jobs.max(1))
+            .map(|_| scope.spawn(&work))
+            .collect();
+        workers.into_iter().map(ScopedJoinHandle::join).collect()
+    });
+    for result in results {
+        result.map_err(|_| anyhow!("a worker panicked"))??;
+    }
+    Ok(())
+}
+
+/// Prints a table, and writes it to the file that `--table` names.
+fn publish_table(options: &Options, table: &str) -> anyhow::Result<()> {
+    println!("{table}");
+    if let Some(path) = &options.table {
+        std::fs::write(path, table).with_context(|| path.display().to_string())?;
+    }
+    Ok(())
 }

@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-
 use super::child::{self, Line};
-use super::folder;
 use super::options::Options;
-use super::table;
+use super::{folder, in_parallel, publish_table, table};
+use crate::sim::lock;
 
 /// Runs the selected seeds. Returns true if all pass.
 pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
@@ -30,22 +27,9 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
         failed: AtomicBool::new(false),
         lines: Mutex::default(),
     };
-    let workers = std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..options.jobs.max(1))
-            .map(|_| scope.spawn(|| pool.work()))
-            .collect();
-        let joined = workers.into_iter().map(ScopedJoinHandle::join);
-        joined.collect::<Vec<_>>()
-    });
-    for worker in workers {
-        worker.map_err(|_| anyhow::anyhow!("a worker panicked"))??;
-    }
+    in_parallel(options, || pool.work())?;
     let lines = pool.lines.into_inner().unwrap_or_default();
-    let table = table::of(lines.values(), begun.elapsed());
-    println!("{table}");
-    if let Some(path) = &options.table {
-        std::fs::write(path, &table).with_context(|| path.display().to_string())?;
-    }
+    publish_table(options, &table::of(lines.values(), begun.elapsed()))?;
     Ok(!pool.failed.into_inner())
 }
 
@@ -112,10 +96,7 @@ impl Pool<'_> {
                     folder::leave(seed, self.options, failure)?;
                 }
             }
-            let lines = self.lines.lock();
-            lines
-                .map_err(|_| anyhow::anyhow!("another worker panicked"))?
-                .insert(seed, line);
+            lock(&self.lines).insert(seed, line);
         }
         Ok(())
     }

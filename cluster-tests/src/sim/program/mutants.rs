@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread::ScopedJoinHandle;
 
-use super::child;
-use super::options::Options;
-use crate::sim::mutants::{self, MUTANTS, Mutant, Needs, SEEDS_MAX};
 use anyhow::Context as _;
+
+use super::options::Options;
+use super::{child, in_parallel, publish_table};
+use crate::sim::lock;
+use crate::sim::mutants::{self, MUTANTS, Mutant, Needs, SEEDS_MAX};
 
 /// Prefix of the failure message of an inconclusive run.
 const VOID: &str = "the run is void";
@@ -48,33 +49,16 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     let wanted = wanted(options)?;
     let next = AtomicUsize::new(0);
     let hunts = Mutex::new(BTreeMap::new());
-    let work = || -> anyhow::Result<()> {
+    in_parallel(options, || {
         while let Some(mutant) = wanted.get(next.fetch_add(1, Ordering::Relaxed)) {
             let hunt = hunt(mutant, options)?;
             print_result(mutant, &hunt);
-            let mut hunts = hunts
-                .lock()
-                .map_err(|_| anyhow::anyhow!("another worker panicked"))?;
-            hunts.insert(mutant.name, hunt);
+            lock(&hunts).insert(mutant.name, hunt);
         }
         Ok(())
-    };
-    let workers = std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..options.jobs.max(1))
-            .map(|_| scope.spawn(work))
-            .collect();
-        let joined = workers.into_iter().map(ScopedJoinHandle::join);
-        joined.collect::<Vec<_>>()
-    });
-    for worker in workers {
-        worker.map_err(|_| anyhow::anyhow!("a worker panicked"))??;
-    }
+    })?;
     let hunts = hunts.into_inner().unwrap_or_default();
-    let table = table(&hunts);
-    println!("{table}");
-    if let Some(path) = &options.table {
-        std::fs::write(path, &table).with_context(|| path.display().to_string())?;
-    }
+    publish_table(options, &table(&hunts))?;
     let mut broken = hunts.values().flat_map(|hunt| &hunt.broken).peekable();
     let is_healthy = broken.peek().is_none();
     for seed in broken {
