@@ -20,12 +20,12 @@ use crate::sim::mutants::{self, MUTANTS, Mutant, Needs, SEEDS_MAX};
 const VOID: &str = "the run is void";
 
 /// Maximum length of a failure message in the table.
-const FINDER_CHARACTERS_MAX: usize = 120;
+const FAILURE_CHARACTERS_MAX: usize = 120;
 
 /// The search result for one mutant.
-struct Hunt {
+struct Search {
     /// None if no seed found it.
-    found: Option<Found>,
+    found: Option<ExposingRun>,
     /// Seeds that were run.
     runs: u64,
     /// Seeds that fail without any planted bug.
@@ -33,7 +33,7 @@ struct Hunt {
 }
 
 /// The run that found a mutant.
-struct Found {
+struct ExposingRun {
     seed: u64,
     failure: String,
     workloads: String,
@@ -48,23 +48,26 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     );
     let wanted = wanted(options)?;
     let next = AtomicUsize::new(0);
-    let hunts = Mutex::new(BTreeMap::new());
+    let searches = Mutex::new(BTreeMap::new());
     in_parallel(options, || {
         while let Some(mutant) = wanted.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let hunt = hunt(mutant, options)?;
-            print_result(mutant, &hunt);
-            lock(&hunts).insert(mutant.name, hunt);
+            let search = search(mutant, options)?;
+            print_result(mutant, &search);
+            lock(&searches).insert(mutant.name, search);
         }
         Ok(())
     })?;
-    let hunts = hunts.into_inner().unwrap_or_default();
-    publish_table(options, &table(&hunts))?;
-    let mut broken = hunts.values().flat_map(|hunt| &hunt.broken).peekable();
+    let searches = searches.into_inner().unwrap_or_default();
+    publish_table(options, &table(&searches))?;
+    let mut broken = searches
+        .values()
+        .flat_map(|search| &search.broken)
+        .peekable();
     let is_healthy = broken.peek().is_none();
     for seed in broken {
         println!("seed {seed} FAILS WITHOUT A PLANTED BUG");
     }
-    Ok(is_healthy && hunts.values().all(|hunt| hunt.found.is_some()))
+    Ok(is_healthy && searches.values().all(|search| search.found.is_some()))
 }
 
 /// Selects mutants by name, "all", or "sample:COUNT:TURN", a subset that rotates with TURN.
@@ -94,8 +97,8 @@ fn wanted(options: &Options) -> anyhow::Result<Vec<&'static Mutant>> {
     Ok(wanted)
 }
 
-fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
-    let mut hunt = Hunt {
+fn search(mutant: &Mutant, options: &Options) -> anyhow::Result<Search> {
+    let mut search = Search {
         found: None,
         runs: 0,
         broken: Vec::new(),
@@ -110,21 +113,21 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
         if !mutant.needs.is_met_by(&plan) {
             continue;
         }
-        hunt.runs += 1;
+        search.runs += 1;
         let arguments = options.repeat(seed);
         let Some(failure) = failure_of(&arguments, Some(mutant.name)) else {
             continue;
         };
         if let Some(failure) = failure_of(&arguments, None) {
             println!("seed {seed} fails without {}, too: {failure}", mutant.name);
-            hunt.broken.push(seed);
+            search.broken.push(seed);
             continue;
         }
         if failure.starts_with(VOID) {
             continue;
         }
         let faults: Vec<_> = plan.faults.iter().map(|kind| kind.name()).collect();
-        hunt.found = Some(Found {
+        search.found = Some(ExposingRun {
             seed,
             failure,
             workloads: plan.workloads.join(", "),
@@ -132,7 +135,7 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
         });
         break;
     }
-    Ok(hunt)
+    Ok(search)
 }
 
 /// The failure of a run, unless it passed.
@@ -143,30 +146,30 @@ fn failure_of(arguments: &[String], mutant: Option<&str>) -> Option<String> {
     }
 }
 
-fn print_result(mutant: &Mutant, hunt: &Hunt) {
-    match &hunt.found {
+fn print_result(mutant: &Mutant, search: &Search) {
+    match &search.found {
         Some(found) => println!(
             "{}: seed {} after {} runs: {}",
             mutant.name,
             found.seed,
-            hunt.runs,
-            finder(&found.failure)
+            search.runs,
+            first_line(&found.failure)
         ),
-        None => println!("{}: NOT FOUND in {} runs", mutant.name, hunt.runs),
+        None => println!("{}: NOT FOUND in {} runs", mutant.name, search.runs),
     }
 }
 
-fn table(hunts: &BTreeMap<&str, Hunt>) -> String {
+fn table(searches: &BTreeMap<&str, Search>) -> String {
     let mut table = "| mutant | runs | seed | found by | workloads | faults |\n\
                      |---|---:|---:|---|---|---|\n"
         .to_owned();
-    for (name, hunt) in hunts {
-        let runs = hunt.runs;
-        let row = match &hunt.found {
+    for (name, search) in searches {
+        let runs = search.runs;
+        let row = match &search.found {
             Some(found) => format!(
                 "| `{name}` | {runs} | {} | {} | {} | {} |",
                 found.seed,
-                finder(&found.failure),
+                first_line(&found.failure),
                 found.workloads,
                 found.faults
             ),
@@ -178,7 +181,7 @@ fn table(hunts: &BTreeMap<&str, Hunt>) -> String {
 }
 
 /// Shortens a failure message to fit a table cell.
-fn finder(failure: &str) -> String {
+fn first_line(failure: &str) -> String {
     let line = failure.lines().next().unwrap_or_default().replace('|', "/");
-    line.chars().take(FINDER_CHARACTERS_MAX).collect()
+    line.chars().take(FAILURE_CHARACTERS_MAX).collect()
 }
