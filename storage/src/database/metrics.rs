@@ -9,14 +9,7 @@ pub(super) fn collect(shared: &Shared) -> StorageMetrics {
     let mut metrics = shared.wal.counters.snapshot(shared.seams.clock.monotonic());
     metrics.wal_files = shared.wal.files.count();
     add_keyspaces(shared, &mut metrics);
-    let flush = shared.flush.metrics();
-    metrics.flushes = flush.flushes;
-    metrics.flush_bytes = flush.bytes;
-    metrics.flush_failures = flush.failures;
-    metrics.stalls = flush.stalls;
-    metrics.stall_time_memtables = flush.stall_time_memtables;
-    metrics.stall_time_tables = flush.stall_time_tables;
-    metrics.paced_time = flush.paced_time;
+    shared.flush.counters().fill(&mut metrics);
     shared.compaction.counters.fill(&mut metrics);
     let catalog = shared.catalog.metrics();
     metrics.zombie_bytes = catalog.zombie_bytes;

@@ -9,8 +9,9 @@ use kelp_seams::JobHandle;
 use super::install_request::{InstallCallback, InstallRequest};
 use crate::base::error::StorageError;
 use crate::base::event::Events;
+use crate::base::metrics::StorageMetrics;
+use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::disk::quarantine::DamageWatch;
 use crate::entries::memtable::Reclaimer;
 use crate::keyspace::memory_budget::MemoryBudget;
@@ -49,17 +50,6 @@ pub(crate) struct FlushControl {
     /// Whether the last flush failed because the disk was full.
     full: AtomicBool,
     closed: AtomicBool,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FlushMetrics {
-    pub(crate) flushes: u64,
-    pub(crate) bytes: u64,
-    pub(crate) failures: u64,
-    pub(crate) stalls: u64,
-    pub(crate) stall_time_memtables: Duration,
-    pub(crate) stall_time_tables: Duration,
-    pub(crate) paced_time: Duration,
 }
 
 /// Why a writer had to wait.
@@ -203,20 +193,6 @@ impl FlushControl {
         &self.tables
     }
 
-    pub(crate) fn metrics(&self) -> FlushMetrics {
-        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let nanos = |counter| Duration::from_nanos(read(counter));
-        FlushMetrics {
-            flushes: read(&self.counters.flushes),
-            bytes: read(&self.counters.bytes),
-            failures: read(&self.counters.failures),
-            stalls: read(&self.counters.stalls),
-            stall_time_memtables: nanos(&self.counters.stall_nanos_memtables),
-            stall_time_tables: nanos(&self.counters.stall_nanos_tables),
-            paced_time: nanos(&self.counters.paced_nanos),
-        }
-    }
-
     /// Queues an install, or fails it if the database is closed.
     pub(crate) fn install(
         &self,
@@ -225,7 +201,7 @@ impl FlushControl {
         answer: InstallCallback,
     ) {
         let request = InstallRequest::new(keyspace, staged, answer);
-        let mut installs = self.installs();
+        let mut installs = lock(&self.installs);
         if self.is_closed() {
             drop(installs);
             return request.answer(Err(StorageError::Closed));
@@ -236,11 +212,11 @@ impl FlushControl {
     }
 
     pub(crate) fn take_install(&self) -> Option<InstallRequest> {
-        self.installs().pop_front()
+        lock(&self.installs).pop_front()
     }
 
     pub(crate) fn is_install_waiting(&self, keyspace: &Keyspace) -> bool {
-        let installs = self.installs();
+        let installs = lock(&self.installs);
         installs.iter().any(|request| request.is_of(keyspace))
     }
 
@@ -255,19 +231,27 @@ impl FlushControl {
         if let Some(job) = self.job.get() {
             job.stop();
         }
-        let waiting = std::mem::take(&mut *self.installs());
+        let waiting = std::mem::take(&mut *lock(&self.installs));
         for request in waiting {
             request.answer(Err(StorageError::Closed));
         }
         self.reclaimer.close();
     }
-
-    fn installs(&self) -> MutexGuard<'_, VecDeque<InstallRequest>> {
-        self.installs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Counters {
+    pub(crate) fn fill(&self, metrics: &mut StorageMetrics) {
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let time = |counter| Duration::from_nanos(read(counter));
+        metrics.flushes = read(&self.flushes);
+        metrics.flush_bytes = read(&self.bytes);
+        metrics.flush_failures = read(&self.failures);
+        metrics.stalls = read(&self.stalls);
+        metrics.stall_time_memtables = time(&self.stall_nanos_memtables);
+        metrics.stall_time_tables = time(&self.stall_nanos_tables);
+        metrics.paced_time = time(&self.paced_nanos);
+    }
+
     pub(crate) fn count_flush(&self, bytes: u64) {
         self.flushes.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
