@@ -72,19 +72,11 @@ fn check(sources: &Sources) -> Result<(), KeyspaceFault> {
             });
         }
     }
-    let mut above: Option<SequenceNumber> = None;
-    for memtable in sources.memtables() {
-        let (start, end) = (memtable.start(), memtable.published());
-        if let Some(above) = above.filter(|above| *above < end) {
-            return Err(KeyspaceFault::Overlap {
-                start: above,
-                below: end,
-            });
-        }
-        above = Some(start);
-    }
-    match above.filter(|above| *above < last) {
-        Some(start) => Err(KeyspaceFault::Overlap { start, below: last }),
+    let starts = sources.memtables().map(|memtable| memtable.start());
+    let older = sources.memtables().skip(1);
+    let ends_below = older.map(|memtable| memtable.published()).chain([last]);
+    match starts.zip(ends_below).find(|(start, below)| start < below) {
+        Some((start, below)) => Err(KeyspaceFault::Overlap { start, below }),
         None => Ok(()),
     }
 }

@@ -30,6 +30,7 @@ pub(crate) struct FollowedKeyspaces {
 /// - `unflushed` holds no part that the version of `flushed` has.
 /// - The memtable of `sources` holds exactly the first `inserted` parts of `unflushed`. An ingested
 ///   table is newer than flushed operations, so none of those may stay above it.
+#[derive(Default)]
 struct Followed {
     /// The name and the version; `None` while only the log has named the keyspace.
     flushed: Option<NamedVersion>,
@@ -121,18 +122,6 @@ impl FollowedKeyspaces {
             return self.known.get_mut(&id);
         }
         Some(self.known.entry(id).or_default())
-    }
-}
-
-impl Default for Followed {
-    fn default() -> Self {
-        Self {
-            flushed: None,
-            unflushed: VecDeque::new(),
-            logged: SequenceNumber::ZERO,
-            sources: None,
-            inserted: 0,
-        }
     }
 }
 

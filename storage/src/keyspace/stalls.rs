@@ -3,9 +3,11 @@
 //! A stalled writer registers a callback, which the flush job runs after the step that ends the
 //! stall. Callbacks with `until_full` also run when a flush fails on a full disk.
 
-use crate::base::sync::atomic::{AtomicBool, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use kelp_seams::Completion;
+
+use crate::base::sync::Mutex;
+use crate::base::sync::atomic::{AtomicBool, Ordering};
+use crate::keyspace::lock;
 
 /// The registered callbacks, and whether writes were stalled at the last check.
 #[derive(Default)]
@@ -34,7 +36,7 @@ impl StallWaiters {
         until_full: bool,
         has_room: impl FnOnce() -> bool,
     ) -> Option<Completion> {
-        let mut waiting = self.lock();
+        let mut waiting = lock(&self.waiting);
         if has_room() {
             return Some(wake);
         }
@@ -44,7 +46,7 @@ impl StallWaiters {
 
     /// Takes the callbacks that are due.
     pub(super) fn take(&self, has_room: impl FnOnce() -> bool, is_full: bool) -> Vec<Completion> {
-        let mut waiting = self.lock();
+        let mut waiting = lock(&self.waiting);
         if waiting.is_empty() {
             return Vec::new();
         }
@@ -55,10 +57,6 @@ impl StallWaiters {
 
     /// Whether a writer is waiting.
     pub(super) fn is_awaited(&self) -> bool {
-        !self.lock().is_empty()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Waiting>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        !lock(&self.waiting).is_empty()
     }
 }

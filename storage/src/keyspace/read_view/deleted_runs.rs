@@ -13,11 +13,12 @@ use std::ops::Bound;
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
+use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicBool, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::entries::batch::{Change, Operation};
 use crate::entries::internal_key::successor;
 use crate::entries::sequence_number::SequenceNumber;
+use crate::keyspace::lock;
 
 /// The limit on cached runs (one per queue). The cache is cleared when it is exceeded.
 const RUNS_MAX: usize = 4_096;
@@ -75,7 +76,7 @@ impl DeletedRuns {
         if !self.is_wanted.load(Ordering::Acquire) {
             return None;
         }
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let (start, run) = state.with(key)?;
         let holds = run.since <= sequence && run.time <= time;
         let found = holds.then(|| (start.clone(), run.end.clone()))?;
@@ -88,7 +89,7 @@ impl DeletedRuns {
         if start.len().max(end.len()) > KEY_BYTES_MAX {
             return;
         }
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let Some(noted_from) = state.noted_from else {
             // Puts since `sequence` were not tracked. Enable tracking for the next scan.
             self.is_wanted.store(true, Ordering::Release);
@@ -116,7 +117,7 @@ impl DeletedRuns {
         if !self.is_wanted.load(Ordering::Acquire) {
             return;
         }
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let before = SequenceNumber::new(first.get().saturating_sub(1));
         state.noted_from.get_or_insert(before);
         for (sequence, operation) in (first.get()..).map(SequenceNumber::new).zip(operations) {
@@ -133,10 +134,6 @@ impl DeletedRuns {
             *state = State::default();
             self.is_wanted.store(false, Ordering::Release);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,11 +9,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicUsize, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::entries::batch::Operation;
 use crate::entries::key_range::is_crossed;
 use crate::entries::sequence_number::SequenceNumber;
+use crate::keyspace::lock;
 
 /// The limit on tracked keys. Beyond it all are dropped, and open transactions must retry.
 const KEYS_MAX: usize = 1_000_000;
@@ -46,7 +47,7 @@ impl RecentWrites {
     /// Starts tracking after `sequence`, the last write. The caller holds the writer lock.
     pub(crate) fn begin(self: &Arc<Self>, sequence: SequenceNumber) -> WriteTracking {
         let is_first = self.open.fetch_add(1, Ordering::SeqCst) == 0;
-        let mut recent = self.lock();
+        let mut recent = lock(&self.recent);
         if is_first {
             recent.forget(sequence);
         }
@@ -61,7 +62,7 @@ impl RecentWrites {
 
     /// Records that every key may have changed without a write.
     pub(crate) fn note_replaced(&self) {
-        self.lock().replaced += 1;
+        lock(&self.recent).replaced += 1;
     }
 
     /// Records a batch that ends at `last`. The caller holds the writer lock.
@@ -69,7 +70,7 @@ impl RecentWrites {
         if self.open.load(Ordering::SeqCst) == 0 {
             return;
         }
-        let mut recent = self.lock();
+        let mut recent = lock(&self.recent);
         if recent.keys.len() + recent.ranges.len() + operations.len() > KEYS_MAX {
             recent.forget(last);
             return;
@@ -82,10 +83,6 @@ impl RecentWrites {
                 }
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -101,7 +98,7 @@ impl Recent {
 impl WriteTracking {
     /// Whether a key within `bounds` was written since the start. True if that is unknown.
     pub(crate) fn was_written(&self, bounds: &(Bound<Bytes>, Bound<Bytes>)) -> bool {
-        let recent = self.writes.lock();
+        let recent = lock(&self.writes.recent);
         if recent.forgotten > self.sequence || recent.replaced != self.replaced {
             return true;
         }
@@ -130,7 +127,7 @@ impl WriteTracking {
 impl Drop for WriteTracking {
     fn drop(&mut self) {
         if self.writes.open.fetch_sub(1, Ordering::SeqCst) == 1 {
-            let mut recent = self.writes.lock();
+            let mut recent = lock(&self.writes.recent);
             // Another transaction may have begun meanwhile and need the keys.
             if self.writes.open.load(Ordering::SeqCst) == 0 {
                 let gone = std::mem::take(&mut recent.keys);

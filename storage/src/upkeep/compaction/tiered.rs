@@ -6,8 +6,6 @@
 //! run, much of which may be overwritten by then, or when half of all bytes are deleted or in
 //! tables of mostly tombstones or expired values.
 
-use std::sync::Arc;
-
 use kelp_seams::WallMillis;
 
 use super::CompactionOptions;
@@ -47,18 +45,13 @@ pub(super) fn pick_tiered<T: TableInfo>(
     }
     let between = (1..output).filter(|level| !levels.level(*level).is_empty());
     let between = between.map(|level| (level, levels.level(level).to_vec()));
-    Some((
-        score,
-        Compaction {
-            upper_level: 0,
-            upper: levels.level(0).to_vec(),
-            between: between.collect(),
-            output_level: output,
-            lower: levels.level(output).to_vec(),
-            grandparents: Vec::<Arc<T>>::new(),
-            trivial_move: false,
-        },
-    ))
+    let compaction = Compaction {
+        between: between.collect(),
+        output_level: output,
+        lower: levels.level(output).to_vec(),
+        ..rewrite(0, levels.level(0).to_vec())
+    };
+    Some((score, compaction))
 }
 
 /// Whether a merge of everything would leave about half of the bytes.
@@ -85,10 +78,7 @@ fn is_half_wasted<T: TableInfo>(levels: &Shape<'_, T>, now: WallMillis) -> bool 
 }
 
 /// Merges all tables, of which there must be at least one, into one run.
-fn merge_all<T>(levels: &Shape<'_, T>, runs: &[usize]) -> Compaction<T>
-where
-    T: TableInfo,
-{
+fn merge_all<T: TableInfo>(levels: &Shape<'_, T>, runs: &[usize]) -> Compaction<T> {
     let oldest = runs.last().copied().unwrap_or(BOTTOM);
     let mut inputs = (0..=oldest).filter(|level| !levels.level(*level).is_empty());
     let upper_level = inputs.next().unwrap_or(oldest);
