@@ -24,7 +24,6 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::base::codec::{Reader, index, long, short, unseal};
 use crate::base::error::StorageError;
-use crate::disk::identity::DatabaseId;
 use crate::tables::pinned::{DESCRIPTION_BYTES_MAX, Description};
 use crate::tables::table::TableMeta;
 
@@ -180,12 +179,9 @@ impl Backup {
 
 impl BackupFile {
     fn of(table: &TableMeta) -> Self {
+        let origin = u128::from_be_bytes(*table.birth.origin.as_bytes());
         Self {
-            name: format!(
-                "{}-{:06}.sst",
-                hex(table.birth.origin),
-                table.birth.number.get()
-            ),
+            name: format!("{origin:032x}-{:06}.sst", table.birth.number.get()),
             bytes: table.bytes,
             hash: table.hash,
         }
@@ -214,15 +210,6 @@ impl BackupFile {
         }
         (hash != self.hash).then_some("it has other bytes")
     }
-}
-
-fn hex(database: DatabaseId) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::with_capacity(32);
-    for byte in database.as_bytes() {
-        write!(text, "{byte:02x}").expect("a text takes all writes");
-    }
-    text
 }
 
 #[cfg(test)]

@@ -90,7 +90,7 @@ impl BackupFolder {
         let mut bytes = Vec::new();
         let mut file = self.open(&path)?;
         file.read_to_end(&mut bytes).map_err(at(&path))?;
-        Backup::decode(&bytes).map_err(|fault| BackupError::Damaged { path, fault })
+        Backup::decode(&bytes).map_err(|fault| damaged(&path, fault))
     }
 
     /// Whether there is an intact copy of `file` already. Reads all of that copy.
@@ -139,17 +139,10 @@ impl BackupFolder {
     /// [`BackupError::Io`]: the previous backup stays current, unless only the cleanup failed.
     pub fn seal(&self, backup: &Backup) -> Result<(), BackupError> {
         let path = self.path.join(FILE_NAME);
-        let files = backup.files();
-        let files = files.map_err(|fault| BackupError::Damaged {
-            path: path.clone(),
-            fault,
-        })?;
+        let files = backup.files().map_err(|fault| damaged(&path, fault))?;
         for file in &files {
             if !self.has_length_of(file)? {
-                return Err(BackupError::Damaged {
-                    path: self.path.join(&file.name),
-                    fault: "it is missing",
-                });
+                return Err(damaged(&self.path.join(&file.name), "it is missing"));
             }
         }
         let sync_names = || self.vfs.sync_dir(&self.path).map_err(at(&self.path));
@@ -190,7 +183,7 @@ impl BackupFolder {
         for (path, file) in self.files(&backup)? {
             let mut copy = self.open(&path)?;
             if let Some(fault) = file.fault(&mut copy).map_err(at(&path))? {
-                return Err(BackupError::Damaged { path, fault });
+                return Err(damaged(&path, fault));
             }
         }
         Ok(backup)
@@ -211,8 +204,7 @@ impl BackupFolder {
         for (number, (path, file)) in self.files(backup)?.into_iter().enumerate() {
             let mut copy = self.open(&path)?;
             if copy.file.len().map_err(at(&path))? != file.bytes {
-                let fault = "it has another length";
-                return Err(BackupError::Damaged { path, fault });
+                return Err(damaged(&path, "it has another length"));
             }
             loop {
                 let offset = copy.offset;
@@ -222,8 +214,7 @@ impl BackupFolder {
                 }
                 match staging.write(number, offset, &piece[..count]) {
                     Err(StorageError::Corruption(_)) => {
-                        let fault = "it has other bytes";
-                        return Err(BackupError::Damaged { path, fault });
+                        return Err(damaged(&path, "it has other bytes"));
                     }
                     written => written?,
                 }
@@ -233,16 +224,13 @@ impl BackupFolder {
     }
 
     fn files(&self, backup: &Backup) -> Result<Vec<(PathBuf, BackupFile)>, BackupError> {
-        let files = backup.files().map_err(|fault| BackupError::Damaged {
-            path: self.path.join(FILE_NAME),
-            fault,
-        })?;
+        let list = self.path.join(FILE_NAME);
+        let files = backup.files().map_err(|fault| damaged(&list, fault))?;
         let mut placed = Vec::with_capacity(files.len());
         for file in files {
             let path = self.path_of(&file).map_err(at(&self.path))?;
             if !self.vfs.exists(&path).map_err(at(&path))? {
-                let fault = "it is missing";
-                return Err(BackupError::Damaged { path, fault });
+                return Err(damaged(&path, "it is missing"));
             }
             placed.push((path, file));
         }
@@ -331,12 +319,8 @@ impl CopyingFile {
     /// # Errors
     /// [`BackupError::Damaged`], [`BackupError::Io`].
     pub fn finish(mut self) -> Result<(), BackupError> {
-        let fault = self.wanted.mismatch(self.written, self.hasher.digest());
-        if let Some(fault) = fault {
-            return Err(BackupError::Damaged {
-                path: self.part.clone(),
-                fault,
-            });
+        if let Some(fault) = self.wanted.mismatch(self.written, self.hasher.digest()) {
+            return Err(damaged(&self.part, fault));
         }
         self.file.sync_all().map_err(at(&self.part))?;
         let folder = &self.folder;
@@ -388,4 +372,9 @@ fn is_own(name: &str) -> bool {
 fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {
     let path = path.to_owned();
     move |source| BackupError::Io { path, source }
+}
+
+fn damaged(path: &Path, fault: &'static str) -> BackupError {
+    let path = path.to_owned();
+    BackupError::Damaged { path, fault }
 }
