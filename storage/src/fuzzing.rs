@@ -30,10 +30,14 @@ use crate::tables::manifest::frame::{
 };
 use crate::tables::pinned::Description;
 use crate::tables::sstable::{
-    Birth, BlockCache, EntryCursor, Properties, SstableFile, SstableReader, synthetic,
+    Birth, BlockCache, EntryCursor, Properties, SstableError, SstableFile, SstableReader, synthetic,
 };
+use crate::tables::stores::{FileParts, StoreFile, StoreKind};
 
 pub use hash::{hash_store, hash_store_resealed};
+
+const DIRECTORY: &str = "/data";
+const IN_MEMORY: &str = "a disk in memory does not fail";
 
 /// The database id assumed for all inputs.
 const DATABASE: DatabaseId = DatabaseId::from_bytes([7; 16]);
@@ -117,8 +121,11 @@ pub fn identity(bytes: &[u8]) {
 
 /// Like [`identity`]: the last bytes of `bytes` become the right checksum.
 pub fn identity_resealed(bytes: &[u8]) {
-    let end = bytes.len().saturating_sub(CHECK_BYTES);
-    identity(&sealed(bytes[..end].to_vec()));
+    identity(&with_last_bytes_resealed(bytes));
+}
+
+fn with_last_bytes_resealed(bytes: &[u8]) -> Vec<u8> {
+    sealed(bytes[..bytes.len().saturating_sub(CHECK_BYTES)].to_vec())
 }
 
 /// Appends the checksum of `content`.
@@ -197,11 +204,7 @@ pub fn manifest(bytes: &[u8]) {
     let name = MANIFEST.manifest_name();
     let (disk, directory) = disk_with(&name, bytes);
     let current = format!("{name} {:08x}\n", crc32fast::hash(name.as_bytes()));
-    let file = disk
-        .create(&directory.join(CURRENT_NAME))
-        .expect("the disk has no CURRENT");
-    file.write_at(current.as_bytes(), 0)
-        .expect("a disk in memory takes all bytes");
+    add_file(&disk, CURRENT_NAME, current.as_bytes());
     let disk: Arc<dyn Vfs> = Arc::new(disk);
     let open = || {
         CatalogRecovery::read(CatalogSetup {
@@ -275,8 +278,7 @@ pub fn backup(bytes: &[u8]) {
 
 /// Like [`backup`]: the last bytes of `bytes` become the right checksum.
 pub fn backup_resealed(bytes: &[u8]) {
-    let end = bytes.len().saturating_sub(CHECK_BYTES);
-    backup(&sealed(bytes[..end].to_vec()));
+    backup(&with_last_bytes_resealed(bytes));
 }
 
 /// Decodes the description of a transferred snapshot.
@@ -288,8 +290,7 @@ pub fn description(bytes: &[u8]) {
 
 /// Like [`description`]: the last bytes of `bytes` become the right checksum.
 pub fn description_resealed(bytes: &[u8]) {
-    let end = bytes.len().saturating_sub(CHECK_BYTES);
-    description(&sealed(bytes[..end].to_vec()));
+    description(&with_last_bytes_resealed(bytes));
 }
 
 /// The table origin assumed for all inputs.
@@ -300,15 +301,7 @@ const BIRTH: Birth = Birth {
 
 /// Opens an sstable, looks keys up and walks it in both directions.
 pub fn sstable(bytes: &[u8]) {
-    let number = BIRTH.number;
-    let (disk, directory) = disk_with(&number.sstable_name(), bytes);
-    let table = SstableFile {
-        number,
-        bytes: long(bytes.len()),
-        birth: BIRTH,
-    };
-    let cache = Arc::new(BlockCache::new(0));
-    let Ok(reader) = SstableReader::open(&disk, directory, table, cache) else {
+    let Ok(reader) = open_sstable(bytes) else {
         return;
     };
     for key in [b"".as_slice(), b"key \x01", &bytes[..bytes.len().min(8)]] {
@@ -353,16 +346,44 @@ pub fn sstable_properties(bytes: &[u8]) {
     }
 }
 
+fn open_sstable(bytes: &[u8]) -> Result<SstableReader, SstableError> {
+    let (disk, directory) = disk_with(&BIRTH.number.sstable_name(), bytes);
+    let table = SstableFile {
+        number: BIRTH.number,
+        bytes: long(bytes.len()),
+        birth: BIRTH,
+    };
+    SstableReader::open(&disk, directory, table, Arc::new(BlockCache::new(0)))
+}
+
+/// The file of a store that is not yet created, on a disk of its own.
+fn store_file(kind: StoreKind, cache_bytes: u64) -> Arc<StoreFile> {
+    let parts = FileParts {
+        vfs: Arc::new(empty_disk()),
+        directory: DIRECTORY.into(),
+        cache: Arc::new(BlockCache::new(cache_bytes)),
+        damage: Some(Arc::default()),
+        dead_files: Arc::default(),
+    };
+    Arc::new(StoreFile::new(parts, kind, BIRTH))
+}
+
+fn empty_disk() -> MemFs {
+    let disk = MemFs::new();
+    disk.create_dir_all(Path::new(DIRECTORY)).expect(IN_MEMORY);
+    disk
+}
+
+fn add_file(disk: &MemFs, name: &str, bytes: &[u8]) {
+    let path = Path::new(DIRECTORY).join(name);
+    let file = disk.create(&path).expect(IN_MEMORY);
+    file.write_at(bytes, 0).expect(IN_MEMORY);
+}
+
 fn disk_with(name: &str, bytes: &[u8]) -> (MemFs, &'static Path) {
-    let (disk, directory) = (MemFs::new(), Path::new("/data"));
-    disk.create_dir_all(directory)
-        .expect("a disk in memory takes a directory");
-    let file = disk
-        .create(&directory.join(name))
-        .expect("the disk is empty");
-    file.write_at(bytes, 0)
-        .expect("a disk in memory takes all bytes");
-    (disk, directory)
+    let disk = empty_disk();
+    add_file(&disk, name, bytes);
+    (disk, Path::new(DIRECTORY))
 }
 
 #[cfg(test)]
@@ -413,23 +434,14 @@ mod tests {
 
     #[test]
     fn a_made_up_block_is_seen_by_lookups_and_scans() {
-        let open = |file: &[u8]| {
-            let (disk, directory) = disk_with(&BIRTH.number.sstable_name(), file);
-            let table = SstableFile {
-                number: BIRTH.number,
-                bytes: long(file.len()),
-                birth: BIRTH,
-            };
-            SstableReader::open(&disk, directory, table, Arc::new(BlockCache::new(0)))
-        };
         let block = [0, 1, 1, 1, 5, b'k', b'v', 0, 0, 1, 0, 0, 0];
-        let reader = open(&synthetic::table(BIRTH, &block, &[], None)).unwrap();
+        let reader = open_sstable(&synthetic::table(BIRTH, &block, &[], None)).unwrap();
         let found = reader.get(b"k", SequenceNumber::MAX).unwrap();
         assert_eq!(found.unwrap().value, "v");
-        let reader = open(&synthetic::table(BIRTH, b"no block", &[], None)).unwrap();
+        let reader = open_sstable(&synthetic::table(BIRTH, b"no block", &[], None)).unwrap();
         assert!(reader.get(b"k", SequenceNumber::MAX).is_err());
-        assert!(open(&synthetic::table(BIRTH, &block, b"no filter", None)).is_err());
-        assert!(open(&synthetic::table(BIRTH, &block, &[], Some(b"no index"))).is_err());
+        assert!(open_sstable(&synthetic::table(BIRTH, &block, b"no filter", None)).is_err());
+        assert!(open_sstable(&synthetic::table(BIRTH, &block, &[], Some(b"no index"))).is_err());
         for bytes in [golden::load("000005.sst"), Vec::new()] {
             sstable(&bytes);
             sstable_block(&bytes);

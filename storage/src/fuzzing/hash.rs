@@ -5,15 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::BIRTH;
+use super::{IN_MEMORY, store_file};
 use crate::base::codec::{Reader, long};
 use crate::base::direction::Direction;
-use crate::disk::vfs::MemFs;
 use crate::entries::internal_key::Kind;
 use crate::entries::key_hash::HashedKey;
 use crate::entries::range_tombstone::RangeSet;
-use crate::tables::sstable::BlockCache;
-use crate::tables::stores::{DATA_START, FileParts, Root, Salvaged, StoreFile, StoreKind, hash};
+use crate::tables::stores::{DATA_START, Root, Salvaged, StoreFile, StoreKind, hash};
 
 /// Opens a hash store. The input is the generation, the count of entries and the detail of the
 /// root, and then the pages after the header.
@@ -33,7 +31,7 @@ pub fn hash_store(bytes: &[u8]) {
         detail: Bytes::copy_from_slice(detail),
         ..Root::EMPTY
     };
-    exercise(&new_file(), &pages, &root);
+    exercise(&store_file(StoreKind::Hash, 0), &pages, &root);
 }
 
 /// Opens a hash store whose checksums are all valid. The input is one byte with the length of a
@@ -45,29 +43,15 @@ pub fn hash_store_resealed(bytes: &[u8]) {
 fn resealed(bytes: &[u8]) -> Option<u64> {
     let (length, rest) = bytes.split_first()?;
     let (block, data) = rest.split_at_checked(usize::from(*length))?;
-    let file = new_file();
+    let file = store_file(StoreKind::Hash, 0);
     let (pages, root) = hash::synthetic::store(&file, block, data);
     exercise(&file, &pages, &root)
 }
 
-fn new_file() -> Arc<StoreFile> {
-    let parts = FileParts {
-        vfs: Arc::new(MemFs::new()),
-        directory: "/data".into(),
-        cache: Arc::new(BlockCache::new(0)),
-        damage: Some(Arc::default()),
-        dead_files: Arc::default(),
-    };
-    let created = parts.vfs.create_dir_all(&parts.directory);
-    created.expect("a disk in memory takes a directory");
-    Arc::new(StoreFile::new(parts, StoreKind::Hash, BIRTH))
-}
-
 /// A store that opens must be consistent and take an update. Returns its count of entries.
 fn exercise(file: &Arc<StoreFile>, pages: &[u8], root: &Root) -> Option<u64> {
-    let output = file.create().expect("the disk is empty");
-    let written = output.write_at(pages, DATA_START);
-    written.expect("a disk in memory takes all bytes");
+    let output = file.create().expect(IN_MEMORY);
+    output.write_at(pages, DATA_START).expect(IN_MEMORY);
     let mut salvaged = Vec::new();
     hash::salvage(file, root, &mut |found| {
         if let Salvaged::Entry(key, change) = found {

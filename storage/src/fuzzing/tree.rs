@@ -6,30 +6,24 @@
 //! root: the counts of all pages and of used pages, one byte each, and then the detail.
 
 use std::ops::{Bound, ControlFlow};
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::BIRTH;
+use super::{IN_MEMORY, store_file};
 use crate::base::codec::{Reader, long};
 use crate::base::direction::Direction;
-use crate::disk::vfs::{MemFs, Vfs, VfsFile};
+use crate::disk::vfs::VfsFile;
 use crate::entries::batch::Change;
 use crate::entries::internal_key::Kind;
 use crate::entries::key_hash::HashedKey;
 use crate::entries::range_tombstone::RangeSet;
-use crate::tables::sstable::BlockCache;
-use crate::tables::stores::{
-    DATA_START, FileParts, Root, Salvaged, State, StoreFile, StoreKind, tree,
-};
+use crate::tables::stores::{DATA_START, Root, Salvaged, State, StoreFile, StoreKind, tree};
 
 pub(crate) const MARK: [u8; 3] = [0xC5; 3];
 
 /// Page numbers are taken modulo this, which keeps the file small.
 const PAGE_COUNT_MAX: u8 = 32;
-
-const IN_MEMORY: &str = "a disk in memory does not fail";
 
 /// Reads and updates a tree store. If it passes its check, all readers must agree on its entries,
 /// and the update must yield a tree that passes too.
@@ -39,16 +33,7 @@ pub fn tree_store(bytes: &[u8]) {
 
 /// Like [`tree_store`]; returns whether the tree passed its check.
 pub(crate) fn is_valid_tree(bytes: &[u8]) -> bool {
-    let (disk, directory) = (MemFs::new(), Path::new("/data"));
-    disk.create_dir_all(directory).expect(IN_MEMORY);
-    let parts = FileParts {
-        vfs: Arc::new(disk),
-        directory: directory.to_owned(),
-        cache: Arc::new(BlockCache::new(1 << 16)),
-        damage: Some(Arc::default()),
-        dead_files: Arc::default(),
-    };
-    let file = Arc::new(StoreFile::new(parts, StoreKind::Tree, BIRTH));
+    let file = store_file(StoreKind::Tree, 1 << 16);
     let output = file.create().expect(IN_MEMORY);
     let Some(mut root) = write_parts(&file, &*output, bytes) else {
         return false;
