@@ -9,7 +9,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::start::{Opened, start};
+use super::start::{Recovered, start};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::damage::{Quarantine, Suspect};
 use crate::base::durability::Durability;
@@ -41,14 +41,21 @@ pub(super) fn open(
     make_directory(vfs, directory)?;
     let lock = lock(vfs, directory)?;
     Quarantine::refuse(vfs, directory)?;
-    let identity = directory.join(identity::FILE_NAME);
-    if !vfs
-        .exists(&identity)
-        .map_err(OpenError::io("look for", &identity))?
-    {
+    if !exists(vfs, &directory.join(identity::FILE_NAME))? {
         create(&seams, directory)?;
     }
     open_locked(directory, options, seams, lock, Votes::OfLog)
+}
+
+fn exists(vfs: &dyn Vfs, path: &Path) -> Result<bool, OpenError> {
+    vfs.exists(path).map_err(OpenError::io("look for", path))
+}
+
+/// Loads the identity of a directory that must have one.
+pub(super) fn load_identity(vfs: &dyn Vfs, directory: &Path) -> Result<Identity, OpenError> {
+    let path = directory.join(identity::FILE_NAME);
+    let missing = || Corruption::new(path, 0, "the file is missing").into();
+    Identity::load(vfs, directory)?.ok_or_else(missing)
 }
 
 /// Locks the directory exclusively.
@@ -83,16 +90,8 @@ pub(super) fn open_locked(
 ) -> Result<Database, OpenError> {
     let vfs = &*seams.vfs;
     let options = options.fitted_to(vfs, directory);
-    let checked = check_twice(directory, &options, &seams, votes)?;
-    let Checked {
-        identity,
-        hard_state,
-        mut recovery,
-        logs,
-        keyspaces,
-        damage,
-        catalog,
-    } = checked;
+    let (mut recovered, catalog) = check_twice(directory, &options, &seams, votes)?;
+    let (hard_state, recovery) = (&recovered.hard_state, &mut recovered.recovery);
     hard_state.make_durable(directory)?;
     // Save the durable end of the log first: the repair removes the evidence for it.
     if let Some((number, length)) = recovery.durable_end()
@@ -104,7 +103,7 @@ pub(super) fn open_locked(
     recovery.repair(vfs)?;
     if let Some(newest) = recovery.predecessor() {
         // A crash may have left a vote in the log but not yet in HARDSTATE.
-        let votes = logs.votes();
+        let votes = recovered.logs.votes();
         let mark = Some((newest.number, newest.length));
         if votes != hard_state.votes() || hard_state.wal_mark() != mark {
             let stored = hard_state.put_votes(&votes, newest.number, newest.length);
@@ -114,17 +113,7 @@ pub(super) fn open_locked(
     // Recover the log first: data must be in the log before it is in a table set.
     let catalog = catalog.start(&*seams.executor)?;
     catalog.write_format(options.sstable_format);
-    let opened = Opened {
-        identity,
-        hard_state,
-        recovery,
-        logs,
-        keyspaces,
-        catalog,
-        damage,
-    };
-    let shared = start(directory, options, seams, opened);
-    *shared.lock.lock().expect("nobody else has it yet") = Some(lock);
+    let shared = start(directory, options, seams, recovered, catalog, lock);
     Ok(Database {
         shared: Arc::new(shared),
         durability: Durability::default(),
@@ -138,8 +127,7 @@ fn make_directory(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let mut missing = Vec::new();
     // The last ancestor of a relative path is empty and means the working directory.
     for path in directory.ancestors().filter(|path| *path != Path::new("")) {
-        let exists = vfs.exists(path).map_err(OpenError::io("look for", path))?;
-        if exists {
+        if exists(vfs, path)? {
             break;
         }
         missing.push(path);
@@ -159,16 +147,8 @@ fn make_directory(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// The recovered state of a directory that passed all checks.
-pub(super) struct Checked {
-    identity: Identity,
-    hard_state: HardState,
-    recovery: Recovery,
-    logs: ReplayLogs,
-    pub(super) keyspaces: ReplayKeyspaces,
-    damage: Arc<DamageWatch>,
-    pub(super) catalog: CatalogRecovery,
-}
+/// The recovered state of a directory that passed all checks, and its catalog.
+type Checked = (Recovered, CatalogRecovery);
 
 /// Checks the directory, and retries once on corruption or a read error. A second failure writes
 /// QUARANTINE, so that bytes that read differently later cannot pass as intact or as a torn tail.
@@ -205,10 +185,7 @@ fn check_twice(
 /// Fails if the directory is locked. Does not create a lock file.
 pub(super) fn refuse_locked(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let path = directory.join(LOCK_NAME);
-    if !vfs
-        .exists(&path)
-        .map_err(OpenError::io("look for", &path))?
-    {
+    if !exists(vfs, &path)? {
         return Ok(());
     }
     match vfs.is_locked(&path) {
@@ -228,10 +205,7 @@ pub(super) fn check(
     votes: Votes,
 ) -> Result<Checked, OpenError> {
     let vfs = &*seams.vfs;
-    let identity = Identity::load(vfs, directory)?.ok_or_else(|| {
-        let path = directory.join(identity::FILE_NAME);
-        Corruption::new(path, 0, "the file is missing")
-    })?;
+    let identity = load_identity(vfs, directory)?;
     let hard_state = HardState::load(vfs, directory, identity.database)?;
     let damage = Arc::<DamageWatch>::default();
     let setup = catalog_setup(directory, options, seams, identity.database, &damage);
@@ -256,25 +230,21 @@ pub(super) fn check(
         logs.adopt_votes(hard_state.votes());
     }
     check_votes(&hard_state, &logs, directory, &recovery)?;
-    Ok(Checked {
+    let recovered = Recovered {
         identity,
         hard_state,
         recovery,
         logs,
         keyspaces,
         damage,
-        catalog,
-    })
+    };
+    Ok((recovered, catalog))
 }
 
 /// Fails unless `directory` has an identity, for a caller that creates no database.
 pub(super) fn require_database(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     refuse_foreign(vfs, directory)?;
-    let path = directory.join(identity::FILE_NAME);
-    if vfs
-        .exists(&path)
-        .map_err(OpenError::io("look for", &path))?
-    {
+    if exists(vfs, &directory.join(identity::FILE_NAME))? {
         return Ok(());
     }
     let missing = io::Error::new(io::ErrorKind::NotFound, "there is no database");

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 pub use self::refresher::Refresher;
 use self::tail::DatabaseTail;
-use super::open::{Checked, Votes, check, refuse_locked, require_database};
+use super::open::{Votes, check, refuse_locked, require_database};
+use super::start::Recovered;
 use super::{DatabaseOptions, Seams, lock};
 use crate::base::damage::Quarantine;
 use crate::base::error::OpenError;
@@ -117,9 +118,8 @@ impl ReadOnlyDatabase {
         require_database(&*seams.vfs, directory)?;
         refuse_locked(&*seams.vfs, directory)?;
         Quarantine::refuse(&*seams.vfs, directory)?;
-        let Checked {
-            catalog, keyspaces, ..
-        } = check(directory, options, &seams, Votes::OfLog)?;
+        let (Recovered { keyspaces, .. }, catalog) =
+            check(directory, options, &seams, Votes::OfLog)?;
         let now = seams.clock.wall();
         let flushed = catalog.keyspaces();
         let mut views: BTreeMap<_, _> = flushed

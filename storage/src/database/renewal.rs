@@ -11,12 +11,12 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use kelp_seams::mutant;
 
-use super::open::{Votes, lock, open_locked};
+use super::open::{Votes, load_identity, lock, open_locked};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::damage::Quarantine;
-use crate::base::error::{Corruption, OpenError, StorageError};
+use crate::base::error::{OpenError, StorageError};
 use crate::disk::file_number::FileNumber;
-use crate::disk::identity::{self, DatabaseId, Identity};
+use crate::disk::identity::{DatabaseId, Identity};
 use crate::disk::vfs::{VfsLock, absolute};
 use crate::log::hard_state::{Boot, HardState};
 use crate::tables::manifest::{CURRENT_NAME, CURRENT_TEMPORARY_NAME};
@@ -48,10 +48,7 @@ impl Renewal {
                 return Err(OpenError::NotQuarantined { directory });
             }
         }
-        let identity = Identity::load(vfs, directory)?.ok_or_else(|| {
-            let path = directory.join(identity::FILE_NAME);
-            Corruption::new(path, 0, "the file is missing")
-        })?;
+        let identity = load_identity(vfs, directory)?;
         let hard_state = HardState::load_alone(vfs, directory, identity.database)?;
         Ok(Self {
             directory: directory.to_owned(),

@@ -11,6 +11,7 @@ use crate::base::metrics::Counters;
 use crate::base::sync::Mutex;
 use crate::disk::identity::Identity;
 use crate::disk::quarantine::{DamageWatch, Fence, QuarantineJob, QuarantineParts};
+use crate::disk::vfs::VfsLock;
 use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::notices::Notices;
 use crate::keyspace::pace::L0Forecast;
@@ -28,36 +29,35 @@ use crate::log::{LogNumber, LogShared, LogState, ReplayLogs};
 use crate::tables::catalog::Catalog;
 use crate::upkeep::compaction::{CompactionCounters, CompactionOptions, Compactor};
 use crate::upkeep::flush::{FlushJob, FlushParts};
-use crate::upkeep::scrub::{
-    ScrubCounters, ScrubFiles, ScrubFilesParts, ScrubJob, ScrubOptions, ScrubParts,
-};
+use crate::upkeep::scrub::{ScrubCounters, ScrubFiles, ScrubFilesParts, ScrubJob, ScrubParts};
 
-/// The recovered state of a directory, made durable.
-pub(super) struct Opened {
+/// The state that an open has read from a directory, besides the catalog.
+pub(super) struct Recovered {
     pub(super) identity: Identity,
     pub(super) hard_state: HardState,
     pub(super) recovery: Recovery,
     pub(super) logs: ReplayLogs,
     pub(super) keyspaces: ReplayKeyspaces,
-    pub(super) catalog: Arc<Catalog>,
     pub(super) damage: Arc<DamageWatch>,
 }
 
+/// `recovered` must have been made durable.
 pub(super) fn start(
     directory: &Path,
     options: DatabaseOptions,
     seams: Seams,
-    opened: Opened,
+    recovered: Recovered,
+    catalog: Arc<Catalog>,
+    lock: Box<dyn VfsLock>,
 ) -> Shared {
-    let Opened {
+    let Recovered {
         identity,
         hard_state,
         recovery,
         logs,
         keyspaces: replayed,
-        catalog,
         damage,
-    } = opened;
+    } = recovered;
     let states = logs.into_states();
     let heads = states.iter();
     let start = QueueStart {
@@ -144,7 +144,7 @@ pub(super) fn start(
         scrub,
         keyspaces,
         damage,
-        lock: Mutex::new(None),
+        lock: Mutex::new(Some(lock)),
     }
 }
 
@@ -206,17 +206,17 @@ fn start_scrub(
     damage: &Arc<DamageWatch>,
 ) -> Scrub {
     let counters = Arc::new(ScrubCounters::new());
-    let job =
-        ScrubOptions::new(options.scrub_interval, options.scrub_bytes_per_second).map(|options| {
-            let job = ScrubJob::new(ScrubParts {
-                options,
-                files: ScrubFiles::new(files),
-                damage: Arc::clone(damage),
-                clock: Arc::clone(&seams.clock),
-                counters: Arc::clone(&counters),
-            });
-            seams.executor.spawn("scrub", Box::new(job))
+    let job = options.scrub_interval.map(|interval| {
+        let job = ScrubJob::new(ScrubParts {
+            interval,
+            bytes_per_second: options.scrub_bytes_per_second,
+            files: ScrubFiles::new(files),
+            damage: Arc::clone(damage),
+            clock: Arc::clone(&seams.clock),
+            counters: Arc::clone(&counters),
         });
+        seams.executor.spawn("scrub", Box::new(job))
+    });
     Scrub { job, counters }
 }
 

@@ -136,6 +136,12 @@ impl L0Forecast {
     }
 }
 
+/// How long `bytes` take at a rate limit. A limit of 0 counts as 1.
+pub(crate) fn time_at_rate(bytes: u64, bytes_per_second: u64) -> Duration {
+    let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(bytes_per_second.max(1));
+    Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+}
+
 fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

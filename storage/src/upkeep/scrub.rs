@@ -29,9 +29,11 @@ use kelp_seams::{Clock, Job, Monotonic, Next, Step};
 pub(crate) use self::counters::ScrubCounters;
 use self::files::NextFile;
 pub(crate) use self::files::{ScrubFiles, ScrubFilesParts};
+use crate::base::codec::long;
 use crate::base::damage::{ReadError, Suspect};
 use crate::disk::check::Check;
 use crate::disk::quarantine::DamageWatch;
+use crate::keyspace::pace::time_at_rate;
 
 /// Bytes read per step: a few milliseconds of disk time.
 pub(crate) const STEP_BYTES: usize = 1 << 20;
@@ -42,34 +44,11 @@ const FIRST_DELAY: Duration = Duration::from_mins(1);
 /// Pause before a file that is being changed just now is tried again.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
-/// The scrub schedule and rate limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ScrubOptions {
-    /// From the beginning of a pass to that of the next one.
-    interval: Duration,
-    bytes_per_second: u64,
-}
-
-impl ScrubOptions {
-    /// Returns `None` if scrubbing is disabled. A rate of 0 counts as 1.
-    pub(crate) fn new(interval: Option<Duration>, bytes_per_second: u64) -> Option<Self> {
-        interval.map(|interval| Self {
-            interval,
-            bytes_per_second: bytes_per_second.max(1),
-        })
-    }
-
-    /// How long `bytes` take at the allowed rate.
-    fn time_of(&self, bytes: usize) -> Duration {
-        let nanos = u128::try_from(bytes).unwrap_or(u128::MAX) * 1_000_000_000;
-        let nanos = nanos / u128::from(self.bytes_per_second);
-        Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
-    }
-}
-
 /// The dependencies of the job.
 pub(crate) struct ScrubParts {
-    pub(crate) options: ScrubOptions,
+    /// From the beginning of a pass to that of the next one.
+    pub(crate) interval: Duration,
+    pub(crate) bytes_per_second: u64,
     pub(crate) files: ScrubFiles,
     pub(crate) damage: Arc<DamageWatch>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -90,7 +69,7 @@ pub(crate) struct ScrubJob {
 
 impl ScrubJob {
     pub(crate) fn new(parts: ScrubParts) -> Self {
-        let delay = FIRST_DELAY.min(parts.options.interval);
+        let delay = FIRST_DELAY.min(parts.interval);
         let due = parts.clock.monotonic() + delay;
         Self {
             parts,
@@ -115,7 +94,7 @@ impl ScrubJob {
                 } else {
                     self.check = Some(check);
                 }
-                self.parts.options.time_of(progress.bytes)
+                time_at_rate(long(progress.bytes), self.parts.bytes_per_second)
             }
             Err(error) => {
                 self.handle_error(check, error);
@@ -161,7 +140,7 @@ impl ScrubJob {
                 self.parts.counters.pass_done(now);
                 let elapsed = now.saturating_duration_since(began);
                 tracing::info!(?elapsed, "all files were scrubbed");
-                self.parts.options.interval.saturating_sub(elapsed)
+                self.parts.interval.saturating_sub(elapsed)
             }
         }
     }

@@ -20,7 +20,7 @@ use crate::base::error::StorageError;
 use crate::base::event::Event;
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
-use crate::keyspace::pace::{L0Forecast, Throughput};
+use crate::keyspace::pace::{L0Forecast, Throughput, time_at_rate};
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{Catalog, Committed, CompactionStyle, TableChange};
 use crate::tables::sstable::SstableError;
@@ -261,7 +261,7 @@ impl Compactor {
         let merged = work.run.bytes_read() - before;
         let rate = self.options.bytes_per_second;
         // The rate limit delays the next step, even that of another compaction.
-        self.resume = rate.map(|rate| begun + time_for(merged, rate));
+        self.resume = rate.map(|rate| begun + time_at_rate(merged, rate));
         match progress {
             Ok(Progress::More) => {
                 if !self.has_space_for(&work) {
@@ -488,10 +488,4 @@ impl Drop for Compactor {
             self.catalog.discard(work.run.numbers());
         }
     }
-}
-
-/// How long it takes to merge so many bytes at a rate.
-fn time_for(bytes: u64, bytes_per_second: u64) -> Duration {
-    let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(bytes_per_second.max(1));
-    Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::small::{CurrentCheck, HardStateCheck, IdentityCheck};
+use super::small;
 use super::store::StoreCheck;
 use super::table::TableCheck;
 use crate::base::ids::KeyspaceId;
@@ -87,16 +87,15 @@ impl ScrubFiles {
         match self.position {
             Position::Identity => {
                 self.position = Position::HardState;
-                self.identity()
+                NextFile::File(small::identity(&self.parts))
             }
             Position::HardState => {
                 self.position = Position::Current;
-                self.hard_state()
+                NextFile::File(small::hard_state(&self.parts))
             }
             Position::Current => {
                 self.position = Position::Manifest;
-                let catalog = Arc::clone(&self.parts.catalog);
-                NextFile::File(Box::new(CurrentCheck::new(catalog)))
+                NextFile::File(small::current(&self.parts))
             }
             Position::Manifest => match self.parts.catalog.manifest_part() {
                 Locked::Busy => NextFile::Busy,
@@ -129,18 +128,6 @@ impl ScrubFiles {
             Position::Tables => self.table(),
             Position::End => NextFile::End,
         }
-    }
-
-    fn identity(&self) -> NextFile {
-        let (vfs, directory) = (Arc::clone(&self.parts.vfs), self.parts.directory.clone());
-        let check = IdentityCheck::new(vfs, directory, self.parts.database);
-        NextFile::File(Box::new(check))
-    }
-
-    fn hard_state(&self) -> NextFile {
-        let path = self.parts.directory.join(crate::log::hard_state::FILE_NAME);
-        let hard_state = Arc::clone(&self.parts.hard_state);
-        NextFile::File(Box::new(HardStateCheck::new(hard_state, path)))
     }
 
     fn table(&mut self) -> NextFile {

@@ -1,110 +1,72 @@
 //! Checks of the small files, each done in one step.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::ScrubFilesParts;
 use crate::base::damage::ReadError;
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::check::{Check, CheckStep};
-use crate::disk::identity::{self, DatabaseId, Identity};
-use crate::disk::vfs::Vfs;
-use crate::log::hard_state::{HardState, SLOTS_BYTES, SlotsFound};
-use crate::tables::catalog::Catalog;
+use crate::disk::identity::{self, Identity};
+use crate::log::hard_state::{self, SLOTS_BYTES, SlotsFound};
 
 /// The nominal size counted for a small file.
 const SMALL_BYTES: usize = 64;
 
-/// IDENTITY must be there and name this database.
-pub(super) struct IdentityCheck {
-    vfs: Arc<dyn Vfs>,
-    directory: PathBuf,
-    database: DatabaseId,
-}
+/// A check that ends in its first step. The function returns the count of bytes that it has read.
+struct SmallCheck<F>(F);
 
-impl IdentityCheck {
-    pub(super) fn new(vfs: Arc<dyn Vfs>, directory: PathBuf, database: DatabaseId) -> Self {
-        Self {
-            vfs,
-            directory,
-            database,
-        }
-    }
-}
-
-impl Check for IdentityCheck {
+impl<F: FnMut() -> Result<usize, ReadError> + Send> Check for SmallCheck<F> {
     fn step(&mut self, _bytes_max: usize) -> Result<CheckStep, ReadError> {
-        let path = self.directory.join(identity::FILE_NAME);
-        let fault = match Identity::load(&*self.vfs, &self.directory).map_err(read_error)? {
-            Some(found) if found.database == self.database => return Ok(done(SMALL_BYTES)),
-            Some(_) => "it names another database",
-            None => "the file is missing",
-        };
-        Err(Corruption::new(path, 0, fault).into())
+        Ok(CheckStep {
+            bytes: (self.0)()?,
+            is_done: true,
+        })
     }
 
     fn restart(&mut self) {}
 }
 
+/// IDENTITY must be there and name this database.
+pub(super) fn identity(parts: &ScrubFilesParts) -> Box<dyn Check> {
+    let (vfs, directory) = (Arc::clone(&parts.vfs), parts.directory.clone());
+    let database = parts.database;
+    Box::new(SmallCheck(move || -> Result<usize, ReadError> {
+        let fault = match Identity::load(&*vfs, &directory).map_err(read_error)? {
+            Some(found) if found.database == database => return Ok(SMALL_BYTES),
+            Some(_) => "it names another database",
+            None => "the file is missing",
+        };
+        Err(Corruption::new(directory.join(identity::FILE_NAME), 0, fault).into())
+    }))
+}
+
 /// The newest of HARDSTATE's two slots must be intact. A damaged one is rewritten from memory.
-pub(super) struct HardStateCheck {
-    hard_state: Arc<HardState>,
-    path: PathBuf,
-}
-
-impl HardStateCheck {
-    pub(super) fn new(hard_state: Arc<HardState>, path: PathBuf) -> Self {
-        Self { hard_state, path }
-    }
-}
-
-impl Check for HardStateCheck {
-    fn step(&mut self, _bytes_max: usize) -> Result<CheckStep, ReadError> {
-        match self
-            .hard_state
-            .verify()
-            .map_err(ReadError::io(&self.path, 0))?
-        {
+pub(super) fn hard_state(parts: &ScrubFilesParts) -> Box<dyn Check> {
+    let path = parts.directory.join(hard_state::FILE_NAME);
+    let hard_state = Arc::clone(&parts.hard_state);
+    Box::new(SmallCheck(move || -> Result<usize, ReadError> {
+        match hard_state.verify().map_err(ReadError::io(&path, 0))? {
             SlotsFound::Intact => {}
             SlotsFound::Repaired => {
                 tracing::warn!("a damaged slot of the hard state was written again");
             }
             SlotsFound::Damaged => {
                 let fault = "the newest slot is damaged, also after it was written again";
-                return Err(Corruption::new(&self.path, 0, fault).into());
+                return Err(Corruption::new(&path, 0, fault).into());
             }
         }
-        Ok(done(SLOTS_BYTES))
-    }
-
-    fn restart(&mut self) {}
+        Ok(SLOTS_BYTES)
+    }))
 }
 
 /// CURRENT must name the manifest that is in use.
-pub(super) struct CurrentCheck {
-    catalog: Arc<Catalog>,
-}
-
-impl CurrentCheck {
-    pub(super) fn new(catalog: Arc<Catalog>) -> Self {
-        Self { catalog }
-    }
-}
-
-impl Check for CurrentCheck {
-    fn step(&mut self, _bytes_max: usize) -> Result<CheckStep, ReadError> {
-        self.catalog.check_current().map_err(read_error)?;
-        Ok(done(SMALL_BYTES))
-    }
-
-    fn restart(&mut self) {}
-}
-
-fn done(bytes: usize) -> CheckStep {
-    CheckStep {
-        bytes,
-        is_done: true,
-    }
+pub(super) fn current(parts: &ScrubFilesParts) -> Box<dyn Check> {
+    let catalog = Arc::clone(&parts.catalog);
+    Box::new(SmallCheck(move || -> Result<usize, ReadError> {
+        catalog.check_current().map_err(read_error)?;
+        Ok(SMALL_BYTES)
+    }))
 }
 
 fn read_error(error: OpenError) -> ReadError {
