@@ -1,27 +1,27 @@
 //! Checkpoints on a real file system, where tables are linked.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "links exist on a real file system only"
-)]
-
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kelp_storage::testing::{Hook, HookedFs};
-use kelp_storage::{Database, DatabaseOptions, Keyspace, RealFs, Seams, Vfs, WriteBatch};
+use kelp_storage::{Database, DatabaseOptions, Keyspace, RealFs, Seams, Vfs};
 
 use crate::process::ran_isolated;
 
 fn put(keyspace: &Keyspace, value: &'static str) {
     for key in 0..1_000_u32 {
-        let mut batch = WriteBatch::new();
-        batch.put(key.to_be_bytes().to_vec(), value);
-        keyspace.write(batch).unwrap();
+        keyspace.insert(key.to_be_bytes(), value).unwrap();
     }
+}
+
+/// How many names each table in `directory` has.
+fn table_links(directory: &Path) -> Vec<u64> {
+    let files = std::fs::read_dir(directory).unwrap().map(Result::unwrap);
+    let tables = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "sst"));
+    let links = tables.map(|file| file.metadata().unwrap().nlink());
+    links.collect()
 }
 
 fn open(directory: &Path) -> (Database, Keyspace) {
@@ -48,18 +48,11 @@ fn a_checkpoint_shares_its_tables_and_stays_as_it_is() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let (original, copy) = (
-        directory.path().join("original"),
-        directory.path().join("copy"),
-    );
+    let [original, copy] = ["original", "copy"].map(|name| directory.path().join(name));
     let (database, keyspace) = open(&original);
     put(&keyspace, "before");
     database.checkpoint(&copy).unwrap();
-    let files = std::fs::read_dir(&copy).unwrap().map(Result::unwrap);
-    let tables = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "sst"));
-    let links: Vec<_> = tables
-        .map(|file| file.metadata().unwrap().nlink())
-        .collect();
+    let links = table_links(&copy);
     assert!(
         !links.is_empty() && links.iter().all(|count| *count == 2),
         "{links:?}"
@@ -99,16 +92,12 @@ fn a_later_backup_on_another_disk_copies_only_what_is_new() {
     let (database, keyspace) = open_on(&original, Arc::new(HookedFs::new(RealFs, TwoDisks)));
     put(&keyspace, "monday");
     database.checkpoint(&backup("monday")).unwrap();
-    let mut batch = WriteBatch::new();
-    batch.put("new", "tuesday");
-    keyspace.write(batch).unwrap();
+    keyspace.insert("new", "tuesday").unwrap();
     database
         .checkpoint_after(&backup("monday"), &backup("tuesday"))
         .unwrap();
     let shared = |day| {
-        let files = std::fs::read_dir(backup(day)).unwrap().map(Result::unwrap);
-        let tables = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "sst"));
-        let links = tables.map(|file| file.metadata().unwrap().nlink());
+        let links = table_links(&backup(day)).into_iter();
         links.filter(|count| *count == 2).count()
     };
     assert!(shared("tuesday") > 0);

@@ -1,15 +1,9 @@
 //! The disk and thread usage of an empty database. It is isolated, because it counts threads.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "what the system says of threads and files is what this test is about"
-)]
-
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use kelp_storage::{Database, DatabaseOptions, Seams, WriteBatch};
+use kelp_storage::Database;
 
 use crate::process::ran_isolated;
 
@@ -34,8 +28,7 @@ fn an_empty_database_takes_little_until_it_is_written_to() {
     let directory = tempfile::tempdir().unwrap();
     let before = threads();
     for name in ["first", "second"] {
-        let options = DatabaseOptions::default();
-        let database = Database::open(directory.path(), options, Seams::system().unwrap()).unwrap();
+        let database = Database::builder(&directory).open().unwrap();
         let keyspace = database.keyspace(name).unwrap();
         assert_eq!(keyspace.view().get(b"key").unwrap(), None);
         let started = threads() - before;
@@ -44,16 +37,10 @@ fn an_empty_database_takes_little_until_it_is_written_to() {
         assert!(bytes <= DISK_BYTES_MAX, "{bytes} bytes on the disk");
         database.close();
     }
-    let options = DatabaseOptions::default();
-    let database = Database::open(directory.path(), options, Seams::system().unwrap()).unwrap();
+    let database = Database::builder(&directory).open().unwrap();
     let keyspace = database.keyspace("first").unwrap();
-    let mut batch = WriteBatch::new();
-    batch.put("key", "value");
-    keyspace.write(batch).unwrap();
-    assert_eq!(
-        keyspace.view().get(b"key").unwrap().as_deref(),
-        Some(&b"value"[..])
-    );
+    keyspace.insert("key", "value").unwrap();
+    assert_eq!(keyspace.get("key").unwrap().unwrap(), "value");
     let bytes = disk_bytes(directory.path());
     assert!(bytes <= DISK_BYTES_MAX, "{bytes} bytes with one record");
 }

@@ -1,11 +1,5 @@
 //! Reads beside a real writing process, which is killed and started again.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a second process is what this test is about"
-)]
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::Stdio;

@@ -1,19 +1,10 @@
 //! Kills a writing process repeatedly and checks that every acknowledged write survives.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "processes that are really killed are what this test is about"
-)]
-
 use std::io::{BufRead, BufReader, Write};
-use std::ops::Bound;
 use std::path::Path;
 use std::process::Stdio;
 
-use kelp_storage::{
-    Database, DatabaseOptions, Direction, Durability, Keyspace, Seams, WriteBatch, WriteOptions,
-};
+use kelp_storage::{Database, DatabaseOptions, Durability, Keyspace, Seams};
 
 use crate::process::test_command;
 
@@ -43,9 +34,8 @@ fn open(directory: &Path) -> (Database, Keyspace) {
 
 /// Counts the stored numbers; each is written once, in order.
 fn count(keyspace: &Keyspace) -> u64 {
-    let everything = (Bound::Unbounded, Bound::Unbounded);
     let mut next = 0_u64;
-    for entry in keyspace.view().range(everything, Direction::Forward) {
+    for entry in keyspace {
         let (key, value) = entry.unwrap();
         assert_eq!(*key, next.to_be_bytes(), "there is no hole");
         assert!(value.len() == 100 && value.iter().all(|byte| *byte == key[7]));
@@ -62,16 +52,13 @@ fn write_until_killed(directory: &Path) {
     writeln!(out, "begin {number}").unwrap();
     loop {
         let key = number.to_be_bytes();
-        let mut batch = WriteBatch::new();
-        batch.put(key.to_vec(), vec![key[7]; 100]);
         let durability = if number.is_multiple_of(50) {
             Durability::Always
         } else {
             Durability::Os
         };
-        keyspace
-            .write_with(batch, WriteOptions::new(durability))
-            .unwrap();
+        let handle = keyspace.with_durability(durability);
+        handle.insert(key, [key[7]; 100]).unwrap();
         writeln!(out, "safe {number}").unwrap();
         out.flush().unwrap();
         number += 1;

@@ -1,11 +1,5 @@
 //! Each kind of keyspace on real files and threads: readers beside a writer, flushes and rewrites.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "the threads are those of the embedder"
-)]
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 

@@ -1,5 +1,11 @@
 //! The engine, used from outside the crate.
 
+#![expect(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    reason = "these tests use real files, threads and processes"
+)]
+
 mod api;
 mod checkpoint;
 mod empty;

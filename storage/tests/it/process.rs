@@ -1,10 +1,5 @@
 //! Runs a test of this binary in a child process.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "some tests need a process of their own"
-)]
-
 use std::path::Path;
 use std::process::Command;
 

@@ -1,20 +1,12 @@
 //! Reading a database without write permission, as on a read-only mount.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "another process, without the rights of this one, is what this test is about"
-)]
-
 use std::fs::{self, Permissions};
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
-use kelp_storage::{
-    Database, DatabaseOptions, Inspection, OpenError, ReadOnlyDatabase, Seams, WriteBatch,
-};
+use kelp_storage::{Database, DatabaseOptions, Inspection, OpenError, ReadOnlyDatabase, Seams};
 
 use crate::process::{passed, ran_isolated, test_command_of};
 
@@ -75,9 +67,7 @@ fn data_can_be_read_by_those_who_cannot_write() {
     let mut ingest = database.ingest(&keyspace).unwrap();
     ingest.add(b"table", b"1").unwrap();
     ingest.finish().unwrap();
-    let mut batch = WriteBatch::new();
-    batch.put(b"fresh".to_vec(), b"2".to_vec());
-    keyspace.write(batch).unwrap();
+    keyspace.insert("fresh", "2").unwrap();
     for file in fs::read_dir(&directory).unwrap() {
         allow(&file.unwrap().path(), 0o444);
     }

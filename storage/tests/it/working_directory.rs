@@ -1,15 +1,10 @@
 //! A database opened by a relative path keeps working after a change of the working directory. The
 //! test is isolated, because that change affects the whole process.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the test looks where the files are"
-)]
-
 use std::env::set_current_dir;
 use std::path::Path;
 
-use kelp_storage::{Database, DatabaseOptions, ReadOnlyDatabase, Reserve, Seams, WriteBatch};
+use kelp_storage::{Database, DatabaseOptions, ReadOnlyDatabase, Reserve, Seams};
 
 use crate::process::ran_isolated;
 
@@ -39,9 +34,7 @@ fn a_relative_path_holds_after_a_change_of_the_working_directory() {
     for round in 0..4_u8 {
         set_current_dir(if round % 2 == 0 { &elsewhere } else { &home }).unwrap();
         for number in 0..200_u8 {
-            let mut batch = WriteBatch::new();
-            batch.put(vec![round, number], vec![number; 1_000]);
-            keyspace.write(batch).unwrap();
+            keyspace.insert([round, number], [number; 1_000]).unwrap();
         }
         for number in 0..200_u8 {
             let found = keyspace.view().get(&[round / 2, number]).unwrap();
