@@ -22,32 +22,36 @@ mod operations;
 #[cfg(kelp_shuttle)]
 mod orders;
 mod renewal;
-mod shorthand;
+pub(crate) mod shorthand;
 pub(crate) mod stage;
 mod threads;
 mod witness;
 
-use kelp_seams::{Clock, Executor, SeededRng, SystemClock, ThreadExecutor};
+use kelp_seams::{Executor, SeededRng};
 
-use self::stage::{Outcomes, Stage, directory, entries, entry, must, position};
+use self::shorthand::{EIO, ENOSPC};
+use self::stage::{
+    Fixture, Outcomes, Site, Snapshot, Stage, directory, entries, entry, must, position,
+};
 use super::*;
+use crate::base::direction::Direction;
 use crate::base::ids::LogIndex;
-use crate::disk::vfs::{MemFs, RealFs, Vfs};
+use crate::base::kind::KeyspaceKind;
+use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, RealFs, Vfs};
+use crate::entries::batch::WriteBatch;
+use crate::log::Durable;
+use crate::tables::catalog::CompactionStyle;
 
 #[test]
 fn a_log_survives_closing_and_opening() {
     let (stage, database) = Stage::opened();
     assert_eq!(database.boot().get(), 0);
     assert_eq!(database.raise_boot().unwrap().get(), 1);
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let outcomes = Outcomes::default();
     for index in 0..100 {
-        log.append(
-            vec![entry(index, "some payload of an entry")],
-            outcomes.callback(),
-        )
-        .unwrap();
-        stage.executor.run_until_idle();
+        outcomes.append(&log, index, "some payload of an entry");
+        stage.run();
     }
     assert_eq!(outcomes.counts(), (100, 0));
     log.discard_prefix(position(49)).unwrap();
@@ -59,7 +63,7 @@ fn a_log_survives_closing_and_opening() {
     database.close();
     drop((log, database));
     let database = stage.open().unwrap();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     assert_eq!(entries(&log), expected);
     assert_eq!(log.vote().unwrap(), "vote");
     assert_eq!(log.committed(), Some(position(80)));
@@ -80,15 +84,12 @@ fn threads_and_real_files_do_the_same() {
         Database::open(directory.path(), options, seams.clone()).unwrap()
     };
     let database = open();
-    let log = database.log(LogNumber::new(7)).unwrap();
+    let log = database.log_of(7);
     let (sender, receiver) = std::sync::mpsc::channel();
     for index in 0..2_000 {
         let sender = sender.clone();
-        log.append(
-            vec![entry(index, "payload")],
-            Box::new(move |result| sender.send((index, result.is_ok())).unwrap()),
-        )
-        .unwrap();
+        let done: Durable = Box::new(move |result| sender.send((index, result.is_ok())).unwrap());
+        log.append(vec![entry(index, "payload")], done).unwrap();
     }
     for index in 0..2_000 {
         assert_eq!(
@@ -101,16 +102,15 @@ fn threads_and_real_files_do_the_same() {
     assert_eq!(before.len(), 2_000);
     drop((log, database));
     let database = open();
-    assert_eq!(entries(&database.log(LogNumber::new(7)).unwrap()), before);
+    assert_eq!(entries(&database.log_of(7)), before);
 }
 
 #[test]
 fn a_closed_database_refuses_and_stays_readable() {
     let (stage, database) = Stage::opened();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let outcomes = Outcomes::default();
-    log.append(vec![entry(0, "queued")], outcomes.callback())
-        .unwrap();
+    outcomes.append(&log, 0, "queued");
     database.close();
     assert_eq!(outcomes.counts(), (1, 0), "what was queued is written");
     database.close();
@@ -124,9 +124,9 @@ fn a_closed_database_refuses_and_stays_readable() {
 #[test]
 fn an_idle_log_writes_nothing() {
     let (stage, database) = Stage::opened();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     log.append_one(0, "entry");
-    stage.executor.run_until_idle();
+    stage.run();
     let after_append = database.metrics();
     assert_eq!((after_append.wal_groups, after_append.wal_syncs), (1, 1));
     for _ in 0..3 {
@@ -143,17 +143,15 @@ fn an_idle_log_writes_nothing() {
 
 #[test]
 fn all_that_waits_shares_one_write_and_one_sync() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let options = DatabaseOptions::default();
-    let database = Database::open(directory(), options, stage.seams.clone()).unwrap();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let stage = Stage::on(&MemFs::new());
+    let database = stage.open_with(DatabaseOptions::default()).unwrap();
+    let log = database.log_of(0);
     let outcomes = Outcomes::default();
     for index in 0..1_000 {
-        log.append(vec![entry(index, vec![1; 9_000])], outcomes.callback())
-            .unwrap();
+        outcomes.append(&log, index, vec![1; 9_000]);
     }
     assert!(!database.admission_open(), "more than 8 MiB wait");
-    stage.executor.run_until_idle();
+    stage.run();
     assert!(database.admission_open());
     let metrics = database.metrics();
     assert_eq!((metrics.wal_groups, metrics.wal_syncs), (1, 1));
@@ -162,18 +160,18 @@ fn all_that_waits_shares_one_write_and_one_sync() {
 
 #[test]
 fn a_log_writes_little_more_than_its_entries() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
+    let stage = Stage::on(&MemFs::new());
     let options = DatabaseOptions {
         wal_file_bytes: 1 << 20,
         ..DatabaseOptions::for_tests()
     };
     let database = stage.open_with(options).unwrap();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let (groups, group, bytes) = (500, 16, 512);
     for first in (0..groups * group).step_by(16) {
         let entries = (first..first + group).map(|index| entry(index, vec![7; bytes]));
         log.append(entries.collect(), must()).unwrap();
-        stage.executor.run_until_idle();
+        stage.run();
     }
     let payload = groups * group * bytes as u64;
     let written = database.metrics().wal_bytes;

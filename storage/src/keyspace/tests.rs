@@ -1,5 +1,7 @@
 //! Tests of the keyspace API. `model` compares random histories with a reference model.
 
+#![expect(clippy::disallowed_methods, reason = "some tests need real threads")]
+
 mod concurrency;
 mod crash;
 mod deleted_runs;
@@ -10,76 +12,36 @@ mod model;
 mod pace;
 mod threads;
 
-use std::ops::{Bound, Deref};
+use std::ops::Bound;
 
 use bytes::Bytes;
 use kelp_seams::SeededRng;
 
 use super::*;
 use crate::base::direction::Direction;
-use crate::base::durability::WriteOptions;
+use crate::base::durability::{Durability, WriteOptions};
 use crate::base::limits::KEY_BYTES_MAX;
-use crate::database::tests::stage::Stage;
+use crate::database::tests::shorthand::scan;
+use crate::database::tests::stage::{Fixture, Site, Stage};
 use crate::database::{Database, DatabaseOptions};
 use crate::disk::vfs::MemFs;
 use crate::entries::sequence_number::SequenceNumber;
+use crate::tables::catalog::KeyspaceOptions;
 
-/// A keyspace on an in-memory disk with manually stepped jobs.
-struct Fixture {
-    stage: Stage,
-    database: Database,
-    keyspace: Keyspace,
+/// An unlogged keyspace with memtables of the usual size, so that nothing is frozen by itself.
+fn usual() -> Fixture {
+    Fixture::with(DatabaseOptions::default(), KeyspaceOptions::unlogged())
 }
 
-impl Fixture {
-    /// Memtables of the usual size, so that nothing is frozen by itself.
-    fn new() -> Self {
-        Self::with(DatabaseOptions::default())
-    }
-
-    fn with(options: DatabaseOptions) -> Self {
-        Self::on(MemFs::new(), options)
-    }
-
-    fn on(disk: MemFs, options: DatabaseOptions) -> Self {
-        let stage = Stage::new(Arc::new(disk));
-        let database = stage.open_with(options).unwrap();
-        let keyspace = database.unlogged_keyspace("test").unwrap();
-        Self {
-            stage,
-            database,
-            keyspace,
-        }
-    }
-
-    fn run(&self) {
-        self.stage.executor.run_until_idle();
-    }
-
-    /// Flushes everything.
-    fn flush(&self) {
-        self.keyspace.flush();
-        self.run();
-        let metrics = self.database.metrics();
-        assert_eq!((metrics.memtables, metrics.frozen_memtables), (0, 0));
-    }
-}
-
-impl Deref for Fixture {
-    type Target = Keyspace;
-
-    fn deref(&self) -> &Keyspace {
-        &self.keyspace
-    }
-}
-
-fn scan(view: &ReadView, direction: Direction) -> Vec<(Bytes, Bytes)> {
-    view.scan_all(direction).collect::<Result<_, _>>().unwrap()
+fn flush_all(fixture: &Fixture) {
+    fixture.settle();
+    let metrics = fixture.metrics();
+    assert_eq!((metrics.memtables, metrics.frozen_memtables), (0, 0));
 }
 
 #[test]
 fn each_operation_of_a_batch_has_its_own_state() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     keyspace.put_one("before", "0");
     let mut batch = WriteBatch::new();
     batch.put("key", "1");
@@ -108,7 +70,7 @@ fn each_operation_of_a_batch_has_its_own_state() {
 
 #[test]
 fn an_empty_batch_changes_nothing() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     let written = keyspace.write(WriteBatch::new()).unwrap();
     assert_eq!(
         (written.first, written.last),
@@ -125,7 +87,7 @@ fn an_empty_batch_changes_nothing() {
 
 #[test]
 fn the_longest_key_and_values_of_many_mebibytes_are_stored() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     let key = Bytes::from(vec![0xFF; KEY_BYTES_MAX]);
     let value = Bytes::from(vec![7; 9 * 1024 * 1024]);
     keyspace.put_one(key.clone(), value.clone());
@@ -138,7 +100,7 @@ fn the_longest_key_and_values_of_many_mebibytes_are_stored() {
 
 #[test]
 fn what_is_over_a_limit_is_refused_as_a_whole() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     let mut batch = WriteBatch::new();
     batch.put("key", "value");
     batch.put(vec![0; KEY_BYTES_MAX + 1], "value");
@@ -164,7 +126,7 @@ fn what_is_over_a_limit_is_refused_as_a_whole() {
 
 #[test]
 fn a_range_whose_bounds_cross_is_empty() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     for key in ["a", "b", "c"] {
         keyspace.put_one(key, "value");
     }
@@ -191,7 +153,7 @@ fn a_range_whose_bounds_cross_is_empty() {
 
 #[test]
 fn a_prefix_is_a_range() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     let keys: [&[u8]; 7] = [
         b"",
         b"a",
@@ -218,7 +180,7 @@ fn a_prefix_is_a_range() {
 
 #[test]
 fn a_scan_over_deleted_keys_gives_control_back() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     for key in 0..100_u8 {
         keyspace.put_one(vec![key], "value");
     }
@@ -251,7 +213,7 @@ fn a_scan_over_deleted_keys_gives_control_back() {
 
 #[test]
 fn a_newer_source_decides_over_an_older_one() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     for key in ["deleted", "kept", "overwritten"] {
         keyspace.put_one(key, "old");
     }

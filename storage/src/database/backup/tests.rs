@@ -2,12 +2,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::*;
+use crate::database::tests::shorthand::ENOSPC;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::golden;
 use crate::tables::catalog::tests::fixture::{Fixture, flush, merge, state};
 use crate::tables::pinned::PinnedVersion;
-
-const ENOSPC: i32 = 28;
 
 fn folder(disk: &MemFs) -> BackupFolder {
     BackupFolder::new(Arc::new(disk.clone()), Path::new("/backup"))
@@ -86,11 +85,7 @@ fn an_interrupted_backup_keeps_the_previous_one() {
         (1, FaultOperation::Sync),
     ] {
         let full = FaultFs::new(Arc::new(disk.clone()));
-        full.add(FaultRule::once(
-            Some(operation),
-            number,
-            Fault::Errno(ENOSPC),
-        ));
+        full.fail_after(operation, "*", number, ENOSPC);
         let broken = BackupFolder::new(Arc::new(full), Path::new("/backup"));
         let error = take(&second, &broken).unwrap_err();
         assert!(matches!(error, BackupError::Io { .. }), "{error}");
@@ -140,10 +135,7 @@ fn damage_is_named() {
     let disk = MemFs::new();
     take(&pinned, &folder(&disk)).unwrap();
 
-    let table = disk.open(&path).unwrap();
-    let mut byte = [0];
-    table.read_at(&mut byte, 20).unwrap();
-    table.write_at(&[byte[0] ^ 1], 20).unwrap();
+    disk.flip(&path, 20);
     let error = folder(&disk).verify().unwrap_err();
     assert!(
         matches!(&error, BackupError::Damaged { path: named, .. } if *named == path),

@@ -13,6 +13,8 @@ use crate::database::tests::stage::{Stage, directory};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::{Durability, WallMillis, WriteBatch};
 
+const EROFS: i32 = 30;
+
 fn follow_on(vfs: impl Vfs) -> Result<ReadOnlyDatabase, OpenError> {
     let seams = Stage::new(Arc::new(vfs)).seams;
     ReadOnlyDatabase::follow_with(directory(), &DatabaseOptions::for_tests(), &seams)
@@ -48,10 +50,7 @@ fn readers_follow_every_kind_of_change_at_any_distance_and_write_nothing() {
         FaultOperation::Sync,
         FaultOperation::Resize,
     ] {
-        faults.add(FaultRule {
-            count: u64::MAX,
-            ..FaultRule::once(Some(operation), 0, Fault::Errno(30))
-        });
+        faults.fail_always(operation, "*", EROFS);
     }
     let mut readers = [1, 2, 5, 31].map(|distance| (distance, follow(faults.clone())));
     for step in 1..=100 {
@@ -143,7 +142,7 @@ fn a_frame_that_overwrites_a_witness_is_read() {
         let batch = WriteBatch::of_put("key", vec![1; bytes]);
         let options = crate::WriteOptions::new(Durability::Always);
         keyspace.write_with(batch, options).unwrap();
-        writer.stage.executor.run_until_idle();
+        writer.stage.run();
     };
     // With frames of 88 bytes, 8 times 11, the log ends at a multiple of 4,096 within 512 frames.
     for count in 1..=513 {
@@ -190,7 +189,7 @@ fn values_expire_without_a_refresh_and_unlogged_writes_appear_with_their_flush()
     writer.stage.clock.advance(Duration::from_millis(500));
     assert_eq!(has_key(&reader), [false, false]);
     unlogged.flush();
-    writer.stage.executor.run_until_idle();
+    writer.stage.run();
     reader.refresh().unwrap();
     assert_eq!(has_key(&reader), [false, true]);
 }

@@ -3,7 +3,6 @@
 use proptest::prelude::*;
 
 use super::corruption::{closed, copy, wal_paths};
-use super::stage::Stage;
 use super::*;
 use crate::fuzzing;
 
@@ -37,7 +36,7 @@ proptest! {
             }).unwrap();
         }
         if let Ok(database) = Stage::new(Arc::new(damaged)).open() {
-            let _ = database.log(LogNumber::new(3)).unwrap().last();
+            let _ = database.log_of(3).last();
         }
     }
 }

@@ -1,26 +1,20 @@
 //! Fails each disk operation of a checkpoint once. The caller gets the cause, the database keeps
 //! working, and any checkpoint that opens is complete.
 
-use kelp_seams::SeededRng;
-
 use super::operations::{Kinds, Operation, State, Subject};
-use super::stage::Stage;
 use super::*;
 use crate::base::error::os_cause;
-use crate::disk::vfs::{Fault, FaultFs, FaultRule};
 
-const EIO: i32 = 5;
-const ENOSPC: i32 = 28;
 /// How many operations a checkpoint takes at least.
 const OPERATIONS_MIN: u64 = 30;
 
 /// A failed checkpoint must not open, or must be complete if only its last sync failed.
 fn check_left(disk: &MemFs, target: &Path, kinds: Kinds, expected: &State, place: &str) {
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(disk);
     let is_empty = disk.list(target).map_or(true, |names| names.is_empty());
     let options = DatabaseOptions::for_tests();
     if !is_empty && Database::open(target, options, stage.seams.clone()).is_ok() {
-        let stage = Stage::new(Arc::new(disk.clone()));
+        let stage = Stage::on(disk);
         Subject::copied(&stage, target, kinds).check(expected, place);
     }
 }

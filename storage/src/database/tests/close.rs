@@ -1,16 +1,14 @@
 //! Submissions that race with `close`, and the order of callbacks.
 
-use super::stage::{Outcomes, Snapshot, Stage, entry, must, position};
 use super::*;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
-use crate::log::Durable;
+use crate::crash_driver::stop_watching;
 use crate::log::hard_state::Boot;
 
 /// A log whose file already exists, so that the next sync is a data sync.
 fn begun_log(stage: &Stage, database: &Database) -> Log {
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     log.put_vote(b"first", must()).unwrap();
-    stage.executor.run_until_idle();
+    stage.run();
     log
 }
 
@@ -29,7 +27,7 @@ fn submit_while_closing(submit: impl Fn(&Log, u64, Durable) + Send + Sync + 'sta
         submit(&racing, *count, inside.callback());
     }));
     database.close();
-    disk.on_sync(Arc::new(|_, _: &MemFs| {}));
+    stop_watching(&disk);
     let (durable, failed) = outcomes.counts();
     assert_eq!(
         durable + failed,
@@ -44,7 +42,7 @@ fn submit_while_closing(submit: impl Fn(&Log, u64, Durable) + Send + Sync + 'sta
         before.vote,
         "HARDSTATE has the vote too"
     );
-    let found = Snapshot::of(&stage.open().unwrap().log(LogNumber::new(0)).unwrap());
+    let found = Snapshot::of(&stage.open().unwrap().log_of(0));
     assert_eq!(found, before, "what was taken is written");
     found
 }
@@ -67,23 +65,16 @@ fn a_vote_that_races_the_end_is_durable_or_refused() {
 
 #[test]
 fn a_failed_seal_is_reported_to_the_submission() {
-    let disk = MemFs::new();
-    let faults = FaultFs::new(Arc::new(disk.clone()));
-    let stage = Stage::new(Arc::new(faults.clone()));
-    let database = stage.open().unwrap();
-    let log = begun_log(&stage, &database);
+    let site = Site::new();
+    let (faults, log) = (site.faults, begun_log(&site.stage, &site.database));
     let outcomes = Outcomes::default();
-    log.append(vec![entry(0, "before")], outcomes.callback())
-        .unwrap();
+    outcomes.append(&log, 0, "before");
     let (racing, inside) = (log.clone(), outcomes.clone());
-    disk.on_sync(Arc::new(move |_, _: &MemFs| {
-        let rule = FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5));
-        faults.add(rule);
-        racing
-            .append(vec![entry(1, "racing")], inside.callback())
-            .unwrap();
+    site.disk.on_sync(Arc::new(move |_, _: &MemFs| {
+        faults.fail_once(FaultOperation::Sync, "*", EIO);
+        inside.append(&racing, 1, "racing");
     }));
-    database.close();
+    site.database.close();
     assert_eq!(outcomes.counts(), (1, 1));
 }
 
@@ -96,24 +87,21 @@ fn noting(order: &Arc<Mutex<Vec<(u64, bool)>>>, number: u64) -> Durable {
 #[test]
 fn callbacks_end_in_the_order_of_submission() {
     let (faults, stage, database) = Stage::faulty();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let order = Arc::default();
     for number in 0..3 {
         log.append(vec![entry(number, "together")], noting(&order, number))
             .unwrap();
     }
-    stage.executor.run_until_idle();
+    stage.run();
     assert_eq!(*lock(&order), [(0, true), (1, true), (2, true)]);
     // First the group that waits for disk space, then the submissions queued behind it.
-    faults.add(FaultRule {
-        count: u64::MAX,
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(28))
-    });
+    faults.fail_always(FaultOperation::Write, "*", ENOSPC);
     lock(&order).clear();
     for number in 3..6 {
         log.append(vec![entry(number, "later")], noting(&order, number))
             .unwrap();
-        stage.executor.run_until_idle();
+        stage.run();
     }
     log.put_vote(b"vote", noting(&order, 6)).unwrap();
     database.close();
@@ -124,7 +112,7 @@ fn callbacks_end_in_the_order_of_submission() {
 #[test]
 fn a_discarded_prefix_stays_discarded() {
     let (stage, database) = Stage::opened();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let added = (0..4).map(|index| entry(index, "entry")).collect();
     log.append(added, must()).unwrap();
     log.discard_prefix(position(1)).unwrap();
@@ -132,20 +120,18 @@ fn a_discarded_prefix_stays_discarded() {
     assert_eq!(expected.entries.len(), 2);
     drop((log, database));
     let database = stage.open().unwrap();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     assert_eq!(Snapshot::of(&log), expected);
     log.discard_prefix(position(9)).unwrap();
     drop((log, database));
-    let log = stage.open().unwrap().log(LogNumber::new(0)).unwrap();
+    let log = stage.open().unwrap().log_of(0);
     assert_eq!(log.purged(), Some(position(9)));
     assert_eq!(log.first(), None);
 }
 
 #[test]
 fn a_closed_database_leaves_the_directory_to_the_next_one() {
-    let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let closed = stage.open().unwrap();
+    let (stage, closed) = Stage::opened();
     let write = |keyspace: &Keyspace, value: &'static str| {
         keyspace.put_one("key", value);
         stage.flush(keyspace);
@@ -170,11 +156,6 @@ fn a_closed_database_leaves_the_directory_to_the_next_one() {
 
     let found = stage.open().unwrap();
     assert_eq!((found.owner(), found.boot()), (None, Boot::default()));
-    let value = found
-        .unlogged_keyspace("state")
-        .unwrap()
-        .view()
-        .get(b"key")
-        .unwrap();
-    assert_eq!(value.unwrap(), "third");
+    let keyspace = found.unlogged_keyspace("state").unwrap();
+    assert_eq!(keyspace.get("key").unwrap().unwrap(), "third");
 }

@@ -1,40 +1,37 @@
 //! Checkpoints, read-only databases and repair.
 
 use std::collections::HashSet;
-use std::path::Path;
 
-use super::stage::{Stage, directory};
+use super::shorthand::scan;
 use super::*;
-use crate::base::direction::Direction;
 use crate::base::event::Event;
 use crate::crash_driver::Crashes;
 use crate::database::inspect::Inspection;
-use crate::disk::vfs::MemFs;
-use crate::entries::batch::WriteBatch;
+use crate::disk::file_number::FileNumber;
 
 fn put(keyspace: &Keyspace, key: u32) {
     keyspace.put_one(key.to_be_bytes().to_vec(), vec![7; 100]);
 }
 
+#[track_caller]
+pub(super) fn assert_has_line(lines: &[String], expected: &str) {
+    let has = |line: &String| line.contains(expected);
+    assert!(lines.iter().any(has), "{expected} in {lines:#?}");
+}
+
 fn count(view: &ReadView) -> usize {
-    view.scan_all(Direction::Forward)
-        .map(Result::unwrap)
-        .count()
+    scan(view, Direction::Forward).len()
 }
 
 #[test]
 fn a_checkpoint_is_a_point_in_time_copy() {
-    let disk = MemFs::new();
-    let (stage, database) = Stage::opened_on(&disk);
-    let (flushed, fresh) = (
-        database.keyspace("flushed").unwrap(),
-        database.keyspace("fresh").unwrap(),
-    );
-    let log = database.log(LogNumber::new(1)).unwrap();
+    let (stage, database) = Stage::opened();
+    let [flushed, fresh] = ["flushed", "fresh"].map(|name| database.keyspace(name).unwrap());
+    let log = database.log_of(1);
     log.append_one(0, "first");
     for key in 0..100 {
         put(&flushed, key);
-        stage.executor.run_until_idle();
+        stage.run();
     }
     put(&fresh, 1);
     let target = Path::new("/checkpoint");
@@ -47,16 +44,16 @@ fn a_checkpoint_is_a_point_in_time_copy() {
     for key in 100..200 {
         put(&flushed, key);
         put(&fresh, key);
-        stage.executor.run_until_idle();
+        stage.run();
     }
     database.close();
     let copy = Database::open(target, DatabaseOptions::for_tests(), stage.seams.clone()).unwrap();
     assert_eq!(count(&copy.keyspace("flushed").unwrap().view()), 100);
     assert_eq!(count(&copy.keyspace("fresh").unwrap().view()), 1);
-    let log = copy.log(LogNumber::new(1)).unwrap();
+    let log = copy.log_of(1);
     assert_eq!(log.last().unwrap().index.get(), 0);
     put(&copy.keyspace("fresh").unwrap(), 2);
-    stage.executor.run_until_idle();
+    stage.run();
     let database = stage.open().unwrap();
     assert_eq!(count(&database.keyspace("flushed").unwrap().view()), 200);
 }
@@ -68,7 +65,7 @@ fn a_checkpoint_ends_also_when_a_file_of_the_log_has_just_begun() {
     let mut files = HashSet::new();
     for key in 0..60 {
         put(&keyspace, key);
-        stage.executor.run_until_idle();
+        stage.run();
         files.insert(database.metrics().wal_files);
         let target = PathBuf::from(format!("/checkpoint-{key}"));
         database.checkpoint(&target).unwrap();
@@ -88,7 +85,7 @@ fn listeners_receive_background_events() {
     }));
     for key in 0..200 {
         put(&keyspace, key);
-        stage.executor.run_until_idle();
+        stage.run();
     }
     let mut ingest = database.ingest(&keyspace).unwrap();
     ingest.add(&1_000_u32.to_be_bytes(), b"value").unwrap();
@@ -113,21 +110,19 @@ fn listeners_receive_background_events() {
 fn a_read_only_open_writes_nothing() {
     let disk = MemFs::new();
     let (stage, database) = Stage::opened_on(&disk);
-    let (logged, own) = (
-        database.keyspace("logged").unwrap(),
-        database.unlogged_keyspace("own").unwrap(),
-    );
+    let logged = database.keyspace("logged").unwrap();
+    let own = database.unlogged_keyspace("own").unwrap();
     for key in 0..100 {
         put(&logged, key);
         put(&own, key);
-        stage.executor.run_until_idle();
+        stage.run();
     }
     stage.flush(&own);
     let options = DatabaseOptions::for_tests();
     let open_read_only = || ReadOnlyDatabase::open(directory(), &options, &stage.seams);
     assert!(matches!(open_read_only(), Err(OpenError::Locked { .. })));
     let killed = disk.kill_clone();
-    let killed_stage = Stage::new(Arc::new(killed.clone()));
+    let killed_stage = Stage::on(&killed);
     let before = killed.files();
     let found = ReadOnlyDatabase::open(directory(), &options, &killed_stage.seams).unwrap();
     assert_eq!(found.keyspaces().collect::<Vec<_>>(), ["logged", "own"]);
@@ -153,10 +148,7 @@ fn a_read_only_open_writes_nothing() {
         "joins level 0",
         "Put number",
     ] {
-        assert!(
-            lines.iter().any(|line| line.contains(expected)),
-            "{expected}"
-        );
+        assert_has_line(&lines, expected);
     }
     let verified = inspection.verify().unwrap();
     assert_eq!((verified.tables, verified.faults.len()), (tables.len(), 0));
@@ -173,17 +165,25 @@ pub(super) fn repairing(disk: &MemFs) -> Seams {
     Stage::threaded(Arc::new(disk.clone())).seams
 }
 
+fn repair(disk: &MemFs, path: &Path) -> Result<Vec<String>, RepairError> {
+    Database::repair(path, DatabaseOptions::for_tests(), &repairing(disk))
+}
+
+/// Repairs the database at `path`. Returns the losses, and the count of keys in its keyspace.
+fn repair_and_count(disk: &MemFs, path: &Path) -> (Vec<String>, usize) {
+    let lost = repair(disk, path).unwrap();
+    let database = Database::open(path, DatabaseOptions::for_tests(), repairing(disk)).unwrap();
+    (lost, count(&database.keyspace("test").unwrap().view()))
+}
+
 #[test]
 fn a_repair_saves_intact_data_and_reports_losses() {
     let disk = MemFs::new();
     let (stage, database) = Stage::opened_on(&disk);
-    let (tables, fresh) = (
-        database.keyspace("tables").unwrap(),
-        database.keyspace("fresh").unwrap(),
-    );
+    let [tables, fresh] = ["tables", "fresh"].map(|name| database.keyspace(name).unwrap());
     for key in 0..200 {
         put(&tables, key);
-        stage.executor.run_until_idle();
+        stage.run();
     }
     stage.flush(&tables);
     put(&fresh, 1);
@@ -191,16 +191,15 @@ fn a_repair_saves_intact_data_and_reports_losses() {
     database.close();
     drop((tables, fresh, database));
     let options = DatabaseOptions::for_tests();
-    let whole = disk.kill_clone();
-    let lost = Database::repair(directory(), options.clone(), &repairing(&whole)).unwrap();
+    let lost = repair(&disk.kill_clone(), directory()).unwrap();
     assert_eq!(lost, Vec::<String>::new());
 
     let table = &disk.table_names()[0];
     disk.flip(&directory().join(table), 20);
     // A repair that is interrupted at any point is finished by the next one.
     let before = disk.kill_clone();
-    let repair = || Database::repair(directory(), options.clone(), &repairing(&disk)).unwrap();
-    let (_, images) = Crashes::POWER_CUT_AND_KILL.during(&disk, 1, repair);
+    let work = || repair(&disk, directory()).unwrap();
+    let (_, images) = Crashes::POWER_CUT_AND_KILL.during(&disk, 1, work);
     assert!(images.len() > 10);
     for image in images.into_iter().chain([before, disk.kill_clone()]) {
         let check = |seams| {
@@ -234,31 +233,27 @@ fn a_database_without_tables_is_not_taken_for_a_new_one_when_current_is_lost() {
     disk.remove(&directory().join("CURRENT")).unwrap();
     let refused = stage.open().unwrap_err().to_string();
     assert!(refused.contains("CURRENT"), "{refused}");
-    let options = DatabaseOptions::for_tests();
-    let lost = Database::repair(directory(), options.clone(), &repairing(&disk)).unwrap();
+    let (lost, left) = repair_and_count(&disk, directory());
     assert_eq!(lost.len(), 1, "{lost:?}");
-    let database = Database::open(directory(), options, repairing(&disk)).unwrap();
-    assert_eq!(count(&database.keyspace("test").unwrap().view()), 1);
+    assert_eq!(left, 1);
 }
 
 /// A database whose one keyspace has one key in a table.
-fn with_a_table(stage: &Stage) -> (Database, Keyspace) {
-    let database = stage.open().unwrap();
-    let keyspace = database.keyspace("test").unwrap();
-    put(&keyspace, 1);
-    stage.flush(&keyspace);
-    (database, keyspace)
+fn with_a_table() -> Fixture {
+    let fixture = Fixture::with(DatabaseOptions::for_tests(), KeyspaceOptions::default());
+    put(&fixture, 1);
+    fixture.settle();
+    fixture
 }
 
 #[test]
 fn without_current_a_repair_takes_the_newest_manifest() {
     for damage in ["lost", "damaged"] {
-        let disk = MemFs::new();
-        let stage = Stage::new(Arc::new(disk.clone()));
-        let (database, keyspace) = with_a_table(&stage);
-        put(&keyspace, 2);
-        database.close();
-        drop((keyspace, database));
+        let fixture = with_a_table();
+        put(&fixture, 2);
+        fixture.database.close();
+        let disk = fixture.disk.clone();
+        drop(fixture);
         let current = directory().join("CURRENT");
         if damage == "lost" {
             disk.remove(&current).unwrap();
@@ -268,12 +263,10 @@ fn without_current_a_repair_takes_the_newest_manifest() {
         let inspection = Inspection::new(directory(), Arc::new(disk.clone())).unwrap();
         let refused = inspection.verify().unwrap_err().to_string();
         assert!(refused.contains("CURRENT"), "{refused}");
-        let options = DatabaseOptions::for_tests();
-        let lost = Database::repair(directory(), options.clone(), &repairing(&disk)).unwrap();
+        let (lost, left) = repair_and_count(&disk, directory());
         assert_eq!(lost.len(), 1, "{lost:?}");
         assert!(lost[0].contains("taken instead: MANIFEST"), "{lost:?}");
-        let database = Database::open(directory(), options, repairing(&disk)).unwrap();
-        assert_eq!(count(&database.keyspace("test").unwrap().view()), 2);
+        assert_eq!(left, 2);
     }
 }
 
@@ -281,35 +274,29 @@ fn without_current_a_repair_takes_the_newest_manifest() {
 fn a_replica_is_not_repaired() {
     let disk = MemFs::new();
     let (stage, database) = Stage::opened_on(&disk);
-    let log = database.log(LogNumber::new(1)).unwrap();
+    let log = database.log_of(1);
     log.append_one(0, "entry");
     stage.idle();
     database.close();
     drop((log, database));
-    let options = DatabaseOptions::for_tests();
-    let refused = Database::repair(directory(), options, &repairing(&disk));
+    let refused = repair(&disk, directory());
     assert!(matches!(refused, Err(RepairError::Replica(_))));
     assert!(stage.open().is_ok(), "it is as it was");
 }
 
 #[test]
 fn a_repair_goes_on_without_the_only_table_of_a_keyspace() {
-    let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let (database, _keyspace) = with_a_table(&stage);
+    let Fixture { disk, database, .. } = with_a_table();
     // The manifest of a checkpoint names tables in edits of their own.
     let copy = PathBuf::from("/copy");
     database.checkpoint(&copy).unwrap();
     let names = disk.list(&copy).unwrap();
-    let is_table =
-        |name: &&String| crate::disk::file_number::FileNumber::from_sstable_name(name).is_some();
+    let is_table = |name: &&String| FileNumber::from_sstable_name(name).is_some();
     let table = names.iter().find(is_table).unwrap();
     disk.flip(&copy.join(table), 20);
-    let options = DatabaseOptions::for_tests();
-    let lost = Database::repair(&copy, options.clone(), &repairing(&disk)).unwrap();
+    let (lost, left) = repair_and_count(&disk, &copy);
     assert!(lost[0].starts_with(table.as_str()), "{lost:?}");
-    let database = Database::open(&copy, options, repairing(&disk)).unwrap();
-    assert_eq!(count(&database.keyspace("test").unwrap().view()), 0);
+    assert_eq!(left, 0);
 }
 
 #[test]
@@ -351,17 +338,10 @@ fn readers_and_a_repair_say_that_there_is_no_database_and_leave_nothing() {
         ("/other", "holds letter but no IDENTITY"),
     ] {
         let path = Path::new(path);
-        for text in [
-            ReadOnlyDatabase::open(path, &options, &seams)
-                .unwrap_err()
-                .to_string(),
-            ReadOnlyDatabase::follow_with(path, &options, &seams)
-                .unwrap_err()
-                .to_string(),
-            Database::repair(path, options.clone(), &seams)
-                .unwrap_err()
-                .to_string(),
-        ] {
+        let opened = ReadOnlyDatabase::open(path, &options, &seams).unwrap_err();
+        let followed = ReadOnlyDatabase::follow_with(path, &options, &seams).unwrap_err();
+        let repaired = repair(&disk, path).unwrap_err().to_string();
+        for text in [opened.to_string(), followed.to_string(), repaired] {
             assert!(text.contains(cause), "{text}");
         }
     }

@@ -1,42 +1,44 @@
 //! Damage to files at rest is either reported or harmless. It never silently loses durable data.
 
-use super::stage::{Snapshot, Stage, directory, entry, must, position};
 use super::*;
 use crate::base::error::Corruption;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::FILE_NAME as IDENTITY;
-use crate::disk::vfs::{EveryCrash, MemFs};
+use crate::disk::vfs::EveryCrash;
 use crate::log::hard_state::FILE_NAME as HARD_STATE;
 use crate::log::wal::record::StoredVote;
 
 fn state_on(stage: &Stage) -> Result<Snapshot, OpenError> {
     let database = stage.open()?;
-    let log = database.log(LogNumber::new(3)).unwrap();
+    let log = database.log_of(3);
     Ok(Snapshot::of(&log))
 }
 
 fn state(disk: &MemFs) -> Result<Snapshot, OpenError> {
-    state_on(&Stage::new(Arc::new(disk.clone())))
+    state_on(&Stage::on(disk))
 }
 
 pub(super) fn copy(disk: &MemFs) -> MemFs {
-    let copy = MemFs::new();
-    copy.create_dir_all(directory()).unwrap();
-    for name in disk.list(directory()).unwrap() {
-        let path = directory().join(name);
-        let file = copy.create(&path).unwrap();
-        file.write_at(&disk.read_whole(&path), 0).unwrap();
+    let names = disk.list(directory()).unwrap();
+    disk_with(&names, &|name| disk.read_whole(&directory().join(name)))
+}
+
+/// A disk whose database directory has these files.
+pub(super) fn disk_with(names: &[impl AsRef<str>], content: &dyn Fn(&str) -> Vec<u8>) -> MemFs {
+    let disk = MemFs::new();
+    disk.create_dir_all(directory()).unwrap();
+    for name in names.iter().map(AsRef::as_ref) {
+        let file = disk.create(&directory().join(name)).unwrap();
+        file.write_at(&content(name), 0).unwrap();
     }
-    copy
+    disk
 }
 
 /// The files of the log that have been written to, oldest first.
 pub(super) fn wal_paths(disk: &MemFs) -> Vec<PathBuf> {
-    let wal = disk.wal_names().into_iter();
-    let paths = wal.map(|name| directory().join(name));
+    let mut paths = disk.paths_with(".wal");
+    paths.retain(|path| disk.read_whole(path).iter().any(|byte| *byte != 0));
     paths
-        .filter(|path| disk.read_whole(path).iter().any(|byte| *byte != 0))
-        .collect()
 }
 
 fn newest_wal(disk: &MemFs) -> PathBuf {
@@ -45,30 +47,28 @@ fn newest_wal(disk: &MemFs) -> PathBuf {
 
 /// A database with three files of log, cleanly closed.
 pub(super) fn closed() -> (MemFs, Snapshot) {
-    let (disk, expected, stage, database) = opened();
-    database.close();
-    drop((database, stage));
+    let (disk, expected, site) = opened();
+    site.database.close();
     (disk, expected)
 }
 
-fn opened() -> (MemFs, Snapshot, Stage, Database) {
-    let disk = MemFs::new();
-    let (stage, database) = Stage::opened_on(&disk);
+fn opened() -> (MemFs, Snapshot, Site) {
+    let site = Site::new();
+    let (stage, database) = (&site.stage, &site.database);
     database.raise_boot().unwrap();
-    let log = database.log(LogNumber::new(3)).unwrap();
+    let log = database.log_of(3);
     for index in 0..9 {
         let payload = vec![u8::try_from(index).unwrap(); 500];
         log.append_one(index, payload);
         if index == 4 {
             log.put_vote(b"for node one", must()).unwrap();
         }
-        stage.executor.run_until_idle();
+        stage.run();
     }
     log.put_committed(position(7)).unwrap();
     log.append_one(9, "last");
-    stage.executor.run_until_idle();
-    let expected = Snapshot::of(&log);
-    (disk, expected, stage, database)
+    stage.run();
+    (site.disk.clone(), Snapshot::of(&log), site)
 }
 
 fn corruption(error: OpenError) -> Corruption {
@@ -129,7 +129,7 @@ fn end_of_last_entry(disk: &MemFs, newest: &Path) -> usize {
 
 #[test]
 fn damage_to_the_last_synced_entry_is_corruption_from_its_acknowledgement_on() {
-    let (disk, _, _stage, _database) = opened();
+    let (disk, _, _site) = opened();
     let newest = newest_wal(&disk);
     let end = end_of_last_entry(&disk, &newest);
     let flip = |bytes: &mut Vec<u8>| bytes[end] ^= 1;
@@ -143,7 +143,7 @@ fn damage_to_the_last_synced_entry_is_corruption_from_its_acknowledgement_on() {
 
 #[test]
 fn a_power_cut_may_take_the_proof_of_the_last_sync_and_damage_then_costs_that_group() {
-    let (disk, expected, _stage, _database) = opened();
+    let (disk, expected, _site) = opened();
     let newest = newest_wal(&disk);
     let end = end_of_last_entry(&disk, &newest);
     let cut = after_power_cut(&disk);
@@ -165,17 +165,14 @@ fn the_loss_of_the_last_sector_of_a_log_is_corruption() {
         ..DatabaseOptions::for_tests()
     };
     for with_unsynced in [false, true] {
-        let disk = MemFs::new();
-        let stage = Stage::new(Arc::new(disk.clone()));
-        let database = stage.open_with(options.clone()).unwrap();
-        let log = database.log(LogNumber::new(3)).unwrap();
+        let site = Site::with(MemFs::new(), options.clone());
+        let (disk, log) = (site.disk.clone(), site.database.log_of(3));
         for index in 0..60 {
-            let appended = vec![entry(index, PAYLOAD.to_vec())];
-            log.append(appended, must()).unwrap();
-            stage.executor.run_until_idle();
+            log.append_one(index, PAYLOAD.to_vec());
+            site.run();
             if with_unsynced {
                 log.put_committed(position(index)).unwrap();
-                stage.idle();
+                site.stage.idle();
             }
             let killed = disk.kill_clone();
             assert_eq!(state(&killed).unwrap(), Snapshot::of(&log));
@@ -196,12 +193,11 @@ fn the_loss_of_the_last_sector_of_a_log_is_corruption() {
 
 #[test]
 fn what_an_open_has_repaired_is_proved_from_then_on() {
-    let (disk, _, _stage, _database) = opened();
+    let (disk, _, _site) = opened();
     let disk = after_power_cut(&disk);
     let newest = newest_wal(&disk);
     let end = end_of_last_entry(&disk, &newest);
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let _database = stage.open().unwrap();
+    let _reopened = Site::on(disk.clone());
     let flip = |bytes: &mut Vec<u8>| bytes[end] ^= 1;
     let lose = |bytes: &mut Vec<u8>| bytes[end / 512 * 512..].fill(0);
     for damage in [&flip as &dyn Fn(&mut Vec<u8>), &lose] {
@@ -213,7 +209,7 @@ fn what_an_open_has_repaired_is_proved_from_then_on() {
 
 #[test]
 fn a_log_that_reads_differently_when_it_is_written_again_is_not_opened() {
-    let (disk, _, _stage, _database) = opened();
+    let (disk, _, _site) = opened();
     let disk = after_power_cut(&disk);
     let newest = newest_wal(&disk);
     let end = end_of_last_entry(&disk, &newest);
@@ -237,7 +233,7 @@ fn a_log_that_reads_differently_when_it_is_written_again_is_not_opened() {
 #[test]
 fn half_a_frame_behind_the_log_is_cut_and_nothing_else() {
     let (closed_disk, expected) = closed();
-    let (open_disk, _, _stage, _database) = opened();
+    let (open_disk, _, _site) = opened();
     let open_disk = after_power_cut(&open_disk);
     let closed_end = closed_disk.read_whole(&newest_wal(&closed_disk)).len();
     let open_end = end_of_last_entry(&open_disk, &newest_wal(&open_disk)) + 1;
@@ -280,12 +276,11 @@ fn a_lost_log_is_noticed_by_its_vote() {
 #[test]
 fn an_older_log_beside_a_newer_hard_state_is_corrupt() {
     let (disk, _) = closed();
-    let stage = Stage::new(Arc::new(disk.clone()));
     let older = copy(&disk);
-    let database = stage.open().unwrap();
-    let log = database.log(LogNumber::new(3)).unwrap();
+    let (stage, database) = Stage::opened_on(&disk);
+    let log = database.log_of(3);
     log.put_vote(b"for another", must()).unwrap();
-    stage.executor.run_until_idle();
+    stage.run();
     database.close();
     let path = directory().join(HARD_STATE);
     let newer = disk.read_whole(&path);
@@ -315,8 +310,8 @@ fn a_vote_that_only_hard_state_holds_is_corruption() {
 
 #[test]
 fn a_damaged_header_of_the_newest_file_is_corruption() {
-    let (disk, _, stage, _database) = opened();
-    stage.idle();
+    let (disk, _, site) = opened();
+    site.stage.idle();
     let newest = newest_wal(&disk);
     let damaged = copy(&disk);
     damaged.flip(&newest, 9);
@@ -351,11 +346,8 @@ fn one_slot_of_hard_state_may_be_damaged_but_not_both() {
         assert_eq!(stage.open().unwrap().boot().get(), 1);
     }
     let damaged = copy(&disk);
-    let flip = |bytes: &mut Vec<u8>| {
-        bytes[20] ^= 1;
-        bytes[4096 + 20] ^= 1;
-    };
-    damaged.corrupt(&path, flip).unwrap();
+    damaged.flip(&path, 20);
+    damaged.flip(&path, 4096 + 20);
     assert_eq!(corrupt_file(&damaged), path);
     disk.remove(&path).unwrap();
     assert_eq!(corrupt_file(&disk), path);
@@ -381,9 +373,8 @@ fn a_damaged_identity_is_corrupt_and_a_missing_one_refused() {
 fn files_of_another_database_are_refused() {
     let (disk, _) = closed();
     let other = MemFs::new();
-    let mut stage = Stage::new(Arc::new(other.clone()));
-    stage.seams.rng = Arc::new(SeededRng::new(99));
-    stage.open().unwrap().close();
+    let site = Site::seeded(other.clone(), DatabaseOptions::for_tests(), 99);
+    site.database.close();
     let identity = directory().join(IDENTITY);
     let take_foreign = |mixed: &MemFs, name: &str| {
         let path = directory().join(name);
@@ -430,10 +421,10 @@ fn a_newer_format_is_refused_by_its_number() {
 
 #[test]
 fn a_damaged_entry_is_found_when_it_is_read() {
-    let (disk, _, _stage, database) = opened();
+    let (disk, _, site) = opened();
     let oldest = wal_paths(&disk).remove(0);
     disk.flip(&oldest, 400);
-    let log = database.log(LogNumber::new(3)).unwrap();
+    let log = site.database.log_of(3);
     let read = log.read(LogIndex::new(0)..LogIndex::new(1), usize::MAX);
     assert!(matches!(read, Err(StorageError::Corruption(found)) if found.path == oldest));
 }

@@ -1,14 +1,11 @@
 //! Power loss and process kill at every sync of seeded workloads. Recovery must yield a prefix of
 //! the submissions that includes all that were reported durable or visible after an earlier open.
 
-use kelp_seams::{Rng, SeededRng};
+use kelp_seams::Rng;
 
-use super::stage::{Snapshot, Stage, directory, must, position, term};
+use super::stage::term;
 use super::*;
-use crate::base::durability::Durability;
-use crate::base::ids::LogIndex;
 use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
-use crate::disk::vfs::MemFs;
 use crate::log::{LogEntry, LogPosition};
 
 const LOGS: usize = 2;
@@ -41,7 +38,7 @@ impl Workload {
         driver.watch(&disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64());
         Self {
             rng,
-            stage: Stage::new(Arc::new(disk.clone())),
+            stage: Stage::on(&disk),
             disk,
             database: None,
             driver,
@@ -63,9 +60,7 @@ impl Workload {
             self.driver.with_facts(|facts| facts.bound = true);
             database
         });
-        database
-            .log(LogNumber::new(u32::try_from(number).unwrap()))
-            .unwrap()
+        database.log_of(u32::try_from(number).unwrap())
     }
 
     fn submit(&self) {
@@ -74,8 +69,7 @@ impl Workload {
 
     fn append(&mut self, number: usize) {
         let log = self.log(number);
-        let last = log.last().or(log.purged());
-        let mut index = last.map_or(LogIndex::new(0), |last| last.index.next());
+        let mut index = next_index(&log);
         let mut added = Vec::new();
         for _ in 0..=self.below(3) {
             let bytes_max = if self.below(8) == 0 { 3_000 } else { 200 };
@@ -109,9 +103,8 @@ impl Workload {
         let log = self.log(number);
         let Some(last) = log.last() else { return };
         let from = LogIndex::new(last.index.get().saturating_sub(self.below(3)));
-        self.current[number]
-            .entries
-            .retain(|entry| entry.index < from);
+        let entries = &mut self.current[number].entries;
+        entries.retain(|entry| entry.index < from);
         self.submit();
         log.truncate_suffix(from).unwrap();
     }
@@ -130,9 +123,8 @@ impl Workload {
             ))
             .unwrap_or(last)
         };
-        self.current[number]
-            .entries
-            .retain(|entry| entry.index > through.index);
+        let entries = &mut self.current[number].entries;
+        entries.retain(|entry| entry.index > through.index);
         self.current[number].purged = Some(through);
         self.submit();
         log.discard_prefix(through).unwrap();
@@ -186,7 +178,7 @@ impl Workload {
         database.shared.wal.stop_jobs();
         drop(lock(&database.shared.lock).take());
         std::mem::forget(database);
-        self.stage = Stage::new(Arc::new(self.disk.clone()));
+        self.stage = Stage::on(&self.disk);
         drop(self.log(0));
         self.check_images();
         let found = states(self.database.as_ref().unwrap());
@@ -218,15 +210,18 @@ impl Workload {
             20 => self.reopen(),
             21 => self.crash(),
             22 => self.kill(),
-            _ => {
-                self.stage.executor.run_until_idle();
-            }
+            _ => self.stage.run(),
         }
     }
 }
 
+fn next_index(log: &Log) -> LogIndex {
+    let last = log.last().or(log.purged());
+    last.map_or(LogIndex::new(0), |last| last.index.next())
+}
+
 fn states(database: &Database) -> State {
-    [0, 1].map(|number| Snapshot::of(&database.log(LogNumber::new(number)).unwrap()))
+    [0, 1].map(|number| Snapshot::of(&database.log_of(number)))
 }
 
 /// The state visible after an open.
@@ -264,15 +259,14 @@ impl Shown {
 
 /// Opens the image with power losses during and after recovery, then reopens it and writes.
 fn check(image: &Image, rng: &SeededRng) {
-    let stage = Stage::new(Arc::new(image.disk.clone()));
+    let stage = Stage::on(&image.disk);
     let open = || stage.open().unwrap();
     let (database, during) = Crashes::POWER_CUT.during(&image.disk, rng.next_u64(), open);
     let shown = Shown::by(&database);
     shown.check(image);
     let after = image.disk.crash_clone(rng);
     for disk in during {
-        let stage = Stage::new(Arc::new(disk));
-        let database = stage.open().unwrap();
+        let database = Stage::on(&disk).open().unwrap();
         if image.is_kill {
             // The interrupted open has exposed no state yet.
             Shown::by(&database).check(image);
@@ -280,26 +274,21 @@ fn check(image: &Image, rng: &SeededRng) {
             assert_eq!(Shown::by(&database), shown, "a repair changes nothing");
         }
     }
-    let stage = Stage::new(Arc::new(after));
-    let database = stage.open().unwrap();
+    let (stage, database) = Stage::opened_on(&after);
     assert_eq!(Shown::by(&database), shown, "what was shown is durable");
     check_writable(&stage, database, shown.states);
 }
 
 /// A recovered log accepts and keeps new entries.
 fn check_writable(stage: &Stage, database: Database, found: State) {
-    let log = database.log(LogNumber::new(0)).unwrap();
-    let index = log
-        .last()
-        .or(log.purged())
-        .map_or(LogIndex::new(0), |last| last.index.next());
+    let log = database.log_of(0);
     let entry = LogEntry {
-        index,
+        index: next_index(&log),
         term: term(77),
         payload: Bytes::from_static(b"more"),
     };
     log.append(vec![entry.clone()], must()).unwrap();
-    stage.executor.run_until_idle();
+    stage.run();
     drop((log, database));
     let mut expected = found;
     expected[0].entries.push(entry);
@@ -337,13 +326,13 @@ fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_durable_or_
 fn files_filled_by_records_nobody_waits_for_are_durable_before_the_next_one() {
     let disk = MemFs::new();
     let (stage, database) = Stage::opened_on(&disk);
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let rng = SeededRng::new(3);
     for index in 0..100 {
         log.put_committed(position(index)).unwrap();
         stage.idle();
         let image = Stage::new(Arc::new(disk.crash_clone(&rng)));
-        let recovered = image.open().unwrap().log(LogNumber::new(0)).unwrap();
+        let recovered = image.open().unwrap().log_of(0);
         let found = recovered.committed();
         assert!(found.is_none_or(|found| found.index <= LogIndex::new(index)));
     }

@@ -4,10 +4,9 @@
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hasher as _};
 
-use kelp_seams::{Clock as _, Rng as _, SeededRng, WallMillis};
+use kelp_seams::{Clock as _, Rng as _};
 
 use super::operations::{Kinds, Operation, State, Subject};
-use super::stage::Stage;
 use super::*;
 use crate::crash_driver::{CrashDriver, Crashes, seed_count, with_seed};
 
@@ -77,7 +76,7 @@ fn digest(disk: &MemFs) -> u64 {
 
 /// Opens the disk twice and expects the same state.
 fn check(image: &Image, kinds: Kinds) {
-    let stage = Stage::new(Arc::new(image.disk.clone()));
+    let stage = Stage::on(&image.disk);
     // A clock that was set back brings nothing back that a compaction has removed.
     let set_back = image.is_kill.then_some(WallMillis::new(0));
     stage.clock.set_wall(set_back.unwrap_or(image.facts.time));
@@ -107,7 +106,7 @@ fn check(image: &Image, kinds: Kinds) {
 fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
     let rng = SeededRng::new(seed);
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(&disk);
     let mut subject = Subject::open(&stage, &options(), kinds);
     stage.idle();
     let driver = CrashDriver::new(State::default());

@@ -1,8 +1,6 @@
 //! Locking, ownership and validation of a directory at open.
 
-use super::stage::{Stage, directory};
 use super::*;
-use crate::disk::vfs::{FaultFs, FaultOperation, MemFs};
 
 #[test]
 fn a_second_open_of_one_directory_is_refused() {
@@ -57,7 +55,7 @@ fn a_directory_with_other_files_is_refused_and_not_changed() {
     for name in ["000001.wal", "notes.txt"] {
         let path = directory().join(name);
         disk.create(&path).unwrap();
-        let refused = Stage::new(Arc::new(disk.clone())).open().unwrap_err();
+        let refused = Stage::on(&disk).open().unwrap_err();
         assert!(matches!(refused, OpenError::NotADatabase { file, .. } if file == name));
         assert_eq!(disk.list(directory()).unwrap(), [name]);
         disk.remove(&path).unwrap();
@@ -68,11 +66,11 @@ fn a_directory_with_other_files_is_refused_and_not_changed() {
 #[test]
 fn a_directory_of_before_the_catalog_gets_one() {
     let disk = MemFs::new();
-    drop(Stage::new(Arc::new(disk.clone())).open().unwrap());
+    drop(Stage::on(&disk).open().unwrap());
     for name in ["CURRENT", "MANIFEST-000001"] {
         disk.remove(&directory().join(name)).unwrap();
     }
-    drop(Stage::new(Arc::new(disk.clone())).open().unwrap());
+    drop(Stage::on(&disk).open().unwrap());
     let names = disk.list(directory()).unwrap();
     for name in ["CURRENT", "MANIFEST-000001"] {
         assert!(names.iter().any(|found| found == name), "{names:?}");
@@ -82,11 +80,11 @@ fn a_directory_of_before_the_catalog_gets_one() {
 #[test]
 fn a_directory_with_a_damaged_manifest_is_refused_and_not_changed() {
     let disk = MemFs::new();
-    drop(Stage::new(Arc::new(disk.clone())).open().unwrap());
+    drop(Stage::on(&disk).open().unwrap());
     let path = directory().join("MANIFEST-000001");
     disk.flip(&path, 70);
     let mut names = disk.list(directory()).unwrap();
-    let refused = Stage::new(Arc::new(disk.clone())).open().unwrap_err();
+    let refused = Stage::on(&disk).open().unwrap_err();
     assert!(matches!(&refused, OpenError::Corruption(found) if found.path == path));
     names.push("QUARANTINE".to_owned());
     assert_eq!(disk.list(directory()).unwrap(), names);
@@ -96,14 +94,9 @@ fn a_directory_with_a_damaged_manifest_is_refused_and_not_changed() {
 fn a_directory_is_bound_to_one_owner_for_ever() {
     let (stage, database) = Stage::opened();
     assert_eq!(database.owner(), None);
-    assert!(matches!(
-        database.bind(b""),
-        Err(StorageError::TooLarge { .. })
-    ));
-    assert!(matches!(
-        database.bind(&[1; 1025]),
-        Err(StorageError::TooLarge { .. })
-    ));
+    for refused in [database.bind(b""), database.bind(&[1; 1025])] {
+        assert!(matches!(refused, Err(StorageError::TooLarge { .. })));
+    }
     database.bind(b"node 1 of some cluster").unwrap();
     database.bind(b"node 1 of some cluster").unwrap();
     drop(database);
@@ -117,7 +110,7 @@ fn a_directory_is_bound_to_one_owner_for_ever() {
 
 #[test]
 fn the_boot_count_rises_with_each_start() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
+    let stage = Stage::on(&MemFs::new());
     for count in 1..=5 {
         let database = stage.open().unwrap();
         assert_eq!(database.boot().get(), count - 1);
@@ -130,9 +123,9 @@ fn the_boot_count_rises_with_each_start() {
 fn limits_are_refused_before_anything_is_written() {
     let (_stage, database) = Stage::opened();
     for number in 0..48 {
-        database.log(LogNumber::new(number)).unwrap();
+        database.log_of(number);
     }
-    database.log(LogNumber::new(47)).unwrap();
+    database.log_of(47);
     assert!(matches!(
         database.log(LogNumber::new(48)),
         Err(StorageError::TooLarge { .. })
@@ -151,10 +144,10 @@ fn files_that_hold_nothing_are_removed_at_open() {
     let disk = MemFs::new();
     for _ in 0..5 {
         let (stage, database) = Stage::opened_on(&disk);
-        stage.executor.run_until_idle();
+        stage.run();
         database.close();
     }
-    let database = Stage::new(Arc::new(disk.clone())).open().unwrap();
+    let database = Stage::on(&disk).open().unwrap();
     let names = disk.list(directory()).unwrap();
     assert_eq!(
         names,

@@ -3,19 +3,12 @@
 
 use std::io;
 use std::sync::Mutex;
-use std::time::Duration;
 
-use kelp_seams::{Rng, SeededRng};
+use kelp_seams::Rng;
 
-use super::stage::{Outcomes, Snapshot, Stage, entry, must, position};
 use super::*;
-use crate::base::ids::LogIndex;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
-use crate::log::LogEntry;
 
-const EIO: i32 = 5;
-const ENOSPC: i32 = 28;
-
+#[derive(Default)]
 struct Run {
     opened: bool,
     submitted: usize,
@@ -29,21 +22,14 @@ struct Run {
 /// Opens, submits, closes. The faults strike somewhere in it.
 fn run(faults: &FaultFs) -> Run {
     let stage = Stage::new(Arc::new(faults.clone()));
-    let outcomes = Outcomes::default();
-    let mut run = Run {
-        opened: false,
-        submitted: 0,
-        outcomes: outcomes.clone(),
-        durable_entries: 0,
-        durable_vote: false,
-        poisoned: false,
-    };
+    let mut run = Run::default();
+    let outcomes = run.outcomes.clone();
     let Ok(database) = stage.open() else {
         return run;
     };
     run.opened = true;
     let _ = database.raise_boot();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     for index in 0..12 {
         let before = outcomes.counts().0;
         let _ = log.append(vec![entry(index, vec![7; 300])], outcomes.callback());
@@ -69,10 +55,10 @@ fn run(faults: &FaultFs) -> Run {
 /// Steps until nothing is due, retries after a full disk included.
 fn settle(stage: &Stage) {
     for _ in 0..3 {
-        stage.executor.run_until_idle();
+        stage.run();
         stage.clock.advance(Duration::from_millis(100));
     }
-    stage.executor.run_until_idle();
+    stage.run();
 }
 
 fn operation_count() -> u64 {
@@ -84,8 +70,8 @@ fn operation_count() -> u64 {
 
 /// Returns the state after an open, and the disk after a subsequent power loss.
 fn show(disk: &MemFs, rng: &dyn Rng) -> ((Snapshot, u64), MemFs) {
-    let database = Stage::new(Arc::new(disk.clone())).open().unwrap();
-    let snapshot = Snapshot::of(&database.log(LogNumber::new(0)).unwrap());
+    let database = Stage::on(disk).open().unwrap();
+    let snapshot = Snapshot::of(&database.log_of(0));
     let cut = disk.crash_clone(rng);
     ((snapshot, database.boot().get()), cut)
 }
@@ -98,7 +84,7 @@ fn check_survivors(disk: &MemFs, run: &Run, seed: u64) {
     assert_eq!(found, shown, "what was shown is lost, skip {seed}");
     for image in [disk.clone(), disk.crash_clone(&rng)] {
         let database = Stage::new(Arc::new(image)).open().unwrap();
-        let found = Snapshot::of(&database.log(LogNumber::new(0)).unwrap());
+        let found = Snapshot::of(&database.log_of(0));
         let end = found.entries.last().map_or(0, |last| last.index.get() + 1);
         assert!(
             end >= u64::try_from(run.durable_entries).unwrap(),
@@ -116,10 +102,7 @@ fn each_operation_fails(operation: Option<FaultOperation>, count: u64, fault: Fa
     for skip in 0..operation_count() {
         let disk = MemFs::new();
         let faults = FaultFs::over(disk.clone());
-        faults.add(FaultRule {
-            count,
-            ..FaultRule::once(operation, skip, fault)
-        });
+        faults.add(FaultRule::once(operation, skip, fault).times(count));
         let run = run(&faults);
         if run.opened {
             let (durable, failed) = run.outcomes.counts();
@@ -161,24 +144,17 @@ fn a_failed_sync_poisons_for_good() {
 /// Runs `work` while the first sync of file `name` fails and loses its data. Returns the state
 /// after a restart, and after a subsequent power loss.
 fn restart_after_lost_sync(name: &str, work: impl Fn(&Database)) -> [(Snapshot, u64); 2] {
-    let disk = MemFs::new();
-    let faults = FaultFs::over(disk.clone());
-    let stage = Stage::new(Arc::new(faults.clone()));
-    let database = stage.open().unwrap();
+    let site = Site::new();
     // The first record creates the log file.
-    let log = database.log(LogNumber::new(0)).unwrap();
-    log.put_vote(b"first", must()).unwrap();
-    drop(log);
-    stage.executor.run_until_idle();
+    site.database.log_of(0).put_vote(b"first", must()).unwrap();
+    site.run();
     let lost = Fault::LostSync { errno: EIO };
-    faults.add(FaultRule {
-        name: Some(name.to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Sync), 0, lost)
-    });
-    work(&database);
-    stage.executor.run_until_idle();
-    drop(database);
-    let (shown, cut) = show(&disk, &Zero);
+    let rule = FaultRule::once(Some(FaultOperation::Sync), 0, lost);
+    site.faults.add(rule.for_files(name));
+    work(&site.database);
+    site.run();
+    drop(site.database);
+    let (shown, cut) = show(&site.disk, &Zero);
     let (found, _) = show(&cut, &Zero);
     [shown, found]
 }
@@ -196,23 +172,15 @@ impl Rng for Zero {
     }
 }
 
-fn failing_append(entry: &LogEntry) -> impl Fn(&Database) + use<> {
-    let entry = entry.clone();
-    move |database| {
-        let log = database.log(LogNumber::new(0)).unwrap();
-        log.append(
-            vec![entry.clone()],
-            Box::new(|result| assert!(result.is_err())),
-        )
-        .unwrap();
-    }
-}
-
 #[test]
 fn what_a_start_shows_after_a_failed_sync_is_durable() {
     // The second one fills the file, so that it is sealed in the same write.
     for entry in [entry(0, vec![1; 700]), entry(0, vec![1; 5_000])] {
-        let [shown, found] = restart_after_lost_sync("*.wal", failing_append(&entry));
+        let [shown, found] = restart_after_lost_sync("*.wal", |database| {
+            let fails: Durable = Box::new(|result| assert!(result.is_err()));
+            let log = database.log_of(0);
+            log.append(vec![entry.clone()], fails).unwrap();
+        });
         assert_eq!(shown.0.entries, [entry], "the system still shows the bytes");
         assert_eq!(found, shown);
     }
@@ -235,19 +203,13 @@ fn nothing_is_written_after_a_failed_sync() {
 
 fn check_poison(errno: i32) {
     let (faults, stage, database) = Stage::faulty();
-    stage.executor.run_until_idle();
-    let log = database.log(LogNumber::new(0)).unwrap();
-    faults.add(FaultRule::once(
-        Some(FaultOperation::Sync),
-        0,
-        Fault::Errno(errno),
-    ));
+    stage.run();
+    let log = database.log_of(0);
+    faults.fail_once(FaultOperation::Sync, "*", errno);
     let outcomes = Outcomes::default();
-    log.append(vec![entry(0, "lost")], outcomes.callback())
-        .unwrap();
-    log.append(vec![entry(1, "lost")], outcomes.callback())
-        .unwrap();
-    stage.executor.run_until_idle();
+    outcomes.append(&log, 0, "lost");
+    outcomes.append(&log, 1, "lost");
+    stage.run();
     assert_eq!(outcomes.counts(), (0, 2));
     let refused = log.append(vec![entry(2, "late")], outcomes.callback());
     assert!(matches!(refused, Err(StorageError::Poisoned(_))));
@@ -257,14 +219,10 @@ fn check_poison(errno: i32) {
         Some(position(1)),
         "what was submitted stays readable"
     );
-    assert!(matches!(
-        log.truncate_suffix(LogIndex::new(0)),
-        Err(StorageError::Poisoned(_))
-    ));
-    assert!(matches!(
-        log.put_committed(position(0)),
-        Err(StorageError::Poisoned(_))
-    ));
+    let truncated = log.truncate_suffix(LogIndex::new(0));
+    for refused in [truncated, log.put_committed(position(0))] {
+        assert!(matches!(refused, Err(StorageError::Poisoned(_))));
+    }
     assert!(database.metrics().poisoned);
 }
 
@@ -278,20 +236,14 @@ fn a_full_disk_is_waited_for() {
         },
     ] {
         let (faults, stage, database) = Stage::faulty();
-        let log = database.log(LogNumber::new(0)).unwrap();
+        let log = database.log_of(0);
         let rule = FaultRule::once(Some(FaultOperation::Write), 0, fault);
-        faults.add(FaultRule {
-            name: Some("*.wal".to_owned()),
-            count: 3,
-            ..rule
-        });
+        faults.add(rule.for_files("*.wal").times(3));
         let outcomes = Outcomes::default();
-        log.append(vec![entry(0, vec![1; 500])], outcomes.callback())
-            .unwrap();
-        stage.executor.run_until_idle();
-        log.append(vec![entry(1, vec![2; 500])], outcomes.callback())
-            .unwrap();
-        stage.executor.run_until_idle();
+        outcomes.append(&log, 0, vec![1; 500]);
+        stage.run();
+        outcomes.append(&log, 1, vec![2; 500]);
+        stage.run();
         assert_eq!(outcomes.counts(), (0, 0));
         assert!(database.metrics().disk_full);
         assert_eq!(
@@ -303,7 +255,7 @@ fn a_full_disk_is_waited_for() {
         assert_eq!(outcomes.counts(), (2, 0));
         assert!(!database.metrics().disk_full);
         drop((log, database));
-        let log = stage.open().unwrap().log(LogNumber::new(0)).unwrap();
+        let log = stage.open().unwrap().log_of(0);
         assert_eq!(Snapshot::of(&log).entries.len(), 2);
     }
 }
@@ -320,13 +272,12 @@ fn no_space_at_any_operation_ends_in_success_or_poison() {
 fn a_vote_that_hard_state_does_not_take_is_not_durable() {
     for operation in [FaultOperation::Write, FaultOperation::Sync] {
         let (faults, stage, database) = Stage::faulty();
-        let log = database.log(LogNumber::new(0)).unwrap();
+        let log = database.log_of(0);
         faults.fail_once(operation, "HARDSTATE", EIO);
         let outcomes = Outcomes::default();
-        log.append(vec![entry(0, "with the vote")], outcomes.callback())
-            .unwrap();
+        outcomes.append(&log, 0, "with the vote");
         log.put_vote(b"vote", outcomes.callback()).unwrap();
-        stage.executor.run_until_idle();
+        stage.run();
         assert_eq!(outcomes.counts(), (0, 2));
         assert!(database.metrics().poisoned);
         assert!(matches!(
@@ -339,11 +290,10 @@ fn a_vote_that_hard_state_does_not_take_is_not_durable() {
 #[test]
 fn the_poison_listener_gets_a_failed_write_without_a_callback() {
     let (faults, stage, database) = Stage::faulty();
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     let outcomes = Outcomes::default();
-    log.append(vec![entry(0, vec![7; 10])], outcomes.callback())
-        .unwrap();
-    stage.executor.run_until_idle();
+    outcomes.append(&log, 0, vec![7; 10]);
+    stage.run();
     let reported = Arc::new(Mutex::new(Vec::new()));
     let listen = || {
         let reported = Arc::clone(&reported);

@@ -1,21 +1,15 @@
 //! Fails each disk operation once in short runs with every kind of write. Recovery must end at an
 //! operation boundary and keep every durability guarantee.
 
-use kelp_seams::SeededRng;
-
 use super::operations::{Kinds, Operation, State, Subject};
-use super::stage::Stage;
 use super::*;
-use crate::base::durability::Durability;
-use crate::disk::vfs::{Fault, FaultFs, FaultRule};
 
 const SEEDS: u64 = 2;
 const OPERATIONS: usize = 25;
-const EIO: i32 = 5;
-const ENOSPC: i32 = 28;
 
 /// The state after each started operation, and how many must survive a power loss.
 struct Promised {
+    kinds: Kinds,
     states: Vec<State>,
     durable: usize,
 }
@@ -24,6 +18,7 @@ struct Promised {
 fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
     let stage = Stage::new(Arc::new(faults.clone()));
     let mut promised = Promised {
+        kinds,
         states: vec![State::default()],
         durable: 0,
     };
@@ -54,8 +49,8 @@ fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
     promised
 }
 
-fn check(disk: MemFs, kinds: Kinds, promised: &Promised, place: &str) {
-    let stage = Stage::new(Arc::new(disk));
+fn check(disk: &MemFs, promised: &Promised, place: &str) {
+    let (stage, kinds) = (Stage::on(disk), promised.kinds);
     let found = Subject::open(&stage, &DatabaseOptions::for_tests(), kinds).state();
     let states = &promised.states[promised.durable..];
     if !states.iter().any(|state| found.is(state)) {
@@ -75,13 +70,8 @@ fn each_operation_fails_with(errno: i32) {
             faults.add(FaultRule::once(None, skip, Fault::Errno(errno)));
             let promised = run(seed, kinds, &faults);
             let place = format!("seed {seed}, {kinds:?}, operation {skip}, error {errno}");
-            check(
-                disk.crash_clone(&SeededRng::new(skip)),
-                kinds,
-                &promised,
-                &place,
-            );
-            check(disk.kill_clone(), kinds, &promised, &place);
+            check(&disk.crash_clone(&SeededRng::new(skip)), &promised, &place);
+            check(&disk.kill_clone(), &promised, &place);
         }
     }
 }

@@ -1,19 +1,35 @@
 //! Golden directories of version 1: the same bytes are still written, and they still open.
 
-use kelp_seams::WallMillis;
-
-use super::corruption::wal_paths;
-use super::stage::{Snapshot, Stage, directory, entry, must, position};
+use super::copies::assert_has_line;
+use super::corruption::{disk_with, wal_paths};
 use super::*;
-use crate::base::direction::Direction;
-use crate::base::ids::LogIndex;
-use crate::disk::vfs::MemFs;
-use crate::entries::batch::WriteBatch;
 use crate::golden;
-use crate::keyspace::AtomicBatch;
-use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
 
 const FILES: [&str; 4] = ["IDENTITY", "HARDSTATE", "000001.wal", "000002.wal"];
+
+/// Compares files of `disk` with the golden ones in `folder`, which is empty or ends with a slash.
+pub(super) fn check_golden(disk: &MemFs, folder: &str, names: &[&str]) {
+    for name in names {
+        let bytes = disk.read_whole(&directory().join(name));
+        golden::check(&format!("{folder}{name}"), &bytes);
+    }
+}
+
+pub(super) fn golden_disk(folder: &str, names: &[&str]) -> MemFs {
+    disk_with(names, &|name| golden::load(&format!("{folder}{name}")))
+}
+
+/// What an inspection shows of the write-ahead log.
+fn wal_lines(disk: &MemFs) -> Vec<String> {
+    let mut lines = Vec::new();
+    let inspection = crate::Inspection::new(directory(), Arc::new(disk.clone())).unwrap();
+    let emit = |line: String| {
+        lines.push(line);
+        Ok::<_, OpenError>(())
+    };
+    inspection.wal(emit).unwrap();
+    lines
+}
 
 /// Writes every kind of record, a witness, a rotation and a clean end.
 fn write() -> (MemFs, Snapshot) {
@@ -21,22 +37,22 @@ fn write() -> (MemFs, Snapshot) {
     let (stage, database) = Stage::opened_on(&disk);
     database.raise_boot().unwrap();
     database.bind(b"owner of the golden directory").unwrap();
-    let log = database.log(LogNumber::new(5)).unwrap();
+    let log = database.log_of(5);
     for index in 0..8 {
         let payload = vec![b'a' + u8::try_from(index).unwrap(); 180];
         log.append_one(index, payload);
-        stage.executor.run_until_idle();
+        stage.run();
     }
     stage.idle();
     log.put_vote(b"golden vote", must()).unwrap();
     log.truncate_suffix(LogIndex::new(6)).unwrap();
     log.append_one(6, vec![b'z'; 300]);
     log.put_committed(position(5)).unwrap();
-    stage.executor.run_until_idle();
+    stage.run();
     log.discard_prefix(position(1)).unwrap();
     log.append(vec![entry(7, "eight"), entry(8, "")], must())
         .unwrap();
-    stage.executor.run_until_idle();
+    stage.run();
     let expected = Snapshot::of(&log);
     database.close();
     (disk, expected)
@@ -47,24 +63,16 @@ fn the_bytes_of_version_1_are_written() {
     let (disk, _) = write();
     let wal: Vec<_> = wal_paths(&disk);
     assert_eq!(wal, [FILES[2], FILES[3]].map(|name| directory().join(name)));
-    for name in FILES {
-        golden::check(name, &disk.read_whole(&directory().join(name)));
-    }
+    check_golden(&disk, "", &FILES);
 }
 
 #[test]
 fn a_directory_of_version_1_opens() {
     let (_, expected) = write();
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    for name in FILES {
-        let file = disk.create(&directory().join(name)).unwrap();
-        file.write_at(&golden::load(name), 0).unwrap();
-    }
-    let database = Stage::new(Arc::new(disk)).open().unwrap();
+    let database = Stage::on(&golden_disk("", &FILES)).open().unwrap();
     assert_eq!(database.boot().get(), 1);
     assert_eq!(database.owner().unwrap(), "owner of the golden directory");
-    let log = database.log(LogNumber::new(5)).unwrap();
+    let log = database.log_of(5);
     assert_eq!(Snapshot::of(&log), expected);
     assert_eq!(log.vote().unwrap(), "golden vote");
 }
@@ -86,10 +94,7 @@ fn after_start(millis: u64) -> WallMillis {
 }
 
 fn open_keyspaces(stage: &Stage) -> (Database, [Keyspace; 2]) {
-    let runs = KeyspaceOptions {
-        compaction: CompactionStyle::SizeTiered,
-        ..KeyspaceOptions::default()
-    };
+    let runs = KeyspaceOptions::default().with_style(CompactionStyle::SizeTiered);
     let database = stage.open().unwrap();
     let keyspaces = [
         database.keyspace("users").unwrap(),
@@ -101,7 +106,7 @@ fn open_keyspaces(stage: &Stage) -> (Database, [Keyspace; 2]) {
 /// Writes batches with every kind of operation, for one keyspace and for two, and a file that begins after them.
 fn write_keyspaces() -> MemFs {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(&disk);
     stage.clock.set_wall(START);
     let (database, [users, events]) = open_keyspaces(&stage);
     let mut batch = WriteBatch::new();
@@ -133,36 +138,20 @@ fn the_bytes_of_logged_keyspaces_are_written() {
     let mut expected = KEYSPACES.map(|name| directory().join(name));
     expected.sort();
     assert_eq!(names, expected);
-    for name in KEYSPACES {
-        let bytes = disk.read_whole(&directory().join(name));
-        golden::check(&format!("keyspaces/{name}"), &bytes);
-    }
+    check_golden(&disk, "keyspaces/", &KEYSPACES);
 }
 
 #[test]
 fn a_directory_of_logged_keyspaces_opens() {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    for name in KEYSPACES {
-        let file = disk.create(&directory().join(name)).unwrap();
-        let bytes = golden::load(&format!("keyspaces/{name}"));
-        file.write_at(&bytes, 0).unwrap();
-    }
-    let mut lines = Vec::new();
-    let inspection = crate::Inspection::new(directory(), Arc::new(disk.clone())).unwrap();
-    let mut say = |line: String| -> Result<(), OpenError> {
-        lines.push(line);
-        Ok(())
-    };
-    inspection.wal(&mut say).unwrap();
+    let disk = golden_disk("keyspaces/", &KEYSPACES);
+    let lines = wal_lines(&disk);
     for expected in [
         "keyspace 1 from 1: put ann (20 bytes)",
         "delete bob, delete c to e, put short (20 bytes, expires)",
         "keyspace 2 from 1: put 1 (3 bytes); keyspace 1 from 10: put zoe (7 bytes), delete eve",
         "2 keyspaces go on",
     ] {
-        let has = |line: &String| line.contains(expected);
-        assert!(lines.iter().any(has), "{expected} in {lines:#?}");
+        assert_has_line(&lines, expected);
     }
     let stage = Stage::new(Arc::new(disk));
     stage.clock.set_wall(after_start(10));
@@ -202,16 +191,8 @@ fn a_batch_in_pieces_is_written_as_ever_and_read() {
     }
     golden::check("pieces.crc", &check.finalize().to_le_bytes());
 
-    let mut lines = Vec::new();
-    let inspection = crate::Inspection::new(directory(), Arc::new(disk.clone())).unwrap();
-    let mut say = |line: String| -> Result<(), OpenError> {
-        lines.push(line);
-        Ok(())
-    };
-    inspection.wal(&mut say).unwrap();
     let expected = "put large (34603008 bytes), put small (6 bytes)";
-    let has = |line: &String| line.contains(expected);
-    assert!(lines.iter().any(has), "{expected} in {lines:#?}");
+    assert_has_line(&wal_lines(&disk), expected);
     let view = stage.open().unwrap().keyspace("users").unwrap().view();
     assert_eq!(view.get(b"small").unwrap().unwrap(), "second");
     assert_eq!(view.get(b"large").unwrap().unwrap().len(), 33 << 20);

@@ -6,9 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use kelp_seams::blocking;
 
 use super::*;
-use crate::base::durability::Durability;
 use crate::disk::vfs::{Call, Hook, HookedFs};
-use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::Cached;
 
 /// Ample time on any machine for a call that does not wait for the disk.
@@ -62,21 +60,18 @@ struct Bench {
 impl Bench {
     /// Two tables have the keys `cold` and `warm`, and the compaction that merges them hangs.
     fn new() -> Self {
-        let disk = MemFs::new();
         let options = |level_0_compaction_tables| DatabaseOptions {
             level_0_compaction_tables,
             scrub_interval: None,
             ..DatabaseOptions::default()
         };
-        let stage = Stage::new(Arc::new(disk.clone()));
-        let database = stage.open_with(options(3)).unwrap();
-        let keyspace = database.keyspace("test").unwrap();
+        let fixture = Fixture::with(options(3), KeyspaceOptions::default());
         for _ in 0..2 {
-            put(&keyspace, "cold", Durability::Os).unwrap();
-            put(&keyspace, "warm", Durability::Os).unwrap();
-            stage.flush(&keyspace);
+            put(&fixture, "cold", Durability::Os).unwrap();
+            put(&fixture, "warm", Durability::Os).unwrap();
+            fixture.settle();
         }
-        database.close();
+        fixture.database.close();
 
         let ((sender, reached), (release, released)) = (channel(), channel());
         let hangs = Hangs {
@@ -84,7 +79,7 @@ impl Bench {
             reached: sender,
             released: Mutex::new(released),
         };
-        let disk = HookedFs::new(disk, hangs);
+        let disk = HookedFs::new(fixture.disk, hangs);
         let seams = Seams {
             vfs: Arc::new(disk.clone()),
             ..Seams::system().unwrap()

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::shorthand::{EIO, ENOSPC};
 use super::stage::{Site, Stage, directory};
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
@@ -25,13 +26,10 @@ use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::{AtomicBatch, Keyspace};
 
-const EIO: i32 = 5;
-const ENOSPC: i32 = 28;
-
 impl Site {
     /// The database that a killed process leaves.
     fn restarted(&self) -> Self {
-        Self::with(self.disk.kill_clone(), self.database.shared.options.clone())
+        Self::with(self.disk.kill_clone(), self.options.clone())
     }
 
     /// Writes `keys` in batches, and lets the jobs work in between.
@@ -105,6 +103,25 @@ fn keys_in(view: &ReadView) -> Vec<u32> {
 
 fn keys(keyspace: &Keyspace) -> Vec<u32> {
     keys_in(&keyspace.view())
+}
+
+/// The two ways to remove the data of keyspace `a`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Removal {
+    Clear,
+    Drop,
+}
+
+impl Removal {
+    const BOTH: [Self; 2] = [Self::Clear, Self::Drop];
+
+    fn apply(self, database: &Database) -> Result<(), StorageError> {
+        match self {
+            Self::Clear => database.keyspace("a").unwrap().clear()?,
+            Self::Drop => assert!(database.drop_keyspace("a")?),
+        }
+        Ok(())
+    }
 }
 
 /// Writes key `number` to all `keyspaces` atomically.

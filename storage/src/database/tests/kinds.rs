@@ -5,22 +5,25 @@ mod damage;
 mod golden;
 mod space;
 
-use std::ops::Range;
+use std::ops::{Deref, Range};
 
 use super::operations::{Rows, rows_of};
 use super::*;
-use crate::base::kind::KeyspaceKind;
-use crate::entries::batch::WriteBatch;
 
 const KINDS: [KeyspaceKind; 2] = [KeyspaceKind::Tree, KeyspaceKind::Hash];
 
-/// One keyspace on a disk in memory, and what it should hold.
-struct Fixture {
-    disk: MemFs,
-    stage: Stage,
-    database: Database,
-    keyspace: Keyspace,
+/// A keyspace, and what it should hold.
+struct Modelled {
+    fixture: Fixture,
     expected: Rows,
+}
+
+impl Deref for Modelled {
+    type Target = Fixture;
+
+    fn deref(&self) -> &Fixture {
+        &self.fixture
+    }
 }
 
 /// Only the tests start flushes.
@@ -33,28 +36,27 @@ fn options() -> DatabaseOptions {
     }
 }
 
+/// Each read needs the disk.
+fn uncached() -> DatabaseOptions {
+    DatabaseOptions {
+        block_cache_bytes: 0,
+        ..options()
+    }
+}
+
 fn key(number: u32) -> Bytes {
     format!("key {number:06}").into()
 }
 
-impl Fixture {
+impl Modelled {
     fn new(kind: KeyspaceKind) -> Self {
         Self::on(MemFs::new(), kind, options())
     }
 
     fn on(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Self {
-        Self::over(disk.clone(), Arc::new(disk), kind, options)
-    }
-
-    fn over(disk: MemFs, vfs: Arc<dyn Vfs>, kind: KeyspaceKind, options: DatabaseOptions) -> Self {
-        let stage = Stage::new(vfs);
-        let database = stage.open_with(options).unwrap();
         Self {
-            keyspace: database.keyspace_with("data", kind.into()).unwrap(),
+            fixture: Site::with(disk, options).with_keyspace("data", kind.into()),
             expected: Rows::new(),
-            disk,
-            stage,
-            database,
         }
     }
 
@@ -79,13 +81,18 @@ impl Fixture {
                 }
             }
             self.keyspace.write(batch).unwrap();
-            self.stage.executor.run_until_idle();
+            self.stage.run();
         }
     }
 
-    fn flush(&self) {
+    /// Asks for a flush, which may fail.
+    fn attempt_flush(&self) {
         self.keyspace.flush();
         self.stage.idle();
+    }
+
+    fn flush(&self) {
+        self.attempt_flush();
         assert_eq!(self.keyspace.memtable_usage().entries, 0);
     }
 
@@ -115,7 +122,7 @@ impl Fixture {
 
 /// The contents of the keyspace after opening `disk`.
 fn reopened(disk: MemFs, kind: KeyspaceKind) -> Rows {
-    let fixture = Fixture::on(disk, kind, options());
+    let fixture = Modelled::on(disk, kind, options());
     rows_of(&fixture.keyspace.view(), kind)
 }
 
@@ -123,7 +130,7 @@ fn reopened(disk: MemFs, kind: KeyspaceKind) -> Rows {
 fn a_keyspace_opened_as_another_kind_is_refused_with_both_names() {
     let all = [KeyspaceKind::Lsm, KeyspaceKind::Tree, KeyspaceKind::Hash];
     for kind in all {
-        let fixture = Fixture::new(kind);
+        let fixture = Modelled::new(kind);
         fixture.database.close();
         let database = fixture.stage.open().unwrap();
         assert_eq!(database.keyspace_options("data"), Some(kind.into()));
@@ -141,7 +148,7 @@ fn a_keyspace_opened_as_another_kind_is_refused_with_both_names() {
 
 #[test]
 fn a_hash_keyspace_refuses_what_needs_an_order() {
-    let mut fixture = Fixture::new(KeyspaceKind::Hash);
+    let mut fixture = Modelled::new(KeyspaceKind::Hash);
     assert!(fixture.keyspace.is_empty().unwrap());
     fixture.put(0..10, 0);
     let (database, keyspace) = (&fixture.database, &fixture.keyspace);
@@ -172,7 +179,7 @@ fn a_hash_keyspace_refuses_what_needs_an_order() {
 #[test]
 fn stores_refuse_bulk_loads_and_snapshots() {
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..10, 0);
         fixture.flush();
         let (database, keyspace) = (&fixture.database, &fixture.keyspace);
@@ -196,7 +203,7 @@ fn stores_refuse_bulk_loads_and_snapshots() {
 
 #[test]
 fn a_transaction_over_all_kinds_is_atomic_and_sees_conflicts() {
-    let fixture = Fixture::new(KeyspaceKind::Tree);
+    let fixture = Modelled::new(KeyspaceKind::Tree);
     let database = &fixture.database;
     let hash = database
         .keyspace_with("hash", KeyspaceOptions::hash())
@@ -227,7 +234,7 @@ fn a_transaction_over_all_kinds_is_atomic_and_sees_conflicts() {
 #[test]
 fn an_unlogged_store_recovers_what_was_flushed() {
     for kind in KINDS {
-        let fixture = Fixture::new(kind);
+        let fixture = Modelled::new(kind);
         let unlogged = KeyspaceOptions {
             is_logged: false,
             ..kind.into()
@@ -237,12 +244,8 @@ fn an_unlogged_store_recovers_what_was_flushed() {
         keyspace.flush();
         fixture.stage.idle();
         keyspace.insert("not flushed", "2").unwrap();
-        let stage = Stage::new(Arc::new(fixture.disk.crash_clone(&SeededRng::new(1))));
-        let keyspace = stage
-            .open()
-            .unwrap()
-            .keyspace_with("own log", unlogged)
-            .unwrap();
+        let site = Site::on(fixture.disk.crash_clone(&SeededRng::new(1)));
+        let keyspace = site.database.keyspace_with("own log", unlogged).unwrap();
         let keys: Vec<_> = rows_of(&keyspace.view(), kind).into_keys().collect();
         assert_eq!(keys, ["flushed"]);
     }
@@ -251,7 +254,7 @@ fn an_unlogged_store_recovers_what_was_flushed() {
 #[test]
 fn a_read_only_open_reads_stores_and_the_log() {
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..300, 0);
         fixture.flush();
         fixture.change(100..200, |_| None);
@@ -264,15 +267,11 @@ fn a_read_only_open_reads_stores_and_the_log() {
 
 #[test]
 fn a_reader_beside_the_writer_follows_and_never_reads_reused_space() {
-    let uncached = DatabaseOptions {
-        block_cache_bytes: 0,
-        ..options()
-    };
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..300, 0);
         fixture.flush();
-        let reader = ReadOnlyDatabase::follow_with(directory(), &uncached, &fixture.stage.seams);
+        let reader = ReadOnlyDatabase::follow_with(directory(), &uncached(), &fixture.stage.seams);
         let mut reader = reader.unwrap();
         let (old, old_rows) = (reader.view("data").unwrap(), fixture.expected.clone());
         for round in 1..5 {
@@ -295,13 +294,9 @@ fn a_reader_beside_the_writer_follows_and_never_reads_reused_space() {
 
 #[test]
 fn a_view_that_outlives_the_close_fails_without_harm_to_the_next_open() {
-    let uncached = DatabaseOptions {
-        block_cache_bytes: 0,
-        ..options()
-    };
     for kind in KINDS {
         let disk = MemFs::new();
-        let open = || Fixture::on(disk.clone(), kind, uncached.clone());
+        let open = || Modelled::on(disk.clone(), kind, uncached());
         let mut first = open();
         first.put(0..300, 0);
         first.flush();
@@ -323,7 +318,7 @@ fn a_view_that_outlives_the_close_fails_without_harm_to_the_next_open() {
 
 #[test]
 fn a_walk_of_a_hash_keyspace_leaves_no_run_of_deleted_keys_that_hides_a_stored_key() {
-    let mut fixture = Fixture::new(KeyspaceKind::Hash);
+    let mut fixture = Modelled::new(KeyspaceKind::Hash);
     // A long run that a walk has passed turns the tracking of runs on.
     fixture.change(1_000..1_200, |_| None);
     fixture.check();

@@ -2,18 +2,15 @@
 
 use std::sync::mpsc;
 
+use super::stage::real_seams;
 use super::*;
 use crate::base::event::Event;
-use crate::entries::batch::WriteBatch;
 
 #[test]
 fn a_listener_that_panics_ends_neither_the_process_nor_the_database() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let clock = Arc::new(SystemClock::new());
     let seams = Seams {
-        clock: Arc::clone(&clock) as Arc<dyn Clock>,
-        executor: Arc::new(ThreadExecutor::new(clock)),
-        ..stage.seams
+        vfs: Arc::new(MemFs::new()),
+        ..real_seams()
     };
     let database = Database::open(directory(), DatabaseOptions::for_tests(), seams).unwrap();
     let keyspace = database.keyspace("test").unwrap();

@@ -1,11 +1,7 @@
 //! Error messages name the file and the cause, and say "corrupt" only of bytes that were read.
 
 use super::corruption::copy;
-use super::stage::{Stage, directory};
 use super::*;
-use crate::base::durability::Durability;
-use crate::disk::vfs::{Fault, FaultFs, FaultRule, MemFs};
-use crate::entries::batch::WriteBatch;
 
 const EACCES: i32 = 13;
 const DENIED: &str = "permission denied";
@@ -24,30 +20,26 @@ fn options() -> DatabaseOptions {
 }
 
 /// A database with two tables and a write in the log alone.
-fn filled(stage: &Stage) -> (Database, Keyspace) {
-    let database = stage.open_with(options()).unwrap();
-    database.raise_boot().unwrap();
-    let keyspace = database.keyspace("test").unwrap();
+fn filled() -> Fixture {
+    let site = Site::with(MemFs::new(), options());
+    site.database.raise_boot().unwrap();
+    let fixture = site.with_keyspace("test", KeyspaceOptions::default());
     for key in ["first", "second"] {
-        keyspace.write(batch(key)).unwrap();
-        stage.flush(&keyspace);
+        fixture.put_one(key, "value");
+        fixture.settle();
     }
-    keyspace.write(batch("third")).unwrap();
-    (database, keyspace)
+    fixture.put_one("third", "value");
+    fixture
 }
 
 fn refuse_all(faults: &FaultFs, name: &str) {
-    faults.add(FaultRule {
-        name: Some(name.to_owned()),
-        count: u64::MAX,
-        ..FaultRule::once(None, 0, Fault::Errno(EACCES))
-    });
+    let rule = FaultRule::once(None, 0, Fault::Errno(EACCES));
+    faults.add(rule.for_files(name).times(u64::MAX));
 }
 
 #[test]
 fn a_start_calls_no_file_corrupt_that_is_missing_or_out_of_reach() {
-    let disk = MemFs::new();
-    let (database, _) = filled(&Stage::new(Arc::new(disk.clone())));
+    let Fixture { disk, database, .. } = filled();
     database.close();
     // An error on LOCK names the directory instead.
     let mut names = disk.list(directory()).unwrap();
@@ -86,11 +78,10 @@ fn a_start_calls_no_file_corrupt_that_is_missing_or_out_of_reach() {
 
 #[test]
 fn a_failure_in_use_names_the_file_and_the_cause() {
-    let running = || {
-        let faults = FaultFs::over(MemFs::new());
-        let stage = Stage::new(Arc::new(faults.clone()));
-        let (database, keyspace) = filled(&stage);
-        (faults, stage, database, keyspace)
+    let refusing = |name: &str| {
+        let fixture = filled();
+        refuse_all(&fixture.faults, name);
+        (fixture.database, fixture.keyspace)
     };
     let check = |error: StorageError, name: &str| {
         let text = error.to_string();
@@ -98,28 +89,23 @@ fn a_failure_in_use_names_the_file_and_the_cause() {
         assert!(!text.contains("corrupt"), "{text}");
     };
 
-    let (faults, _stage, database, keyspace) = running();
-    refuse_all(&faults, "*.sst");
+    let (database, keyspace) = refusing("*.sst");
     check(keyspace.view().get(b"first").unwrap_err(), ".sst");
     let copied = database.checkpoint(Path::new("/copy")).unwrap_err();
     check(copied, "/copy");
 
-    let (faults, _stage, database, keyspace) = running();
-    refuse_all(&faults, "*.wal");
+    let (database, keyspace) = refusing("*.wal");
     let synced = keyspace.write_with(batch("fourth"), WriteOptions::new(Durability::Always));
     check(synced.unwrap_err(), ".wal");
     check(keyspace.write(batch("fifth")).unwrap_err(), ".wal");
     drop(database);
 
-    let (faults, _stage, database, _keyspace) = running();
-    refuse_all(&faults, "HARDSTATE");
+    let (database, _keyspace) = refusing("HARDSTATE");
     check(database.raise_boot().unwrap_err(), "HARDSTATE");
 
-    let (faults, _stage, database, _keyspace) = running();
-    refuse_all(&faults, "IDENTITY*");
+    let (database, _keyspace) = refusing("IDENTITY*");
     check(database.bind(b"node one").unwrap_err(), "IDENTITY");
 
-    let (faults, _stage, database, _keyspace) = running();
-    refuse_all(&faults, "MANIFEST*");
+    let (database, _keyspace) = refusing("MANIFEST*");
     check(database.keyspace("other").unwrap_err(), "manifest");
 }

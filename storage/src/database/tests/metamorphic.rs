@@ -2,14 +2,10 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use kelp_seams::{Rng as _, SeededRng};
+use kelp_seams::Rng as _;
 
 use super::operations::{Kinds, Operation, State, Subject};
-use super::stage::Stage;
 use super::*;
-use crate::base::kind::KeyspaceKind;
-use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
-use crate::tables::sstable::SstableFormat;
 
 const SEEDS: u64 = 4;
 const STEPS: usize = 300;
@@ -73,7 +69,7 @@ fn one_of<T: Copy, const N: usize>(rng: &SeededRng, all: [T; N]) -> T {
 
 /// Panics if the database differs from the model.
 fn run(setting: &Setting, steps: &[Step]) {
-    let stage = Stage::new(Arc::new(MemFs::new()));
+    let stage = Stage::on(&MemFs::new());
     let mut options = setting.database.clone();
     let open = |options: &DatabaseOptions| {
         let database = stage.open_with(options.clone()).unwrap();

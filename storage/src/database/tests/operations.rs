@@ -1,17 +1,9 @@
 //! Seeded operations on keyspaces and logs, and a model of their effects.
 
-use std::collections::BTreeMap;
+use kelp_seams::Rng;
 
-use kelp_seams::{Rng, SeededRng, WallMillis};
-
-use super::stage::{Snapshot, Stage, entry, position};
+use super::shorthand::scan;
 use super::*;
-use crate::base::direction::Direction;
-use crate::base::durability::{Durability, WriteOptions};
-use crate::base::kind::KeyspaceKind;
-use crate::entries::batch::WriteBatch;
-use crate::keyspace::AtomicBatch;
-use crate::tables::catalog::CompactionStyle;
 
 const KEYS: u64 = 150;
 const VALUE_BYTES_MAX: u64 = 120;
@@ -295,14 +287,7 @@ pub(super) fn rows_of(view: &ReadView, kind: KeyspaceKind) -> Rows {
     if kind == KeyspaceKind::Hash {
         walked.sort();
     } else {
-        let backward = view.scan_all(Direction::Reverse);
-        assert!(
-            walked
-                .iter()
-                .rev()
-                .cloned()
-                .eq(backward.map(Result::unwrap))
-        );
+        assert!(walked.iter().rev().eq(&scan(view, Direction::Reverse)));
     }
     assert!(walked.is_sorted_by(|left, right| left.0 < right.0));
     if kind != KeyspaceKind::Lsm {
@@ -329,10 +314,7 @@ impl Kinds {
 
     /// LSM keyspaces get one of each style.
     pub(super) fn options(self) -> [KeyspaceOptions; 2] {
-        let tiered = KeyspaceOptions {
-            compaction: CompactionStyle::SizeTiered,
-            ..self.0[1].into()
-        };
+        let tiered = KeyspaceOptions::from(self.0[1]).with_style(CompactionStyle::SizeTiered);
         [self.0[0].into(), tiered]
     }
 

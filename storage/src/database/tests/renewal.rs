@@ -1,24 +1,22 @@
 //! Renewal of a quarantined directory keeps its identity and votes, even if interrupted.
 
-use std::path::PathBuf;
-
-use super::stage::{Stage, directory, entry, must};
 use super::*;
 use crate::base::damage::DamageKind;
-use crate::disk::vfs::{Fault, FaultFs, FaultRule, MemFs};
 use crate::log::hard_state::Boot;
 
-const EIO: i32 = 5;
+fn damage(kind: DamageKind) -> Damage {
+    Damage {
+        kind,
+        path: PathBuf::from("state"),
+        offset: 7,
+        fault: "as reported".to_owned(),
+    }
+}
 
 /// Quarantines the database as diverged from its peers.
 fn diverge(stage: &Stage, database: &Database) {
-    database.quarantine(&Damage {
-        kind: DamageKind::Diverged,
-        path: PathBuf::from("state"),
-        offset: 7,
-        fault: "others hold something else".to_owned(),
-    });
-    stage.executor.run_until_idle();
+    database.quarantine(&damage(DamageKind::Diverged));
+    stage.run();
 }
 
 /// A directory with a log, a vote and a table, quarantined, on a disk that can fail.
@@ -28,7 +26,7 @@ fn quarantined() -> (Stage, FaultFs, DatabaseId) {
     for _ in 0..3 {
         database.raise_boot().unwrap();
     }
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     log.put_vote(b"first", must()).unwrap();
     log.append(vec![entry(0, "a"), entry(1, "b")], must())
         .unwrap();
@@ -58,7 +56,7 @@ fn must_be_new(stage: &Stage, id: DatabaseId) {
         database.boot().get() > 3,
         "what others remember is of boot 3"
     );
-    let log = database.log(LogNumber::new(0)).unwrap();
+    let log = database.log_of(0);
     assert_eq!(log.vote().unwrap(), "second");
     assert_eq!(
         (log.last(), log.purged(), log.committed()),
@@ -68,10 +66,10 @@ fn must_be_new(stage: &Stage, id: DatabaseId) {
     assert_eq!(keyspace.view().get(b"key").unwrap(), None);
     log.put_vote(b"third", must()).unwrap();
     log.append_one(0, "other");
-    stage.executor.run_until_idle();
+    stage.run();
     database.close();
     drop((log, keyspace, database));
-    let log = stage.open().unwrap().log(LogNumber::new(0)).unwrap();
+    let log = stage.open().unwrap().log_of(0);
     assert_eq!(log.vote().unwrap(), "third");
 }
 
@@ -115,36 +113,29 @@ fn a_renewal_that_is_interrupted_anywhere_is_begun_again() {
 #[test]
 fn a_vote_that_only_the_log_had_is_kept_once_a_start_has_shown_it() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(&disk);
     let vote = |vote: &[u8]| {
         let database = stage.open().unwrap();
-        let log = database.log(LogNumber::new(0)).unwrap();
+        let log = database.log_of(0);
         log.put_vote(vote, must()).unwrap();
         database.close();
     };
     let hard_state = directory().join("HARDSTATE");
-    let mut before = Vec::new();
     vote(b"older");
-    disk.corrupt(&hard_state, |bytes| before.clone_from(bytes))
-        .unwrap();
+    let before = disk.read_whole(&hard_state);
     vote(b"newer");
     // Simulate a crash with the vote in the log but not yet in HARDSTATE.
     disk.corrupt(&hard_state, |bytes| bytes.copy_from_slice(&before))
         .unwrap();
     let database = stage.open().unwrap();
-    let shown = database.log(LogNumber::new(0)).unwrap().vote();
+    let shown = database.log_of(0).vote();
     assert_eq!(shown.unwrap(), "newer");
-    database.quarantine(&Damage {
-        kind: DamageKind::Corrupt,
-        path: PathBuf::from("000001.sst"),
-        offset: 0,
-        fault: "as told".to_owned(),
-    });
-    stage.executor.run_until_idle();
+    database.quarantine(&damage(DamageKind::Corrupt));
+    stage.run();
     database.close();
     drop(database);
     renew(&stage).unwrap();
-    let log = stage.open().unwrap().log(LogNumber::new(0)).unwrap();
+    let log = stage.open().unwrap().log_of(0);
     assert_eq!(log.vote().unwrap(), "newer");
 }
 
@@ -191,17 +182,12 @@ fn a_directory_that_went_back_counts_its_starts_on_from_what_others_know() {
     let (stage, database) = Stage::opened();
     database.bind(b"owner").unwrap();
     database.raise_boot().unwrap();
-    let damage = Damage {
-        kind: DamageKind::Diverged,
-        path: PathBuf::from("history"),
-        offset: 7,
-        fault: "the disk went back".to_owned(),
-    };
+    let damage = damage(DamageKind::Diverged);
     database
         .quarantine_gone_back(&damage, Boot::new(9))
         .unwrap();
     assert!(database.damage().is_some(), "nothing is taken any more");
-    stage.executor.run_until_idle();
+    stage.run();
     database.close();
     assert!(matches!(stage.open(), Err(OpenError::Quarantined { .. })));
     renew(&stage).unwrap();

@@ -1,5 +1,7 @@
-//! Test fixture: a database on an in-memory disk with manually stepped jobs.
+//! The fixtures of this crate's tests. A [`Stage`] has a manual clock and manually stepped jobs, a
+//! [`Site`] adds a database on a disk in memory that can fail, and a [`Fixture`] adds one keyspace.
 
+use std::ops::Deref;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -12,6 +14,8 @@ use crate::base::ids::LogIndex;
 use crate::disk::vfs::{FaultFs, MemFs, Vfs};
 use crate::log::{Durable, EntryTerm, LogEntry, LogPosition};
 
+/// Clones share all parts.
+#[derive(Clone)]
 pub(crate) struct Stage {
     pub(crate) executor: Arc<SteppedExecutor>,
     pub(crate) clock: Arc<ManualClock>,
@@ -35,6 +39,10 @@ impl Stage {
         }
     }
 
+    pub(crate) fn on(disk: &MemFs) -> Self {
+        Self::new(Arc::new(disk.clone()))
+    }
+
     /// Jobs run on threads, for calls that wait for them.
     pub(crate) fn threaded(vfs: Arc<dyn Vfs>) -> Self {
         let mut stage = Self::new(vfs);
@@ -48,7 +56,7 @@ impl Stage {
     }
 
     pub(crate) fn opened_on(disk: &MemFs) -> (Self, Database) {
-        let stage = Self::new(Arc::new(disk.clone()));
+        let stage = Self::on(disk);
         let database = stage.open().unwrap();
         (stage, database)
     }
@@ -67,22 +75,34 @@ impl Stage {
         Database::open(directory(), options, self.seams.clone())
     }
 
+    /// Runs the jobs until all of them wait.
+    pub(crate) fn run(&self) {
+        self.executor.run_until_idle();
+    }
+
     /// Lets the idle time of the flusher pass.
     pub(crate) fn idle(&self) {
-        self.executor.run_until_idle();
+        self.run();
         self.pass(Duration::from_millis(20));
     }
 
     /// Advances the clock and runs the jobs that are due.
     pub(crate) fn pass(&self, time: Duration) {
         self.clock.advance(time);
-        self.executor.run_until_idle();
+        self.run();
+    }
+
+    /// Lets `time` pass in steps of a second.
+    pub(crate) fn wait(&self, time: Duration) {
+        for _ in 0..time.as_secs() {
+            self.pass(Duration::from_secs(1));
+        }
     }
 
     /// Asks for a flush and runs the jobs.
     pub(crate) fn flush(&self, keyspace: &Keyspace) {
         keyspace.flush();
-        self.executor.run_until_idle();
+        self.run();
     }
 }
 
@@ -94,11 +114,12 @@ pub(crate) fn real_seams() -> Seams {
     }
 }
 
-/// A database with fault injection and manually stepped jobs.
+/// A database on a disk that can fail.
 pub(crate) struct Site {
     pub(crate) disk: MemFs,
     pub(crate) faults: FaultFs,
     pub(crate) stage: Stage,
+    pub(crate) options: DatabaseOptions,
     pub(crate) database: Database,
 }
 
@@ -112,13 +133,20 @@ impl Site {
     }
 
     pub(crate) fn with(disk: MemFs, options: DatabaseOptions) -> Self {
+        Self::seeded(disk, options, 1)
+    }
+
+    /// A new database gets its identity from `seed`.
+    pub(crate) fn seeded(disk: MemFs, options: DatabaseOptions, seed: u64) -> Self {
         let faults = FaultFs::over(disk.clone());
-        let stage = Stage::new(Arc::new(faults.clone()));
+        let mut stage = Stage::new(Arc::new(faults.clone()));
+        stage.seams.rng = Arc::new(SeededRng::new(seed));
         Self {
-            database: stage.open_with(options).unwrap(),
+            database: stage.open_with(options.clone()).unwrap(),
             disk,
             faults,
             stage,
+            options,
         }
     }
 
@@ -126,8 +154,85 @@ impl Site {
         self.database.keyspace(name).unwrap()
     }
 
+    pub(crate) fn with_keyspace(self, name: &str, options: KeyspaceOptions) -> Fixture {
+        Fixture {
+            keyspace: self.database.keyspace_with(name, options).unwrap(),
+            disk: self.disk,
+            faults: self.faults,
+            stage: self.stage,
+            options: self.options,
+            database: self.database,
+        }
+    }
+
     pub(crate) fn run(&self) {
-        self.stage.executor.run_until_idle();
+        self.stage.run();
+    }
+}
+
+/// A [`Site`] with one keyspace, to which it dereferences.
+pub(crate) struct Fixture {
+    pub(crate) disk: MemFs,
+    pub(crate) faults: FaultFs,
+    pub(crate) stage: Stage,
+    options: DatabaseOptions,
+    pub(crate) database: Database,
+    pub(crate) keyspace: Keyspace,
+}
+
+impl Fixture {
+    /// An unlogged keyspace with the small limits of tests.
+    pub(crate) fn new() -> Self {
+        Self::on(MemFs::new())
+    }
+
+    pub(crate) fn on(disk: MemFs) -> Self {
+        Site::on(disk).with_keyspace("test", KeyspaceOptions::unlogged())
+    }
+
+    pub(crate) fn with(options: DatabaseOptions, keyspace: KeyspaceOptions) -> Self {
+        Site::with(MemFs::new(), options).with_keyspace("test", keyspace)
+    }
+
+    /// Closes the database and opens it again on the same stage.
+    pub(crate) fn reopened(&self) -> Self {
+        self.database.close();
+        let site = Site {
+            disk: self.disk.clone(),
+            faults: self.faults.clone(),
+            stage: self.stage.clone(),
+            options: self.options.clone(),
+            database: self.stage.open_with(self.options.clone()).unwrap(),
+        };
+        site.with_keyspace(self.name(), self.sources().version().options())
+    }
+
+    pub(crate) fn run(&self) {
+        self.stage.run();
+    }
+
+    /// Asks for a flush and runs the jobs.
+    pub(crate) fn settle(&self) {
+        self.stage.flush(&self.keyspace);
+    }
+
+    pub(crate) fn metrics(&self) -> StorageMetrics {
+        self.database.metrics()
+    }
+
+    /// Asserts that the disk has no table that the database does not use.
+    #[track_caller]
+    pub(crate) fn check_no_orphans(&self) {
+        let known: u64 = self.metrics().level_tables.iter().sum();
+        assert_eq!(self.disk.table_names().len() as u64, known, "orphans");
+    }
+}
+
+impl Deref for Fixture {
+    type Target = Keyspace;
+
+    fn deref(&self) -> &Keyspace {
+        &self.keyspace
     }
 }
 
@@ -171,8 +276,8 @@ pub(crate) fn must() -> Durable {
 /// Counts the outcomes of callbacks.
 #[derive(Clone, Default)]
 pub(crate) struct Outcomes {
-    pub(crate) durable: Arc<AtomicUsize>,
-    pub(crate) failed: Arc<AtomicUsize>,
+    durable: Arc<AtomicUsize>,
+    failed: Arc<AtomicUsize>,
 }
 
 impl Outcomes {
@@ -186,6 +291,13 @@ impl Outcomes {
             };
             counter.fetch_add(1, Ordering::SeqCst);
         })
+    }
+
+    /// Appends an entry that the log must accept, and counts its outcome.
+    #[track_caller]
+    pub(crate) fn append(&self, log: &Log, index: u64, payload: impl Into<Bytes>) {
+        let entries = vec![entry(index, payload)];
+        log.append(entries, self.callback()).unwrap();
     }
 
     pub(crate) fn counts(&self) -> (usize, usize) {

@@ -1,12 +1,10 @@
 //! Real threads and real files: logs that are written, cut and read at the same time.
 
-use crate::base::ids::LogIndex;
 use std::sync::mpsc;
-use std::time::Duration;
 
 use kelp_seams::blocking;
 
-use super::stage::{Snapshot, entry, position, real_seams};
+use super::stage::real_seams;
 use super::*;
 
 const ROUNDS: u64 = 400;
@@ -14,7 +12,7 @@ const ROUNDS: u64 = 400;
 /// Appends, votes, discards, truncates and reads back. Returns the log's final state.
 fn work(log: &Log) -> Snapshot {
     let (sender, receiver) = mpsc::channel();
-    let callback = || -> crate::log::Durable {
+    let callback = || -> Durable {
         let sender = sender.clone();
         Box::new(move |result| sender.send(result).unwrap())
     };
@@ -67,7 +65,7 @@ fn logs_of_one_database_do_not_disturb_each_other() {
     let database = open();
     let (sender, receiver) = mpsc::channel();
     for number in 0..3 {
-        let log = database.log(LogNumber::new(number)).unwrap();
+        let log = database.log_of(number);
         let sender = sender.clone();
         drop(blocking(&*executor, move || {
             let snapshot = work(&log);
@@ -83,7 +81,7 @@ fn logs_of_one_database_do_not_disturb_each_other() {
     drop(database);
     let database = open();
     for (number, expected) in expected {
-        let log = database.log(LogNumber::new(number)).unwrap();
+        let log = database.log_of(number);
         assert_eq!(Snapshot::of(&log), expected);
     }
 }

@@ -1,11 +1,8 @@
 //! Damage to the last acknowledged entry is detected after a kill at any point.
 
 use super::corruption::wal_paths;
-use super::stage::{Snapshot, Stage, directory, entry, must, position};
 use super::*;
-use crate::base::ids::LogIndex;
-use crate::disk::vfs::{EveryCrash, MemFs};
-use crate::log::Log;
+use crate::disk::vfs::EveryCrash;
 
 const LOG: LogNumber = LogNumber::new(3);
 const SECTOR_BYTES: usize = 4096;
@@ -36,7 +33,7 @@ impl Writing {
     fn new(options: DatabaseOptions) -> Self {
         let disk = MemFs::new();
         disk.hold_syncs(true);
-        let stage = Stage::new(Arc::new(disk.clone()));
+        let stage = Stage::on(&disk);
         let database = stage.open_with(options.clone()).unwrap();
         let log = database.log(LOG).unwrap();
         Self {
@@ -66,7 +63,7 @@ impl Writing {
         });
         let appended = vec![entry(index, payload(index, length))];
         self.log.append(appended, durable).unwrap();
-        self.stage.executor.run_until_idle();
+        self.stage.run();
     }
 
     /// Writes a record that has no callback.
@@ -82,7 +79,7 @@ impl Writing {
         self.promise(None);
         self.log.discard_prefix(position(self.next - 1)).unwrap();
         self.database.shared.wal.release_files();
-        self.stage.executor.run_until_idle();
+        self.stage.run();
     }
 
     fn restart(&mut self, is_killed: bool) {
@@ -93,7 +90,7 @@ impl Writing {
         } else {
             self.database.close();
         }
-        let stage = Stage::new(Arc::new(self.disk.clone()));
+        let stage = Stage::on(&self.disk);
         let database = stage.open_with(self.options.clone()).unwrap();
         let log = database.log(LOG).unwrap();
         std::mem::forget(std::mem::replace(&mut self.database, database));
@@ -135,10 +132,8 @@ impl Writing {
     }
 
     fn open(&self, disk: MemFs) -> Result<Snapshot, OpenError> {
-        let stage = Stage::new(Arc::new(disk));
-        let database = stage.open_with(self.options.clone())?;
-        let log = database.log(LOG).unwrap();
-        Ok(Snapshot::of(&log))
+        let database = Stage::new(Arc::new(disk)).open_with(self.options.clone())?;
+        Ok(Snapshot::of(&database.log(LOG).unwrap()))
     }
 }
 
@@ -208,7 +203,7 @@ fn damage_is_found_at_any_moment_while_a_long_file_gives_way_to_a_short_one() {
 #[test]
 fn on_a_full_disk_the_last_sync_is_proved_without_more_space() {
     let disk = MemFs::with_capacity(64 << 10);
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(&disk);
     let options = DatabaseOptions {
         wal_file_bytes: 8 << 10,
         ..DatabaseOptions::for_tests()
@@ -216,13 +211,13 @@ fn on_a_full_disk_the_last_sync_is_proved_without_more_space() {
     let database = stage.open_with(options.clone()).unwrap();
     let log = database.log(LOG).unwrap();
     log.append_one(0, payload(0, 100));
-    stage.executor.run_until_idle();
+    stage.run();
     let ballast = disk.create(&directory().join("ballast")).unwrap();
     let left = disk.free_space(directory()).unwrap();
     ballast.allocate(left).unwrap();
     // The entry ends in the file's last sector, so the witness would lie past the end.
     log.append_one(1, payload(1, 5_000));
-    stage.executor.run_until_idle();
+    stage.run();
     assert_eq!(log.marks().durable.map(|last| last.index.get()), Some(1));
     // Drop all other unsynced data too.
     let cut = disk.crash_before(u64::MAX, &mut EveryCrash::new());

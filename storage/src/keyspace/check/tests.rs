@@ -40,19 +40,20 @@ fn a_keyspace_in_use_is_consistent() {
         if round % 3 == 0 {
             keyspace.flush();
         }
-        stage.executor.run_until_idle();
+        stage.run();
         keyspace.self_check().unwrap();
     }
+}
+
+fn overlap(start: u64, below: u64) -> Result<(), KeyspaceFault> {
+    let [start, below] = [start, below].map(SequenceNumber::new);
+    Err(KeyspaceFault::Overlap { start, below })
 }
 
 #[test]
 fn a_memtable_that_begins_within_an_older_one_is_found() {
     let fault = check(&sources(&[memtable(9, 12), memtable(5, 10)], 5));
-    let expected = KeyspaceFault::Overlap {
-        start: SequenceNumber::new(9),
-        below: SequenceNumber::new(10),
-    };
-    assert_eq!(fault, Err(expected));
+    assert_eq!(fault, overlap(9, 10));
     assert_eq!(
         check(&sources(&[memtable(10, 12), memtable(5, 10)], 5)),
         Ok(())
@@ -62,9 +63,5 @@ fn a_memtable_that_begins_within_an_older_one_is_found() {
 #[test]
 fn tables_newer_than_the_oldest_memtable_are_found() {
     let fault = check(&sources(&[memtable(9, 12)], 10));
-    let expected = KeyspaceFault::Overlap {
-        start: SequenceNumber::new(9),
-        below: SequenceNumber::new(10),
-    };
-    assert_eq!(fault, Err(expected));
+    assert_eq!(fault, overlap(9, 10));
 }

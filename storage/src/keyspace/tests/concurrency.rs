@@ -1,10 +1,5 @@
 //! Concurrent readers and writers. Threads stop on an observed state, never on a timer.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "threads that really race are what these tests are about"
-)]
-
 use std::sync::Barrier;
 use std::thread;
 
@@ -42,7 +37,7 @@ fn uniform_value(view: &ReadView, direction: Direction) -> Bytes {
 
 #[test]
 fn readers_never_see_part_of_a_batch() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     keyspace.write(batch_of(0)).unwrap();
     let last = Bytes::copy_from_slice(&BATCHES.to_be_bytes());
     thread::scope(|scope| {
@@ -53,7 +48,7 @@ fn readers_never_see_part_of_a_batch() {
                     keyspace.freeze_active();
                 }
                 if value % 120 == 0 {
-                    keyspace.flush();
+                    flush_all(&keyspace);
                 }
             }
         });
@@ -77,7 +72,7 @@ fn readers_never_see_part_of_a_batch() {
 
 #[test]
 fn a_view_and_its_iterators_stay_as_they_are_while_writers_go_on() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     for key in 0..1_000_u64 {
         keyspace.put_one(key.to_be_bytes().to_vec(), "old");
     }
@@ -111,7 +106,7 @@ fn a_view_and_its_iterators_stay_as_they_are_while_writers_go_on() {
 #[test]
 fn writers_take_turns() {
     const WRITES: u16 = 3_000;
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     let start = Barrier::new(2);
     let write_all = |writer: u8| {
         let (keyspace, start) = (&keyspace, &start);

@@ -7,7 +7,6 @@ use std::time::Duration;
 use kelp_seams::Rng;
 
 use super::*;
-use crate::base::durability::Durability;
 use crate::crash_driver::{CrashDriver, Crashes, seed_count, with_seed};
 
 const NAMES: [&str; 2] = ["left", "right"];
@@ -90,7 +89,7 @@ impl Workload {
     fn step(&self) {
         match self.below(12) {
             0 => self.keyspaces[usize::from(self.below(2) == 0)].flush(),
-            1 => drop(self.stage.executor.run_until_idle()),
+            1 => self.stage.run(),
             2 => self.stage.idle(),
             3 => {
                 for _ in 0..self.below(8) {
@@ -100,7 +99,7 @@ impl Workload {
             _ => self.write(),
         }
         if self.keyspaces.iter().any(|keyspace| !keyspace.has_room()) {
-            self.stage.executor.run_until_idle();
+            self.stage.run();
         }
         self.check_images();
     }
@@ -116,7 +115,7 @@ impl Workload {
 
 /// Opens the disk and returns the index of the recovered state in `allowed`.
 fn check(disk: &MemFs, allowed: &[Arc<Content>]) -> usize {
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(disk);
     let found = content(&stage.open().unwrap());
     // The latest one that is equal: a batch may change nothing.
     let at = allowed.iter().rposition(|state| **state == found);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kelp_seams::Rng;
 
 use super::*;
+use crate::entries::key_range::Bounds;
 
 /// An upper bound on the deleted keys that a scan visits if it skips cached runs.
 const PASSED_MAX: usize = 130;
@@ -22,8 +23,8 @@ fn first(keyspace: &Keyspace, direction: Direction) -> Option<(Bytes, Bytes)> {
 
 #[test]
 fn taking_the_first_key_again_and_again_passes_over_few_deleted_ones() {
-    for direction in [Direction::Forward, Direction::Reverse] {
-        let keyspace = Fixture::new();
+    for (direction, passed_end) in [(Direction::Forward, 0), (Direction::Reverse, 5_000)] {
+        let keyspace = usual();
         for number in 1_000..3_000 {
             keyspace.put_one(key(number), "job");
         }
@@ -39,14 +40,10 @@ fn taking_the_first_key_again_and_again_passes_over_few_deleted_ones() {
             // Puts continue at both ends of the range.
             batch.put(key(5_000), "last");
             batch.put(key(0), "first");
-            batch.delete(key(if direction == Direction::Forward {
-                0
-            } else {
-                5_000
-            }));
+            batch.delete(key(passed_end));
             keyspace.write(batch).unwrap();
             if taken % 700 == 0 {
-                keyspace.flush();
+                flush_all(&keyspace);
             }
         }
     }
@@ -54,7 +51,7 @@ fn taking_the_first_key_again_and_again_passes_over_few_deleted_ones() {
 
 #[test]
 fn an_empty_queue_is_found_empty_at_once() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     for number in 0..1_000 {
         keyspace.put_one(key(number), "job");
     }
@@ -73,13 +70,23 @@ fn an_empty_queue_is_found_empty_at_once() {
     assert_eq!(found, Some((key(500), Bytes::from("job"))));
 }
 
+fn first_three(view: &ReadView, bounds: Bounds, direction: Direction) -> Vec<(Bytes, Bytes)> {
+    let found = view.range(bounds, direction).take(3);
+    found.map(Result::unwrap).collect()
+}
+
+fn cloned<'a>(entries: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Vec<(Bytes, Bytes)> {
+    let entries = entries.map(|(key, value)| (key.clone(), value.clone()));
+    entries.collect()
+}
+
 #[test]
 fn any_scan_finds_what_a_map_holds() {
     const KEYS: u32 = 2_000;
     for seed in 0..8 {
         let rng = SeededRng::new(seed);
         let below = |end: u32| u32::try_from(rng.next_u64() % u64::from(end)).unwrap();
-        let keyspace = Fixture::new();
+        let keyspace = usual();
         let mut model = BTreeMap::new();
         let mut kept = Vec::new();
         for number in 0..KEYS {
@@ -101,7 +108,7 @@ fn any_scan_finds_what_a_map_holds() {
             keyspace.write(batch).unwrap();
             match below(20) {
                 0 => keyspace.freeze_active(),
-                1 => keyspace.flush(),
+                1 => flush_all(&keyspace),
                 2 => kept.push((keyspace.view(), model.clone())),
                 _ => {}
             }
@@ -109,27 +116,16 @@ fn any_scan_finds_what_a_map_holds() {
             let start = key(below(KEYS));
             let end = key(below(KEYS)).max(start.clone());
             let bounds = (Bound::Included(start.clone()), Bound::Excluded(end.clone()));
-            let found = view.range(bounds, Direction::Forward).take(3);
-            let found: Vec<_> = found.collect::<Result<_, _>>().unwrap();
             let expected = model.range(start.clone()..end).take(3);
-            let expected: Vec<_> = expected
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect();
             assert_eq!(
-                found, expected,
+                first_three(&view, bounds, Direction::Forward),
+                cloned(expected),
                 "seed {seed}, round {round}, from {start:?}"
             );
             let first = key(below(KEYS)).min(start.clone());
-            let bounds = (
-                Bound::Included(first.clone()),
-                Bound::Excluded(start.clone()),
-            );
-            let found = view.range(bounds, Direction::Reverse).take(3);
-            let found: Vec<_> = found.collect::<Result<_, _>>().unwrap();
-            let expected = model.range(first..start).rev().take(3);
-            let expected: Vec<_> = expected
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect();
+            let expected = cloned(model.range(first.clone()..start.clone()).rev().take(3));
+            let bounds = (Bound::Included(first), Bound::Excluded(start));
+            let found = first_three(&view, bounds, Direction::Reverse);
             assert_eq!(found, expected, "seed {seed}, round {round}, reverse");
         }
         kept.push((keyspace.view(), model));

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_seams::WallMillis;
-
 use super::*;
-use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
+use crate::tables::catalog::CompactionStyle;
 
 fn write_until(keyspace: &Keyspace, key: &'static str, time: WallMillis) {
     let mut batch = WriteBatch::new();
@@ -22,13 +20,28 @@ fn keys(view: &ReadView) -> Vec<Bytes> {
     entries.into_iter().map(|(key, _)| key).collect()
 }
 
+/// A process that starts on `disk` when the wall clock shows `time`.
+fn start_at(disk: &MemFs, time: WallMillis) -> (Stage, Database, Keyspace) {
+    let stage = Stage::on(disk);
+    stage.clock.set_wall(time);
+    let database = stage.open().unwrap();
+    let sessions = database.keyspace("sessions").unwrap();
+    (stage, database, sessions)
+}
+
+/// Causes a compaction of the keys from `a` to `z`, and sets these two.
+fn rewrite(stage: &Stage, keyspace: &Keyspace) {
+    for round in ["1", "2", "3", "4"] {
+        keyspace.put_one("a", round);
+        keyspace.put_one("z", round);
+        stage.flush(keyspace);
+    }
+}
+
 #[test]
 fn what_has_expired_vanishes_from_new_views_and_from_the_disk() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    stage.clock.set_wall(WallMillis::new(1_700_000_000_000));
-    let database = stage.open().unwrap();
-    let sessions = database.keyspace("sessions").unwrap();
+    let (stage, database, sessions) = start_at(&disk, WallMillis::new(1_700_000_000_000));
     sessions.put_one("for ever", "value");
     sessions.put_one("short", "an older value must not come to light");
     stage.flush(&sessions);
@@ -78,9 +91,9 @@ fn a_clock_that_jumps_ahead_removes_nothing_until_it_is_confirmed() {
 
 #[test]
 fn an_unlogged_keyspace_has_the_time_that_its_reader_says() {
-    let keyspace = Fixture::new();
+    let keyspace = usual();
     write_until(&keyspace, "key", WallMillis::new(100));
-    keyspace.flush();
+    flush_all(&keyspace);
     let at = |time| keys(&keyspace.view().at_time(WallMillis::new(time))).len();
     assert_eq!([at(0), at(99), at(100), at(u64::MAX)], [1, 1, 0, 0]);
     assert_eq!(keys(&keyspace.view()).len(), 1);
@@ -104,18 +117,11 @@ fn the_caller_sets_the_expiry_time_of_an_unlogged_keyspace() {
     let replicated = database.unlogged_keyspace("state").unwrap();
     let time = WallMillis::new(1_000);
     write_until(&replicated, "key", time);
-    let rewrite = || {
-        for round in ["1", "2", "3", "4"] {
-            replicated.put_one("a", round);
-            replicated.put_one("z", round);
-            stage.flush(&replicated);
-        }
-    };
-    rewrite();
+    rewrite(&stage, &replicated);
     assert_eq!(keys(&replicated.view()), ["a", "key", "z"]);
     assert_eq!(keys(&replicated.view().at_time(time)), ["a", "z"]);
     replicated.remove_expired(time);
-    rewrite();
+    rewrite(&stage, &replicated);
     assert_eq!(
         keys(&replicated.view()),
         ["a", "z"],
@@ -127,10 +133,7 @@ fn the_caller_sets_the_expiry_time_of_an_unlogged_keyspace() {
 fn a_keyspace_at_rest_gives_back_what_has_expired() {
     for compaction in [CompactionStyle::Leveled, CompactionStyle::SizeTiered] {
         let (stage, database) = Stage::opened();
-        let options = KeyspaceOptions {
-            compaction,
-            ..KeyspaceOptions::default()
-        };
+        let options = KeyspaceOptions::default().with_style(compaction);
         let sessions = database.keyspace_with("sessions", options).unwrap();
         let end = later(database.now(), 100);
         for key in 0..2_000_u32 {
@@ -138,12 +141,12 @@ fn a_keyspace_at_rest_gives_back_what_has_expired() {
             let key = key.to_be_bytes().to_vec();
             batch.put_until(key, b"a value of some length", end);
             sessions.write(batch).unwrap();
-            stage.executor.run_until_idle();
+            stage.run();
         }
         sessions.put_one("for ever", "value");
         sessions.flush();
         let tables = || {
-            stage.executor.run_until_idle();
+            stage.run();
             database.metrics().level_tables.iter().sum::<u64>()
         };
         assert!(tables() > 3, "{compaction:?}");
@@ -166,46 +169,30 @@ fn what_had_expired_stays_so_for_the_next_process() {
     assert_eq!(keys(&sessions.view()), [""; 0]);
     database.close();
     drop((sessions, database));
-    let stage = Stage::new(Arc::new(disk));
-    stage.clock.set_wall(start);
-    let database = stage.open().unwrap();
-    let sessions = database.keyspace("sessions").unwrap();
+    let (_, _database, sessions) = start_at(&disk, start);
     assert_eq!(keys(&sessions.view()), [""; 0], "it was in the log alone");
 }
 
 #[test]
 fn a_clock_that_was_far_ahead_once_expires_nothing_for_good() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
     let start = WallMillis::new(1_700_000_000_000);
-    stage.clock.set_wall(start);
-    let database = stage.open().unwrap();
-    let sessions = database.keyspace("sessions").unwrap();
+    let (stage, database, sessions) = start_at(&disk, start);
     write_until(&sessions, "key", later(database.now(), 3_600));
     stage.flush(&sessions);
     database.close();
     drop((sessions, database));
 
-    let stage = Stage::new(Arc::new(disk.clone()));
-    stage.clock.set_wall(later(start, 400 * 86_400));
-    let database = stage.open().unwrap();
-    let sessions = database.keyspace("sessions").unwrap();
+    let (stage, database, sessions) = start_at(&disk, later(start, 400 * 86_400));
     assert_eq!(keys(&sessions.view()), [""; 0]);
-    for round in ["1", "2", "3", "4"] {
-        sessions.put_one("a", round);
-        sessions.put_one("z", round);
-        stage.flush(&sessions);
-    }
+    rewrite(&stage, &sessions);
     stage.clock.set_wall(later(start, 60));
     assert_eq!(keys(&sessions.view()), ["a", "key", "z"]);
     stage.clock.set_wall(later(start, 400 * 86_400));
     database.close();
     drop((sessions, database));
 
-    let stage = Stage::new(Arc::new(disk));
-    stage.clock.set_wall(later(start, 120));
-    let database = stage.open().unwrap();
-    let sessions = database.keyspace("sessions").unwrap();
+    let (stage, _database, sessions) = start_at(&disk, later(start, 120));
     assert_eq!(keys(&sessions.view()), ["a", "key", "z"]);
     stage.clock.advance(Duration::from_hours(1));
     assert_eq!(keys(&sessions.view()), ["a", "z"]);

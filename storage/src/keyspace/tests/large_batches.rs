@@ -3,10 +3,13 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::base::durability::{Durability, WriteOptions};
-use crate::database::tests::stage::directory;
 
 const ALWAYS: WriteOptions = WriteOptions::new(Durability::Always);
+
+fn open(disk: &MemFs) -> Fixture {
+    let site = Site::with(disk.clone(), DatabaseOptions::default());
+    site.with_keyspace("test", KeyspaceOptions::default())
+}
 
 /// One large value and many small ones, of which neither fits a record.
 fn large() -> WriteBatch {
@@ -31,9 +34,7 @@ fn count(keyspace: &Keyspace) -> usize {
 #[test]
 fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open_with(DatabaseOptions::default()).unwrap();
-    let keyspace = database.keyspace("test").unwrap();
+    let keyspace = open(&disk);
     keyspace.put_one("before", "");
     // The disk as it is when all was written and nothing was synced.
     let unsynced = Arc::new(Mutex::new(None));
@@ -47,20 +48,12 @@ fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
     keyspace.write_with(large(), ALWAYS).unwrap();
     assert_eq!(count(&keyspace), 200_002);
     let unsynced = unsynced.lock().unwrap().take().unwrap();
-    let logs = unsynced.wal_names();
-    let [log] = logs.as_slice() else {
-        panic!("one file holds the batch");
-    };
-    let path = directory().join(log);
+    let [path] = <[_; 1]>::try_from(unsynced.paths_with(".wal")).expect("one file holds the batch");
     for (length, expected) in [(usize::MAX, 200_002), (30 << 20, 1), (1 << 20, 1)] {
         let disk = unsynced.kill_clone();
         disk.corrupt(&path, |bytes| bytes.truncate(length)).unwrap();
         for _ in 0..2 {
-            let stage = Stage::new(Arc::new(disk.clone()));
-            let database = stage.open_with(DatabaseOptions::default()).unwrap();
-            let keyspace = database.keyspace("test").unwrap();
-            assert_eq!(count(&keyspace), expected, "{length} bytes were written");
-            database.close();
+            assert_eq!(count(&open(&disk)), expected, "{length} bytes were written");
         }
     }
 }
@@ -68,13 +61,8 @@ fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
 #[test]
 fn older_programs_refuse_only_files_with_such_a_batch() {
     let disk = MemFs::new();
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let database = stage.open_with(DatabaseOptions::default()).unwrap();
-    let keyspace = database.keyspace("test").unwrap();
-    let version = || {
-        let path = directory().join(&disk.wal_names()[0]);
-        disk.durable_bytes(&path).unwrap()[4]
-    };
+    let keyspace = open(&disk);
+    let version = || disk.durable_bytes(&disk.paths_with(".wal")[0]).unwrap()[4];
     let write = |bytes| {
         let batch = WriteBatch::of_put("key", vec![0; bytes]);
         keyspace.write_with(batch, ALWAYS).unwrap();

@@ -4,13 +4,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::*;
-use crate::base::durability::Durability;
-use crate::database::tests::stage::{Outcomes, Site, directory, must, position};
+use crate::database::tests::shorthand::{EIO, ENOSPC};
+use crate::database::tests::stage::{Outcomes, directory, must, position};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, Vfs};
-use crate::log::LogNumber;
 
-const ENOSPC: i32 = 28;
-const EIO: i32 = 5;
 const ALWAYS: WriteOptions = WriteOptions::new(Durability::Always);
 
 fn log_files(site: &Site) -> usize {
@@ -106,11 +103,8 @@ fn a_batch_for_several_keyspaces_is_one_write() {
 #[test]
 fn a_keyspace_is_logged_or_not_for_ever() {
     let site = Site::new();
-    let (logged, own) = (
-        site.keyspace("logged"),
-        site.database.unlogged_keyspace("own"),
-    );
-    let own = own.unwrap();
+    let logged = site.keyspace("logged");
+    let own = site.database.unlogged_keyspace("own").unwrap();
     assert!(logged.is_logged() && !own.is_logged());
     assert!(own.write(one("key", "")).unwrap().logged().is_none());
     let mut batch = AtomicBatch::new();
@@ -142,8 +136,7 @@ fn the_log_keeps_what_is_in_no_table_and_no_more() {
     let (idle, busy) = (site.keyspace("idle"), site.keyspace("busy"));
     idle.write(one("key", "value")).unwrap();
     for number in 0..60 {
-        busy.write(one(&format!("key {number:02}"), &"v".repeat(300)))
-            .unwrap();
+        busy.put_one(format!("key {number:02}"), "v".repeat(300));
         site.run();
     }
     let kept = log_files(&site);
@@ -175,8 +168,7 @@ fn a_keyspace_that_holds_up_the_log_is_flushed() {
     idle.write(one("key", "value")).unwrap();
     let options = DatabaseOptions::for_tests();
     for number in 0..options.wal_bytes_max / 300 + 40 {
-        busy.write(one(&format!("key {number:04}"), &"v".repeat(300)))
-            .unwrap();
+        busy.put_one(format!("key {number:04}"), "v".repeat(300));
         site.run();
     }
     assert_eq!(idle.memtable_usage(), MemtableUsage::default());
@@ -191,16 +183,13 @@ fn a_keyspace_that_holds_up_the_log_is_flushed() {
 fn a_log_file_goes_once_a_slow_follower_has_its_entries() {
     const BEHIND: u64 = 40;
     let site = Site::new();
-    let (logged, own) = (
-        site.keyspace("logged"),
-        site.database.unlogged_keyspace("own").unwrap(),
-    );
-    let log = site.database.log(LogNumber::new(1)).unwrap();
+    let logged = site.keyspace("logged");
+    let own = site.database.unlogged_keyspace("own").unwrap();
+    let log = site.database.log_of(1);
     let write = |index: u64| {
         log.append_one(index, vec![7; 300]);
         for keyspace in [&logged, &own] {
-            let batch = one(&format!("key {index:04}"), &"v".repeat(300));
-            keyspace.write(batch).unwrap();
+            keyspace.put_one(format!("key {index:04}"), "v".repeat(300));
             if index % 10 == 9 {
                 keyspace.flush();
             }
@@ -227,15 +216,14 @@ fn a_log_file_goes_once_a_slow_follower_has_its_entries() {
 fn unlogged_writes_add_no_files_to_a_log_that_a_follower_needs() {
     let site = Site::new();
     let own = site.database.unlogged_keyspace("own").unwrap();
-    let log = site.database.log(LogNumber::new(1)).unwrap();
+    let log = site.database.log_of(1);
     for index in 0..40 {
         log.append_one(index, vec![7; 300]);
         site.run();
     }
     let needed = log_files(&site);
     for number in 0..400 {
-        let batch = one(&format!("key {number:03}"), &"v".repeat(300));
-        own.write(batch).unwrap();
+        own.put_one(format!("key {number:03}"), "v".repeat(300));
         site.run();
     }
     log.append(Vec::new(), must()).unwrap();
@@ -250,8 +238,7 @@ fn the_loss_of_a_log_file_that_a_keyspace_needs_is_corruption() {
     let (idle, busy) = (site.keyspace("idle"), site.keyspace("busy"));
     idle.write(one("key", "value")).unwrap();
     for number in 0..20 {
-        busy.write(one(&format!("key {number:02}"), &"v".repeat(300)))
-            .unwrap();
+        busy.put_one(format!("key {number:02}"), "v".repeat(300));
     }
     site.stage.flush(&busy);
     site.database.close();
@@ -290,10 +277,7 @@ fn a_full_disk_refuses_writes_until_there_is_space() {
     let site = Site::new();
     let users = site.keyspace("users");
     users.write(one("before", "")).unwrap();
-    site.faults.add(FaultRule {
-        count: u64::MAX,
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
-    });
+    site.faults.fail_always(FaultOperation::Write, "*", ENOSPC);
     let caught = users.write(one("caught", "")).unwrap_err();
     assert!(matches!(
         caught,
@@ -382,11 +366,8 @@ fn a_writer_does_not_wait_for_space_on_a_full_disk() {
     let stage = Stage::threaded(Arc::new(faults.clone()));
     let database = stage.open().unwrap();
     let users = database.keyspace("users").unwrap();
-    faults.add(FaultRule {
-        name: Some("*.sst".to_owned()),
-        count: u64::MAX,
-        ..FaultRule::once(None, 0, Fault::Errno(ENOSPC))
-    });
+    let rule = FaultRule::once(None, 0, Fault::Errno(ENOSPC));
+    faults.add(rule.for_files("*.sst").times(u64::MAX));
     let write = |number: u32| users.write(one(&format!("{number}"), &"v".repeat(1_000)));
     let refused = (0..100_000).find_map(|number| write(number).err());
     let Some(StorageError::DiskFull { is_visible: false }) = refused else {

@@ -84,8 +84,6 @@ impl Model {
 
 /// The keyspace, its model, and the open iterators with their expected remaining entries.
 struct Comparison {
-    disk: MemFs,
-    options: DatabaseOptions,
     keyspace: Fixture,
     model: Model,
     /// The state before the first write, or after the last open.
@@ -97,11 +95,8 @@ struct Comparison {
 
 impl Comparison {
     fn new(options: DatabaseOptions) -> Self {
-        let disk = MemFs::new();
-        let keyspace = Fixture::on(disk.clone(), options.clone());
+        let keyspace = Fixture::with(options, KeyspaceOptions::unlogged());
         Self {
-            disk,
-            options,
             first: keyspace.view(),
             keyspace,
             model: Model::default(),
@@ -121,15 +116,11 @@ impl Comparison {
                 self.write(batch, operations);
             }
             Step::Fill(value) => {
-                self.write(
-                    WriteBatch::new(),
-                    (0..=255)
-                        .map(|byte| (Bytes::from(vec![byte]), Some(value)))
-                        .collect(),
-                );
+                let puts = (0..=255).map(|byte| (Bytes::from(vec![byte]), Some(value)));
+                self.write(WriteBatch::new(), puts.collect());
             }
             Step::Freeze => self.keyspace.freeze_active(),
-            Step::Flush => self.keyspace.flush(),
+            Step::Flush => flush_all(&self.keyspace),
             Step::Work(steps) => {
                 for _ in 0..steps {
                     self.keyspace.stage.executor.step_one();
@@ -186,8 +177,7 @@ impl Comparison {
     }
 
     fn reopen(&mut self) {
-        self.keyspace.database.close();
-        self.keyspace = Fixture::on(self.disk.clone(), self.options.clone());
+        self.keyspace = self.keyspace.reopened();
         let before = std::mem::replace(&mut self.first, self.keyspace.view());
         let last = self.first.sequence();
         let mut batches = self.written.iter();

@@ -1,10 +1,5 @@
 //! Writers are throttled before they stall, and their waiting time is counted by cause.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a writer that stands still needs a thread of its own"
-)]
-
 use std::cell::Cell;
 use std::thread;
 use std::time::Duration;
@@ -12,8 +7,6 @@ use std::time::Duration;
 use kelp_seams::{Clock, Monotonic};
 
 use super::*;
-use crate::base::metrics::StorageMetrics;
-use crate::tables::catalog::KeyspaceOptions;
 
 const VALUE_BYTES: usize = 64 << 10;
 
@@ -22,87 +15,62 @@ thread_local! {
     static RUNS_JOBS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The clock advances only during waits and disk operations.
-struct Bench {
-    stage: Stage,
-    database: Database,
-    keyspace: Keyspace,
+/// The clock advances only during waits, and by `sync_time` at each sync of a job.
+fn open(mut options: DatabaseOptions, sync_time: Duration) -> Fixture {
+    // The log is too large to cause a flush.
+    options.wal_file_bytes = 32 << 20;
+    options.wal_bytes_max = 1 << 30;
+    let fixture = Fixture::with(options, KeyspaceOptions::default().uncompressed());
+    let clock = Arc::clone(&fixture.stage.clock);
+    fixture.disk.on_sync(Arc::new(move |_, _| {
+        if RUNS_JOBS.get() {
+            clock.advance(sync_time);
+        }
+    }));
+    fixture
 }
 
-impl Bench {
-    fn new(options: DatabaseOptions, sync_time: Duration) -> Self {
-        let disk = MemFs::new();
-        let stage = Stage::new(Arc::new(disk.clone()));
-        let clock = Arc::clone(&stage.clock);
-        disk.on_sync(Arc::new(move |_, _| {
-            if RUNS_JOBS.get() {
-                clock.advance(sync_time);
-            }
-        }));
-        let database = stage.open_with(options).unwrap();
-        let plain = KeyspaceOptions {
-            compressed: false,
-            ..KeyspaceOptions::default()
-        };
-        let keyspace = database.keyspace_with("test", plain).unwrap();
-        Self {
-            stage,
-            database,
-            keyspace,
-        }
-    }
+fn now(fixture: &Fixture) -> Monotonic {
+    fixture.stage.clock.monotonic()
+}
 
-    fn now(&self) -> Monotonic {
-        self.stage.clock.monotonic()
-    }
-
-    /// Writes a value and returns how long that took. Jobs run while the writer is stalled.
-    fn write(&self, key: u32) -> Duration {
-        let begun = self.now();
-        let write = || {
-            self.keyspace
-                .put_one(key.to_be_bytes().to_vec(), vec![7; VALUE_BYTES])
-        };
-        if self.keyspace.has_room() {
-            write();
-        } else {
-            thread::scope(|scope| {
-                let writer = scope.spawn(write);
-                while !writer.is_finished() {
-                    if self.keyspace.shared.stalls.is_awaited() {
-                        self.step_job();
-                    } else {
-                        thread::yield_now();
-                    }
+/// Writes a value and returns how long that took. Jobs run while the writer is stalled.
+fn write(fixture: &Fixture, key: u32) -> Duration {
+    let begun = now(fixture);
+    let write = || fixture.put_one(key.to_be_bytes().to_vec(), vec![7; VALUE_BYTES]);
+    if fixture.has_room() {
+        write();
+    } else {
+        thread::scope(|scope| {
+            let writer = scope.spawn(write);
+            while !writer.is_finished() {
+                if fixture.keyspace.shared.stalls.is_awaited() {
+                    step_job(fixture);
+                } else {
+                    thread::yield_now();
                 }
-            });
-        }
-        self.now().saturating_duration_since(begun)
+            }
+        });
     }
+    now(fixture).saturating_duration_since(begun)
+}
 
-    /// Runs one job step, advancing the clock to when it is due.
-    fn step_job(&self) {
-        RUNS_JOBS.set(true);
-        let has_stepped = self.stage.executor.step_one();
-        RUNS_JOBS.set(false);
-        if !has_stepped {
-            let next = self.stage.executor.next_timer();
-            let next = next.expect("a job will end the stall");
-            let pause = next.saturating_duration_since(self.now());
-            self.stage.clock.advance(pause);
-        }
-    }
-
-    fn metrics(&self) -> StorageMetrics {
-        self.database.metrics()
+/// Runs one job step, advancing the clock to when it is due.
+fn step_job(fixture: &Fixture) {
+    RUNS_JOBS.set(true);
+    let has_stepped = fixture.stage.executor.step_one();
+    RUNS_JOBS.set(false);
+    if !has_stepped {
+        let next = fixture.stage.executor.next_timer();
+        let next = next.expect("a job will end the stall");
+        let pause = next.saturating_duration_since(now(fixture));
+        fixture.stage.clock.advance(pause);
     }
 }
 
 #[test]
 fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
     let options = DatabaseOptions {
-        wal_file_bytes: 32 << 20,
-        wal_bytes_max: 1 << 30,
         memtable_bytes: 1 << 20,
         memtables_max: 10,
         table_bytes: 32 << 20,
@@ -110,23 +78,23 @@ fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
         level_0_stop_tables: 1_000,
         ..DatabaseOptions::for_tests()
     };
-    let bench = Bench::new(options, Duration::from_millis(20));
+    let bench = open(options, Duration::from_millis(20));
     // Throttling uses the rate of earlier flushes.
     for key in 0..40 {
-        bench.write(key);
+        write(&bench, key);
     }
     bench.keyspace.flush();
     RUNS_JOBS.set(true);
-    bench.stage.executor.run_until_idle();
+    bench.run();
     RUNS_JOBS.set(false);
     let before = bench.metrics();
     assert_eq!((before.paced_time, before.stalls), Default::default());
 
-    let begun = bench.now();
+    let begun = now(&bench);
     let mut pauses = [Duration::ZERO; 11];
     for key in 0..1_000 {
-        let frozen = bench.keyspace.frozen_memtables();
-        pauses[frozen] += bench.write(key);
+        let frozen = bench.frozen_memtables();
+        pauses[frozen] += write(&bench, key);
         if frozen == 10 {
             break;
         }
@@ -146,14 +114,12 @@ fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
     );
     assert_eq!(metrics.stall_time_tables, Duration::ZERO);
     let all = metrics.paced_time + metrics.stall_time_memtables;
-    assert_eq!(bench.now().saturating_duration_since(begun), all);
+    assert_eq!(now(&bench).saturating_duration_since(begun), all);
 }
 
 #[test]
 fn writers_are_slowed_down_before_too_many_tables_stop_them() {
     let options = DatabaseOptions {
-        wal_file_bytes: 32 << 20,
-        wal_bytes_max: 1 << 30,
         memtable_bytes: 512 << 10,
         memtables_max: 4,
         table_bytes: 32 << 20,
@@ -164,29 +130,29 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
         compaction_bytes_per_second: Some(64 << 10),
         ..DatabaseOptions::for_tests()
     };
-    let bench = Bench::new(options, Duration::ZERO);
+    let bench = open(options, Duration::ZERO);
     // Throttling uses the rate of an earlier compaction.
     for key in 0..40 {
-        bench.write(key % 6);
-        bench.stage.executor.run_until_idle();
+        write(&bench, key % 6);
+        bench.run();
     }
     while bench.metrics().compactions == 0 {
-        bench.step_job();
+        step_job(&bench);
     }
     let before = bench.metrics();
     assert_eq!((before.paced_time, before.stalls), Default::default());
 
-    let begun = bench.now();
+    let begun = now(&bench);
     let (mut paced, mut stopped) = (Duration::ZERO, Duration::ZERO);
     for key in 0..1_000 {
-        let has_room = bench.keyspace.has_room();
-        let took = bench.write(key % 60);
+        let has_room = bench.has_room();
+        let took = write(&bench, key % 60);
         if !has_room {
             stopped = took;
             break;
         }
         paced += took;
-        bench.stage.executor.run_until_idle();
+        bench.run();
     }
     let metrics = bench.metrics();
     assert_eq!(metrics.stalls, 1);
@@ -196,7 +162,7 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
     assert_eq!(metrics.stall_time_tables, stopped);
     assert_eq!(metrics.stall_time_memtables, Duration::ZERO);
     assert_eq!(
-        bench.now().saturating_duration_since(begun),
+        now(&bench).saturating_duration_since(begun),
         paced + stopped
     );
 }
@@ -205,8 +171,6 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
 #[test]
 fn small_tables_of_one_flush_do_not_stop_writers() {
     let options = DatabaseOptions {
-        wal_file_bytes: 32 << 20,
-        wal_bytes_max: 1 << 30,
         memtable_bytes: 512 << 10,
         table_bytes: 4 << 10,
         level_0_compaction_tables: 2,
@@ -215,16 +179,16 @@ fn small_tables_of_one_flush_do_not_stop_writers() {
         compaction_bytes_per_second: Some(1),
         ..DatabaseOptions::for_tests()
     };
-    let bench = Bench::new(options, Duration::ZERO);
-    let tables = || bench.keyspace.sources().version().level(0).len();
+    let bench = open(options, Duration::ZERO);
+    let tables = || bench.sources().version().level(0).len();
     for key in 0..1_000 {
-        bench.write(key % 60);
-        bench.stage.executor.run_until_idle();
+        write(&bench, key % 60);
+        bench.run();
         if tables() > 6 {
             break;
         }
     }
     assert!(tables() > 6, "{} tables", tables());
-    assert!(bench.keyspace.has_room());
+    assert!(bench.has_room());
     assert_eq!(bench.metrics().stalls, 0);
 }

@@ -1,14 +1,8 @@
 //! Concurrent synced writes to one keyspace on a real disk share syncs and lose nothing.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "threads that really race are what this test is about"
-)]
-
 use std::thread;
 
 use super::*;
-use crate::base::durability::Durability;
 use crate::database::Seams;
 
 const THREADS: u32 = 8;
@@ -28,9 +22,8 @@ fn threads_share_syncs_and_lose_nothing() {
             let keyspace = &keyspace;
             scope.spawn(move || {
                 for number in 0..WRITES {
-                    let mut batch = WriteBatch::new();
                     let key = (u64::from(thread) << 32 | u64::from(number)).to_be_bytes();
-                    batch.put(key.to_vec(), vec![7; 100]);
+                    let batch = WriteBatch::of_put(key.to_vec(), vec![7; 100]);
                     let always = WriteOptions::new(Durability::Always);
                     keyspace.write_with(batch, always).unwrap();
                 }

@@ -43,10 +43,7 @@ fn the_first_committer_wins() {
 #[test]
 fn a_transaction_reads_what_it_has_written_and_nothing_newer() {
     let (_stage, database) = Stage::opened();
-    let (users, mails) = (
-        database.keyspace("users").unwrap(),
-        database.keyspace("mails").unwrap(),
-    );
+    let [users, mails] = ["users", "mails"].map(|name| database.keyspace(name).unwrap());
     for key in ["a", "b", "c"] {
         users.put_one(key, "old");
     }

@@ -14,15 +14,19 @@ mod stage;
 mod suspended;
 mod threads;
 
+use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
+use super::merge::Source;
 use super::shape::{Shape, TableInfo};
 use super::*;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
+use crate::entries::internal_key::Trailer;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::sstable::Birth;
 use crate::tables::table::TableMeta;
@@ -47,6 +51,27 @@ impl TableInfo for TableMeta {
 
     fn half_expired(&self) -> Option<WallMillis> {
         None
+    }
+}
+
+/// A key, its trailer and its value.
+type Entry = (Bytes, Trailer, Bytes);
+
+/// A source in memory.
+impl Source for VecDeque<Entry> {
+    type Error = Infallible;
+
+    fn entry(&self) -> Option<(&[u8], Trailer)> {
+        self.front().map(|(key, trailer, _)| (&**key, *trailer))
+    }
+
+    fn value(&self) -> Option<Bytes> {
+        self.front().map(|(_, _, value)| value.clone())
+    }
+
+    fn advance(&mut self) -> Result<(), Infallible> {
+        self.pop_front();
+        Ok(())
     }
 }
 

@@ -17,127 +17,62 @@ use kelp_seams::SeededRng;
 
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
-use crate::database::tests::stage::{Stage, directory, entry};
+use crate::database::tests::shorthand::{EIO, ENOSPC, scan};
+use crate::database::tests::stage::{Fixture, directory, entry};
 use crate::database::{Database, DatabaseOptions};
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
+use crate::disk::vfs::{Fault, FaultOperation, FaultRule, MemFs};
 use crate::entries::batch::WriteBatch;
+use crate::keyspace::Keyspace;
 use crate::keyspace::read_view::{Cached, ReadView};
-use crate::keyspace::{Keyspace, Written};
-use crate::log::LogNumber;
+use crate::tables::catalog::KeyspaceOptions;
 
-const ENOSPC: i32 = 28;
-const ENOMEM: i32 = 12;
-
-/// A database with one keyspace and manually stepped jobs.
-struct Bench {
-    disk: MemFs,
-    faults: FaultFs,
-    stage: Stage,
-    database: Database,
-    keyspace: Keyspace,
+/// Asserts that there are no orphan tables once the jobs have run.
+fn check_files(fixture: &Fixture) {
+    fixture.run();
+    fixture.check_no_orphans();
 }
 
-impl Bench {
-    fn new() -> Self {
-        Self::on(MemFs::new())
-    }
-
-    fn on(disk: MemFs) -> Self {
-        Self::seeded(disk, 1)
-    }
-
-    /// A new database gets its identity from `seed`.
-    fn seeded(disk: MemFs, seed: u64) -> Self {
-        let faults = FaultFs::over(disk.clone());
-        let mut stage = Stage::new(Arc::new(faults.clone()));
-        stage.seams.rng = Arc::new(SeededRng::new(seed));
-        let database = stage.open().unwrap();
-        let keyspace = database.unlogged_keyspace("test").unwrap();
-        Self {
-            disk,
-            faults,
-            stage,
-            database,
-            keyspace,
-        }
-    }
-
-    fn run(&self) {
-        self.stage.executor.run_until_idle();
-    }
-
-    fn flush(&self) {
-        self.keyspace.flush();
-        self.run();
-    }
-
-    /// Closes cleanly and reopens on the same disk.
-    fn reopened(&self) -> Self {
-        self.database.close();
-        Self::on(self.disk.clone())
-    }
-
-    fn put(&self, key: &str, value: impl Into<Bytes>) -> Written {
-        self.keyspace.put_one(key.to_owned(), value)
-    }
-
-    fn delete(&self, key: &str) {
-        self.keyspace.delete_one(key.to_owned());
-    }
-
-    fn tables(&self) -> Vec<String> {
-        self.disk.table_names()
-    }
-
-    /// Asserts that there are no orphan tables once the jobs have run.
-    fn check_files(&self) {
-        self.run();
-        let known = self.database.metrics().level_tables.iter().sum::<u64>();
-        assert_eq!(self.tables().len() as u64, known, "orphans");
-    }
-}
-
-fn scan(view: &ReadView, direction: Direction) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
-    view.scan_all(direction).collect()
+fn all(keyspace: &Keyspace) -> Vec<(Bytes, Bytes)> {
+    scan(&keyspace.view(), Direction::Forward)
 }
 
 #[test]
 fn flushed_data_and_sequence_numbers_survive_a_reopen() {
-    let bench = Bench::new();
-    bench.put("a", "1");
-    bench.put("b", "2");
-    bench.delete("a");
-    bench.flush();
-    bench.put("c", "lost");
+    let bench = Fixture::new();
+    bench.put_one("a", "1");
+    bench.put_one("b", "2");
+    bench.delete_one("a");
+    bench.settle();
+    bench.put_one("c", "lost");
     let bench = bench.reopened();
-    let view = bench.keyspace.view();
+    let view = bench.view();
     assert_eq!(view.sequence().get(), 3);
     let expected = [(Bytes::from("b"), Bytes::from("2"))];
-    assert_eq!(scan(&view, Direction::Forward).unwrap(), expected);
-    assert_eq!(bench.put("d", "3").first.get(), 4);
+    assert_eq!(scan(&view, Direction::Forward), expected);
+    assert_eq!(bench.put_one("d", "3").first.get(), 4);
 }
 
 #[test]
 fn a_flush_frees_memory_and_notifies_its_listener() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let notified = Arc::new(AtomicUsize::new(0));
     let inside = Arc::clone(&notified);
-    bench.keyspace.on_flushed(Arc::new(move || {
+    bench.on_flushed(Arc::new(move || {
         inside.fetch_add(1, Ordering::SeqCst);
     }));
-    bench.flush();
+    bench.settle();
     assert_eq!(
         notified.load(Ordering::SeqCst),
         0,
         "there was nothing to flush"
     );
     for number in 0..30 {
-        bench.put(&format!("key {number}"), vec![7; 100]);
+        bench.put_one(format!("key {number}"), vec![7; 100]);
     }
-    assert!(bench.database.metrics().memtable_bytes > 3_000);
-    bench.flush();
-    let metrics = bench.database.metrics();
+    assert!(bench.metrics().memtable_bytes > 3_000);
+    bench.settle();
+    let metrics = bench.metrics();
     assert_eq!((metrics.memtable_bytes, metrics.memtables), (0, 0));
     assert_eq!(metrics.flushes, 1);
     assert_eq!(metrics.level_bytes.iter().sum::<u64>(), metrics.flush_bytes);
@@ -146,60 +81,60 @@ fn a_flush_frees_memory_and_notifies_its_listener() {
 
 #[test]
 fn a_full_memtable_is_flushed_without_being_asked() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     for number in 0..200 {
-        bench.put(&format!("key {number:03}"), vec![7; 100]);
+        bench.put_one(format!("key {number:03}"), vec![7; 100]);
         bench.run();
     }
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     assert!(metrics.flushes > 3, "only {} flushes", metrics.flushes);
     assert!(metrics.memtable_bytes < 8 << 10);
-    let view = bench.keyspace.view();
-    assert_eq!(scan(&view, Direction::Forward).unwrap().len(), 200);
-    assert_eq!(scan(&view, Direction::Reverse).unwrap().len(), 200);
+    let view = bench.view();
+    assert_eq!(scan(&view, Direction::Forward).len(), 200);
+    assert_eq!(scan(&view, Direction::Reverse).len(), 200);
 }
 
 #[test]
 fn what_lies_in_memory_for_long_is_flushed() {
-    let bench = Bench::new();
-    bench.put("key", "value");
+    let bench = Fixture::new();
+    bench.put_one("key", "value");
     bench.run();
     bench.stage.pass(Duration::from_millis(999));
-    assert_eq!(bench.database.metrics().flushes, 0);
+    assert_eq!(bench.metrics().flushes, 0);
     bench.stage.pass(Duration::from_millis(1));
-    assert_eq!(bench.database.metrics().flushes, 1);
+    assert_eq!(bench.metrics().flushes, 1);
     bench.stage.idle();
     assert_eq!(bench.stage.executor.next_timer(), None, "nothing waits");
 }
 
 #[test]
 fn tombstones_that_hide_nothing_are_not_written() {
-    let bench = Bench::new();
-    bench.put("key", "value");
-    bench.delete("key");
-    bench.delete("other");
-    bench.flush();
-    assert!(bench.tables().is_empty());
+    let bench = Fixture::new();
+    bench.put_one("key", "value");
+    bench.delete_one("key");
+    bench.delete_one("other");
+    bench.settle();
+    assert!(bench.disk.table_names().is_empty());
     let bench = bench.reopened();
-    assert_eq!(bench.keyspace.view().sequence().get(), 3);
-    bench.put("key", "value");
-    bench.flush();
-    bench.delete("key");
-    bench.flush();
-    let view = bench.reopened().keyspace.view();
+    assert_eq!(bench.view().sequence().get(), 3);
+    bench.put_one("key", "value");
+    bench.settle();
+    bench.delete_one("key");
+    bench.settle();
+    let view = bench.reopened().view();
     assert_eq!(view.get(b"key").unwrap(), None);
-    assert_eq!(scan(&view, Direction::Reverse).unwrap(), []);
+    assert_eq!(scan(&view, Direction::Reverse), []);
 }
 
 #[test]
 fn a_flush_between_a_write_and_its_states_loses_none_of_them() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let mut batch = WriteBatch::new();
     for value in ["1", "2", "3"] {
         batch.put("key", value);
     }
-    let written = bench.keyspace.write(batch).unwrap();
-    bench.flush();
+    let written = bench.write(batch).unwrap();
+    bench.settle();
     let states = (0..3).map(|step| written.view_at(written.first.advanced_by(step)));
     let values: Vec<_> = states.map(|view| view.get(b"key").unwrap()).collect();
     assert_eq!(
@@ -207,42 +142,42 @@ fn a_flush_between_a_write_and_its_states_loses_none_of_them() {
         ["1", "2", "3"].map(|value| Some(Bytes::from(value)))
     );
     assert!(written.view_at(written.first).is_cached_only());
-    assert!(!bench.keyspace.view().is_cached_only());
+    assert!(!bench.view().is_cached_only());
 }
 
 #[test]
 fn memory_says_when_the_disk_is_needed() {
-    let bench = Bench::new();
-    bench.put("key", "value");
-    bench.flush();
+    let bench = Fixture::new();
+    bench.put_one("key", "value");
+    bench.settle();
     let bench = bench.reopened();
-    let view = bench.keyspace.view();
+    let view = bench.view();
     assert_eq!(view.get_cached(b"key"), Cached::NeedsDisk);
     assert_eq!(view.get_cached(b"other"), Cached::Hit(None));
     let value = Some(Bytes::from("value"));
     assert_eq!(view.get(b"key").unwrap(), value);
     assert_eq!(view.get_cached(b"key"), Cached::Hit(value));
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     let lookups = (metrics.block_cache_misses, metrics.block_cache_hits);
     assert_eq!(lookups, (1, 1));
     assert!(metrics.block_cache_bytes > 0);
-    bench.delete("key");
-    assert_eq!(bench.keyspace.view().get_cached(b"key"), Cached::Hit(None));
+    bench.delete_one("key");
+    assert_eq!(bench.view().get_cached(b"key"), Cached::Hit(None));
 }
 
 #[test]
 fn filters_answer_for_keys_that_are_not_there() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     for number in 0..40 {
-        bench.put(&format!("key {number:02}"), "value");
+        bench.put_one(format!("key {number:02}"), "value");
     }
-    bench.flush();
-    let view = bench.keyspace.view();
+    bench.settle();
+    let view = bench.view();
     for number in 0..38 {
         let absent = format!("key {number:02} and more");
         assert_eq!(view.get(absent.as_bytes()).unwrap(), None);
     }
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     let (useful, missed) = (metrics.filter_useful, metrics.filter_false_positives);
     assert!(
         useful > 30 && useful + missed == 38,
@@ -252,16 +187,16 @@ fn filters_answer_for_keys_that_are_not_there() {
 
 #[test]
 fn a_damaged_table_is_an_error_that_names_it_and_never_a_missing_key() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     for key in ["a", "b", "c"] {
-        bench.put(key, "value");
+        bench.put_one(key, "value");
     }
-    bench.flush();
+    bench.settle();
     let bench = bench.reopened();
-    let [name] = bench.tables().try_into().unwrap();
+    let [name] = bench.disk.table_names().try_into().unwrap();
     let path = directory().join(name);
     bench.disk.flip(&path, 3);
-    let view = bench.keyspace.view();
+    let view = bench.view();
     let Err(StorageError::Corruption(found)) = view.get(b"b") else {
         panic!("the damage was not noticed");
     };
@@ -279,10 +214,8 @@ fn a_damaged_table_is_an_error_that_names_it_and_never_a_missing_key() {
 
 #[test]
 fn large_memtables_are_freed_by_the_job() {
-    let options = DatabaseOptions::default();
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open_with(options).unwrap();
-    let keyspace = database.unlogged_keyspace("test").unwrap();
+    let keyspace = Fixture::with(DatabaseOptions::default(), KeyspaceOptions::unlogged());
+    let stage = &keyspace.stage;
     let mut batch = WriteBatch::new();
     for key in 0..2_000_u32 {
         batch.put(key.to_be_bytes().to_vec(), "value");
@@ -293,7 +226,7 @@ fn large_memtables_are_freed_by_the_job() {
     assert_eq!(stage.executor.run_until_idle(), 0);
     drop(view);
     assert!(stage.executor.step_one(), "the job has something to free");
-    stage.executor.run_until_idle();
+    stage.run();
     assert_eq!(keyspace.view().scan_all(Direction::Forward).count(), 2_000);
 }
 
@@ -307,33 +240,26 @@ fn tables_are_read_through_few_open_files() {
         block_cache_bytes: 0,
         ..DatabaseOptions::for_tests()
     };
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open_with(options).unwrap();
-    let keyspace = database.keyspace("test").unwrap();
+    let bench = Fixture::with(options, KeyspaceOptions::default());
     for key in 0..20_u8 {
-        keyspace.put_one(vec![key], vec![key]);
-        stage.flush(&keyspace);
+        bench.put_one(vec![key], vec![key]);
+        bench.settle();
     }
-    let metrics = database.metrics();
-    assert_eq!(metrics.level_tables[0], 20);
+    assert_eq!(bench.metrics().level_tables[0], 20);
     for key in (0..20_u8).chain((0..20).rev()) {
-        let value = keyspace.view().get(&[key]).unwrap();
-        assert_eq!(value, Some(vec![key].into()));
-        assert!(database.metrics().open_tables <= 2);
+        assert_eq!(bench.get([key]).unwrap(), Some(vec![key].into()));
+        assert!(bench.metrics().open_tables <= 2);
     }
-    assert_eq!(
-        scan(&keyspace.view(), Direction::Reverse).unwrap().len(),
-        20
-    );
+    assert_eq!(scan(&bench.view(), Direction::Reverse).len(), 20);
 }
 
 #[test]
 fn a_flush_caches_its_blocks_only_while_tables_are_read() {
-    let bench = Bench::new();
-    let after_flush = |key: &str, value: &str| {
-        bench.put(key, value.to_owned());
-        bench.flush();
-        bench.keyspace.view().get_cached(key.as_bytes())
+    let bench = Fixture::new();
+    let after_flush = |key: &'static str, value: &str| {
+        bench.put_one(key, value.to_owned());
+        bench.settle();
+        bench.view().get_cached(key.as_bytes())
     };
     assert_eq!(after_flush("a", "value"), Cached::NeedsDisk);
     assert_eq!(
@@ -346,19 +272,17 @@ fn a_flush_caches_its_blocks_only_while_tables_are_read() {
 
 #[test]
 fn rows_and_blocks_share_the_size_of_the_cache() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let keys = (0..1_000).map(|number| format!("key{number:04}"));
     for key in keys.clone() {
-        bench.put(&key, vec![7; 100]);
+        bench.put_one(key, vec![7; 100]);
         bench.run();
     }
-    bench.flush();
+    bench.settle();
     for key in keys {
-        assert!(bench.keyspace.view().get(key.as_bytes()).unwrap().is_some());
+        assert!(bench.view().get(key.as_bytes()).unwrap().is_some());
     }
-    let (used, size) = (
-        bench.database.metrics().block_cache_bytes,
-        DatabaseOptions::for_tests().block_cache_bytes,
-    );
+    let used = bench.metrics().block_cache_bytes;
+    let size = DatabaseOptions::for_tests().block_cache_bytes;
     assert!((size / 2..=size).contains(&used), "{used}");
 }

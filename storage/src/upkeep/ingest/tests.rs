@@ -3,9 +3,10 @@ use std::path::Path;
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
+use crate::database::tests::shorthand::ENOSPC;
 use crate::database::tests::stage::Stage;
 use crate::database::{Database, DatabaseOptions};
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
+use crate::disk::vfs::{FaultFs, FaultOperation, MemFs, Vfs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::transaction::Isolation;
 
@@ -15,8 +16,12 @@ fn open(disk: &MemFs) -> Database {
     stage.open_with(DatabaseOptions::for_tests()).unwrap()
 }
 
-fn put(keyspace: &Keyspace, key: u32, value: &'static str) {
-    keyspace.put_one(key.to_be_bytes().to_vec(), value);
+fn put(keyspace: &Keyspace, number: u32, value: &str) {
+    keyspace.insert(number.to_be_bytes(), value).unwrap();
+}
+
+fn value(keyspace: &Keyspace, number: u32) -> Option<Bytes> {
+    keyspace.get(number.to_be_bytes()).unwrap()
 }
 
 #[test]
@@ -61,8 +66,7 @@ fn a_load_is_newer_than_what_was_written_before_and_older_than_what_comes_after(
 
 #[test]
 fn a_value_that_no_table_takes_is_refused_and_the_load_goes_on() {
-    let disk = MemFs::new();
-    let database = open(&disk);
+    let database = open(&MemFs::new());
     let keyspace = database.keyspace("test").unwrap();
     let mut ingest = database.ingest(&keyspace).unwrap();
     // The zeroed pages are never touched, so they use no memory.
@@ -133,12 +137,9 @@ fn ten_thousand_tables_are_read_and_opened_again() {
         let database = opened.take().unwrap_or_else(open);
         let tables: u64 = database.metrics().level_tables.iter().sum();
         assert_eq!(tables, 10_000);
-        let view = database.keyspace("test").unwrap().view();
-        assert_eq!(
-            view.get(&7_777_u32.to_be_bytes()).unwrap().unwrap(),
-            "value"
-        );
-        let all = view.scan_all(Direction::Reverse);
+        let keyspace = database.keyspace("test").unwrap();
+        assert_eq!(value(&keyspace, 7_777).unwrap(), "value");
+        let all = keyspace.view().scan_all(Direction::Reverse);
         assert_eq!(all.count(), 10_000);
         database.close();
     }
@@ -146,16 +147,12 @@ fn ten_thousand_tables_are_read_and_opened_again() {
 
 #[test]
 fn a_load_that_has_lost_entries_stays_aborted() {
-    let disk = MemFs::new();
-    let faults = FaultFs::over(disk);
+    let faults = FaultFs::over(MemFs::new());
     let stage = Stage::threaded(Arc::new(faults.clone()));
     let database = stage.open().unwrap();
     let keyspace = database.keyspace("test").unwrap();
     let mut ingest = database.ingest(&keyspace).unwrap();
-    faults.add(FaultRule {
-        name: Some("*.sst".to_owned()),
-        ..FaultRule::once(Some(FaultOperation::Write), 1, Fault::Errno(28))
-    });
+    faults.fail_after(FaultOperation::Write, "*.sst", 1, ENOSPC);
     let mut keys = 0..100_000_u32;
     let add = |ingest: &mut Ingest, key: u32| ingest.add(&key.to_be_bytes(), &[7; 100]);
     let refused = keys.find_map(|key| add(&mut ingest, key).err());
@@ -163,7 +160,7 @@ fn a_load_that_has_lost_entries_stays_aborted() {
     let again = add(&mut ingest, 200_000);
     assert!(matches!(again, Err(StorageError::Io(_))), "{again:?}");
     assert!(matches!(ingest.finish(), Err(StorageError::Io(_))));
-    assert_eq!(keyspace.view().get(&0_u32.to_be_bytes()).unwrap(), None);
+    assert_eq!(value(&keyspace, 0), None);
 }
 
 #[test]
@@ -173,7 +170,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
         memtable_bytes: 1 << 20,
         ..DatabaseOptions::for_tests()
     };
-    let stage = Stage::new(Arc::new(disk.clone()));
+    let stage = Stage::on(&disk);
     let source = stage.open_with(options).unwrap();
     let from = source.keyspace("source").unwrap();
     // No job gets to merge the tables.
@@ -192,16 +189,10 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
         put(&from, key, "value");
     }
     let mut batch = WriteBatch::new();
-    batch.delete(150_u32.to_be_bytes().to_vec());
-    batch.delete_range(
-        300_u32.to_be_bytes().to_vec(),
-        400_u32.to_be_bytes().to_vec(),
-    );
-    batch.put_until(
-        250_u32.to_be_bytes().to_vec(),
-        b"short",
-        kelp_seams::WallMillis::new(u64::MAX),
-    );
+    batch.remove(150_u32.to_be_bytes());
+    batch.remove_range(300_u32.to_be_bytes()..400_u32.to_be_bytes());
+    let never = kelp_seams::WallMillis::new(u64::MAX);
+    batch.put_until(250_u32.to_be_bytes().to_vec(), b"short", never);
     from.write(batch).unwrap();
     flush(2);
     let copy = Path::new("/copy");
@@ -234,17 +225,9 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
         "{again:?}"
     );
     ingest.finish().unwrap();
-    let view = keyspace.view();
-    let value = |key: u32| view.get(&key.to_be_bytes()).unwrap();
-    assert_eq!(
-        [1, 450].map(value),
-        [Some("before".into()), Some("before".into())]
-    );
-    assert_eq!([150, 350].map(value), [None, None]);
-    assert_eq!(
-        [100, 250].map(value),
-        [Some("value".into()), Some("short".into())]
-    );
+    let values = [1, 450, 100, 250].map(|key| value(&keyspace, key).unwrap());
+    assert_eq!(values, ["before", "before", "value", "short"]);
+    assert_eq!([150, 350].map(|key| value(&keyspace, key)), [None, None]);
 
     // The same holds for a keyspace that was never written to.
     let loaded = database.keyspace("loaded").unwrap();
@@ -254,10 +237,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
     let mut second = database.ingest(&loaded).unwrap();
     second.add_table(&copy.join(table)).unwrap();
     second.finish().unwrap();
-    assert_eq!(loaded.view().get(&150_u32.to_be_bytes()).unwrap(), None);
+    assert_eq!(value(&loaded, 150), None);
     put(&loaded, 150, "after");
-    assert_eq!(
-        loaded.view().get(&150_u32.to_be_bytes()).unwrap(),
-        Some("after".into())
-    );
+    assert_eq!(value(&loaded, 150), Some("after".into()));
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
+use crate::database::tests::shorthand::EIO;
 use crate::disk::identity::DatabaseId;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::entries::sequence_number::SequenceNumber;
@@ -12,7 +13,6 @@ use crate::tables::catalog::tests::fixture::{
 use crate::tables::catalog::{CatalogRecovery, CatalogSetup, Committed};
 use crate::tables::pinned::PinnedVersion;
 
-const EIO: i32 = 5;
 const OTHER: DatabaseId = DatabaseId::from_bytes([8; 16]);
 
 /// Another database, and a state of it with tables on three levels.

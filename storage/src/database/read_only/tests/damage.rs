@@ -1,7 +1,6 @@
 //! Real damage, failed syncs and outdated views.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
 use super::writer::{Writer, dump, key};
 use super::{assert_newest, follow, follow_on, large_files};
@@ -10,20 +9,9 @@ use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::keyspace::read_view::outdated::explain;
 use crate::{Corruption, DatabaseOptions, Durability, OpenError, ReadOnlyDatabase, StorageError};
 
-/// The files whose names contain `part`, oldest first.
-fn files(disk: &MemFs, part: &str) -> Vec<PathBuf> {
-    let names = disk.list(directory()).unwrap().into_iter();
-    let names = names.filter(|name| name.contains(part));
-    names.map(|name| directory().join(name)).collect()
-}
-
 /// Flips a bit in the first place of the file that holds `text`.
 fn flip(disk: &MemFs, path: &Path, text: &[u8]) {
-    let change = |bytes: &mut Vec<u8>| {
-        let place = bytes.windows(text.len()).position(|found| found == text);
-        bytes[place.unwrap()] ^= 1;
-    };
-    disk.corrupt(path, change).unwrap();
+    disk.flip(path, disk.offset_of(path, text));
 }
 
 /// Both a reader that is behind and a new one must name `path` as corrupt.
@@ -57,7 +45,7 @@ fn damage_to_synced_frames_is_no_torn_tail() {
             writer.restart();
             writer.write(Durability::Os);
         }
-        let path = &files(&disk, ".wal")[0];
+        let path = &disk.paths_with(".wal")[0];
         flip(&disk, path, &key(2));
         assert_corrupt(&disk, &mut reader, path);
     }
@@ -70,7 +58,7 @@ fn a_long_run_of_zeros_does_not_hide_that_tables_are_ahead_of_the_log() {
         writer.write(Durability::Os);
     }
     writer.flush("a");
-    let path = &files(&disk, ".wal")[0];
+    let path = &disk.paths_with(".wal")[0];
     disk.corrupt(path, |bytes| bytes[2_000..40_000].fill(0))
         .unwrap();
     assert_corrupt(&disk, &mut reader, path);
@@ -83,7 +71,7 @@ fn a_lost_log_file_with_unflushed_writes_is_corruption() {
         writer.restart();
         writer.write(Durability::Always);
     }
-    let logs = files(&disk, ".wal");
+    let logs = disk.paths_with(".wal");
     disk.remove(&logs[1]).unwrap();
     assert_corrupt(&disk, &mut reader, &logs[2]);
 }
@@ -93,7 +81,7 @@ fn a_damaged_header_of_the_newest_log_file_is_corruption() {
     let (disk, mut writer, mut reader) = begin();
     writer.restart();
     writer.write(Durability::Always);
-    let path = &files(&disk, ".wal")[1];
+    let path = &disk.paths_with(".wal")[1];
     flip(&disk, path, b"KWAL");
     assert_corrupt(&disk, &mut reader, path);
 }
@@ -102,7 +90,7 @@ fn a_damaged_header_of_the_newest_log_file_is_corruption() {
 fn a_lost_newest_log_file_is_corruption_at_open() {
     let (disk, writer, _) = begin();
     writer.database.close();
-    let path = &files(&disk, ".wal")[0];
+    let path = &disk.paths_with(".wal")[0];
     disk.remove(path).unwrap();
     let error = follow_on(disk).unwrap_err();
     assert_eq!(error.to_string(), format!("{} is missing", path.display()));
@@ -112,7 +100,7 @@ fn a_lost_newest_log_file_is_corruption_at_open() {
 fn a_damaged_edit_and_a_lost_table_are_corruption() {
     let (disk, writer, mut reader) = begin();
     writer.flush("a");
-    let (manifest, table) = (&files(&disk, "MANIFEST")[0], &files(&disk, ".sst")[0]);
+    let (manifest, table) = (&disk.paths_with("MANIFEST")[0], &disk.paths_with(".sst")[0]);
     let aside = directory().join("aside");
     disk.rename(table, &aside).unwrap();
     assert_corrupt(&disk, &mut reader, table);
@@ -129,7 +117,7 @@ fn a_damaged_table_is_corrupt_also_in_an_old_view() {
     writer.flush("a");
     reader.refresh().unwrap();
     writer.flush("b");
-    flip(&disk, &files(&disk, ".sst")[0], &key(1));
+    flip(&disk, &disk.paths_with(".sst")[0], &key(1));
     let read = reader.view("a").unwrap().get(&key(1));
     assert!(matches!(read, Err(StorageError::Corruption(_))), "{read:?}");
 }
@@ -146,11 +134,11 @@ fn an_old_view_reads_removed_tables_or_says_that_it_is_outdated() {
             block_cache_bytes: 0,
             ..DatabaseOptions::default()
         };
-        let seams = Stage::new(Arc::new(disk.clone())).seams;
+        let seams = Stage::on(&disk).seams;
         ReadOnlyDatabase::follow_with(directory(), &options, &seams).unwrap()
     };
     let (with_files, mut without) = (open(512), open(1));
-    let tables = files(&disk, ".sst");
+    let tables = disk.paths_with(".sst");
     writer.run(46);
     assert!(tables.iter().all(|path| !disk.exists(path).unwrap()));
     assert_eq!(dump(&with_files).unwrap(), expected);
@@ -161,7 +149,7 @@ fn an_old_view_reads_removed_tables_or_says_that_it_is_outdated() {
     assert!(reads.any(|read| matches!(read, Err(StorageError::Outdated))));
     assert_newest(&writer, &mut without);
     // A table that the newest manifest names is lost, and no refresh helps.
-    for path in files(&disk, ".sst") {
+    for path in disk.paths_with(".sst") {
         disk.remove(&path).unwrap();
     }
     assert!(matches!(dump(&without), Err(StorageError::Io(_))));
@@ -234,7 +222,7 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
     let lost = Fault::LostSync { errno: 5 };
     faults.add(FaultRule::once(Some(FaultOperation::Sync), 0, lost));
     writer.database.close();
-    let path = &files(&disk, ".wal")[0];
+    let path = &disk.paths_with(".wal")[0];
     let durable = disk.durable_bytes(path).unwrap();
     disk.corrupt(path, |bytes| *bytes = durable).unwrap();
     writer.restart();
@@ -249,7 +237,7 @@ fn a_reader_does_not_go_back_with_a_writer_that_lost_writes() {
 fn another_database_in_the_directory_is_not_followed() {
     let (disk, mut writer, mut reader) = begin();
     writer.database.close();
-    for path in files(&disk, "") {
+    for path in disk.paths_with("") {
         disk.remove(&path).unwrap();
     }
     writer.restart();

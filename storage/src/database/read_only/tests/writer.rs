@@ -96,7 +96,7 @@ impl Writer {
                 step if step % 4 == 0 => self.write(Durability::Always),
                 _ => self.write(Durability::Os),
             }
-            self.stage.executor.run_until_idle();
+            self.stage.run();
             self.steps += 1;
         }
     }
@@ -118,7 +118,7 @@ impl Writer {
 
     pub(super) fn flush(&self, name: &str) {
         self.keyspace(name).flush();
-        self.stage.executor.run_until_idle();
+        self.stage.run();
     }
 
     pub(super) fn restart(&mut self) {
@@ -180,7 +180,7 @@ impl Writer {
         };
         self.record(copy, || {
             keyspace.install(staged, Box::new(Result::unwrap));
-            self.stage.executor.run_until_idle();
+            self.stage.run();
         });
     }
 

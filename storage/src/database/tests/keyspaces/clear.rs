@@ -101,7 +101,7 @@ fn replay_ignores_a_dropped_keyspace_and_keeps_the_other_parts_of_a_batch() {
 
 #[test]
 fn a_clear_or_drop_releases_the_log_and_the_memory() {
-    for is_drop in [false, true] {
+    for removal in Removal::BOTH {
         let options = DatabaseOptions {
             memtable_bytes: 1 << 20,
             wal_bytes_max: 1 << 20,
@@ -111,11 +111,7 @@ fn a_clear_or_drop_releases_the_log_and_the_memory() {
         let keyspace = site.keyspace("a");
         site.fill(&keyspace, 0..300);
         assert!(site.database.metrics().wal_files > 5);
-        if is_drop {
-            site.database.drop_keyspace("a").unwrap();
-        } else {
-            keyspace.clear().unwrap();
-        }
+        removal.apply(&site.database).unwrap();
         site.stage.idle();
         let metrics = site.database.metrics();
         assert_eq!((metrics.wal_files, metrics.flushes), (1, 0));

@@ -49,19 +49,15 @@ fn scatter(site: &Site, keyspace: &Keyspace, seed: u64) -> Vec<u32> {
 }
 
 fn tables_with_old_values(site: &Site) -> usize {
-    let files = site.disk.files().into_iter();
-    let tables = files.filter(|(path, _)| path.extension().is_some_and(|end| end == "sst"));
-    let contents = tables.map(|(path, _)| site.disk.durable_bytes(&path).unwrap());
+    let tables = site.disk.paths_with(".sst").into_iter();
+    let contents = tables.map(|path| site.disk.durable_bytes(&path).unwrap());
     let has_old = |bytes: &Vec<u8>| bytes.windows(GONE.len()).any(|part| part == GONE);
     contents.filter(has_old).count()
 }
 
 fn uncompressed(site: &Site, compaction: CompactionStyle) -> Keyspace {
-    let options = KeyspaceOptions {
-        compaction,
-        compressed: false,
-        ..KeyspaceOptions::default()
-    };
+    let options = KeyspaceOptions::default().uncompressed();
+    let options = options.with_style(compaction);
     site.database.keyspace_with("a", options).unwrap()
 }
 
@@ -92,11 +88,8 @@ fn a_compaction_rewrites_a_bottom_table_in_which_a_few_values_have_expired() {
     let site = Site::new();
     let keyspace = uncompressed(&site, CompactionStyle::Leveled);
     let mut batch = puts(0..20);
-    batch.put_until(
-        key(20),
-        GONE,
-        WallMillis::new(site.database.now().get() + 1),
-    );
+    let expiry = WallMillis::new(site.database.now().get() + 1);
+    batch.put_until(key(20), GONE, expiry);
     keyspace.write(batch).unwrap();
     site.blocking(|| keyspace.compact()).unwrap();
     assert_eq!(tables_with_old_values(&site), 1);
@@ -177,8 +170,7 @@ fn failed_writes_end_a_flush_or_compaction_with_their_error() {
 #[test]
 fn a_damaged_table_ends_a_compaction() {
     let (site, keyspace) = with_two_tables();
-    let path = directory().join(&site.disk.table_names()[0]);
-    site.disk.flip(&path, 100);
+    site.disk.flip(&site.disk.paths_with(".sst")[0], 100);
     let error = site.blocking(|| keyspace.compact()).unwrap_err();
     assert!(matches!(error, StorageError::Damaged(_)), "{error}");
 }

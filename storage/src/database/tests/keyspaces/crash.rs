@@ -6,12 +6,6 @@ use super::*;
 use crate::base::durability::Durability;
 use crate::crash_driver::Crashes;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Removal {
-    Clear,
-    Drop,
-}
-
 /// Keyspace `a` has durable keys up to this one, in tables and in the log.
 const DURABLE_END: u32 = 45;
 
@@ -30,13 +24,6 @@ fn prepared() -> Site {
     let buffered = WriteOptions::new(Durability::Buffered);
     put_in_all(&site.database, &[&first, &second], BEFORE, buffered).unwrap();
     site
-}
-
-fn remove(site: &Site, removal: Removal) -> Result<(), StorageError> {
-    match removal {
-        Removal::Clear => site.keyspace("a").clear(),
-        Removal::Drop => site.database.drop_keyspace("a").map(drop),
-    }
 }
 
 fn write_after(site: &Site) -> Result<(), StorageError> {
@@ -74,14 +61,14 @@ fn check_image(image: MemFs) -> (bool, bool) {
 
 #[test]
 fn a_crash_at_any_sync_keeps_all_of_a_removal_or_none() {
-    for removal in [Removal::Clear, Removal::Drop] {
+    for removal in Removal::BOTH {
         let site = prepared();
         let outcomes = |work: &dyn Fn()| -> Vec<_> {
             let seed = site.disk.sync_count();
             let ((), images) = Crashes::power_cuts_and_kill(4).during(&site.disk, seed, work);
             images.into_iter().map(check_image).collect()
         };
-        let during = outcomes(&|| remove(&site, removal).unwrap());
+        let during = outcomes(&|| removal.apply(&site.database).unwrap());
         assert!(during.contains(&(false, false)) && during.contains(&(true, false)));
         let after = outcomes(&|| {
             site.run();
@@ -106,7 +93,7 @@ fn remove_with_fault(
     let start = site.faults.operation_count();
     let rule = FaultRule::once(None, skip, fault);
     site.faults.add(FaultRule { count, ..rule });
-    let result = remove(&site, removal);
+    let result = removal.apply(&site.database);
     if site.faults.operation_count() - start <= skip {
         return None;
     }
@@ -136,7 +123,7 @@ fn after_a_fault_at_any_operation_a_removal_is_as_it_was_reported() {
         (Fault::Errno(ENOSPC), 1),
         (Fault::LostSync { errno: EIO }, 1),
     ];
-    for removal in [Removal::Clear, Removal::Drop] {
+    for removal in Removal::BOTH {
         let mut errors = Vec::new();
         for (fault, count) in faults {
             let results = (0..).map_while(|skip| remove_with_fault(removal, fault, skip, count));

@@ -98,11 +98,9 @@ fn every_keyspace_is_flushed_in_time_and_compacted_with_few_open_files() {
     assert_eq!((metrics.flushes, metrics.compactions), (200, 100));
     assert_eq!((metrics.memtables, metrics.compaction_debt_bytes), (0, 0));
     let site = site.restarted();
-    assert!(
-        create(&site.database, 100)
-            .iter()
-            .all(|one| keys(one) == [0])
-    );
+    for keyspace in create(&site.database, 100) {
+        assert_eq!(keys(&keyspace), [0]);
+    }
     assert!(site.database.metrics().open_tables <= 16);
 }
 
@@ -139,7 +137,7 @@ impl Clock for CountingClock {
 #[test]
 fn the_jobs_look_at_no_more_keyspaces_when_there_are_more() {
     let readings = |count| {
-        let mut stage = Stage::new(Arc::new(MemFs::new()));
+        let mut stage = Stage::on(&MemFs::new());
         let clock = Arc::new(CountingClock(Arc::clone(&stage.clock), AtomicUsize::new(0)));
         stage.seams.clock = Arc::<CountingClock>::clone(&clock);
         let database = stage.open_with(DatabaseOptions::default()).unwrap();
@@ -150,7 +148,7 @@ fn the_jobs_look_at_no_more_keyspaces_when_there_are_more() {
             keyspace.write(batch.clone()).unwrap();
             stage.flush(keyspace);
             keyspace.write(batch).unwrap();
-            stage.executor.run_until_idle();
+            stage.run();
         };
         keyspaces.iter().for_each(write_and_flush);
         let before = clock.1.load(Ordering::Relaxed);

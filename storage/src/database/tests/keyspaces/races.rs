@@ -2,23 +2,14 @@
 
 use std::path::PathBuf;
 
-use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
-
 use super::*;
+use crate::database::tests::stage::real_seams;
 use crate::database::{ReadOnlyDatabase, Seams};
 use crate::keyspace::transaction::Isolation;
 
-fn remove(database: &Database, is_drop: bool) {
-    if is_drop {
-        assert!(database.drop_keyspace("a").unwrap());
-    } else {
-        database.keyspace("a").unwrap().clear().unwrap();
-    }
-}
-
 #[test]
 fn a_removal_after_any_step_of_a_flush_or_compaction_leaves_no_data_and_no_file() {
-    for is_drop in [false, true] {
+    for removal in Removal::BOTH {
         for step_count in 0.. {
             let site = Site::new();
             let keyspace = site.keyspace("a");
@@ -28,7 +19,7 @@ fn a_removal_after_any_step_of_a_flush_or_compaction_leaves_no_data_and_no_file(
             keyspace.flush();
             let is_busy = (0..step_count).all(|_| site.stage.executor.step_one());
             let compactions = site.database.metrics().compactions;
-            remove(&site.database, is_drop);
+            removal.apply(&site.database).unwrap();
             site.keyspace("a").write(puts(99..100)).unwrap();
             site.run();
             let used = site.keyspace("a").disk_bytes();
@@ -45,7 +36,7 @@ fn a_removal_after_any_step_of_a_flush_or_compaction_leaves_no_data_and_no_file(
 
 #[test]
 fn a_removal_frees_the_files_of_a_compaction_that_waits_for_its_rate_limit() {
-    for is_drop in [false, true] {
+    for removal in Removal::BOTH {
         let options = DatabaseOptions {
             compaction_bytes_per_second: Some(1),
             ..DatabaseOptions::default()
@@ -61,7 +52,7 @@ fn a_removal_frees_the_files_of_a_compaction_that_waits_for_its_rate_limit() {
         assert_eq!(site.database.metrics().level_tables[0], 4);
         let tables = site.disk.table_names();
         assert_eq!(tables.len(), 5, "the compaction has begun its output");
-        remove(&site.database, is_drop);
+        removal.apply(&site.database).unwrap();
         site.run();
         assert_eq!(site.table_bytes(), 0);
     }
@@ -69,7 +60,7 @@ fn a_removal_frees_the_files_of_a_compaction_that_waits_for_its_rate_limit() {
 
 #[test]
 fn a_removal_ends_the_wait_of_a_stalled_writer_and_of_a_flush() {
-    for is_drop in [false, true] {
+    for removal in Removal::BOTH {
         let site = Site::new();
         let keyspace = site.keyspace("a");
         while keyspace.has_room() {
@@ -85,10 +76,11 @@ fn a_removal_ends_the_wait_of_a_stalled_writer_and_of_a_flush() {
             while !keyspace.has_flush_waiters() {
                 std::thread::yield_now();
             }
-            remove(&site.database, is_drop);
+            removal.apply(&site.database).unwrap();
             (writer.join().unwrap(), flusher.join().unwrap())
         });
         assert!(site.database.admission_open());
+        let is_drop = removal == Removal::Drop;
         for result in [written, flushed] {
             match result {
                 Ok(()) => assert!(!is_drop && keys(&keyspace) == [99]),
@@ -117,12 +109,9 @@ fn check(first: Option<&ReadView>, second: &ReadView) {
 
 #[test]
 fn removals_on_threads_keep_transactions_and_checkpoints_consistent() {
-    let (disk, clock) = (MemFs::new(), Arc::new(SystemClock::new()));
     let seams = Seams {
-        vfs: Arc::new(disk.clone()),
-        executor: Arc::new(ThreadExecutor::new(Arc::<SystemClock>::clone(&clock))),
-        clock,
-        rng: Arc::new(SeededRng::new(1)),
+        vfs: Arc::new(MemFs::new()),
+        ..real_seams()
     };
     let options = DatabaseOptions::for_tests();
     let database = Database::open(directory(), options.clone(), seams.clone()).unwrap();
@@ -156,7 +145,7 @@ fn removals_on_threads_keep_transactions_and_checkpoints_consistent() {
                     Ok(()) | Err(StorageError::KeyspaceDropped) => {}
                     Err(error) => panic!("{error}"),
                 });
-                remove(&database, round % 2 == 1);
+                Removal::BOTH[round % 2].apply(&database).unwrap();
             });
             check_copy(&target);
         }

@@ -7,8 +7,8 @@ use crate::database::inspect::Inspection;
 const KEYS: u32 = 1_000;
 
 /// A flushed store with an unflushed write above it.
-fn filled(kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
-    let mut fixture = Fixture::on(MemFs::new(), kind, options);
+fn filled(kind: KeyspaceKind, options: DatabaseOptions) -> Modelled {
+    let mut fixture = Modelled::on(MemFs::new(), kind, options);
     fixture.put(0..KEYS, 0);
     fixture.flush();
     fixture.put(0..1, 1);
@@ -16,27 +16,20 @@ fn filled(kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
 }
 
 /// Flips a bit in the value of key 500, and returns the name of the file.
-fn damage_a_value(fixture: &Fixture) -> String {
+fn damage_a_value(fixture: &Modelled) -> String {
     let (path, value) = (&fixture.stores()[0].0, &fixture.expected[&key(500)]);
-    let flip = |bytes: &mut Vec<u8>| {
-        let place = bytes.windows(value.len()).position(|found| found == value);
-        bytes[place.unwrap() + 5] ^= 1;
-    };
-    fixture.disk.corrupt(path, flip).unwrap();
+    let offset = fixture.disk.offset_of(path, value);
+    fixture.disk.flip(path, offset + 5);
     path.file_name().unwrap().to_string_lossy().into_owned()
 }
 
 #[test]
 fn a_read_that_meets_damage_stops_the_database() {
-    let uncached = DatabaseOptions {
-        block_cache_bytes: 0,
-        ..options()
-    };
     for (kind, is_walk) in KINDS
         .into_iter()
         .flat_map(|kind| [(kind, false), (kind, true)])
     {
-        let fixture = filled(kind, uncached.clone());
+        let fixture = filled(kind, uncached());
         let name = damage_a_value(&fixture);
         let error = if is_walk {
             fixture.keyspace.walk().find_map(Result::err)
@@ -60,7 +53,7 @@ fn scrubbing_finds_damage_that_nobody_reads() {
         let fixture = filled(kind, scrubbed.clone());
         let wait = || (0..200).for_each(|_| fixture.stage.idle());
         wait();
-        assert!(fixture.database.metrics().scrub_passes > 0);
+        assert!(fixture.metrics().scrub_passes > 0);
         assert_eq!(fixture.database.damage(), None);
         let name = damage_a_value(&fixture);
         wait();

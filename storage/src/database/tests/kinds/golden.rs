@@ -1,7 +1,7 @@
 //! A golden directory with a tree and a hash keyspace.
 
+use super::super::golden::{check_golden, golden_disk};
 use super::*;
-use crate::golden;
 
 const FILES: [&str; 7] = [
     "IDENTITY",
@@ -13,14 +13,17 @@ const FILES: [&str; 7] = [
     "000003.store",
 ];
 
+fn named_after(database: &Database, kind: KeyspaceKind) -> Keyspace {
+    let name = kind.to_string();
+    database.keyspace_with(&name, kind.into()).unwrap()
+}
+
 /// Each store gets two generations.
 fn write() -> MemFs {
     let disk = MemFs::new();
     let (stage, database) = Stage::opened_on(&disk);
     for kind in KINDS {
-        let keyspace = database
-            .keyspace_with(&kind.to_string(), kind.into())
-            .unwrap();
+        let keyspace = named_after(&database, kind);
         keyspace.insert("kept", "1").unwrap();
         keyspace.insert("removed", "2").unwrap();
         keyspace.flush();
@@ -38,29 +41,14 @@ fn write() -> MemFs {
 
 #[test]
 fn the_bytes_of_stores_are_written() {
-    let disk = write();
-    for name in FILES {
-        golden::check(
-            &format!("kinds/{name}"),
-            &disk.read_whole(&directory().join(name)),
-        );
-    }
+    check_golden(&write(), "kinds/", &FILES);
 }
 
 #[test]
 fn a_directory_with_stores_of_version_1_opens() {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    for name in FILES {
-        let file = disk.create(&directory().join(name)).unwrap();
-        file.write_at(&golden::load(&format!("kinds/{name}")), 0)
-            .unwrap();
-    }
-    let database = Stage::new(Arc::new(disk)).open().unwrap();
+    let database = Stage::on(&golden_disk("kinds/", &FILES)).open().unwrap();
     for kind in KINDS {
-        let keyspace = database
-            .keyspace_with(&kind.to_string(), kind.into())
-            .unwrap();
+        let keyspace = named_after(&database, kind);
         let rows: Vec<_> = rows_of(&keyspace.view(), kind).into_iter().collect();
         assert_eq!(
             rows,

@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::crash_driver::Crashes;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule};
+use crate::disk::vfs::VfsFile;
 
 #[test]
 fn overwrites_reuse_space_and_leave_an_old_view_whole() {
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..500, 0);
         fixture.flush();
         let (old, old_rows) = (fixture.keyspace.view(), fixture.expected.clone());
@@ -27,7 +27,7 @@ fn overwrites_reuse_space_and_leave_an_old_view_whole() {
 #[test]
 fn large_deletes_give_disk_space_back_when_no_view_needs_it() {
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..5_000, 0);
         fixture.flush();
         let (old, old_rows) = (fixture.keyspace.view(), fixture.expected.clone());
@@ -47,7 +47,7 @@ fn large_deletes_give_disk_space_back_when_no_view_needs_it() {
 #[test]
 fn a_store_at_rest_gives_back_what_has_expired() {
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..10, 0);
         let ttl = Duration::from_hours(2);
         for number in 10..200 {
@@ -55,7 +55,7 @@ fn a_store_at_rest_gives_back_what_has_expired() {
             keyspace
                 .insert_with_ttl(key(number), [7; 500], ttl)
                 .unwrap();
-            fixture.stage.executor.run_until_idle();
+            fixture.run();
         }
         fixture.flush();
         let (files, full_bytes) = (fixture.stores(), fixture.store_bytes());
@@ -73,15 +73,14 @@ fn a_store_at_rest_gives_back_what_has_expired() {
 #[test]
 fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
     for kind in KINDS {
-        let (mut fixture, faults) = faulty(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.compact().unwrap();
         fixture.put(0..300, 0);
         fixture.flush();
         let before = fixture.stores();
-        faults.add(FaultRule {
-            name: Some("*.store".to_owned()),
-            ..FaultRule::once(Some(FaultOperation::Write), 1, Fault::Errno(28))
-        });
+        fixture
+            .faults
+            .fail_after(FaultOperation::Write, "*.store", 1, ENOSPC);
         assert!(matches!(
             fixture.compact(),
             Err(StorageError::DiskFull { .. })
@@ -97,7 +96,7 @@ fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
 #[test]
 fn clear_and_drop_remove_the_store() {
     for kind in KINDS {
-        let mut fixture = Fixture::new(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..300, 0);
         fixture.flush();
         fixture.keyspace.clear().unwrap();
@@ -115,8 +114,31 @@ fn clear_and_drop_remove_the_store() {
     }
 }
 
+fn flush_with_fault(fixture: &Modelled, operation: FaultOperation, name: &str, errno: i32) {
+    fixture.faults.fail_once(operation, name, errno);
+    fixture.attempt_flush();
+}
+
+/// Lets another file take all free disk space except `left_bytes`, and returns that file.
+fn fill_disk(disk: &MemFs, left_bytes: u64) -> Arc<dyn VfsFile> {
+    let other = disk.create(Path::new("/other")).unwrap();
+    let free_bytes = disk.free_space(directory()).unwrap();
+    other.allocate(free_bytes - left_bytes).unwrap();
+    other
+}
+
+/// A tree on a disk whose free space is half the size of the tree.
+fn nearly_full() -> Modelled {
+    let disk = MemFs::with_capacity(4 << 20);
+    let mut fixture = Modelled::on(disk, KeyspaceKind::Tree, options());
+    fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
+    fixture.flush();
+    fill_disk(&fixture.disk, fixture.store_bytes() / 2);
+    fixture
+}
+
 /// Calls `work`, and expects every crash during it to recover the contents that the fixture has.
-fn check_crashes(fixture: &Fixture, work: impl FnOnce()) -> usize {
+fn check_crashes(fixture: &Modelled, work: impl FnOnce()) -> usize {
     fixture.database.sync().unwrap();
     let ((), images) = Crashes::POWER_CUT_AND_KILL.during(&fixture.disk, 1, work);
     for image in &images {
@@ -128,14 +150,12 @@ fn check_crashes(fixture: &Fixture, work: impl FnOnce()) -> usize {
 #[test]
 fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find_it() {
     for kind in KINDS {
-        let (mut fixture, faults) = faulty(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..100, 0);
         fixture.flush();
         fixture.put(0..100, 1);
-        faults.fail_once(FaultOperation::Sync, "MANIFEST-*", 5);
-        fixture.keyspace.flush();
-        fixture.stage.idle();
-        assert_eq!(fixture.database.metrics().flush_failures, 1);
+        flush_with_fault(&fixture, FaultOperation::Sync, "MANIFEST-*", EIO);
+        assert_eq!(fixture.metrics().flush_failures, 1);
         // The retry writes other bytes to the same free space.
         fixture.put(0..100, 2);
         fixture.keyspace.freeze_active();
@@ -149,15 +169,7 @@ fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find
 
 #[test]
 fn a_tree_on_a_nearly_full_disk_is_flushed_in_parts_that_survive_crashes() {
-    let disk = MemFs::with_capacity(4 << 20);
-    let mut fixture = Fixture::on(disk, KeyspaceKind::Tree, options());
-    fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
-    fixture.flush();
-    let other = fixture.disk.create(Path::new("/other")).unwrap();
-    let free_bytes = fixture.disk.free_space(directory()).unwrap();
-    other
-        .allocate(free_bytes - fixture.store_bytes() / 2)
-        .unwrap();
+    let mut fixture = nearly_full();
     // Every leaf changes, and there is no space for a second copy of them.
     fixture.change((0..1_000).step_by(5), |_| None);
     fixture.keyspace.remove_range(key(11)..key(14)).unwrap();
@@ -166,69 +178,47 @@ fn a_tree_on_a_nearly_full_disk_is_flushed_in_parts_that_survive_crashes() {
         .retain(|kept, _| !(key(11)..key(14)).contains(kept));
     let images = check_crashes(&fixture, || fixture.flush());
     assert!(images > 20, "{images}");
-    assert_eq!(fixture.database.metrics().flush_failures, 0);
+    assert_eq!(fixture.metrics().flush_failures, 0);
     fixture.check();
-}
-
-fn faulty(kind: KeyspaceKind) -> (Fixture, FaultFs) {
-    let disk = MemFs::new();
-    let faults = FaultFs::over(disk.clone());
-    (
-        Fixture::over(disk, Arc::new(faults.clone()), kind, options()),
-        faults,
-    )
 }
 
 #[test]
 fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
     for kind in KINDS {
-        let (mut fixture, faults) = faulty(kind);
+        let mut fixture = Modelled::new(kind);
         fixture.put(0..100, 0);
         fixture.flush();
         let before = fixture.stores();
         fixture.put(100..1_000, 0);
-        faults.fail_once(FaultOperation::Sync, "*.store", 5);
-        fixture.keyspace.flush();
-        fixture.stage.idle();
-        assert_eq!(fixture.database.metrics().flush_failures, 1);
+        flush_with_fault(&fixture, FaultOperation::Sync, "*.store", EIO);
+        assert_eq!(fixture.metrics().flush_failures, 1);
         assert_eq!(fixture.stores(), before);
         let killed = fixture.disk.kill_clone();
         killed
             .corrupt(&before[0].0, |bytes| bytes.extend([7; 9_000]))
             .unwrap();
-        let again = Fixture::on(killed, kind, options());
+        let again = Modelled::on(killed, kind, options());
         assert_eq!(again.stores(), before);
     }
 }
 
 #[test]
 fn a_requested_rewrite_ends_when_the_log_has_failed() {
-    let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
+    let mut fixture = Modelled::new(KeyspaceKind::Tree);
     fixture.put(0..100, 0);
     fixture.flush();
     fixture.put(0..1, 1);
-    faults.fail_once(FaultOperation::Sync, "*.wal", 5);
-    fixture.keyspace.flush();
-    fixture.stage.idle();
+    flush_with_fault(&fixture, FaultOperation::Sync, "*.wal", EIO);
     assert!(matches!(fixture.compact(), Err(StorageError::Poisoned(_))));
 }
 
 #[test]
 fn an_old_view_cannot_make_a_tree_take_the_disk_space_of_the_log() {
-    let disk = MemFs::with_capacity(4 << 20);
-    let mut fixture = Fixture::on(disk, KeyspaceKind::Tree, options());
-    fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
-    fixture.flush();
-    let other = fixture.disk.create(Path::new("/other")).unwrap();
-    let free_bytes = || fixture.disk.free_space(directory()).unwrap();
-    other
-        .allocate(free_bytes() - fixture.store_bytes() / 2)
-        .unwrap();
+    let mut fixture = nearly_full();
     let old = fixture.keyspace.view();
     fixture.change((0..1_000).step_by(5), |_| None);
-    fixture.keyspace.flush();
-    fixture.stage.idle();
-    assert!(fixture.database.metrics().flush_failures > 0);
+    fixture.attempt_flush();
+    assert!(fixture.metrics().flush_failures > 0);
     assert!(fixture.disk.free_space(directory()).unwrap() > 128 << 10);
     drop(old);
     fixture.stage.clock.advance(Duration::from_secs(5));
@@ -238,38 +228,28 @@ fn an_old_view_cannot_make_a_tree_take_the_disk_space_of_the_log() {
 
 #[test]
 fn a_failed_flush_is_reported_only_for_its_keyspace() {
-    let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
+    let mut fixture = Modelled::new(KeyspaceKind::Tree);
     let other = fixture.database.keyspace("other").unwrap();
     fixture.put(0..100, 0);
-    faults.fail_once(FaultOperation::Sync, "*.store", 5);
-    fixture.keyspace.flush();
-    fixture.stage.idle();
-    let failure = |keyspace: &Keyspace| {
-        fixture
-            .database
-            .shared
-            .flush
-            .last_failure(keyspace.handle_id())
-            .1
-    };
+    flush_with_fault(&fixture, FaultOperation::Sync, "*.store", EIO);
+    let control = &fixture.database.shared.flush;
+    let failure = |keyspace: &Keyspace| control.last_failure(keyspace.handle_id()).1;
     assert!(failure(&fixture.keyspace).is_some() && failure(&other).is_none());
 }
 
 #[test]
 fn a_clear_ends_the_refusals_that_its_flush_without_space_has_caused() {
-    let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
+    let mut fixture = Modelled::new(KeyspaceKind::Tree);
     fixture.put(0..100, 0);
-    faults.fail_once(FaultOperation::Write, "*.store", 28);
-    fixture.keyspace.flush();
-    fixture.stage.idle();
+    flush_with_fault(&fixture, FaultOperation::Write, "*.store", ENOSPC);
     assert!(fixture.database.shared.flush.is_full());
     fixture.keyspace.clear().unwrap();
     assert!(!fixture.database.shared.flush.is_full());
 }
 
 /// A store that a rewrite and the scrub take in several pieces.
-fn large(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
-    let mut fixture = Fixture::on(disk, kind, options);
+fn large(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Modelled {
+    let mut fixture = Modelled::on(disk, kind, options);
     fixture.change(0..4_000, |_| Some(vec![1; 700].into()));
     fixture.flush();
     fixture
@@ -280,11 +260,7 @@ fn a_rewrite_that_would_fit_does_not_take_the_disk_space_of_the_log() {
     for kind in KINDS {
         let fixture = large(MemFs::with_capacity(48 << 20), kind, options());
         let before = fixture.stores();
-        let other = fixture.disk.create(Path::new("/other")).unwrap();
-        let free_bytes = fixture.disk.free_space(directory()).unwrap();
-        other
-            .allocate(free_bytes - fixture.store_bytes() - (256 << 10))
-            .unwrap();
+        let other = fill_disk(&fixture.disk, fixture.store_bytes() + (256 << 10));
         assert!(matches!(
             fixture.compact(),
             Err(StorageError::DiskFull { .. })
@@ -305,7 +281,7 @@ fn the_scrub_does_not_keep_the_file_of_a_cleared_store() {
             ..options()
         };
         let fixture = large(MemFs::new(), kind, options);
-        let scrubbed = || fixture.database.metrics().scrub_bytes;
+        let scrubbed = || fixture.metrics().scrub_bytes;
         let pass = |seconds| {
             for _ in 0..seconds {
                 fixture.stage.clock.advance(Duration::from_secs(1));

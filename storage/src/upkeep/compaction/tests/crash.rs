@@ -11,7 +11,7 @@ use kelp_seams::{Rng, SeededRng};
 use super::database::{Model, Subject, check_all, open};
 use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
+use crate::disk::vfs::{Fault, FaultOperation, FaultRule};
 
 /// The state after each batch, by the sequence number of its last operation.
 type History = BTreeMap<u64, Model>;
@@ -21,26 +21,21 @@ type Image = crate::crash_driver::Image<(), u64>;
 
 /// Opens the image, checks it, cuts the power again, opens it again, and goes on.
 fn check(image: &Image, history: &History, rng: &SeededRng) {
-    let (database, stage) = open(image.disk.clone());
-    let keyspace = database.unlogged_keyspace("state").unwrap();
-    let view = keyspace.view();
+    let fixture = open(image.disk.clone());
+    let view = fixture.view();
     let shown = view.sequence().get();
     assert!(shown >= image.facts, "{shown} is before {}", image.facts);
     let model = &history[&shown];
     check_all(&view, model);
     let cut = image.disk.crash_clone(rng);
-    stage.executor.run_until_idle();
-    check_all(&keyspace.view(), model);
-    drop((view, keyspace, database));
-    let (database, stage) = open(cut);
-    let keyspace = database.unlogged_keyspace("state").unwrap();
-    stage.executor.run_until_idle();
-    assert_eq!(
-        keyspace.view().sequence().get(),
-        shown,
-        "what was shown is durable"
-    );
-    check_all(&keyspace.view(), model);
+    fixture.run();
+    check_all(&fixture.view(), model);
+    drop((view, fixture));
+    let fixture = open(cut);
+    fixture.run();
+    let view = fixture.view();
+    assert_eq!(view.sequence().get(), shown, "what was shown is durable");
+    check_all(&view, model);
 }
 
 /// A fault of any operation on tables and manifests.
@@ -82,17 +77,14 @@ fn random_fault(rng: &SeededRng) -> FaultRule {
 
 /// Asserts that there are no orphan tables and exactly one manifest.
 fn check_files(subject: &Subject) {
-    let tables = subject.disk.table_names();
-    let known = subject.database.metrics().level_tables.iter().sum::<u64>();
-    assert_eq!(tables.len(), usize::try_from(known).unwrap());
+    subject.check_no_orphans();
     let manifests = subject.disk.names_of(FileNumber::from_manifest_name);
     assert_eq!(manifests.len(), 1);
 }
 
 fn run(seed: u64) {
-    let disk = MemFs::new();
-    let faults = FaultFs::over(disk.clone());
-    let mut subject = Subject::through(faults.clone(), disk.clone(), seed, 300);
+    let mut subject = Subject::new(seed, 300);
+    let (disk, faults) = (subject.disk.clone(), subject.faults.clone());
     subject.settle();
     let mut history = History::from([(0, Model::new())]);
     let driver = CrashDriver::<(), u64>::new(());
@@ -113,7 +105,7 @@ fn run(seed: u64) {
         let sequence = subject.keyspace.view().sequence().get();
         history.insert(sequence, subject.model.clone());
         match subject.below(3) {
-            0 => drop(subject.stage.executor.run_until_idle()),
+            0 => subject.run(),
             1 => drop(subject.stage.executor.step_one()),
             _ if subject.below(4) == 0 => subject.settle(),
             _ => {}
@@ -122,14 +114,14 @@ fn run(seed: u64) {
             check(&image, &history, &rng);
         }
     }
-    let metrics = subject.database.metrics();
+    let metrics = subject.metrics();
     stop_watching(&disk);
     faults.clear();
     for _ in 0..3 {
         subject.stage.clock.advance(Duration::from_secs(20));
         subject.settle();
     }
-    assert_eq!(subject.database.metrics().memtables, 0);
+    assert_eq!(subject.metrics().memtables, 0);
     let failures = metrics.flush_failures + metrics.compaction_failures;
     assert!(failures > 0);
     check_all(&subject.keyspace.view(), &subject.model);

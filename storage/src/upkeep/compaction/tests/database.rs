@@ -1,34 +1,38 @@
 //! Whole databases with tiny limits against a map, through flushes, compactions and restarts.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
-use std::sync::Arc;
+use std::ops::{Bound, Deref};
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use kelp_seams::{Rng, SeededRng};
 
 use crate::base::direction::Direction;
 use crate::crash_driver::with_seed;
-use crate::database::tests::stage::{Stage, directory};
-use crate::database::{Database, DatabaseOptions};
+use crate::database::DatabaseOptions;
+use crate::database::tests::stage::{Fixture, Site};
 use crate::disk::vfs::{MemFs, Vfs};
 use crate::entries::batch::WriteBatch;
-use crate::keyspace::Keyspace;
+use crate::entries::key_range::Bounds;
 use crate::keyspace::read_view::ReadView;
 use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
 
 pub(super) type Model = BTreeMap<Bytes, Bytes>;
 
-/// A manually stepped database and its model.
+/// A keyspace and its model.
 pub(super) struct Subject {
-    pub(super) disk: MemFs,
-    pub(super) stage: Stage,
-    pub(super) keyspace: Keyspace,
-    pub(super) database: Database,
+    fixture: Fixture,
     pub(super) model: Model,
     pub(super) rng: SeededRng,
-    options: KeyspaceOptions,
     key_count: u64,
+}
+
+impl Deref for Subject {
+    type Target = Fixture;
+
+    fn deref(&self) -> &Fixture {
+        &self.fixture
+    }
 }
 
 pub(super) fn options() -> DatabaseOptions {
@@ -42,29 +46,22 @@ pub(super) fn options() -> DatabaseOptions {
     }
 }
 
-pub(super) fn open(vfs: impl Vfs) -> (Database, Stage) {
-    let stage = Stage::new(Arc::new(vfs));
-    (stage.open_with(options()).unwrap(), stage)
+pub(super) fn open(disk: MemFs) -> Fixture {
+    Site::with(disk, options()).with_keyspace("state", KeyspaceOptions::unlogged())
+}
+
+/// Writes a key, and steps the jobs until a write stall has ended.
+pub(super) fn put_and_wait(fixture: &Fixture, key: &[u8], value: &[u8]) {
+    fixture.insert(key, value).unwrap();
+    while !fixture.has_room() {
+        assert!(fixture.stage.executor.step_one(), "the stall never ends");
+    }
 }
 
 impl Subject {
     pub(super) fn new(seed: u64, key_count: u64) -> Self {
-        Self::on(MemFs::new(), seed, key_count)
-    }
-
-    pub(super) fn on(disk: MemFs, seed: u64, key_count: u64) -> Self {
-        Self::through(disk.clone(), disk, seed, key_count)
-    }
-
-    /// Opens `disk` through `vfs`, which may wrap it.
-    pub(super) fn through(vfs: impl Vfs, disk: MemFs, seed: u64, key_count: u64) -> Self {
-        let (database, stage) = open(vfs);
         Self {
-            keyspace: database.unlogged_keyspace("state").unwrap(),
-            options: KeyspaceOptions::unlogged(),
-            disk,
-            stage,
-            database,
+            fixture: open(MemFs::new()),
             model: Model::new(),
             rng: SeededRng::new(seed),
             key_count,
@@ -124,21 +121,11 @@ impl Subject {
         self.keyspace.write(batch).unwrap();
     }
 
-    /// Flushes everything and lets all background work end.
-    pub(super) fn settle(&self) {
-        self.stage.flush(&self.keyspace);
-    }
-
     /// Everything that was flushed is there after a restart.
     fn reopen(&mut self) {
         self.settle();
-        self.database.close();
-        let (database, stage) = open(self.disk.clone());
-        self.keyspace = database
-            .keyspace_with(self.keyspace.name(), self.options)
-            .unwrap();
-        (self.database, self.stage) = (database, stage);
-        self.stage.executor.run_until_idle();
+        self.fixture = self.reopened();
+        self.run();
     }
 
     /// Reads some keys and a range in both directions.
@@ -160,9 +147,8 @@ impl Subject {
 
     /// The table files on the disk.
     pub(super) fn table_file_bytes(&self) -> u64 {
-        let open = |name: &String| self.disk.open(&directory().join(name)).unwrap();
-        let tables = self.disk.table_names();
-        tables.iter().map(|name| open(name).len().unwrap()).sum()
+        let length = |path: &PathBuf| self.disk.open(path).unwrap().len().unwrap();
+        self.disk.paths_with(".sst").iter().map(length).sum()
     }
 
     fn deep_levels(&self) -> usize {
@@ -175,24 +161,15 @@ impl Subject {
 }
 
 pub(super) fn check_all(view: &ReadView, model: &Model) {
-    check_range(
-        view,
-        model,
-        &(Bound::Unbounded, Bound::Unbounded),
-        usize::MAX,
-    );
+    let all = (Bound::Unbounded, Bound::Unbounded);
+    check_range(view, model, &all, usize::MAX);
     for (key, value) in model {
         assert_eq!(view.get(key).unwrap().as_ref(), Some(value));
     }
 }
 
 /// The first entries in both directions.
-fn check_range(
-    view: &ReadView,
-    model: &Model,
-    bounds: &(Bound<Bytes>, Bound<Bytes>),
-    count_max: usize,
-) {
+fn check_range(view: &ReadView, model: &Model, bounds: &Bounds, count_max: usize) {
     let range = model.range::<Bytes, _>((bounds.0.as_ref(), bounds.1.as_ref()));
     let expected = range.clone().take(count_max);
     let scan = |direction| view.range(bounds.clone(), direction).take(count_max);
@@ -232,7 +209,7 @@ fn run(seed: u64, actions: usize) -> usize {
                 subject.reopen();
                 subject.check_all();
             }
-            _ => drop(subject.stage.executor.run_until_idle()),
+            _ => subject.run(),
         }
         subject.check_some();
         levels = levels.max(subject.deep_levels());
@@ -242,7 +219,7 @@ fn run(seed: u64, actions: usize) -> usize {
     }
     subject.settle();
     subject.check_all();
-    let metrics = subject.database.metrics();
+    let metrics = subject.metrics();
     assert_eq!((metrics.zombie_tables, metrics.zombie_bytes), (0, 0));
     assert_eq!(
         subject.table_file_bytes(),
@@ -271,14 +248,11 @@ fn overwriting_everything_many_times_leaves_about_one_copy_on_the_disk() {
             value[..8].copy_from_slice(&round.to_be_bytes());
             let key = number.wrapping_mul(0x9E37_79B9).to_be_bytes();
             live += key.len() + value.len();
-            subject.keyspace.put_one(key.to_vec(), value);
-            while !subject.keyspace.has_room() {
-                assert!(subject.stage.executor.step_one(), "nothing makes room");
-            }
+            put_and_wait(&subject, &key, &value);
         }
     }
     subject.settle();
-    let metrics = subject.database.metrics();
+    let metrics = subject.metrics();
     let bottom = metrics.level_bytes[6];
     let all = subject.table_file_bytes();
     assert_eq!(
@@ -310,14 +284,14 @@ fn deleting_everything_leaves_next_to_nothing() {
     for _ in 0..2_000 {
         subject.write();
         if !subject.keyspace.has_room() {
-            subject.stage.executor.run_until_idle();
+            subject.run();
         }
     }
     subject.settle();
     let full = subject.table_file_bytes();
     for key in std::mem::take(&mut subject.model).into_keys() {
         subject.keyspace.delete_one(key);
-        subject.stage.executor.run_until_idle();
+        subject.run();
     }
     subject.settle();
     subject.check_all();
@@ -332,12 +306,12 @@ fn a_database_at_rest_works_no_more() {
         subject.write();
     }
     subject.settle();
-    let before = subject.database.metrics().compaction_written_bytes;
+    let before = subject.metrics().compaction_written_bytes;
     subject.reopen();
     for _ in 0..3 {
         subject.settle();
     }
-    assert_eq!(subject.database.metrics().compaction_written_bytes, 0);
+    assert_eq!(subject.metrics().compaction_written_bytes, 0);
     assert!(before > 0);
 }
 
@@ -345,11 +319,8 @@ fn a_database_at_rest_works_no_more() {
 fn sorted_runs_read_as_a_map_says_and_stay_few() {
     for seed in 0..3 {
         let mut subject = Subject::new(seed, 2_000);
-        subject.options.compaction = CompactionStyle::SizeTiered;
-        subject.keyspace = subject
-            .database
-            .keyspace_with("runs", subject.options)
-            .unwrap();
+        let tiered = KeyspaceOptions::unlogged().with_style(CompactionStyle::SizeTiered);
+        subject.fixture.keyspace = subject.database.keyspace_with("runs", tiered).unwrap();
         let mut runs_max = 0;
         for round in 0..1_500 {
             subject.write();
@@ -360,7 +331,7 @@ fn sorted_runs_read_as_a_map_says_and_stay_few() {
             }
             runs_max = runs_max.max(subject.deep_levels());
             if round % 500 == 498 {
-                let metrics = subject.database.metrics();
+                let metrics = subject.metrics();
                 let flushed = metrics.flush_bytes;
                 let written = metrics.compaction_written_bytes + flushed;
                 assert!(

@@ -5,20 +5,17 @@
 //! makes a value reappear. A full compaction must leave only live values.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 
-use super::super::merge::{Merge, Source};
+use super::super::merge::Merge;
 use super::super::output::Cutter;
 use super::super::pick::{Compaction, complete};
 use super::super::retention::{Decision, OlderTables, Retention};
 use super::super::shape::{BOTTOM, overlap};
 use super::*;
-use crate::entries::internal_key::{Kind, Trailer};
+use crate::entries::internal_key::Kind;
 
 /// The highest level used besides L0. Three levels allow a table between two others.
 const HIGHEST: usize = BOTTOM - 2;
-
-type Entry = (Bytes, Trailer, Bytes);
 
 /// An in-memory table. Each value is the number of its write.
 #[derive(Debug)]
@@ -63,39 +60,10 @@ impl Held {
     }
 }
 
-struct Walk {
-    table: Vec<Arc<Held>>,
-    at: usize,
-}
-
-impl Walk {
-    fn over(table: Vec<Arc<Held>>) -> Self {
-        Self { table, at: 0 }
-    }
-
-    fn current(&self) -> Option<&Entry> {
-        self.table
-            .iter()
-            .flat_map(|table| &table.entries)
-            .nth(self.at)
-    }
-}
-
-impl Source for Walk {
-    type Error = Infallible;
-
-    fn entry(&self) -> Option<(&[u8], Trailer)> {
-        self.current().map(|(key, trailer, _)| (&**key, *trailer))
-    }
-
-    fn value(&self) -> Option<Bytes> {
-        self.current().map(|entry| entry.2.clone())
-    }
-
-    fn advance(&mut self) -> Result<(), Infallible> {
-        self.at += 1;
-        Ok(())
-    }
+/// The entries of a sorted run of tables.
+fn source(tables: &[Arc<Held>]) -> VecDeque<Entry> {
+    let entries = tables.iter().flat_map(|table| &table.entries);
+    entries.cloned().collect()
 }
 
 /// The tables, and what each key must read as.
@@ -187,14 +155,10 @@ impl State {
 
     fn merge(&mut self, compaction: &Compaction<Held>, table_bytes: u64) -> Vec<Arc<Held>> {
         let mut sources: Vec<_> = match compaction.upper_level {
-            0 => compaction
-                .upper
-                .iter()
-                .map(|table| Walk::over(vec![Arc::clone(table)]))
-                .collect(),
-            _ => vec![Walk::over(compaction.upper.clone())],
+            0 => compaction.upper.chunks(1).map(source).collect(),
+            _ => vec![source(&compaction.upper)],
         };
-        sources.push(Walk::over(compaction.lower.clone()));
+        sources.push(source(&compaction.lower));
         let mut merge = Merge::new(sources);
         let mut retention = Retention::new(OlderTables::new(&self.shape(), compaction));
         let mut cutter = Cutter::new(table_bytes, &compaction.grandparents);
@@ -206,11 +170,8 @@ impl State {
                 if cutter.must_cut(key, open) {
                     outputs.push(Vec::new());
                 }
-                let entry = (
-                    Bytes::copy_from_slice(key),
-                    trailer,
-                    source.value().unwrap(),
-                );
+                let value = source.value().unwrap();
+                let entry = (Bytes::copy_from_slice(key), trailer, value);
                 outputs.last_mut().unwrap().push(entry);
             }
             merge.advance().unwrap();
@@ -291,11 +252,8 @@ impl State {
                     text.push(char::from(key[0]));
                     text.push(if zero { '0' } else { '.' });
                     text.push_str(&rank.to_string());
-                    text.push(if trailer.kind() == Kind::Put {
-                        '+'
-                    } else {
-                        '-'
-                    });
+                    let is_put = trailer.kind() == Kind::Put;
+                    text.push(if is_put { '+' } else { '-' });
                 }
             }
         }

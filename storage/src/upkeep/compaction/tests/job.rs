@@ -2,32 +2,20 @@
 
 use std::time::Duration;
 
-use kelp_seams::{Clock, Rng, SeededRng, WallMillis};
+use kelp_seams::{Clock, Rng, SeededRng};
 
 use super::super::pick::{RoundRobin, pick};
 use super::super::run::{Failure, Run};
 use super::super::shape::shape;
-use super::stage::{Stage, directory, options_of_stage};
+use super::stage::{Stage, options_of_stage};
 use super::*;
-use crate::disk::vfs::{Fault, FaultOperation, FaultRule};
+use crate::database::tests::shorthand::{EIO, ENOMEM, ENOSPC};
+use crate::database::tests::stage::directory;
+use crate::disk::vfs::FaultOperation;
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{Committed, TableChange};
 use crate::tables::sstable::SstableError;
 use crate::tables::version::Version;
-
-const NO_SPACE: i32 = 28;
-const EIO: i32 = 5;
-/// A transient error. EIO would be retried and then count as damage.
-const NO_MEMORY: i32 = 12;
-
-fn failing(operation: FaultOperation, name: &str, skip: u64, count: u64, errno: i32) -> FaultRule {
-    FaultRule {
-        name: Some(name.to_owned()),
-        skip,
-        count,
-        ..FaultRule::once(Some(operation), 0, Fault::Errno(errno))
-    }
-}
 
 /// Text that does not compress well.
 fn noise(rng: &SeededRng, length: usize) -> String {
@@ -75,16 +63,11 @@ fn a_view_reads_the_tables_that_it_began_with_and_keeps_their_files() {
     let key = b"key 0007";
     let found = old.get(key, SequenceNumber::new(60)).unwrap().unwrap();
     assert_eq!(*found.value, *format!("{:0100}", 1).as_bytes());
-    let kept = |stage: &Stage| {
-        files
-            .iter()
-            .filter(|name| stage.files().contains(name))
-            .count()
-    };
-    assert_eq!(kept(&stage), 4);
+    let kept = || files.iter().filter(|name| stage.files().contains(name));
+    assert_eq!(kept().count(), 4);
     drop(old);
     stage.executor.run_until_idle();
-    assert_eq!(kept(&stage), 0);
+    assert_eq!(kept().count(), 0);
 }
 
 #[test]
@@ -165,9 +148,8 @@ fn a_full_disk_discards_the_outputs_and_retries_with_backoff() {
     let stage = Stage::new();
     stage.flush_many(4, 100);
     let before = stage.files();
-    stage
-        .faults
-        .add(failing(FaultOperation::Write, "*.sst", 0, 9, NO_SPACE));
+    let faults = &stage.faults;
+    faults.fail_times(FaultOperation::Write, "*.sst", 9, ENOSPC);
     stage.compact();
     let mut waits = Vec::new();
     while stage.metrics().compactions == 0 {
@@ -206,10 +188,10 @@ fn a_failure_anywhere_changes_nothing_that_is_read_and_is_tried_again() {
             let stage = Stage::new();
             stage.flush_wide(4, 20, 400);
             let errno = match operation {
-                FaultOperation::Read => NO_MEMORY,
+                FaultOperation::Read => ENOMEM,
                 _ => EIO,
             };
-            stage.faults.add(failing(operation, name, skip, 1, errno));
+            stage.faults.fail_after(operation, name, skip, errno);
             stage.compact();
             stage.faults.clear();
             stage.check();

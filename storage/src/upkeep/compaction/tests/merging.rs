@@ -1,39 +1,14 @@
 //! The parts of a merge, each on its own.
 
-use std::convert::Infallible;
-
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 
-use super::super::merge::{Merge, Source};
+use super::super::merge::Merge;
 use super::super::output::Cutter;
-use super::super::pick::Compaction;
+use super::super::pick::{Compaction, rewrite};
 use super::super::retention::{Decision, OlderTables, OutOfOrder, Retention};
 use super::*;
-use crate::entries::internal_key::{Kind, Trailer, compare};
-
-struct Listed {
-    number: usize,
-    versions: std::vec::IntoIter<(Vec<u8>, Trailer)>,
-}
-
-impl Source for Listed {
-    type Error = Infallible;
-
-    fn entry(&self) -> Option<(&[u8], Trailer)> {
-        let first = self.versions.as_slice().first()?;
-        Some((first.0.as_slice(), first.1))
-    }
-
-    fn value(&self) -> Option<Bytes> {
-        None
-    }
-
-    fn advance(&mut self) -> Result<(), Infallible> {
-        self.versions.next();
-        Ok(())
-    }
-}
+use crate::entries::internal_key::{Kind, compare};
 
 fn put(sequence: u64) -> Trailer {
     Trailer::new(SequenceNumber::new(sequence), Kind::Put)
@@ -50,12 +25,16 @@ proptest! {
     ) {
         let mut expected = Vec::new();
         let mut listed = Vec::new();
-        for (number, source) in sources.into_iter().enumerate() {
+        for (number, source) in (0_u8..).zip(sources) {
             let versions = source.into_iter().map(|(key, sequence)| (key, put(sequence)));
             let mut versions: Vec<_> = versions.collect();
             versions.sort_by(|left, right| compare((&left.0, left.1), (&right.0, right.1)));
             expected.extend(versions.iter().cloned().map(|version| (version, number)));
-            listed.push(Listed { number, versions: versions.into_iter() });
+            // Each value names its source.
+            let entries = versions.into_iter().map(|(key, trailer)| {
+                (Bytes::from(key), trailer, Bytes::from(vec![number]))
+            });
+            listed.push(entries.collect::<VecDeque<Entry>>());
         }
         expected.sort_by(|(left, one), (right, other)| {
             let version = compare((&left.0, left.1), (&right.0, right.1));
@@ -65,7 +44,7 @@ proptest! {
         let mut found = Vec::new();
         while let Some(source) = merge.head() {
             let (key, trailer) = source.entry().unwrap();
-            found.push(((key.to_vec(), trailer), source.number));
+            found.push(((key.to_vec(), trailer), source.value().unwrap()[0]));
             merge.advance().unwrap();
         }
         merge.advance().unwrap();
@@ -82,13 +61,8 @@ fn an_older_table_of_l0_outside_the_merge_keeps_tombstones_and_numbers() {
         Arc::new(table(2, "m", "n", 1)),
     ];
     let compaction = Compaction {
-        upper_level: 0,
-        upper: vec![Arc::clone(&plan[0][1])],
-        between: Vec::new(),
         output_level: 6,
-        lower: Vec::new(),
-        grandparents: Vec::new(),
-        trivial_move: false,
+        ..rewrite(0, vec![Arc::clone(&plan[0][1])])
     };
     let mut retention = Retention::new(OlderTables::new(&levels(&plan), &compaction));
     let mut decision = |key: &str, trailer| retention.decision(key.as_bytes(), trailer).unwrap();

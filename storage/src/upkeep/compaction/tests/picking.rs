@@ -29,6 +29,10 @@ fn first_pick(plan: &Plan) -> Option<Picked> {
     Some((from, upper, to, lower, found.trivial_move))
 }
 
+fn delete_debt(plan: &Plan) -> u64 {
+    debt_of_deletes(&levels(plan), &options(), WallMillis::default())
+}
+
 fn shared(tables: impl IntoIterator<Item = TableMeta>) -> Vec<Arc<TableMeta>> {
     tables.into_iter().map(Arc::new).collect()
 }
@@ -184,15 +188,11 @@ fn tombstones_leave_l0_when_they_hide_much_of_older_tables() {
     // One tombstone for twenty entries frees too little to justify a full merge.
     plan[0] = shared([dead(9, 1)]);
     assert_eq!(first_pick(&plan), None);
-    assert_eq!(
-        debt_of_deletes(&levels(&plan), &options(), WallMillis::default()),
-        0
-    );
+    assert_eq!(delete_debt(&plan), 0);
     for tombstones in [3, 20, 100] {
         plan[0] = shared([dead(9, tombstones)]);
         assert_eq!(first_pick(&plan), Some((0, vec![9], 6, vec![1, 2], false)));
-        let debt = debt_of_deletes(&levels(&plan), &options(), WallMillis::default());
-        assert_eq!(debt, 2 + 80);
+        assert_eq!(delete_debt(&plan), 2 + 80);
     }
     // Each hides little, and all together much.
     plan[0] = shared([dead(9, 1), dead(8, 1), dead(7, 1)]);
@@ -366,6 +366,6 @@ proptest! {
             prop_assert!(count < 10_000, "compaction ends");
         }
         prop_assert_eq!(levels(&plan).debt(&options()), 0);
-        prop_assert_eq!(debt_of_deletes(&levels(&plan), &options(), WallMillis::default()), 0);
+        prop_assert_eq!(delete_debt(&plan), 0);
     }
 }

@@ -1,20 +1,17 @@
 //! Compaction obeys its rate limit for all value and table sizes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::Clock;
 
 use crate::database::DatabaseOptions;
-use crate::database::tests::stage::Stage;
-use crate::disk::vfs::MemFs;
+use crate::database::tests::stage::Fixture;
 use crate::tables::catalog::KeyspaceOptions;
 
 const BYTES_PER_SECOND: u64 = 2 << 20;
 
 /// Writes and merges `rounds` tables with the same keys. Returns the merged bytes and the time.
 fn merge(rounds: u32, keys: u32, value_bytes: usize) -> (u64, Duration) {
-    let stage = Stage::new(Arc::new(MemFs::new()));
     let options = DatabaseOptions {
         memtable_bytes: 64 << 20,
         table_bytes: 64 << 20,
@@ -23,12 +20,8 @@ fn merge(rounds: u32, keys: u32, value_bytes: usize) -> (u64, Duration) {
         compaction_bytes_per_second: Some(BYTES_PER_SECOND),
         ..DatabaseOptions::for_tests()
     };
-    let database = stage.open_with(options).unwrap();
-    let plain = KeyspaceOptions {
-        compressed: false,
-        ..KeyspaceOptions::unlogged()
-    };
-    let keyspace = database.keyspace_with("test", plain).unwrap();
+    let keyspace = Fixture::with(options, KeyspaceOptions::unlogged().uncompressed());
+    let (stage, database) = (&keyspace.stage, &keyspace.database);
     let mut now = stage.clock.monotonic();
     let begun = now;
     for round in 0..rounds {
@@ -43,7 +36,7 @@ fn merge(rounds: u32, keys: u32, value_bytes: usize) -> (u64, Duration) {
     while let Some(next) = stage.executor.next_timer() {
         stage.clock.advance(next.saturating_duration_since(now));
         now = next;
-        stage.executor.run_until_idle();
+        stage.run();
         let before = std::mem::replace(&mut merged, database.metrics().compaction_read_bytes);
         if before < merged {
             last = now;

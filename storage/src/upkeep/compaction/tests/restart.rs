@@ -1,31 +1,23 @@
 //! Pending compactions resume after a restart, even without writes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::SeededRng;
 
 use crate::base::direction::Direction;
-use crate::database::tests::stage::Stage;
-use crate::database::{Database, DatabaseOptions};
+use crate::database::DatabaseOptions;
+use crate::database::tests::stage::{Fixture, Site};
 use crate::disk::vfs::MemFs;
 use crate::entries::batch::WriteBatch;
-use crate::keyspace::Keyspace;
 use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
 
 const ROUNDS: u8 = 12;
 const KEYS: u8 = 60;
 
-fn open(stage: &Stage, options: DatabaseOptions, style: CompactionStyle) -> (Database, Keyspace) {
-    let database = stage.open_with(options).unwrap();
-    let plain = KeyspaceOptions {
-        compaction: style,
-        compressed: false,
-        ..KeyspaceOptions::default()
-    };
-    let keyspace = database.keyspace_with("test", plain).unwrap();
-    (database, keyspace)
+fn open(disk: &MemFs, options: DatabaseOptions, style: CompactionStyle) -> Fixture {
+    let plain = KeyspaceOptions::default().uncompressed().with_style(style);
+    Site::with(disk.clone(), options).with_keyspace("test", plain)
 }
 
 fn options() -> DatabaseOptions {
@@ -42,18 +34,17 @@ fn options() -> DatabaseOptions {
 }
 
 /// Flushes a dozen tables with the same keys; compaction does what `options` allow.
-fn write(disk: &MemFs, options: DatabaseOptions, style: CompactionStyle) -> (Stage, Database) {
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let (database, keyspace) = open(&stage, options, style);
+fn write(disk: &MemFs, options: DatabaseOptions, style: CompactionStyle) -> Fixture {
+    let fixture = open(disk, options, style);
     for round in 0..ROUNDS {
         let mut batch = WriteBatch::new();
         for key in 0..KEYS {
             batch.put(vec![key], vec![round; 10 << 10]);
         }
-        keyspace.write(batch).unwrap();
-        stage.flush(&keyspace);
+        fixture.write(batch).unwrap();
+        fixture.settle();
     }
-    (stage, database)
+    fixture
 }
 
 fn table_files(disk: &MemFs) -> u64 {
@@ -62,21 +53,20 @@ fn table_files(disk: &MemFs) -> u64 {
 
 /// Opens the disk, lets jobs run, and writes nothing.
 fn check(disk: &MemFs, style: CompactionStyle, place: &str) {
-    let stage = Stage::new(Arc::new(disk.clone()));
-    let (database, keyspace) = open(&stage, options(), style);
-    let before = database.metrics();
+    let fixture = open(disk, options(), style);
+    let before = fixture.metrics();
     assert!(
         before.level_tables[0] >= 4,
         "{place}: there is nothing to do"
     );
-    stage.executor.run_until_idle();
-    let after = database.metrics();
+    fixture.run();
+    let after = fixture.metrics();
     assert!(after.compactions > 0, "{place}: nothing was done");
     assert!(after.level_tables[0] < 4, "{place}: {after:?}");
     assert_eq!(after.compaction_debt_bytes, 0, "{place}");
     let tables = after.level_tables.iter().sum::<u64>();
     assert_eq!(table_files(disk), tables, "{place}: files are left over");
-    let found = keyspace.view().scan_all(Direction::Forward);
+    let found = fixture.view().scan_all(Direction::Forward);
     let found: BTreeMap<_, _> = found.map(Result::unwrap).collect();
     let newest = Bytes::from(vec![ROUNDS - 1; 10 << 10]);
     let expected = (0..KEYS).map(|key| (Bytes::from(vec![key]), newest.clone()));
@@ -92,7 +82,7 @@ fn much_to_compact_is_compacted_after_the_next_open() {
             level_0_stop_tables: 10_000,
             ..options()
         };
-        let (_stage, database) = write(&disk, never, style);
+        let database = write(&disk, never, style).database;
         assert_eq!(database.metrics().compactions, 0);
         let killed = disk.kill_clone();
         database.close();
@@ -110,7 +100,7 @@ fn an_interrupted_compaction_is_done_after_the_next_open() {
             compaction_bytes_per_second: Some(1),
             ..options()
         };
-        let (_stage, database) = write(&disk, slow, style);
+        let database = write(&disk, slow, style).database;
         let metrics = database.metrics();
         assert_eq!(metrics.compactions, 0);
         let tables = metrics.level_tables.iter().sum::<u64>();

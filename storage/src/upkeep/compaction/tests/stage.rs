@@ -2,19 +2,19 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kelp_seams::{Clock, JobHandle, ManualClock, SteppedExecutor, WallMillis};
+use kelp_seams::{Clock, JobHandle, ManualClock, SteppedExecutor};
 
 use super::super::job::Compactor;
 use super::*;
 use crate::base::ids::KeyspaceId;
 use crate::base::metrics::StorageMetrics;
+use crate::database::tests::stage::directory;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::{FaultFs, MemFs, Vfs};
-use crate::entries::internal_key::{Kind, Trailer};
+use crate::entries::internal_key::Kind;
 use crate::entries::range_tombstone::RangeSet;
 use crate::keyspace::notices::HandleId;
 use crate::keyspace::subject::Subject;
@@ -66,10 +66,6 @@ impl Subject for Shown {
     fn publish(&self, version: &Arc<Version>) {
         *self.0.lock().unwrap() = Arc::clone(version);
     }
-}
-
-pub(super) fn directory() -> &'static Path {
-    Path::new("/data")
 }
 
 impl Stage {

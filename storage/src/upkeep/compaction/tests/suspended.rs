@@ -20,7 +20,7 @@ fn write(keyspace: &Keyspace, keys: impl Iterator<Item = u32>) {
 
 #[test]
 fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
-    let stage = Stage::new(Arc::new(MemFs::new()));
+    let stage = Stage::on(&MemFs::new());
     let options = DatabaseOptions {
         memtable_bytes: 64 << 20,
         table_bytes: 64 << 20,
@@ -30,15 +30,12 @@ fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
         ..DatabaseOptions::for_tests()
     };
     let database = stage.open_with(options).unwrap();
-    let plain = KeyspaceOptions {
-        compressed: false,
-        ..KeyspaceOptions::unlogged()
-    };
+    let plain = KeyspaceOptions::unlogged().uncompressed();
     let old = database.keyspace_with("old", plain).unwrap();
     let new = database.keyspace_with("new", plain).unwrap();
     // The first flush moves down, and the second is later merged with it.
     write(&old, 0..800);
-    stage.executor.run_until_idle();
+    stage.run();
     let done = Arc::new(Mutex::new(Vec::new()));
     let recorded = Arc::clone(&done);
     database.on_event(Arc::new(move |event| {
@@ -68,7 +65,7 @@ fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
         }
     }
     assert!(!begun(0), "the merge takes long");
-    stage.executor.run_until_idle();
+    stage.run();
     let done = done.lock().unwrap();
     assert_eq!(done[0], ("new".to_owned(), 0), "{done:?}");
     assert!(

@@ -53,23 +53,20 @@ struct Entries {
 
 /// Returns the number of applied entries on `disk`, after checking keyspace and log against it.
 fn check_shown(disk: &MemFs) -> u64 {
-    let bench = Bench::on(disk.clone());
-    let log = bench.database.log(LogNumber::new(0)).unwrap();
+    let bench = Fixture::on(disk.clone());
+    let log = bench.database.log_of(0);
     let logged = log.last().map_or(0, |last| last.index.get() + 1);
-    let view = bench.keyspace.view();
+    let view = bench.view();
     let applied = view.sequence().get() / OPERATIONS;
     assert_eq!(applied * OPERATIONS, view.sequence().get(), "half an entry");
     assert!(
         applied <= logged,
         "{applied} entries were flushed and the log holds {logged}"
     );
-    let found: BTreeMap<_, _> = scan(&view, Direction::Forward)
-        .unwrap()
-        .into_iter()
-        .collect();
+    let found: BTreeMap<_, _> = scan(&view, Direction::Forward).into_iter().collect();
     assert_eq!(found, model(applied), "no prefix of the entries");
     drop(view);
-    bench.check_files();
+    check_files(&bench);
     applied
 }
 
@@ -87,15 +84,15 @@ fn check(image: &Image, rng: &dyn Rng) {
 /// Runs one seed and returns the number of images checked.
 fn run(seed: u64) -> usize {
     let rng = SeededRng::new(seed);
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let driver = CrashDriver::<(), Entries>::new(());
     driver.watch(&bench.disk, Crashes::POWER_CUT_AND_KILL, seed + 1_000);
     let (inside, pinned) = (driver.clone(), bench.keyspace.clone());
-    bench.keyspace.on_flushed(Arc::new(move || {
+    bench.on_flushed(Arc::new(move || {
         let last = pinned.sources().version().last_sequence().get();
         inside.with_facts(|entries| entries.flushed = last / OPERATIONS);
     }));
-    let log = bench.database.log(LogNumber::new(0)).unwrap();
+    let log = bench.database.log_of(0);
     let mut index = 0;
     for _ in 0..250 {
         match rng.next_u64() % 16 {
@@ -111,12 +108,11 @@ fn run(seed: u64) -> usize {
                 }
             }
             13 => bench.keyspace.flush(),
-            14 => bench.faults.add(FaultRule {
+            14 => {
                 // The log finds no space for a while; a flush must not overtake it.
-                name: Some("*.wal".to_owned()),
-                count: rng.next_u64() % 4,
-                ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
-            }),
+                let (faults, count) = (&bench.faults, rng.next_u64() % 4);
+                faults.fail_times(FaultOperation::Write, "*.wal", count, ENOSPC);
+            }
             _ => {
                 bench.run();
                 bench.stage.clock.advance(Duration::from_millis(100));
@@ -139,19 +135,19 @@ fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_that_the_log_holds() {
 
 #[test]
 fn a_flush_waits_for_the_log_and_never_overtakes_it() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     bench.run();
     bench
         .faults
         .fail_always(FaultOperation::Write, "*.wal", ENOSPC);
-    let log = bench.database.log(LogNumber::new(0)).unwrap();
+    let log = bench.database.log_of(0);
     log.append_one(0, "entry");
     apply(&bench.keyspace, 0);
-    bench.flush();
-    assert_eq!(bench.database.metrics().flushes, 0);
+    bench.settle();
+    assert_eq!(bench.metrics().flushes, 0);
     assert_eq!(check_shown(&bench.disk.kill_clone()), 0);
     bench.faults.clear();
     bench.stage.pass(Duration::from_millis(100));
-    assert_eq!(bench.database.metrics().flushes, 1);
+    assert_eq!(bench.metrics().flushes, 1);
     assert_eq!(check_shown(&bench.disk.crash_clone(&SeededRng::new(1))), 1);
 }

@@ -64,7 +64,7 @@ struct Facts {
 }
 
 struct History {
-    bench: Bench,
+    bench: Fixture,
     log: Log,
     driver: CrashDriver<Snapshot, Facts>,
     entries: u64,
@@ -73,11 +73,11 @@ struct History {
 
 impl History {
     fn new() -> Self {
-        let bench = Bench::new();
-        let log = bench.database.log(LogNumber::new(0)).unwrap();
+        let bench = Fixture::new();
+        let log = bench.database.log_of(0);
         let driver = CrashDriver::<_, Facts>::new(Snapshot::of(&log));
         let (inside, keyspace) = (driver.clone(), bench.keyspace.clone());
-        bench.keyspace.on_flushed(Arc::new(move || {
+        bench.on_flushed(Arc::new(move || {
             let last = keyspace.sources().version().last_sequence().get();
             inside.with_facts(|facts| facts.flushed = last);
         }));
@@ -110,7 +110,7 @@ impl History {
             |log, durable| log.append(vec![added], durable).unwrap(),
             |state| state.entries.push(shown),
         );
-        self.bench.put(&key, "value");
+        self.bench.put_one(key, "value");
     }
 
     fn vote(&mut self) {
@@ -147,13 +147,13 @@ impl History {
         match operation {
             Operation::Append => self.append(10),
             Operation::Vote => self.vote(),
-            Operation::Flush => self.bench.flush(),
+            Operation::Flush => self.bench.settle(),
             Operation::Purge => self.purge(),
             Operation::Compact => {
                 // Two tables in level 0 trigger a compaction.
                 for _ in 0..2 {
                     self.append(10);
-                    self.bench.flush();
+                    self.bench.settle();
                 }
             }
             Operation::Bind => {
@@ -170,8 +170,8 @@ impl History {
 
 fn check(image: &Image) {
     let facts = &image.facts;
-    let bench = Bench::on(image.disk.clone());
-    let log = bench.database.log(LogNumber::new(0)).unwrap();
+    let bench = Fixture::on(image.disk.clone());
+    let log = bench.database.log_of(0);
     let shown = Snapshot::of(&log);
     assert!(
         image.allows(&shown),
@@ -183,7 +183,7 @@ fn check(image: &Image) {
     }
     let last = shown.entries.last().map(LogEntry::position);
     let logged = last.or(shown.purged).map_or(0, |last| last.index.get() + 1);
-    let view = bench.keyspace.view();
+    let view = bench.view();
     let applied = view.sequence().get();
     assert!(
         (facts.flushed..=logged).contains(&applied),
@@ -194,7 +194,7 @@ fn check(image: &Image) {
         .map(|index| (Bytes::from(format!("key {index}")), Bytes::from("value")))
         .collect();
     expected.sort();
-    assert_eq!(scan(&view, Direction::Forward).unwrap(), expected);
+    assert_eq!(scan(&view, Direction::Forward), expected);
 }
 
 /// Runs `before`, then checks and counts the crashes of `last` (and of the close, if it is alone).

@@ -3,22 +3,20 @@
 
 use super::*;
 
-const EIO: i32 = 5;
-
 /// The files that a flush uses. Log faults are fatal and are tested with the log.
 const NAMES: [&str; 4] = ["*.sst", "MANIFEST-*", "CURRENT*", "data"];
 
-fn fill(bench: &Bench) {
+fn fill(bench: &Fixture) {
     for number in 0..40 {
-        bench.put(&format!("key {:02}", number % 25), vec![number; 200]);
+        bench.put_one(format!("key {:02}", number % 25), vec![number; 200]);
     }
-    bench.delete("key 07");
+    bench.delete_one("key 07");
 }
 
 fn expected() -> Vec<(Bytes, Bytes)> {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     fill(&bench);
-    scan(&bench.keyspace.view(), Direction::Forward).unwrap()
+    all(&bench)
 }
 
 /// All but removing: a file that cannot be removed stays until the next open.
@@ -35,17 +33,18 @@ const OPERATIONS: [FaultOperation; 7] = [
 /// Flushes with `fault` injected. Returns whether it fired.
 fn flush_with_fault(fault: &FaultRule) -> bool {
     let expected = expected();
-    let bench = Bench::new();
-    bench.put("before", "flushed");
-    bench.flush();
-    bench.delete("before");
+    let bench = Fixture::new();
+    bench.put_one("before", "flushed");
+    bench.settle();
+    bench.delete_one("before");
     fill(&bench);
     bench.faults.add(fault.clone());
     bench.keyspace.flush();
     for _ in 0..4 {
         bench.run();
         // The fault may hit the scan, which then returns an error.
-        if let Ok(found) = scan(&bench.keyspace.view(), Direction::Forward) {
+        let entries = bench.view().scan_all(Direction::Forward);
+        if let Ok(found) = entries.collect::<Result<Vec<_>, _>>() {
             assert_eq!(found, expected);
         }
         bench.stage.clock.advance(Duration::from_secs(20));
@@ -55,19 +54,16 @@ fn flush_with_fault(fault: &FaultRule) -> bool {
         bench.run();
         bench.stage.clock.advance(Duration::from_secs(20));
     }
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     let struck = metrics.flush_failures + metrics.compaction_failures > 0;
     assert_eq!(metrics.memtables, 0, "the flush is done: {fault:?}");
-    bench.check_files();
+    check_files(&bench);
     for _ in 0..2 {
-        let killed = Bench::on(bench.disk.kill_clone());
-        let view = killed.keyspace.view();
-        assert_eq!(
-            scan(&view, Direction::Reverse).unwrap().len(),
-            expected.len()
-        );
-        assert_eq!(scan(&view, Direction::Forward).unwrap(), expected);
-        killed.check_files();
+        let killed = Fixture::on(bench.disk.kill_clone());
+        let view = killed.view();
+        assert_eq!(scan(&view, Direction::Reverse).len(), expected.len());
+        assert_eq!(scan(&view, Direction::Forward), expected);
+        check_files(&killed);
     }
     struck
 }
@@ -86,10 +82,7 @@ fn a_fault_of_any_operation_is_overcome_and_leaves_no_file_behind() {
             .flat_map(|name| OPERATIONS.map(|it| (name, it)))
         {
             for skip in 0..20 {
-                let rule = FaultRule {
-                    name: Some((*name).to_owned()),
-                    ..FaultRule::once(Some(operation), skip, fault)
-                };
+                let rule = FaultRule::once(Some(operation), skip, fault).for_files(name);
                 if !flush_with_fault(&rule) {
                     break;
                 }
@@ -108,11 +101,8 @@ fn a_disk_that_fails_for_a_while_is_overcome() {
                 bytes: 100,
                 errno: ENOSPC,
             };
-            flush_with_fault(&FaultRule {
-                name: Some(name.to_owned()),
-                count: 5,
-                ..FaultRule::once(Some(FaultOperation::Write), skip, fault)
-            });
+            let rule = FaultRule::once(Some(FaultOperation::Write), skip, fault);
+            flush_with_fault(&rule.for_files(name).times(5));
         }
     }
 }
@@ -124,11 +114,11 @@ fn no_files_pile_up_while_the_manifest_cannot_be_written() {
         FaultOperation::Sync,
         FaultOperation::Create,
     ] {
-        let bench = Bench::new();
+        let bench = Fixture::new();
         fill(&bench);
-        bench.flush();
+        bench.settle();
         let manifests = || bench.disk.names_of(FileNumber::from_manifest_name).len();
-        let tables_before = bench.tables().len();
+        let tables_before = bench.disk.table_names().len();
         fill(&bench);
         // The first edit fails in the existing manifest; later ones fail to create a new one.
         for (operation, count) in [(FaultOperation::Sync, 1), (operation, u64::MAX)] {
@@ -138,18 +128,18 @@ fn no_files_pile_up_while_the_manifest_cannot_be_written() {
         }
         bench.keyspace.flush();
         bench.run();
-        let once = bench.tables().len();
+        let once = bench.disk.table_names().len();
         assert!(once > tables_before, "a crash may need them");
         for _ in 0..20 {
             bench.stage.pass(Duration::from_secs(20));
         }
-        assert!(bench.database.metrics().flush_failures > 10);
-        assert_eq!(bench.tables().len(), once, "{operation:?}");
+        assert!(bench.metrics().flush_failures > 10);
+        assert_eq!(bench.disk.table_names().len(), once, "{operation:?}");
         assert_eq!(manifests(), 1);
         bench.faults.clear();
         bench.stage.pass(Duration::from_secs(20));
-        assert_eq!(bench.database.metrics().memtables, 0, "the flush is done");
-        bench.check_files();
+        assert_eq!(bench.metrics().memtables, 0, "the flush is done");
+        check_files(&bench);
         assert_eq!(manifests(), 1);
     }
 }

@@ -4,27 +4,29 @@ use std::sync::Mutex;
 
 use super::*;
 use crate::crash_driver::{CrashDriver, Crashes, Image};
+use crate::database::tests::stage::Site;
 use crate::tables::pinned::PinnedVersion;
 use crate::tables::staged::StagedVersion;
 
 type Outcomes = Arc<Mutex<Vec<Result<(), StorageError>>>>;
 
 /// A flushed state of another database: 60 keys in several tables, at sequence number 63.
-fn shipped() -> (Bench, PinnedVersion) {
-    let bench = Bench::seeded(MemFs::new(), 2);
+fn shipped() -> (Fixture, PinnedVersion) {
+    let site = Site::seeded(MemFs::new(), DatabaseOptions::for_tests(), 2);
+    let bench = site.with_keyspace("test", KeyspaceOptions::unlogged());
     for number in 0..60 {
-        bench.put(&format!("shipped {number:02}"), vec![number; 300]);
+        bench.put_one(format!("shipped {number:02}"), vec![number; 300]);
     }
     for key in ["shipped 07", "shipped 59", "never"] {
-        bench.delete(key);
+        bench.delete_one(key);
     }
-    bench.flush();
-    let pinned = bench.keyspace.pin();
+    bench.settle();
+    let pinned = bench.pin();
     assert!(pinned.file_count() > 1);
     (bench, pinned)
 }
 
-fn stage(bench: &Bench, pinned: &PinnedVersion) -> Result<StagedVersion, StorageError> {
+fn stage(bench: &Fixture, pinned: &PinnedVersion) -> Result<StagedVersion, StorageError> {
     let mut staging = bench
         .database
         .stage(&bench.keyspace, &pinned.description())?;
@@ -39,11 +41,11 @@ fn stage(bench: &Bench, pinned: &PinnedVersion) -> Result<StagedVersion, Storage
     staging.finish()
 }
 
-fn install(bench: &Bench, staged: StagedVersion) -> Outcomes {
+fn install(bench: &Fixture, staged: StagedVersion) -> Outcomes {
     let outcomes = Outcomes::default();
     let inside = Arc::clone(&outcomes);
     let done = Box::new(move |result| inside.lock().unwrap().push(result));
-    bench.keyspace.install(staged, done);
+    bench.install(staged, done);
     outcomes
 }
 
@@ -52,78 +54,74 @@ fn succeeded(outcomes: &Outcomes) -> bool {
 }
 
 /// State of the keyspace before: some of it in tables, some frozen, some active.
-fn fill_old(bench: &Bench) {
+fn fill_old(bench: &Fixture) {
     for number in 0..40 {
-        bench.put(&format!("old {number:02}"), vec![number; 200]);
+        bench.put_one(format!("old {number:02}"), vec![number; 200]);
     }
-    bench.flush();
-    bench.put("old active", "value");
-    bench.keyspace.freeze_active();
-    bench.put("shipped 01", "old value");
-}
-
-fn all(bench: &Bench) -> Vec<(Bytes, Bytes)> {
-    scan(&bench.keyspace.view(), Direction::Forward).unwrap()
+    bench.settle();
+    bench.put_one("old active", "value");
+    bench.freeze_active();
+    bench.put_one("shipped 01", "old value");
 }
 
 #[test]
 fn an_installed_state_replaces_everything_and_old_views_stay() {
     let (source, pinned) = shipped();
     let expected = all(&source);
-    let bench = Bench::new();
+    let bench = Fixture::new();
     fill_old(&bench);
-    let old = bench.keyspace.view();
+    let old = bench.view();
     let (old_entries, newest) = (all(&bench), old.sequence());
     let staged = stage(&bench, &pinned).unwrap();
-    assert_eq!(scan(&staged.view(), Direction::Forward).unwrap(), expected);
+    assert_eq!(scan(&staged.view(), Direction::Forward), expected);
     let outcomes = install(&bench, staged);
     bench.run();
     assert!(succeeded(&outcomes));
     assert_eq!(all(&bench), expected);
-    assert_eq!(bench.database.metrics().frozen_memtables, 0);
-    assert_eq!(scan(&old, Direction::Forward).unwrap(), old_entries);
-    let first = bench.put("later", "value").first;
+    assert_eq!(bench.metrics().frozen_memtables, 0);
+    assert_eq!(scan(&old, Direction::Forward), old_entries);
+    let first = bench.put_one("later", "value").first;
     assert!(first > newest && first > pinned.view().sequence());
     drop(old);
-    bench.check_files();
-    bench.flush();
+    check_files(&bench);
+    bench.settle();
     let bench = bench.reopened();
     assert_eq!(all(&bench).len(), expected.len() + 1);
-    assert!(bench.keyspace.view().sequence() >= first);
-    bench.check_files();
+    assert!(bench.view().sequence() >= first);
+    check_files(&bench);
 }
 
 #[test]
 fn an_install_waits_for_the_log_and_ends_the_flush_that_waits_too() {
     let (source, pinned) = shipped();
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let staged = stage(&bench, &pinned).unwrap();
     bench.run();
     bench
         .faults
         .fail_always(FaultOperation::Write, "*.wal", ENOSPC);
-    let log = bench.database.log(LogNumber::new(0)).unwrap();
+    let log = bench.database.log_of(0);
     log.append_one(0, "a tail that may contradict it");
-    bench.put("old", "value");
-    bench.flush();
-    assert_eq!(bench.database.metrics().flushes, 0);
+    bench.put_one("old", "value");
+    bench.settle();
+    assert_eq!(bench.metrics().flushes, 0);
     let outcomes = install(&bench, staged);
     bench.run();
     assert!(outcomes.lock().unwrap().is_empty());
-    assert!(all(&Bench::on(bench.disk.kill_clone())).is_empty());
+    assert!(all(&Fixture::on(bench.disk.kill_clone())).is_empty());
     bench.faults.clear();
     bench.stage.pass(Duration::from_millis(100));
     assert!(succeeded(&outcomes));
     assert_eq!(all(&bench), all(&source));
-    assert_eq!(bench.database.metrics().flushes, 0);
-    bench.check_files();
+    assert_eq!(bench.metrics().flushes, 0);
+    check_files(&bench);
 }
 
 #[test]
 fn an_install_that_waits_is_answered_when_the_database_is_closed() {
     let (_source, pinned) = shipped();
     for steps in 0..6 {
-        let bench = Bench::new();
+        let bench = Fixture::new();
         let late = stage(&bench, &pinned).unwrap();
         let staged = stage(&bench, &pinned).unwrap();
         let outcomes = install(&bench, staged);
@@ -135,7 +133,7 @@ fn an_install_that_waits_is_answered_when_the_database_is_closed() {
         assert_eq!(outcomes.len(), 1, "after {steps} steps");
         let installed = outcomes[0].is_ok();
         drop(outcomes);
-        let reopened = Bench::on(bench.disk.clone());
+        let reopened = Fixture::on(bench.disk.clone());
         assert_eq!(all(&reopened).is_empty(), !installed);
         let late = install(&bench, late);
         assert!(matches!(
@@ -152,9 +150,9 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
     let (mut old_seen, mut new_seen) = (0, 0);
     for seed in 0..10 {
         let rng = SeededRng::new(seed);
-        let bench = Bench::new();
+        let bench = Fixture::new();
         fill_old(&bench);
-        bench.flush();
+        bench.settle();
         let old = all(&bench);
         let staged = stage(&bench, &pinned).unwrap();
         let driver = CrashDriver::<()>::new(());
@@ -164,13 +162,13 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
         for step in 0..60 {
             if step % 7 == 3 && !certain {
                 // Concurrent writes are discarded with the old state, and their flush is declined.
-                bench.put("meanwhile", vec![0; 100]);
+                bench.put_one("meanwhile", vec![0; 100]);
                 bench.keyspace.flush();
             }
             bench.stage.executor.step_one();
             let was_certain = std::mem::replace(&mut certain, succeeded(&outcomes));
             for Image { disk, .. } in driver.take_images() {
-                let image = Bench::on(disk.clone());
+                let image = Fixture::on(disk.clone());
                 let mut found = all(&image);
                 found.retain(|(key, _)| key != "meanwhile");
                 if found == new {
@@ -179,8 +177,8 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
                     assert!(found == old && !was_certain, "seed {seed}, step {step}");
                     old_seen += 1;
                 }
-                image.check_files();
-                let again = all(&Bench::on(disk.crash_clone(&rng)));
+                check_files(&image);
+                let again = all(&Fixture::on(disk.crash_clone(&rng)));
                 assert!(again.len().abs_diff(found.len()) <= 1, "shown is durable");
             }
         }
@@ -196,15 +194,13 @@ fn a_failed_install_is_reported_once_and_leaves_the_keyspace_intact() {
     let mut failed = 0;
     for name in ["*.sst", "MANIFEST-*", "CURRENT*", "data"] {
         for skip in 0..12 {
-            let bench = Bench::new();
+            let bench = Fixture::new();
             fill_old(&bench);
-            bench.flush();
+            bench.settle();
             let old = all(&bench);
             let staged = stage(&bench, &pinned).unwrap();
-            bench.faults.add(FaultRule {
-                name: Some(name.to_owned()),
-                ..FaultRule::once(None, skip, Fault::Errno(5))
-            });
+            let rule = FaultRule::once(None, skip, Fault::Errno(EIO));
+            bench.faults.add(rule.for_files(name));
             let outcomes = install(&bench, staged);
             bench.run();
             bench.faults.clear();
@@ -212,14 +208,14 @@ fn a_failed_install_is_reported_once_and_leaves_the_keyspace_intact() {
             let expected = if succeeded(&outcomes) { &new } else { &old };
             assert_eq!(&all(&bench), expected, "{name} after {skip}");
             failed += u32::from(!succeeded(&outcomes));
-            let killed = all(&Bench::on(bench.disk.kill_clone()));
+            let killed = all(&Fixture::on(bench.disk.kill_clone()));
             assert!(killed == new || killed == old, "{name} after {skip}");
-            bench.put("more", "value");
-            bench.flush();
+            bench.put_one("more", "value");
+            bench.settle();
             bench.stage.pass(Duration::from_secs(20));
             let reopened = bench.reopened();
             assert_eq!(all(&reopened).len(), expected.len() + 1);
-            reopened.check_files();
+            check_files(&reopened);
         }
     }
     assert!(failed > 1, "only {failed} installs failed");
@@ -233,10 +229,10 @@ fn no_crash_brings_back_an_install_that_failed() {
         (FaultOperation::Write, false),
         (FaultOperation::Sync, true),
     ] {
-        let mut bench = Bench::new();
+        let mut bench = Fixture::new();
         bench.keyspace = bench.database.keyspace("logged").unwrap();
-        bench.put("before", "value");
-        bench.flush();
+        bench.put_one("before", "value");
+        bench.settle();
         let staged = stage(&bench, &pinned).unwrap();
         bench.run();
         let count = if is_over { u64::MAX } else { 1 };
@@ -245,7 +241,7 @@ fn no_crash_brings_back_an_install_that_failed() {
         bench.run();
         assert!(matches!(outcomes.lock().unwrap().as_slice(), [Err(_)]));
         let batch = WriteBatch::of_put("after", "value");
-        let written = bench.keyspace.write(batch);
+        let written = bench.write(batch);
         // If the state after a crash is unknown, no more writes are acknowledged.
         assert_eq!(written.is_err(), is_over, "{written:?}");
         if is_over {
@@ -253,7 +249,7 @@ fn no_crash_brings_back_an_install_that_failed() {
             continue;
         }
         bench.run();
-        let mut killed = Bench::on(bench.disk.kill_clone());
+        let mut killed = Fixture::on(bench.disk.kill_clone());
         killed.keyspace = killed.database.keyspace("logged").unwrap();
         let keys: Vec<_> = all(&killed).into_iter().map(|(key, _)| key).collect();
         assert_eq!(keys, ["after", "before"]);

@@ -1,58 +1,44 @@
 //! Range deletes in flush and compaction.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use kelp_seams::Rng;
 
 use super::*;
 
-impl Bench {
-    fn delete_range(&self, start: &str, end: &str) {
-        let mut batch = WriteBatch::new();
-        batch.delete_range(start.to_owned(), end.to_owned());
-        self.keyspace.write(batch).unwrap();
+fn fill(keyspace: &Keyspace, keys: std::ops::Range<u32>) {
+    let mut batch = WriteBatch::new();
+    let rng = SeededRng::new(7);
+    for key in keys {
+        let mut value = vec![0; 60];
+        rng.fill(&mut value);
+        batch.put(format!("key {key:04}"), value);
     }
-
-    fn fill(&self, keys: std::ops::Range<u32>) {
-        let mut batch = WriteBatch::new();
-        let rng = SeededRng::new(7);
-        for key in keys {
-            let mut value = vec![0; 60];
-            rng.fill(&mut value);
-            batch.put(format!("key {key:04}"), value);
-        }
-        self.keyspace.write(batch).unwrap();
-    }
-
-    fn count(&self, direction: Direction) -> usize {
-        scan(&self.keyspace.view(), direction).unwrap().len()
-    }
+    keyspace.write(batch).unwrap();
 }
 
 #[test]
 fn a_range_that_hides_nothing_is_not_written() {
-    let bench = Bench::new();
-    bench.put("key", "value");
-    bench.delete_range("a", "z");
-    bench.flush();
-    assert!(bench.tables().is_empty());
-    assert_eq!(bench.reopened().keyspace.view().sequence().get(), 2);
+    let bench = Fixture::new();
+    bench.put_one("key", "value");
+    bench.remove_range("a".."z").unwrap();
+    bench.settle();
+    assert!(bench.disk.table_names().is_empty());
+    assert_eq!(bench.reopened().view().sequence().get(), 2);
 }
 
 #[test]
 fn a_range_hides_tables_until_nothing_is_left_of_them() {
-    let bench = Bench::new();
-    bench.fill(0..200);
-    bench.flush();
-    let bytes = bench.database.metrics().level_bytes.iter().sum::<u64>();
-    bench.delete_range("key 0010", "key 0190");
-    bench.put("key 0100", "new");
-    let before = bench.keyspace.view();
-    bench.flush();
+    let bench = Fixture::new();
+    fill(&bench, 0..200);
+    bench.settle();
+    let bytes = bench.metrics().level_bytes.iter().sum::<u64>();
+    bench.remove_range("key 0010".."key 0190").unwrap();
+    bench.put_one("key 0100", "new");
+    let before = bench.view();
+    bench.settle();
     let bench = bench.reopened();
-    for view in [before, bench.keyspace.view()] {
+    for view in [before, bench.view()] {
         for direction in [Direction::Forward, Direction::Reverse] {
-            let entries = scan(&view, direction).unwrap();
+            let entries = scan(&view, direction);
             assert_eq!(entries.len(), 10 + 1 + 10);
         }
         assert_eq!(view.get(b"key 0010").unwrap(), None);
@@ -62,28 +48,28 @@ fn a_range_hides_tables_until_nothing_is_left_of_them() {
     }
     // The next merge also drops the deleted tables.
     for round in 0..4 {
-        bench.put("key 0000", format!("{round}"));
-        bench.put("key 0199", format!("{round}"));
-        bench.flush();
+        bench.put_one("key 0000", format!("{round}"));
+        bench.put_one("key 0199", format!("{round}"));
+        bench.settle();
     }
-    let left = bench.database.metrics().level_bytes.iter().sum::<u64>();
+    let left = bench.metrics().level_bytes.iter().sum::<u64>();
     assert!(left < bytes / 2, "{left} of {bytes} bytes are left");
-    assert_eq!(bench.count(Direction::Forward), 21);
+    assert_eq!(all(&bench).len(), 21);
 }
 
 #[test]
 fn tables_go_by_themselves_once_all_that_they_hold_is_deleted() {
-    let bench = Bench::new();
-    let level_0 = || bench.database.metrics().level_tables[0];
+    let bench = Fixture::new();
+    let level_0 = || bench.metrics().level_tables[0];
     let is_compacted = (0..20).any(|round| {
-        bench.put("key", round.to_string());
-        bench.flush();
+        bench.put_one("key", round.to_string());
+        bench.settle();
         level_0() == 0
     });
     assert!(is_compacted);
-    bench.delete_range("", "z");
-    bench.flush();
-    assert!(bench.tables().is_empty());
+    bench.remove_range("".."z").unwrap();
+    bench.settle();
+    assert!(bench.disk.table_names().is_empty());
 }
 
 #[test]
@@ -92,60 +78,50 @@ fn a_scan_seeks_past_a_deleted_range() {
         memtable_bytes: 16 << 20,
         ..DatabaseOptions::for_tests()
     };
-    let stage = Stage::new(Arc::new(MemFs::new()));
-    let database = stage.open_with(options).unwrap();
-    let keyspace = database.keyspace("test").unwrap();
+    let bench = Fixture::with(options, KeyspaceOptions::default());
     let mut batch = WriteBatch::new();
     for key in 0..20_000_u32 {
         batch.put(key.to_be_bytes().to_vec(), vec![7; 20]);
     }
-    keyspace.write(batch).unwrap();
-    stage.flush(&keyspace);
-    let mut batch = WriteBatch::new();
-    batch.delete_range(
-        5_u32.to_be_bytes().to_vec(),
-        19_995_u32.to_be_bytes().to_vec(),
-    );
-    keyspace.write(batch).unwrap();
+    bench.write(batch).unwrap();
+    bench.settle();
+    let range = 5_u32.to_be_bytes()..19_995_u32.to_be_bytes();
+    bench.remove_range(range).unwrap();
+    let blocks_read = || {
+        let metrics = bench.metrics();
+        metrics.block_cache_hits + metrics.block_cache_misses
+    };
     for direction in [Direction::Forward, Direction::Reverse] {
-        let before = database.metrics();
-        let entries = scan(&keyspace.view(), direction).unwrap();
-        let after = database.metrics();
-        assert_eq!(entries.len(), 10);
-        let read = |metrics: &crate::base::metrics::StorageMetrics| {
-            metrics.block_cache_hits + metrics.block_cache_misses
-        };
-        let blocks = read(&after) - read(&before);
+        let before = blocks_read();
+        assert_eq!(scan(&bench.view(), direction).len(), 10);
+        let blocks = blocks_read() - before;
         assert!(blocks < 40, "{blocks} blocks were read");
     }
 }
 
 #[test]
 fn ranges_are_cut_between_the_tables_of_a_flush() {
-    let mut bench = Bench::new();
-    bench.database.close();
     let options = DatabaseOptions {
         table_bytes: 1 << 10,
         ..DatabaseOptions::for_tests()
     };
-    bench.database = bench.stage.open_with(options).unwrap();
-    bench.keyspace = bench.database.unlogged_keyspace("test").unwrap();
-    bench.fill(0..100);
-    bench.flush();
-    bench.delete_range("key 00", "key 0099");
-    bench.fill(20..80);
+    let bench = Fixture::with(options, KeyspaceOptions::unlogged());
+    fill(&bench, 0..100);
+    bench.settle();
+    bench.remove_range("key 00".."key 0099").unwrap();
+    fill(&bench, 20..80);
     // They are merged soon, as they hide much.
     let deleting = Arc::new(AtomicUsize::new(0));
     let (keyspace, count) = (bench.keyspace.clone(), Arc::clone(&deleting));
-    bench.keyspace.on_flushed(Arc::new(move || {
+    bench.on_flushed(Arc::new(move || {
         let sources = keyspace.sources();
         let tables = sources.version().level(0).iter();
         let deleting = tables.filter(|table| !table.deleted().is_empty());
         count.store(deleting.count(), Ordering::Relaxed);
     }));
-    bench.flush();
+    bench.settle();
     let deleting = deleting.load(Ordering::Relaxed);
     assert!(deleting > 1, "the range is in {deleting} tables");
-    assert_eq!(bench.count(Direction::Forward), 61);
-    assert_eq!(bench.reopened().count(Direction::Reverse), 61);
+    assert_eq!(all(&bench).len(), 61);
+    assert_eq!(scan(&bench.reopened().view(), Direction::Reverse).len(), 61);
 }

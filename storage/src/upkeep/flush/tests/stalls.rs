@@ -1,28 +1,29 @@
 //! Write stalls: writers that outrun flush and compaction.
 
 use super::*;
+use crate::database::tests::shorthand::ENOMEM;
 
-fn refuse_tables(bench: &Bench) {
+fn refuse_tables(bench: &Fixture) {
     bench
         .faults
         .fail_always(FaultOperation::Create, "*.sst", ENOSPC);
 }
 
 /// Writes until a write stall begins.
-fn fill(bench: &Bench) -> usize {
+fn fill(bench: &Fixture) -> usize {
     let mut written = 0;
-    while bench.keyspace.has_room() {
-        bench.put(&format!("key {written}"), vec![1; 1_000]);
+    while bench.has_room() {
+        bench.put_one(format!("key {written}"), vec![1; 1_000]);
         written += 1;
         assert!(written < 1_000, "there is always room");
     }
     written
 }
 
-fn wait(bench: &Bench) -> Arc<AtomicUsize> {
+fn wait(bench: &Fixture) -> Arc<AtomicUsize> {
     let woken = Arc::new(AtomicUsize::new(0));
     let inside = Arc::clone(&woken);
-    bench.keyspace.on_room(Box::new(move || {
+    bench.on_room(Box::new(move || {
         inside.fetch_add(1, Ordering::SeqCst);
     }));
     woken
@@ -30,10 +31,10 @@ fn wait(bench: &Bench) -> Arc<AtomicUsize> {
 
 #[test]
 fn a_stalled_writer_is_woken_once_by_the_flush() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     assert_eq!(wait(&bench).load(Ordering::SeqCst), 1, "there is room");
     fill(&bench);
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     assert_eq!((metrics.frozen_memtables, metrics.stalls), (3, 1));
     assert!(!bench.database.admission_open());
     let woken = wait(&bench);
@@ -44,18 +45,18 @@ fn a_stalled_writer_is_woken_once_by_the_flush() {
     fill(&bench);
     bench.run();
     assert_eq!(woken.load(Ordering::SeqCst), 1);
-    assert_eq!(bench.database.metrics().stalls, 2);
+    assert_eq!(bench.metrics().stalls, 2);
 }
 
 #[test]
 fn large_batches_stall_writes_before_the_count_of_memtables_does() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let has_room = ["a", "b"].map(|key| {
-        bench.put(key, vec![1; 16 << 20]);
-        bench.keyspace.has_room()
+        bench.put_one(key, vec![1; 16 << 20]);
+        bench.has_room()
     });
     assert_eq!(has_room, [true, false]);
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     assert_eq!((metrics.frozen_memtables, metrics.stalls), (2, 1));
     let woken = wait(&bench);
     bench.run();
@@ -65,7 +66,7 @@ fn large_batches_stall_writes_before_the_count_of_memtables_does() {
 
 #[test]
 fn a_full_disk_stops_the_writer_and_loses_nothing() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     refuse_tables(&bench);
     let written = fill(&bench);
     let woken = wait(&bench);
@@ -74,26 +75,26 @@ fn a_full_disk_stops_the_writer_and_loses_nothing() {
         bench.stage.clock.advance(Duration::from_secs(5));
     }
     assert_eq!(woken.load(Ordering::SeqCst), 0);
-    let metrics = bench.database.metrics();
+    let metrics = bench.metrics();
     assert_eq!((metrics.flushes, metrics.flush_failures), (0, 6));
-    let view = bench.keyspace.view();
-    assert_eq!(scan(&view, Direction::Forward).unwrap().len(), written);
+    let view = bench.view();
+    assert_eq!(scan(&view, Direction::Forward).len(), written);
     bench.faults.clear();
     bench.run();
     assert_eq!(woken.load(Ordering::SeqCst), 1);
-    bench.flush();
-    assert_eq!(bench.database.metrics().memtables, 0);
-    let view = bench.reopened().keyspace.view();
-    assert_eq!(scan(&view, Direction::Forward).unwrap().len(), written);
+    bench.settle();
+    assert_eq!(bench.metrics().memtables, 0);
+    let view = bench.reopened().view();
+    assert_eq!(scan(&view, Direction::Forward).len(), written);
 }
 
 #[test]
 fn a_failed_flush_is_tried_again_after_a_pause_that_doubles() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     refuse_tables(&bench);
-    bench.put("key", "value");
-    bench.flush();
-    let failures = || bench.database.metrics().flush_failures;
+    bench.put_one("key", "value");
+    bench.settle();
+    let failures = || bench.metrics().flush_failures;
     for (count, pause) in (1..).zip([100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000]) {
         bench.stage.pass(Duration::from_millis(pause - 1));
         assert_eq!(failures(), count, "before the end of {pause} ms");
@@ -104,14 +105,14 @@ fn a_failed_flush_is_tried_again_after_a_pause_that_doubles() {
 
 #[test]
 fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     let mut flushes = 0;
-    while bench.keyspace.has_room() {
+    while bench.has_room() {
         bench.faults.clear();
-        bench.put("same key", vec![0; 10]);
+        bench.put_one("same key", vec![0; 10]);
         bench.keyspace.flush();
         // Tables can be opened, but their data cannot be read.
-        while bench.database.metrics().flushes == flushes {
+        while bench.metrics().flushes == flushes {
             assert!(bench.stage.executor.step_one());
         }
         bench
@@ -122,65 +123,62 @@ fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
         assert!(flushes < 100, "there is always room");
     }
     let woken = wait(&bench);
-    assert_eq!(bench.database.metrics().stalls, 1);
+    assert_eq!(bench.metrics().stalls, 1);
     bench.faults.clear();
     for _ in 0..3 {
         bench.run();
         bench.stage.clock.advance(Duration::from_secs(10));
     }
     assert_eq!(woken.load(Ordering::SeqCst), 1);
-    assert!(bench.database.metrics().compactions > 0);
+    assert!(bench.metrics().compactions > 0);
 }
 
 #[test]
 fn waiting_ends_with_the_database() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     refuse_tables(&bench);
     fill(&bench);
     let woken = wait(&bench);
     bench.database.close();
     assert_eq!(woken.load(Ordering::SeqCst), 1);
-    assert!(bench.keyspace.has_room());
+    assert!(bench.has_room());
     assert_eq!(wait(&bench).load(Ordering::SeqCst), 1);
-    bench.put("late", "value");
-    let view = bench.keyspace.view();
+    bench.put_one("late", "value");
+    let view = bench.view();
     assert_eq!(view.get(b"late").unwrap(), Some(Bytes::from("value")));
 }
 
 #[test]
 fn waiting_ends_when_the_log_has_failed_and_writes_are_refused() {
-    const EIO: i32 = 5;
-    let bench = Bench::new();
-    let log = bench.database.log(LogNumber::new(0)).unwrap();
+    let bench = Fixture::new();
+    let log = bench.database.log_of(0);
     log.append(vec![entry(0, vec![7; 10])], Box::new(drop))
         .unwrap();
     fill(&bench);
     let woken = wait(&bench);
     bench.faults.fail_once(FaultOperation::Sync, "*.wal", EIO);
     bench.run();
-    assert!(bench.database.metrics().poisoned);
-    assert_eq!(bench.database.metrics().flushes, 0);
+    assert!(bench.metrics().poisoned);
+    assert_eq!(bench.metrics().flushes, 0);
     assert_eq!(woken.load(Ordering::SeqCst), 1);
-    assert!(bench.keyspace.has_room());
+    assert!(bench.has_room());
     let batch = WriteBatch::of_put("late", "value");
-    let refused = bench.keyspace.write(batch).unwrap_err();
+    let refused = bench.write(batch).unwrap_err();
     assert!(matches!(refused, StorageError::Poisoned(_)), "{refused:?}");
 }
 
 #[test]
 fn a_keyspace_with_a_broken_table_refuses_writes_and_names_the_file() {
-    let bench = Bench::new();
-    bench.put("a", vec![7; 500]);
-    bench.flush();
-    let [table] = &*bench.tables() else {
-        panic!("one flush, one table")
-    };
-    let path = directory().join(table);
+    let bench = Fixture::new();
+    bench.put_one("a", vec![7; 500]);
+    bench.settle();
+    let tables = <[_; 1]>::try_from(bench.disk.paths_with(".sst"));
+    let [path] = tables.expect("one flush, one table");
     bench.disk.flip(&path, 20);
     let mut refused = None;
     for number in 0..2_000 {
         let batch = WriteBatch::of_put(Bytes::from(format!("a{number:04}")), vec![7; 100]);
-        if let Err(error) = bench.keyspace.write(batch) {
+        if let Err(error) = bench.write(batch) {
             refused = Some(error);
             break;
         }
@@ -190,11 +188,8 @@ fn a_keyspace_with_a_broken_table_refuses_writes_and_names_the_file() {
         panic!("compaction reads every table at last: {refused:?}")
     };
     assert_eq!(damage.path, path);
-    assert!(
-        bench.keyspace.has_room(),
-        "nobody waits for what cannot come"
-    );
-    let view = bench.keyspace.view();
+    assert!(bench.has_room(), "nobody waits for what cannot come");
+    let view = bench.view();
     assert!(
         view.get(b"a0000").unwrap().is_some(),
         "the rest is readable"

@@ -55,7 +55,7 @@ fn check(view: &ReadView, direction: Direction) -> u64 {
     if direction == Direction::Reverse {
         expected.reverse();
     }
-    assert!(scan(view, direction).unwrap() == expected, "after {last}");
+    assert!(scan(view, direction) == expected, "after {last}");
     last
 }
 
