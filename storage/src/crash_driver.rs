@@ -16,6 +16,8 @@ use crate::log::Durable;
 /// The variable with the count of seeds. CI and the checks of a release ask for more.
 const SEEDS_VARIABLE: &str = "KELP_CRASH_SEEDS";
 const SEEDS_USUAL: u64 = 10;
+/// The count that `.ci/run` asks for.
+const SEEDS_IN_CI: u64 = 40;
 
 /// The crashes that are tried at each sync.
 #[derive(Clone, Copy, Debug)]
@@ -224,6 +226,11 @@ pub(crate) fn stop_watching(disk: &MemFs) {
 pub(crate) fn seed_count() -> u64 {
     let asked = std::env::var(SEEDS_VARIABLE);
     asked.map_or(SEEDS_USUAL, |count| count.parse().expect("a count"))
+}
+
+/// How many of its `count_in_ci` seeds or cases a slow test tries: all in CI, otherwise a quarter.
+pub(crate) fn scaled_count(count_in_ci: u64) -> u64 {
+    (count_in_ci * seed_count().min(SEEDS_IN_CI)).div_ceil(SEEDS_IN_CI)
 }
 
 /// Calls `run`, and names `seed` if it fails.

@@ -5,7 +5,7 @@ use kelp_seams::Rng;
 
 use super::stage::term;
 use super::*;
-use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
+use crate::crash_driver::{CrashDriver, Crashes, scaled_count, stop_watching, with_seed};
 use crate::log::{LogEntry, LogPosition};
 
 const LOGS: usize = 2;
@@ -318,8 +318,12 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_durable_or_shown() {
-    let checked: usize = (0..8).map(|seed| with_seed(seed, run)).sum();
-    assert!(checked > 1_000, "only {checked} crashes were tried");
+    let seeds = scaled_count(8);
+    let checked: usize = (0..seeds).map(|seed| with_seed(seed, run)).sum();
+    assert!(
+        checked as u64 > 125 * seeds,
+        "only {checked} crashes were tried"
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use super::operations::{Kinds, Operation, State, Subject};
 use super::*;
+use crate::crash_driver::scaled_count;
 
 const SEEDS: u64 = 2;
 const OPERATIONS: usize = 25;
@@ -59,7 +60,7 @@ fn check(disk: &MemFs, promised: &Promised, place: &str) {
 }
 
 fn each_operation_fails_with(errno: i32) {
-    let lsm = (0..SEEDS).map(|seed| (seed, Kinds::LSM));
+    let lsm = (0..scaled_count(SEEDS)).map(|seed| (seed, Kinds::LSM));
     for (seed, kinds) in lsm.chain([(0, Kinds::stores(0))]) {
         let whole = FaultFs::new(Arc::new(MemFs::new()));
         assert_eq!(run(seed, kinds, &whole).states.len(), OPERATIONS + 1);

@@ -6,6 +6,7 @@ use kelp_seams::Rng as _;
 
 use super::operations::{Kinds, Operation, State, Subject};
 use super::*;
+use crate::crash_driver::scaled_count;
 
 const SEEDS: u64 = 4;
 const STEPS: usize = 300;
@@ -148,7 +149,7 @@ fn options_change_no_answer_of_tree_and_hash_keyspaces() {
 }
 
 fn check_seeds(kinds: fn(u64) -> Kinds) {
-    for seed in 0..SEEDS {
+    for seed in 0..scaled_count(SEEDS) {
         let (rng, kinds) = (SeededRng::new(seed), kinds(seed));
         let step = |number| match number % 100 {
             99 => Step::Reopen,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kelp_seams::Rng;
 
 use super::*;
+use crate::crash_driver::scaled_count;
 use crate::entries::key_range::Bounds;
 
 /// An upper bound on the deleted keys that a scan visits if it skips cached runs.
@@ -83,7 +84,7 @@ fn cloned<'a>(entries: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Vec<(Byt
 #[test]
 fn any_scan_finds_what_a_map_holds() {
     const KEYS: u32 = 2_000;
-    for seed in 0..8 {
+    for seed in 0..scaled_count(8) {
         let rng = SeededRng::new(seed);
         let below = |end: u32| u32::try_from(rng.next_u64() % u64::from(end)).unwrap();
         let keyspace = usual();

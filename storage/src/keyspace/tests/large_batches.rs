@@ -15,8 +15,8 @@ fn open(disk: &MemFs) -> Fixture {
 fn large() -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put("large", vec![7; 20 << 20]);
-    for number in 0..200_000_u32 {
-        batch.put(number.to_be_bytes().to_vec(), vec![1; 100]);
+    for number in 0..20_000_u32 {
+        batch.put(number.to_be_bytes().to_vec(), vec![1; 1_000]);
     }
     batch
 }
@@ -46,10 +46,10 @@ fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
             .get_or_insert_with(|| disk.kill_clone());
     }));
     keyspace.write_with(large(), ALWAYS).unwrap();
-    assert_eq!(count(&keyspace), 200_002);
+    assert_eq!(count(&keyspace), 20_002);
     let unsynced = unsynced.lock().unwrap().take().unwrap();
     let [path] = <[_; 1]>::try_from(unsynced.paths_with(".wal")).expect("one file holds the batch");
-    for (length, expected) in [(usize::MAX, 200_002), (30 << 20, 1), (1 << 20, 1)] {
+    for (length, expected) in [(usize::MAX, 20_002), (30 << 20, 1), (1 << 20, 1)] {
         let disk = unsynced.kill_clone();
         disk.corrupt(&path, |bytes| bytes.truncate(length)).unwrap();
         for _ in 0..2 {

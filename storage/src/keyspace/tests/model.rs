@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::*;
+use crate::crash_driver::scaled_count;
 use crate::keyspace::read_view::RangeIterator;
 
 type Bounds = (Bound<Bytes>, Bound<Bytes>);
@@ -269,7 +270,7 @@ fn compare(options: DatabaseOptions, steps: Vec<Step>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(scaled_count(128).try_into().unwrap()))]
 
     #[test]
     fn every_view_reads_like_a_list_of_operations(steps in vec(step(), 1..60)) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kelp_seams::{Rng, SeededRng};
 
 use super::database::{Model, Subject, check_all, open};
-use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
+use crate::crash_driver::{CrashDriver, Crashes, scaled_count, stop_watching, with_seed};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Fault, FaultOperation, FaultRule};
 
@@ -135,7 +135,7 @@ fn run(seed: u64) {
 
 #[test]
 fn a_power_cut_or_kill_of_a_disk_that_fails_loses_nothing_that_was_flushed() {
-    for seed in 0..2 {
+    for seed in 0..scaled_count(2) {
         with_seed(seed, run);
     }
 }

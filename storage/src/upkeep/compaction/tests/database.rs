@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kelp_seams::{Rng, SeededRng};
 
 use crate::base::direction::Direction;
-use crate::crash_driver::with_seed;
+use crate::crash_driver::{scaled_count, with_seed};
 use crate::database::DatabaseOptions;
 use crate::database::tests::stage::{Fixture, Site};
 use crate::disk::vfs::{MemFs, Vfs};
@@ -230,7 +230,7 @@ fn run(seed: u64, actions: usize) -> usize {
 
 #[test]
 fn random_operations_match_the_model_across_compactions() {
-    for seed in 0..4 {
+    for seed in 0..scaled_count(4) {
         let levels = with_seed(seed, |seed| run(seed, 1_500));
         assert!(levels >= 3, "seed {seed} has {levels} levels below L0");
     }
@@ -317,7 +317,7 @@ fn a_database_at_rest_works_no_more() {
 
 #[test]
 fn sorted_runs_read_as_a_map_says_and_stay_few() {
-    for seed in 0..3 {
+    for seed in 0..scaled_count(3) {
         let mut subject = Subject::new(seed, 2_000);
         let tiered = KeyspaceOptions::unlogged().with_style(CompactionStyle::SizeTiered);
         subject.fixture.keyspace = subject.database.keyspace_with("runs", tiered).unwrap();

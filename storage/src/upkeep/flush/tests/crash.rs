@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kelp_seams::Rng;
 
 use super::*;
-use crate::crash_driver::{CrashDriver, Crashes, with_seed};
+use crate::crash_driver::{CrashDriver, Crashes, scaled_count, with_seed};
 
 /// Operations of each entry: the applied record, one put and one delete.
 const OPERATIONS: u64 = 3;
@@ -129,8 +129,12 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_that_the_log_holds() {
-    let checked: usize = (0..6).map(|seed| with_seed(seed, run)).sum();
-    assert!(checked > 500, "only {checked} crashes were tried");
+    let seeds = scaled_count(6);
+    let checked: usize = (0..seeds).map(|seed| with_seed(seed, run)).sum();
+    assert!(
+        checked as u64 > 84 * seeds,
+        "only {checked} crashes were tried"
+    );
 }
 
 #[test]
