@@ -92,7 +92,7 @@ pub(super) fn start(
         time,
         Arc::clone(catalog.space()),
     ));
-    let logs = share(states, &wal, &options);
+    let logs = shared_logs(states, &wal, &options);
     let keyspaces = Arc::<Keyspaces>::default();
     let tables = Arc::<L0Forecast>::default();
     let notices = Arc::<Notices>::default();
@@ -274,7 +274,7 @@ fn wal(
     Arc::new(Wal::new(queue, files, counters, Arc::clone(damage)))
 }
 
-fn share(
+fn shared_logs(
     states: BTreeMap<LogNumber, LogState>,
     wal: &Arc<Wal>,
     options: &DatabaseOptions,

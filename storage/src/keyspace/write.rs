@@ -37,7 +37,7 @@ struct WriteGuard<'a> {
 
 impl<'a> WriteGuard<'a> {
     /// Takes the writer lock, and freezes the memtable if the non-empty `batch` does not fit.
-    fn take(keyspace: &'a Keyspace, batch: &WriteBatch) -> Result<Self, StorageError> {
+    fn lock(keyspace: &'a Keyspace, batch: &WriteBatch) -> Result<Self, StorageError> {
         let writer = keyspace.shared.lock_writer();
         let mut sources = keyspace.sources();
         sources.check_exists()?;
@@ -133,7 +133,7 @@ impl Keyspace {
         let encoded = EncodedBatch::new(std::iter::once(&batch));
         log.check()?;
         check_space(log, std::iter::once(&batch), || self.reusable_bytes())?;
-        let guard = WriteGuard::take(self, &batch)?;
+        let guard = WriteGuard::lock(self, &batch)?;
         let parts = std::iter::once((guard.place(), guard.last));
         let (start, end) = log.submit(encoded, parts)?;
         guard.insert(batch, Some(start));
@@ -162,7 +162,7 @@ impl Keyspace {
         if batch.is_empty() {
             return self.nothing_written(None);
         }
-        let guard = WriteGuard::take(self, &batch)?;
+        let guard = WriteGuard::lock(self, &batch)?;
         guard.insert(batch, None);
         Ok(guard.end(None))
     }
@@ -303,7 +303,7 @@ pub(crate) fn write_atomically(
         if part.is_empty() {
             held.push(keyspace.shared.lock_writer());
         } else {
-            guards.push(WriteGuard::take(keyspace, part)?);
+            guards.push(WriteGuard::lock(keyspace, part)?);
         }
     }
     check()?;

@@ -22,7 +22,7 @@ fn backup_of(pinned: &PinnedVersion) -> Backup {
 }
 
 /// Copies the missing files and returns their number.
-fn take(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, BackupError> {
+fn back_up(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, BackupError> {
     let _lock = folder.prepare()?;
     let backup = backup_of(pinned);
     let mut copied = 0;
@@ -56,17 +56,17 @@ fn a_later_backup_copies_what_is_new_and_removes_what_is_not_needed() {
     let first = PinnedVersion::new(flush(&catalog, &["c"], 2));
     let disk = MemFs::new();
     let folder = folder(&disk);
-    assert_eq!(take(&first, &folder).unwrap(), 2);
+    assert_eq!(back_up(&first, &folder).unwrap(), 2);
     assert_eq!(folder.verify().unwrap(), backup_of(&first));
-    assert_eq!(take(&first, &folder).unwrap(), 0);
+    assert_eq!(back_up(&first, &folder).unwrap(), 0);
 
     let second = PinnedVersion::new(flush(&catalog, &["d"], 3));
-    assert_eq!(take(&second, &folder).unwrap(), 1);
+    assert_eq!(back_up(&second, &folder).unwrap(), 1);
     assert_eq!(folder.verify().unwrap(), backup_of(&second));
 
     merge(&catalog, &["a"], 3, 6);
     let merged = PinnedVersion::new(state(&catalog));
-    take(&merged, &folder).unwrap();
+    back_up(&merged, &folder).unwrap();
     assert_eq!(count(&disk, "sst"), merged.file_count());
     assert_eq!(folder.verify().unwrap(), backup_of(&merged));
 }
@@ -76,7 +76,7 @@ fn an_interrupted_backup_keeps_the_previous_one() {
     let (_fixture, catalog) = Fixture::opened();
     let first = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let disk = MemFs::new();
-    take(&first, &folder(&disk)).unwrap();
+    back_up(&first, &folder(&disk)).unwrap();
     let second = PinnedVersion::new(flush(&catalog, &["b"], 2));
     for (number, operation) in [
         (0, FaultOperation::Write),
@@ -87,11 +87,11 @@ fn an_interrupted_backup_keeps_the_previous_one() {
         let full = FaultFs::new(Arc::new(disk.clone()));
         full.fail_after(operation, "*", number, ENOSPC);
         let broken = BackupFolder::new(Arc::new(full), Path::new("/backup"));
-        let error = take(&second, &broken).unwrap_err();
+        let error = back_up(&second, &broken).unwrap_err();
         assert!(matches!(error, BackupError::Io { .. }), "{error}");
         assert_eq!(folder(&disk).verify().unwrap(), backup_of(&first));
     }
-    take(&second, &folder(&disk)).unwrap();
+    back_up(&second, &folder(&disk)).unwrap();
     assert_eq!(folder(&disk).verify().unwrap(), backup_of(&second));
     assert_eq!(count(&disk, "part"), 0);
 }
@@ -108,17 +108,17 @@ fn a_backup_that_reuses_file_names_leaves_one_complete_backup_wherever_it_fails(
     let mut found = Vec::new();
     for skip in 0.. {
         let disk = MemFs::new();
-        take(&first, &folder(&disk)).unwrap();
+        back_up(&first, &folder(&disk)).unwrap();
         let failing = FaultFs::new(Arc::new(disk.clone()));
         failing.add(FaultRule::once(None, skip, Fault::Errno(ENOSPC)));
         let broken = BackupFolder::new(Arc::new(failing), Path::new("/backup"));
-        if take(&second, &broken).is_ok() {
+        if back_up(&second, &broken).is_ok() {
             break;
         }
         let backup = folder(&disk).verify().unwrap();
         let view = folder(&disk).view(&backup).unwrap();
         found.push(view.get(b"c").unwrap().is_some());
-        take(&second, &folder(&disk)).unwrap();
+        back_up(&second, &folder(&disk)).unwrap();
         assert_eq!(folder(&disk).verify().unwrap(), backup_of(&second));
         assert_eq!([count(&disk, "sst"), count(&disk, "new")], [2, 0]);
     }
@@ -133,7 +133,7 @@ fn damage_is_named() {
     let file = backup_of(&pinned).files().unwrap().remove(0);
     let path = Path::new("/backup").join(&file.name);
     let disk = MemFs::new();
-    take(&pinned, &folder(&disk)).unwrap();
+    back_up(&pinned, &folder(&disk)).unwrap();
 
     disk.flip(&path, 20);
     let error = folder(&disk).verify().unwrap_err();
@@ -141,7 +141,7 @@ fn damage_is_named() {
         matches!(&error, BackupError::Damaged { path: named, .. } if *named == path),
         "{error}"
     );
-    assert_eq!(take(&pinned, &folder(&disk)).unwrap(), 1);
+    assert_eq!(back_up(&pinned, &folder(&disk)).unwrap(), 1);
     folder(&disk).verify().expect("the file was copied again");
     disk.remove(&path).unwrap();
     let error = folder(&disk).verify().unwrap_err();
@@ -155,7 +155,7 @@ fn a_backup_is_read_in_place() {
     let pinned = PinnedVersion::new(flush(&catalog, &["b"], 2));
     let folder = folder(&MemFs::new());
     assert!(folder.view(&backup_of(&pinned)).is_err());
-    take(&pinned, &folder).unwrap();
+    back_up(&pinned, &folder).unwrap();
     let view = folder.view(&backup_of(&pinned)).unwrap();
     let found = [b"a", b"b", b"c"].map(|key| view.get(key).unwrap().is_some());
     assert_eq!(found, [true, true, false]);
@@ -208,9 +208,9 @@ fn the_golden_backup_is_written_and_read() {
     for length in 0..bytes.len() {
         Backup::decode(&bytes[..length]).unwrap_err();
     }
-    for place in 0..bytes.len() {
+    for position in 0..bytes.len() {
         let mut wrong = bytes.clone();
-        wrong[place] ^= 1;
+        wrong[position] ^= 1;
         Backup::decode(&wrong).unwrap_err();
     }
 }

@@ -9,13 +9,13 @@ use crate::base::error::os_cause;
 const OPERATIONS_MIN: u64 = 30;
 
 /// A failed checkpoint must not open, or must be complete if only its last sync failed.
-fn check_left(disk: &MemFs, target: &Path, kinds: Kinds, expected: &State, place: &str) {
+fn check_left(disk: &MemFs, target: &Path, kinds: Kinds, expected: &State, context: &str) {
     let stage = Stage::on(disk);
     let is_empty = disk.list(target).map_or(true, |names| names.is_empty());
     let options = DatabaseOptions::for_tests();
     if !is_empty && Database::open(target, options, stage.seams.clone()).is_ok() {
         let stage = Stage::on(disk);
-        Subject::copied(&stage, target, kinds).check(expected, place);
+        Subject::copied(&stage, target, kinds).check(expected, context);
     }
 }
 
@@ -42,7 +42,7 @@ fn each_operation_fails_with(errno: i32, kinds: Kinds) {
             subject.run(&stage, &operation);
             stage.idle();
         }
-        let place = format!("operation {skip}, error {errno}");
+        let context = format!("operation {skip}, error {errno}");
         let before = faults.operation_count();
         faults.add(FaultRule::once(None, skip, Fault::Errno(errno)));
         let target = PathBuf::from(format!("/checkpoint-{skip}"));
@@ -52,20 +52,20 @@ fn each_operation_fails_with(errno: i32, kinds: Kinds) {
         match &made {
             Ok(()) => {
                 let cut = Stage::new(Arc::new(disk.crash_clone(&rng)));
-                Subject::copied(&cut, &target, kinds).check(&expected, &place);
+                Subject::copied(&cut, &target, kinds).check(&expected, &context);
             }
             Err(StorageError::DiskFull { .. }) if errno == ENOSPC => {}
             Err(StorageError::Io(error)) if os_cause(error).raw_os_error() == Some(errno) => {}
-            Err(other) => panic!("{place}: {other:?}"),
+            Err(other) => panic!("{context}: {other:?}"),
         }
         if made.is_err() {
-            check_left(&disk.kill_clone(), &target, kinds, &expected, &place);
+            check_left(&disk.kill_clone(), &target, kinds, &expected, &context);
         }
         for name in disk.list(&target).unwrap_or_default() {
             disk.remove(&target.join(name)).unwrap();
         }
-        assert!(!subject.database.metrics().poisoned, "{place}");
-        subject.state().check(&expected, &place);
+        assert!(!subject.database.metrics().poisoned, "{context}");
+        subject.state().check(&expected, &context);
         if !has_failed {
             assert!(skip >= OPERATIONS_MIN, "{skip} operations are too few");
             break;

@@ -226,13 +226,13 @@ fn states(database: &Database) -> State {
 
 /// The state visible after an open.
 #[derive(Debug, PartialEq, Eq)]
-struct Shown {
+struct Visible {
     states: State,
     boot: u64,
     owner: Option<Bytes>,
 }
 
-impl Shown {
+impl Visible {
     fn by(database: &Database) -> Self {
         Self {
             states: states(database),
@@ -262,20 +262,20 @@ fn check(image: &Image, rng: &SeededRng) {
     let stage = Stage::on(&image.disk);
     let open = || stage.open().unwrap();
     let (database, during) = Crashes::POWER_CUT.during(&image.disk, rng.next_u64(), open);
-    let shown = Shown::by(&database);
+    let shown = Visible::by(&database);
     shown.check(image);
     let after = image.disk.crash_clone(rng);
     for disk in during {
         let database = Stage::on(&disk).open().unwrap();
         if image.is_kill {
             // The interrupted open has exposed no state yet.
-            Shown::by(&database).check(image);
+            Visible::by(&database).check(image);
         } else {
-            assert_eq!(Shown::by(&database), shown, "a repair changes nothing");
+            assert_eq!(Visible::by(&database), shown, "a repair changes nothing");
         }
     }
     let (stage, database) = Stage::opened_on(&after);
-    assert_eq!(Shown::by(&database), shown, "what was shown is durable");
+    assert_eq!(Visible::by(&database), shown, "what was shown is durable");
     check_writable(&stage, database, shown.states);
 }
 

@@ -40,13 +40,13 @@ fn operation(step: usize, rng: &SeededRng, kinds: Kinds) -> Operation {
 
 /// Counts of completed background work.
 #[derive(Debug, Default)]
-struct Done {
+struct WorkCounts {
     flushes: u64,
     compactions: u64,
     manifest_rolls: u64,
 }
 
-impl Done {
+impl WorkCounts {
     fn add(&mut self, database: &Database) {
         let metrics = database.metrics();
         self.flushes += metrics.flushes;
@@ -85,8 +85,8 @@ fn check(image: &Image, kinds: Kinds) {
     let mut possible = image.allowed.clone();
     possible.retain(|state| found.is(state));
     if possible.is_empty() {
-        let place = format!("after a crash, none of {} states", image.allowed.len());
-        found.check(image.allowed.last().unwrap(), &place);
+        let context = format!("after a crash, none of {} states", image.allowed.len());
+        found.check(image.allowed.last().unwrap(), &context);
     }
     stage.idle();
     subject.database.close();
@@ -113,7 +113,7 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
     let clock = Arc::clone(&stage.clock);
     let observe = move |facts: &mut Facts| facts.time = clock.wall();
     driver.watch_with(&disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64(), observe);
-    let (mut found, mut done) = (0, Done::default());
+    let (mut found, mut counts) = (0, WorkCounts::default());
     for step in 0..OPERATIONS {
         let operation = operation(step, &rng, kinds);
         let mut next = driver.last();
@@ -127,7 +127,7 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
         }
         stage.idle();
         if step % 12 == 11 {
-            done.add(&subject.database);
+            counts.add(&subject.database);
             subject.database.close();
             subject = Subject::open(&stage, &options(), kinds);
         }
@@ -141,15 +141,15 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
             }
         }
     }
-    done.add(&subject.database);
-    let Done {
+    counts.add(&subject.database);
+    let WorkCounts {
         flushes,
         compactions,
         manifest_rolls,
-    } = done;
+    } = counts;
     assert!(
         flushes > 0 && (compactions > 0 || kinds != Kinds::LSM) && manifest_rolls > 0,
-        "{done:?}"
+        "{counts:?}"
     );
     found
 }

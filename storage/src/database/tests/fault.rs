@@ -306,7 +306,7 @@ fn the_poison_listener_gets_a_failed_write_without_a_callback() {
     log.put_committed(position(0)).unwrap();
     settle(&stage);
     assert_eq!(*reported.lock().unwrap(), [Some(EIO)]);
-    assert_eq!(outcomes.counts(), (1, 0), "nobody else was told");
+    assert_eq!(outcomes.counts(), (1, 0), "no callback has failed");
     listen();
     assert_eq!(
         *reported.lock().unwrap(),

@@ -50,12 +50,12 @@ fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
     promised
 }
 
-fn check(disk: &MemFs, promised: &Promised, place: &str) {
+fn check(disk: &MemFs, promised: &Promised, context: &str) {
     let (stage, kinds) = (Stage::on(disk), promised.kinds);
     let found = Subject::open(&stage, &DatabaseOptions::for_tests(), kinds).state();
     let states = &promised.states[promised.durable..];
     if !states.iter().any(|state| found.is(state)) {
-        found.check(&states[0], place);
+        found.check(&states[0], context);
     }
 }
 
@@ -70,9 +70,13 @@ fn each_operation_fails_with(errno: i32) {
             let faults = FaultFs::over(disk.clone());
             faults.add(FaultRule::once(None, skip, Fault::Errno(errno)));
             let promised = run(seed, kinds, &faults);
-            let place = format!("seed {seed}, {kinds:?}, operation {skip}, error {errno}");
-            check(&disk.crash_clone(&SeededRng::new(skip)), &promised, &place);
-            check(&disk.kill_clone(), &promised, &place);
+            let context = format!("seed {seed}, {kinds:?}, operation {skip}, error {errno}");
+            check(
+                &disk.crash_clone(&SeededRng::new(skip)),
+                &promised,
+                &context,
+            );
+            check(&disk.kill_clone(), &promised, &context);
         }
     }
 }

@@ -42,43 +42,43 @@ fn stored(keyspace: &Keyspace) -> u64 {
 #[test]
 fn large_values_that_are_all_deleted_leave_nothing() {
     for reopens in [false, true] {
-        let mut bench = open(DatabaseOptions::default());
-        put(&bench, 0..400, 200_000);
-        delete(&bench, 0..400);
+        let mut fixture = open(DatabaseOptions::default());
+        put(&fixture, 0..400, 200_000);
+        delete(&fixture, 0..400);
         if reopens {
-            bench = bench.reopened();
+            fixture = fixture.reopened();
         }
-        bench.stage.wait(WAIT);
-        assert_eq!((bench.len().unwrap(), stored(&bench)), (0, 0));
-        let used = bench.disk.used_bytes();
+        fixture.stage.wait(WAIT);
+        assert_eq!((fixture.len().unwrap(), stored(&fixture)), (0, 0));
+        let used = fixture.disk.used_bytes();
         assert!(used < EMPTY_BYTES_MAX, "{used} bytes, reopened: {reopens}");
     }
 }
 
 #[test]
 fn a_tenth_that_is_left_takes_about_a_tenth_of_the_space() {
-    let bench = open(DatabaseOptions::for_tests());
-    put(&bench, 0..3_000, 100);
-    bench.stage.wait(WAIT);
-    let before = stored(&bench);
+    let fixture = open(DatabaseOptions::for_tests());
+    put(&fixture, 0..3_000, 100);
+    fixture.stage.wait(WAIT);
+    let before = stored(&fixture);
     assert!(before >= 3_000);
     for first in 0..9 {
-        delete(&bench, (0..3_000).filter(|key| key % 10 == first));
+        delete(&fixture, (0..3_000).filter(|key| key % 10 == first));
     }
-    bench.stage.wait(WAIT);
-    assert_eq!(bench.len().unwrap(), 300);
-    let stored = stored(&bench);
+    fixture.stage.wait(WAIT);
+    assert_eq!(fixture.len().unwrap(), 300);
+    let stored = stored(&fixture);
     assert!(stored < 400, "{stored} entries for 300 records");
-    assert_eq!(bench.metrics().compaction_debt_bytes, 0);
+    assert_eq!(fixture.metrics().compaction_debt_bytes, 0);
 }
 
 #[test]
 fn a_deleted_range_of_one_table_gives_its_space_back() {
-    let bench = open(DatabaseOptions::default());
-    put(&bench, 0..2_000, 1_000);
-    bench.stage.wait(WAIT);
+    let fixture = open(DatabaseOptions::default());
+    put(&fixture, 0..2_000, 1_000);
+    fixture.stage.wait(WAIT);
     let range = 100_u32.to_be_bytes()..1_900_u32.to_be_bytes();
-    bench.remove_range(range).unwrap();
-    bench.stage.wait(WAIT);
-    assert_eq!((bench.len().unwrap(), stored(&bench)), (200, 200));
+    fixture.remove_range(range).unwrap();
+    fixture.stage.wait(WAIT);
+    assert_eq!((fixture.len().unwrap(), stored(&fixture)), (200, 200));
 }

@@ -57,9 +57,9 @@ fn a_hash_keyspace_fills_and_empties_a_volume() {
 
 fn fill_and_empty(options: KeyspaceOptions) {
     let disk = MemFs::with_capacity(VOLUME_BYTES);
-    let mut bench = Site::with(disk, DatabaseOptions::default()).with_keyspace("test", options);
+    let mut fixture = Site::with(disk, DatabaseOptions::default()).with_keyspace("test", options);
     let mut live = BTreeSet::new();
-    fill(&bench, &mut live);
+    fill(&fixture, &mut live);
     let fitting = live.len();
     assert!(
         fitting * VALUE_BYTES * 2 > index(VOLUME_BYTES),
@@ -67,7 +67,7 @@ fn fill_and_empty(options: KeyspaceOptions) {
     );
     for round in 0..4_u32 {
         if round % 2 == 0 {
-            bench = bench.reopened();
+            fixture = fixture.reopened();
         }
         // All of them, or every second one.
         let deleted = live
@@ -77,13 +77,13 @@ fn fill_and_empty(options: KeyspaceOptions) {
         let deleted: Vec<_> = deleted.collect();
         let (deleted_count, left) = (deleted.len(), live.len() - deleted.len());
         for number in deleted {
-            bench.delete_one(key(number));
-            bench.run();
+            fixture.delete_one(key(number));
+            fixture.run();
             live.remove(&number);
         }
-        bench.stage.wait(Duration::from_mins(1));
-        assert_eq!(bench.len().unwrap(), live.len(), "round {round}");
-        fill(&bench, &mut live);
+        fixture.stage.wait(Duration::from_mins(1));
+        assert_eq!(fixture.len().unwrap(), live.len(), "round {round}");
+        fill(&fixture, &mut live);
         // A hash store refills only the extents that are at most half full. After scattered
         // deletes, the others keep their gaps.
         let has_gaps = round >= 2 && options.kind() == KeyspaceKind::Hash;
@@ -97,7 +97,7 @@ fn fill_and_empty(options: KeyspaceOptions) {
             "round {round}: {} of {fitting} fit",
             live.len()
         );
-        assert_eq!(bench.len().unwrap(), live.len(), "round {round}");
+        assert_eq!(fixture.len().unwrap(), live.len(), "round {round}");
     }
-    assert!(bench.disk.used_bytes() <= VOLUME_BYTES);
+    assert!(fixture.disk.used_bytes() <= VOLUME_BYTES);
 }

@@ -28,13 +28,13 @@ impl Hook for Hangs {
     fn before(&self, operation: Call, path: &Path) {
         let name = path.to_string_lossy();
         let mut chosen = lock(&self.chosen);
-        let place = chosen
+        let index = chosen
             .iter()
             .position(|(wanted, part)| *wanted == operation && name.contains(part));
-        let Some(place) = place else {
+        let Some(index) = index else {
             return;
         };
-        chosen.swap_remove(place);
+        chosen.swap_remove(index);
         drop(chosen);
         // The receiver is gone if the test has failed.
         let _ = self.reached.send(operation);
@@ -47,7 +47,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// A database on a disk with that hook, with real threads.
-struct Bench {
+struct HangingDisk {
     /// Dropped first: a database that closes waits for its jobs.
     _release: Sender<()>,
     _database: Database,
@@ -57,7 +57,7 @@ struct Bench {
     reached: Receiver<Call>,
 }
 
-impl Bench {
+impl HangingDisk {
     /// Two tables have the keys `cold` and `warm`, and the compaction that merges them hangs.
     fn new() -> Self {
         let options = |level_0_compaction_tables| DatabaseOptions {
@@ -86,7 +86,7 @@ impl Bench {
         };
         let executor = Arc::clone(&seams.executor);
         let database = Database::open(directory(), options(2), seams).unwrap();
-        let bench = Self {
+        let hanging = Self {
             _release: release,
             keyspace: database.keyspace("test").unwrap(),
             _database: database,
@@ -94,8 +94,8 @@ impl Bench {
             disk,
             reached,
         };
-        bench.await_hang(Call::Write);
-        bench
+        hanging.await_hang(Call::Write);
+        hanging
     }
 
     /// Runs `cause` on another thread and makes its next matching operation hang.
@@ -117,18 +117,18 @@ impl Bench {
 
     /// Returns the result of `call`, run on another thread while the disk hangs.
     #[track_caller]
-    fn answer<T: Send + 'static>(
+    fn call_meanwhile<T: Send + 'static>(
         &self,
         call: impl FnOnce(&Keyspace) -> Result<T, StorageError> + Send + 'static,
     ) -> T {
-        let (sender, answer) = channel();
+        let (sender, result) = channel();
         let keyspace = self.keyspace.clone();
         drop(blocking(&*self.executor, move || {
             // The receiver is gone if the test has failed.
             let _ = sender.send(call(&keyspace));
         }));
-        let answer = answer.recv_timeout(TIMEOUT);
-        answer.expect("nothing here waits for the disk").unwrap()
+        let result = result.recv_timeout(TIMEOUT);
+        result.expect("nothing here waits for the disk").unwrap()
     }
 }
 
@@ -140,24 +140,27 @@ fn put(keyspace: &Keyspace, key: &'static str, durability: Durability) -> Result
 
 /// Makes every disk user hang; the flush hangs on a file that matches `flush_hangs_at`.
 fn read_while_the_disk_hangs(flush_hangs_at: &'static str) {
-    let bench = Bench::new();
-    bench.answer(|keyspace| keyspace.view().get(b"warm"));
-    bench.answer(|keyspace| put(keyspace, "frozen", Durability::Os));
-    bench.hang(Call::Write, flush_hangs_at, Keyspace::flush);
-    bench.answer(|keyspace| put(keyspace, "active", Durability::Os));
+    let hanging = HangingDisk::new();
+    hanging.call_meanwhile(|keyspace| keyspace.view().get(b"warm"));
+    hanging.call_meanwhile(|keyspace| put(keyspace, "frozen", Durability::Os));
+    hanging.hang(Call::Write, flush_hangs_at, Keyspace::flush);
+    hanging.call_meanwhile(|keyspace| put(keyspace, "active", Durability::Os));
     // The results of these two calls do not matter here.
-    bench.hang(Call::Sync, ".wal", |keyspace| {
+    hanging.hang(Call::Sync, ".wal", |keyspace| {
         let _ = put(keyspace, "synced", Durability::Always);
     });
-    bench.hang(Call::Read, ".sst", |keyspace| {
+    hanging.hang(Call::Read, ".sst", |keyspace| {
         let _ = keyspace.view().get(b"cold");
     });
     for key in ["active", "frozen", "warm"] {
         let get = move |keyspace: &Keyspace| keyspace.view().get(key.as_bytes());
         let get_cached = move |keyspace: &Keyspace| Ok(keyspace.view().get_cached(key.as_bytes()));
         let value = Some(Bytes::from(vec![7; VALUE_BYTES]));
-        assert!(bench.answer(get) == value, "{key}");
-        assert!(bench.answer(get_cached) == Cached::Hit(value), "{key}");
+        assert!(hanging.call_meanwhile(get) == value, "{key}");
+        assert!(
+            hanging.call_meanwhile(get_cached) == Cached::Hit(value),
+            "{key}"
+        );
     }
 }
 

@@ -39,13 +39,13 @@ fn settings(rng: &SeededRng, kinds: Kinds) -> [Setting; 5] {
         hot_tail_bytes: 0,
         ..small.clone()
     };
-    let patient = DatabaseOptions {
+    let deferred = DatabaseOptions {
         memtables_max: 12,
         level_0_compaction_tables: 10,
         level_base_bytes: 1,
         ..small.clone()
     };
-    let all = [small, frequent, cold, patient, DatabaseOptions::default()];
+    let all = [small, frequent, cold, deferred, DatabaseOptions::default()];
     all.map(|database| Setting {
         database: DatabaseOptions {
             sstable_format: one_of(rng, [SstableFormat::V1, SstableFormat::V2]),
@@ -105,8 +105,8 @@ fn run(setting: &Setting, steps: &[Step]) {
             "files that are gone are open"
         );
         if number % 10 == 9 || number + 1 == steps.len() {
-            let place = format!("after step {number}");
-            subject.state().check(&expected, &place);
+            let context = format!("after step {number}");
+            subject.state().check(&expected, &context);
         }
     }
 }

@@ -23,7 +23,7 @@ struct Value(Bytes, Option<WallMillis>);
 
 /// The contents read from a database at `time`.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct Contents {
     time: WallMillis,
     rows: [Rows; 2],
     log: Snapshot,
@@ -181,7 +181,7 @@ impl Subject {
     }
 
     /// The contents of a checkpoint.
-    pub(super) fn copied(stage: &Stage, target: &Path, kinds: Kinds) -> Found {
+    pub(super) fn copied(stage: &Stage, target: &Path, kinds: Kinds) -> Contents {
         let options = DatabaseOptions::for_tests();
         let database = Database::open(target, options, stage.seams.clone());
         let copy = database.ok();
@@ -193,14 +193,14 @@ impl Subject {
         found
     }
 
-    pub(super) fn state(&self) -> Found {
+    pub(super) fn state(&self) -> Contents {
         let time = self.database.now();
         let rows = self
             .database
             .views(&[&self.keyspaces[0], &self.keyspaces[1]]);
         let rows = rows.iter().zip(&self.keyspaces);
         let rows = rows.map(|(view, keyspace)| rows_of(view, keyspace.kind()));
-        Found {
+        Contents {
             time,
             rows: rows.collect::<Vec<_>>().try_into().unwrap(),
             log: Snapshot::of(&self.log),
@@ -350,7 +350,7 @@ impl State {
     }
 }
 
-impl Found {
+impl Contents {
     /// Whether the contents match `state` at the time of the read.
     pub(super) fn is(&self, state: &State) -> bool {
         self.log == state.log && self.rows == state.rows_at(self.time)
@@ -358,7 +358,7 @@ impl Found {
 
     /// Panics with the difference from `expected`, if any.
     #[track_caller]
-    pub(super) fn check(&self, expected: &State, place: &str) {
+    pub(super) fn check(&self, expected: &State, context: &str) {
         for (found, expected) in self.rows.iter().zip(&expected.rows_at(self.time)) {
             let differs = |(key, value): &(&Bytes, &Bytes)| expected.get(*key) != Some(*value);
             let added: Vec<_> = found.iter().filter(differs).collect();
@@ -366,9 +366,9 @@ impl Found {
             let lost: Vec<_> = expected.iter().filter(differs).collect();
             assert!(
                 added.is_empty() && lost.is_empty(),
-                "{place}: {added:?} instead of {lost:?}"
+                "{context}: {added:?} instead of {lost:?}"
             );
         }
-        assert_eq!(self.log, expected.log, "{place}");
+        assert_eq!(self.log, expected.log, "{context}");
     }
 }

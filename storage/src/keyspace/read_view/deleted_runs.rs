@@ -77,7 +77,7 @@ impl DeletedRuns {
             return None;
         }
         let mut state = lock(&self.state);
-        let (start, run) = state.with(key)?;
+        let (start, run) = state.run_of(key)?;
         let holds = run.since <= sequence && run.time <= time;
         let found = holds.then(|| (start.clone(), run.end.clone()))?;
         state.unused_puts = 0;
@@ -139,7 +139,7 @@ impl DeletedRuns {
 
 impl State {
     /// The run that contains `key`.
-    fn with(&self, key: &[u8]) -> Option<(&Bytes, &Run)> {
+    fn run_of(&self, key: &[u8]) -> Option<(&Bytes, &Run)> {
         let up_to = (Bound::Unbounded, Bound::Included(key));
         let before = self.runs.range::<[u8], _>(up_to).next_back();
         before.filter(|(_, run)| *key < *run.end)
@@ -163,7 +163,7 @@ impl State {
 
     /// Splits the run that contains `key`, leaving the key out.
     fn cut(&mut self, key: &[u8]) {
-        let Some((start, run)) = self.with(key) else {
+        let Some((start, run)) = self.run_of(key) else {
             return;
         };
         let (start, run) = (start.clone(), run.clone());

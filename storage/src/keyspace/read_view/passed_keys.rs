@@ -51,8 +51,8 @@ impl PassedKeys {
     /// Records the deleted `key`. Returns a cached run around it that the scan can skip.
     pub(super) fn pass(&mut self, key: Bytes) -> Option<(Bytes, Bytes)> {
         self.steps += 1;
-        let asks = self.steps >= STEPS_BEFORE_LOOKUP && self.steps.is_power_of_two();
-        let known = if asks {
+        let is_lookup_due = self.steps >= STEPS_BEFORE_LOOKUP && self.steps.is_power_of_two();
+        let known = if is_lookup_due {
             self.runs.find(&key, self.sequence, self.time)
         } else {
             None

@@ -46,11 +46,11 @@ struct Query {
 /// All operations in order: the state at sequence number `n` is the effect of the first `n`.
 #[derive(Default)]
 struct Model {
-    operations: Vec<Done>,
+    operations: Vec<Applied>,
 }
 
 #[derive(Clone)]
-enum Done {
+enum Applied {
     Point(Bytes, Option<Bytes>),
     DeleteRange(Bytes, Bytes),
 }
@@ -60,9 +60,11 @@ impl Model {
         let mut state = BTreeMap::new();
         for operation in &self.operations[..sequence] {
             match operation {
-                Done::Point(key, Some(value)) => drop(state.insert(key.clone(), value.clone())),
-                Done::Point(key, None) => drop(state.remove(key)),
-                Done::DeleteRange(start, end) => state.retain(|key, _| key < start || end <= key),
+                Applied::Point(key, Some(value)) => drop(state.insert(key.clone(), value.clone())),
+                Applied::Point(key, None) => drop(state.remove(key)),
+                Applied::DeleteRange(start, end) => {
+                    state.retain(|key, _| key < start || end <= key)
+                }
             }
         }
         state
@@ -112,7 +114,7 @@ impl Comparison {
             Step::DeleteRange(start, end, operations) => {
                 let mut batch = WriteBatch::new();
                 batch.delete_range(start.clone(), end.clone());
-                let operation = Done::DeleteRange(start, end);
+                let operation = Applied::DeleteRange(start, end);
                 self.model.operations.push(operation);
                 self.write(batch, operations);
             }
@@ -166,7 +168,7 @@ impl Comparison {
                 Some(value) => batch.put(key.clone(), value),
                 None => batch.delete(key.clone()),
             }
-            self.model.operations.push(Done::Point(key, value));
+            self.model.operations.push(Applied::Point(key, value));
         }
         let written = self.keyspace.write(batch).unwrap();
         assert_eq!(

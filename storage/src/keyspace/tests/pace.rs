@@ -78,23 +78,23 @@ fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
         level_0_stop_tables: 1_000,
         ..DatabaseOptions::for_tests()
     };
-    let bench = open(options, Duration::from_millis(20));
+    let fixture = open(options, Duration::from_millis(20));
     // Throttling uses the rate of earlier flushes.
     for key in 0..40 {
-        write(&bench, key);
+        write(&fixture, key);
     }
-    bench.keyspace.flush();
+    fixture.keyspace.flush();
     RUNS_JOBS.set(true);
-    bench.run();
+    fixture.run();
     RUNS_JOBS.set(false);
-    let before = bench.metrics();
+    let before = fixture.metrics();
     assert_eq!((before.paced_time, before.stalls), Default::default());
 
-    let begun = now(&bench);
+    let begun = now(&fixture);
     let mut pauses = [Duration::ZERO; 11];
     for key in 0..1_000 {
-        let frozen = bench.frozen_memtables();
-        pauses[frozen] += write(&bench, key);
+        let frozen = fixture.frozen_memtables();
+        pauses[frozen] += write(&fixture, key);
         if frozen == 10 {
             break;
         }
@@ -104,7 +104,7 @@ fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
         pauses[7..10].is_sorted_by(|one, other| one < other),
         "{pauses:?}"
     );
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     assert_eq!(metrics.stalls, 1);
     assert_eq!(metrics.paced_time, pauses[..10].iter().sum());
     assert_eq!(metrics.stall_time_memtables, pauses[10]);
@@ -114,7 +114,7 @@ fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
     );
     assert_eq!(metrics.stall_time_tables, Duration::ZERO);
     let all = metrics.paced_time + metrics.stall_time_memtables;
-    assert_eq!(now(&bench).saturating_duration_since(begun), all);
+    assert_eq!(now(&fixture).saturating_duration_since(begun), all);
 }
 
 #[test]
@@ -130,31 +130,31 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
         compaction_bytes_per_second: Some(64 << 10),
         ..DatabaseOptions::for_tests()
     };
-    let bench = open(options, Duration::ZERO);
+    let fixture = open(options, Duration::ZERO);
     // Throttling uses the rate of an earlier compaction.
     for key in 0..40 {
-        write(&bench, key % 6);
-        bench.run();
+        write(&fixture, key % 6);
+        fixture.run();
     }
-    while bench.metrics().compactions == 0 {
-        step_job(&bench);
+    while fixture.metrics().compactions == 0 {
+        step_job(&fixture);
     }
-    let before = bench.metrics();
+    let before = fixture.metrics();
     assert_eq!((before.paced_time, before.stalls), Default::default());
 
-    let begun = now(&bench);
+    let begun = now(&fixture);
     let (mut paced, mut stopped) = (Duration::ZERO, Duration::ZERO);
     for key in 0..1_000 {
-        let has_room = bench.has_room();
-        let took = write(&bench, key % 60);
+        let has_room = fixture.has_room();
+        let took = write(&fixture, key % 60);
         if !has_room {
             stopped = took;
             break;
         }
         paced += took;
-        bench.run();
+        fixture.run();
     }
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     assert_eq!(metrics.stalls, 1);
     assert!(paced >= Duration::from_secs(1), "{paced:?}");
     assert_eq!(metrics.paced_time, paced);
@@ -162,7 +162,7 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
     assert_eq!(metrics.stall_time_tables, stopped);
     assert_eq!(metrics.stall_time_memtables, Duration::ZERO);
     assert_eq!(
-        now(&bench).saturating_duration_since(begun),
+        now(&fixture).saturating_duration_since(begun),
         paced + stopped
     );
 }
@@ -179,16 +179,16 @@ fn small_tables_of_one_flush_do_not_stop_writers() {
         compaction_bytes_per_second: Some(1),
         ..DatabaseOptions::for_tests()
     };
-    let bench = open(options, Duration::ZERO);
-    let tables = || bench.sources().version().level(0).len();
+    let fixture = open(options, Duration::ZERO);
+    let tables = || fixture.sources().version().level(0).len();
     for key in 0..1_000 {
-        write(&bench, key % 60);
-        bench.run();
+        write(&fixture, key % 60);
+        fixture.run();
         if tables() > 6 {
             break;
         }
     }
     assert!(tables() > 6, "{} tables", tables());
-    assert!(bench.has_room());
-    assert_eq!(bench.metrics().stalls, 0);
+    assert!(fixture.has_room());
+    assert_eq!(fixture.metrics().stalls, 0);
 }

@@ -127,7 +127,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// The reads and writes of a transaction.
 #[derive(Default)]
-struct Done {
+struct Accesses {
     reads: Vec<(Option<u8>, Vec<Option<Bytes>>)>,
     writes: BTreeMap<u8, Bytes>,
 }
@@ -137,45 +137,45 @@ proptest! {
     fn serializable_transactions_could_have_run_one_after_the_other(steps in vec(step(), 1..60)) {
         let (_stage, database) = Stage::opened();
         let keyspace = database.keyspace("test").unwrap();
-        let mut open: Vec<(Transaction, Done)> = Vec::new();
-        let mut committed: Vec<Done> = Vec::new();
+        let mut open: Vec<(Transaction, Accesses)> = Vec::new();
+        let mut committed: Vec<Accesses> = Vec::new();
         for (number, step) in steps.into_iter().enumerate() {
             match step {
                 Step::Begin if open.len() < 4 => {
                     let transaction = database.begin(Isolation::Serializable, &[&keyspace]);
-                    open.push((transaction.unwrap(), Done::default()));
+                    open.push((transaction.unwrap(), Accesses::default()));
                 }
                 Step::Work { at, reads, writes } if at < open.len() => {
-                    let (transaction, done) = &mut open[at];
+                    let (transaction, accesses) = &mut open[at];
                     for key in reads {
-                        if !done.writes.contains_key(&key) {
+                        if !accesses.writes.contains_key(&key) {
                             let value = transaction.get(&keyspace, &[key]).unwrap();
-                            done.reads.push((Some(key), vec![value]));
+                            accesses.reads.push((Some(key), vec![value]));
                         }
                     }
                     let value = Bytes::from(number.to_string());
                     transaction.put(&keyspace, vec![writes], value.clone()).unwrap();
-                    done.writes.insert(writes, value);
+                    accesses.writes.insert(writes, value);
                 }
                 Step::Scan { at, writes } if at < open.len() => {
-                    let (transaction, done) = &mut open[at];
-                    if done.writes.is_empty() {
+                    let (transaction, accesses) = &mut open[at];
+                    if accesses.writes.is_empty() {
                         let entries = transaction.iter(&keyspace).unwrap();
                         let mut found = vec![None; 5];
                         for entry in entries {
                             let (key, value) = entry.unwrap();
                             found[usize::from(key[0])] = Some(value);
                         }
-                        done.reads.push((None, found));
+                        accesses.reads.push((None, found));
                     }
                     let value = Bytes::from(number.to_string());
                     transaction.put(&keyspace, vec![writes], value.clone()).unwrap();
-                    done.writes.insert(writes, value);
+                    accesses.writes.insert(writes, value);
                 }
                 Step::Commit { at } if at < open.len() => {
-                    let (transaction, done) = open.remove(at);
+                    let (transaction, accesses) = open.remove(at);
                     match transaction.commit(WriteOptions::default()) {
-                        Ok(_) if !done.writes.is_empty() => committed.push(done),
+                        Ok(_) if !accesses.writes.is_empty() => committed.push(accesses),
                         Ok(_) | Err(StorageError::Conflict) => {}
                         Err(error) => panic!("{error}"),
                     }
@@ -184,15 +184,15 @@ proptest! {
             }
         }
         let mut state = vec![None; 5];
-        for done in committed {
-            for (key, found) in done.reads {
+        for accesses in committed {
+            for (key, found) in accesses.reads {
                 if let Some(key) = key {
                     prop_assert_eq!(&found[0], &state[usize::from(key)]);
                 } else {
                     prop_assert_eq!(&found, &state);
                 }
             }
-            for (key, value) in done.writes {
+            for (key, value) in accesses.writes {
                 state[usize::from(key)] = Some(value);
             }
         }

@@ -101,16 +101,16 @@ impl AtomicBatch {
         let known = self.durability.unwrap_or(Durability::Buffered);
         self.durability = Some(known.strongest(keyspace.durability()));
         let before = |(known, _): &(Keyspace, _)| known.name() < keyspace.name();
-        let place = self.parts.partition_point(before);
+        let index = self.parts.partition_point(before);
         // A keyspace of another database may have the same name; the write refuses it.
         let is_known = self
             .parts
-            .get(place)
+            .get(index)
             .is_some_and(|(known, _)| known.is(keyspace));
         if !is_known {
             self.parts
-                .insert(place, (keyspace.clone(), WriteBatch::new()));
+                .insert(index, (keyspace.clone(), WriteBatch::new()));
         }
-        &mut self.parts[place].1
+        &mut self.parts[index].1
     }
 }

@@ -369,14 +369,14 @@ fn with_small_neighbours<'a, T: TableInfo>(
 ) -> &'a [Arc<T>] {
     let (smallest, largest) = key_range(upper);
     let tables = levels.level(output_level);
-    let Range { mut start, mut end } = levels.places(output_level, smallest, largest);
+    let Range { mut start, mut end } = levels.overlapping_indices(output_level, smallest, largest);
     let mut taken = bytes(upper).saturating_add(bytes(&tables[start..end]));
     loop {
         let fits = |table: &&Arc<T>| {
             let bytes = table.meta().bytes;
             bytes <= taken && taken.saturating_add(bytes) <= options.table_bytes
         };
-        let before = start.checked_sub(1).map(|place| &tables[place]);
+        let before = start.checked_sub(1).map(|index| &tables[index]);
         if let Some(table) = before.filter(fits) {
             start -= 1;
             taken += table.meta().bytes;

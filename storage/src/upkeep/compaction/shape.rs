@@ -127,11 +127,16 @@ impl<'a, T: TableInfo> Shape<'a, T> {
         smallest: &[u8],
         largest: &[u8],
     ) -> &'a [Arc<T>] {
-        &self.0[level][self.places(level, smallest, largest)]
+        &self.0[level][self.overlapping_indices(level, smallest, largest)]
     }
 
     /// The indices of the tables that `overlapping` returns.
-    pub(super) fn places(&self, level: usize, smallest: &[u8], largest: &[u8]) -> Range<usize> {
+    pub(super) fn overlapping_indices(
+        &self,
+        level: usize,
+        smallest: &[u8],
+        largest: &[u8],
+    ) -> Range<usize> {
         let tables = self.0[level];
         let start = tables.partition_point(|table| &*table.meta().largest < smallest);
         let count = tables[start..].partition_point(|table| &*table.meta().smallest <= largest);

@@ -39,40 +39,40 @@ fn all(keyspace: &Keyspace) -> Vec<(Bytes, Bytes)> {
 
 #[test]
 fn flushed_data_and_sequence_numbers_survive_a_reopen() {
-    let bench = Fixture::new();
-    bench.put_one("a", "1");
-    bench.put_one("b", "2");
-    bench.delete_one("a");
-    bench.settle();
-    bench.put_one("c", "lost");
-    let bench = bench.reopened();
-    let view = bench.view();
+    let fixture = Fixture::new();
+    fixture.put_one("a", "1");
+    fixture.put_one("b", "2");
+    fixture.delete_one("a");
+    fixture.settle();
+    fixture.put_one("c", "lost");
+    let fixture = fixture.reopened();
+    let view = fixture.view();
     assert_eq!(view.sequence().get(), 3);
     let expected = [(Bytes::from("b"), Bytes::from("2"))];
     assert_eq!(scan(&view, Direction::Forward), expected);
-    assert_eq!(bench.put_one("d", "3").first.get(), 4);
+    assert_eq!(fixture.put_one("d", "3").first.get(), 4);
 }
 
 #[test]
 fn a_flush_frees_memory_and_notifies_its_listener() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     let notified = Arc::new(AtomicUsize::new(0));
     let inside = Arc::clone(&notified);
-    bench.on_flushed(Arc::new(move || {
+    fixture.on_flushed(Arc::new(move || {
         inside.fetch_add(1, Ordering::SeqCst);
     }));
-    bench.settle();
+    fixture.settle();
     assert_eq!(
         notified.load(Ordering::SeqCst),
         0,
         "there was nothing to flush"
     );
     for number in 0..30 {
-        bench.put_one(format!("key {number}"), vec![7; 100]);
+        fixture.put_one(format!("key {number}"), vec![7; 100]);
     }
-    assert!(bench.metrics().memtable_bytes > 3_000);
-    bench.settle();
-    let metrics = bench.metrics();
+    assert!(fixture.metrics().memtable_bytes > 3_000);
+    fixture.settle();
+    let metrics = fixture.metrics();
     assert_eq!((metrics.memtable_bytes, metrics.memtables), (0, 0));
     assert_eq!(metrics.flushes, 1);
     assert_eq!(metrics.level_bytes.iter().sum::<u64>(), metrics.flush_bytes);
@@ -81,60 +81,60 @@ fn a_flush_frees_memory_and_notifies_its_listener() {
 
 #[test]
 fn a_full_memtable_is_flushed_without_being_asked() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     for number in 0..200 {
-        bench.put_one(format!("key {number:03}"), vec![7; 100]);
-        bench.run();
+        fixture.put_one(format!("key {number:03}"), vec![7; 100]);
+        fixture.run();
     }
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     assert!(metrics.flushes > 3, "only {} flushes", metrics.flushes);
     assert!(metrics.memtable_bytes < 8 << 10);
-    let view = bench.view();
+    let view = fixture.view();
     assert_eq!(scan(&view, Direction::Forward).len(), 200);
     assert_eq!(scan(&view, Direction::Reverse).len(), 200);
 }
 
 #[test]
 fn what_lies_in_memory_for_long_is_flushed() {
-    let bench = Fixture::new();
-    bench.put_one("key", "value");
-    bench.run();
-    bench.stage.pass(Duration::from_millis(999));
-    assert_eq!(bench.metrics().flushes, 0);
-    bench.stage.pass(Duration::from_millis(1));
-    assert_eq!(bench.metrics().flushes, 1);
-    bench.stage.idle();
-    assert_eq!(bench.stage.executor.next_timer(), None, "nothing waits");
+    let fixture = Fixture::new();
+    fixture.put_one("key", "value");
+    fixture.run();
+    fixture.stage.pass(Duration::from_millis(999));
+    assert_eq!(fixture.metrics().flushes, 0);
+    fixture.stage.pass(Duration::from_millis(1));
+    assert_eq!(fixture.metrics().flushes, 1);
+    fixture.stage.idle();
+    assert_eq!(fixture.stage.executor.next_timer(), None, "nothing waits");
 }
 
 #[test]
 fn tombstones_that_hide_nothing_are_not_written() {
-    let bench = Fixture::new();
-    bench.put_one("key", "value");
-    bench.delete_one("key");
-    bench.delete_one("other");
-    bench.settle();
-    assert!(bench.disk.table_names().is_empty());
-    let bench = bench.reopened();
-    assert_eq!(bench.view().sequence().get(), 3);
-    bench.put_one("key", "value");
-    bench.settle();
-    bench.delete_one("key");
-    bench.settle();
-    let view = bench.reopened().view();
+    let fixture = Fixture::new();
+    fixture.put_one("key", "value");
+    fixture.delete_one("key");
+    fixture.delete_one("other");
+    fixture.settle();
+    assert!(fixture.disk.table_names().is_empty());
+    let fixture = fixture.reopened();
+    assert_eq!(fixture.view().sequence().get(), 3);
+    fixture.put_one("key", "value");
+    fixture.settle();
+    fixture.delete_one("key");
+    fixture.settle();
+    let view = fixture.reopened().view();
     assert_eq!(view.get(b"key").unwrap(), None);
     assert_eq!(scan(&view, Direction::Reverse), []);
 }
 
 #[test]
 fn a_flush_between_a_write_and_its_states_loses_none_of_them() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     let mut batch = WriteBatch::new();
     for value in ["1", "2", "3"] {
         batch.put("key", value);
     }
-    let written = bench.write(batch).unwrap();
-    bench.settle();
+    let written = fixture.write(batch).unwrap();
+    fixture.settle();
     let states = (0..3).map(|step| written.view_at(written.first.advanced_by(step)));
     let values: Vec<_> = states.map(|view| view.get(b"key").unwrap()).collect();
     assert_eq!(
@@ -142,42 +142,42 @@ fn a_flush_between_a_write_and_its_states_loses_none_of_them() {
         ["1", "2", "3"].map(|value| Some(Bytes::from(value)))
     );
     assert!(written.view_at(written.first).is_cached_only());
-    assert!(!bench.view().is_cached_only());
+    assert!(!fixture.view().is_cached_only());
 }
 
 #[test]
 fn memory_says_when_the_disk_is_needed() {
-    let bench = Fixture::new();
-    bench.put_one("key", "value");
-    bench.settle();
-    let bench = bench.reopened();
-    let view = bench.view();
+    let fixture = Fixture::new();
+    fixture.put_one("key", "value");
+    fixture.settle();
+    let fixture = fixture.reopened();
+    let view = fixture.view();
     assert_eq!(view.get_cached(b"key"), Cached::NeedsDisk);
     assert_eq!(view.get_cached(b"other"), Cached::Hit(None));
     let value = Some(Bytes::from("value"));
     assert_eq!(view.get(b"key").unwrap(), value);
     assert_eq!(view.get_cached(b"key"), Cached::Hit(value));
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     let lookups = (metrics.block_cache_misses, metrics.block_cache_hits);
     assert_eq!(lookups, (1, 1));
     assert!(metrics.block_cache_bytes > 0);
-    bench.delete_one("key");
-    assert_eq!(bench.view().get_cached(b"key"), Cached::Hit(None));
+    fixture.delete_one("key");
+    assert_eq!(fixture.view().get_cached(b"key"), Cached::Hit(None));
 }
 
 #[test]
 fn filters_answer_for_keys_that_are_not_there() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     for number in 0..40 {
-        bench.put_one(format!("key {number:02}"), "value");
+        fixture.put_one(format!("key {number:02}"), "value");
     }
-    bench.settle();
-    let view = bench.view();
+    fixture.settle();
+    let view = fixture.view();
     for number in 0..38 {
         let absent = format!("key {number:02} and more");
         assert_eq!(view.get(absent.as_bytes()).unwrap(), None);
     }
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     let (useful, missed) = (metrics.filter_useful, metrics.filter_false_positives);
     assert!(
         useful > 30 && useful + missed == 38,
@@ -187,16 +187,16 @@ fn filters_answer_for_keys_that_are_not_there() {
 
 #[test]
 fn a_damaged_table_is_an_error_that_names_it_and_never_a_missing_key() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     for key in ["a", "b", "c"] {
-        bench.put_one(key, "value");
+        fixture.put_one(key, "value");
     }
-    bench.settle();
-    let bench = bench.reopened();
-    let [name] = bench.disk.table_names().try_into().unwrap();
+    fixture.settle();
+    let fixture = fixture.reopened();
+    let [name] = fixture.disk.table_names().try_into().unwrap();
     let path = directory().join(name);
-    bench.disk.flip(&path, 3);
-    let view = bench.view();
+    fixture.disk.flip(&path, 3);
+    let view = fixture.view();
     let Err(StorageError::Corruption(found)) = view.get(b"b") else {
         panic!("the damage was not noticed");
     };
@@ -240,26 +240,26 @@ fn tables_are_read_through_few_open_files() {
         block_cache_bytes: 0,
         ..DatabaseOptions::for_tests()
     };
-    let bench = Fixture::with(options, KeyspaceOptions::default());
+    let fixture = Fixture::with(options, KeyspaceOptions::default());
     for key in 0..20_u8 {
-        bench.put_one(vec![key], vec![key]);
-        bench.settle();
+        fixture.put_one(vec![key], vec![key]);
+        fixture.settle();
     }
-    assert_eq!(bench.metrics().level_tables[0], 20);
+    assert_eq!(fixture.metrics().level_tables[0], 20);
     for key in (0..20_u8).chain((0..20).rev()) {
-        assert_eq!(bench.get([key]).unwrap(), Some(vec![key].into()));
-        assert!(bench.metrics().open_tables <= 2);
+        assert_eq!(fixture.get([key]).unwrap(), Some(vec![key].into()));
+        assert!(fixture.metrics().open_tables <= 2);
     }
-    assert_eq!(scan(&bench.view(), Direction::Reverse).len(), 20);
+    assert_eq!(scan(&fixture.view(), Direction::Reverse).len(), 20);
 }
 
 #[test]
 fn a_flush_caches_its_blocks_only_while_tables_are_read() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     let after_flush = |key: &'static str, value: &str| {
-        bench.put_one(key, value.to_owned());
-        bench.settle();
-        bench.view().get_cached(key.as_bytes())
+        fixture.put_one(key, value.to_owned());
+        fixture.settle();
+        fixture.view().get_cached(key.as_bytes())
     };
     assert_eq!(after_flush("a", "value"), Cached::NeedsDisk);
     assert_eq!(
@@ -272,17 +272,17 @@ fn a_flush_caches_its_blocks_only_while_tables_are_read() {
 
 #[test]
 fn rows_and_blocks_share_the_size_of_the_cache() {
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     let keys = (0..1_000).map(|number| format!("key{number:04}"));
     for key in keys.clone() {
-        bench.put_one(key, vec![7; 100]);
-        bench.run();
+        fixture.put_one(key, vec![7; 100]);
+        fixture.run();
     }
-    bench.settle();
+    fixture.settle();
     for key in keys {
-        assert!(bench.view().get(key.as_bytes()).unwrap().is_some());
+        assert!(fixture.view().get(key.as_bytes()).unwrap().is_some());
     }
-    let used = bench.metrics().block_cache_bytes;
+    let used = fixture.metrics().block_cache_bytes;
     let size = DatabaseOptions::for_tests().block_cache_bytes;
     assert!((size / 2..=size).contains(&used), "{used}");
 }

@@ -31,23 +31,23 @@ fn filled_with_rate(scrub_bytes_per_second: u64) -> Fixture {
         site.run();
     }
     log.put_vote(b"for node one", must()).unwrap();
-    let bench = site.with_keyspace("state", KeyspaceOptions::unlogged());
+    let fixture = site.with_keyspace("state", KeyspaceOptions::unlogged());
     for key in ["a", "m"] {
-        bench.put_one(key, vec![7; 3000]);
-        bench.keyspace.flush();
-        bench.stage.idle();
+        fixture.put_one(key, vec![7; 3000]);
+        fixture.keyspace.flush();
+        fixture.stage.idle();
     }
-    bench
+    fixture
 }
 
 /// Lets time pass until a pass has ended, or damage was found.
-fn scrub(bench: &Fixture) {
-    let passes = bench.metrics().scrub_passes;
+fn scrub(fixture: &Fixture) {
+    let passes = fixture.metrics().scrub_passes;
     for _ in 0..20_000 {
-        if bench.metrics().scrub_passes > passes || bench.database.damage().is_some() {
+        if fixture.metrics().scrub_passes > passes || fixture.database.damage().is_some() {
             return;
         }
-        bench.stage.pass(Duration::from_millis(500));
+        fixture.stage.pass(Duration::from_millis(500));
     }
     panic!("a pass never ends");
 }
@@ -55,40 +55,40 @@ fn scrub(bench: &Fixture) {
 /// Flips a bit in a new database, in file number `index` of those whose names contain `part`.
 #[track_caller]
 fn must_find_flip(part: &str, index: usize, position: usize) {
-    let bench = filled();
-    let path = bench.disk.paths_with(part).remove(index);
-    bench.disk.flip(&path, position);
-    scrub(&bench);
-    let damage = bench.database.damage().expect("it is found");
+    let fixture = filled();
+    let path = fixture.disk.paths_with(part).remove(index);
+    fixture.disk.flip(&path, position);
+    scrub(&fixture);
+    let damage = fixture.database.damage().expect("it is found");
     assert_eq!(damage.path, path);
     assert_eq!(damage.kind, DamageKind::Corrupt);
-    bench.run();
-    bench.database.close();
-    let again = bench.stage.open();
+    fixture.run();
+    fixture.database.close();
+    let again = fixture.stage.open();
     assert!(matches!(again, Err(OpenError::Quarantined { .. })));
 }
 
 #[track_caller]
-fn must_be_intact(bench: &Fixture) {
-    scrub(bench);
-    assert_eq!(bench.database.damage(), None);
+fn must_be_intact(fixture: &Fixture) {
+    scrub(fixture);
+    assert_eq!(fixture.database.damage(), None);
 }
 
 #[test]
 fn an_intact_database_is_scrubbed_periodically() {
-    let bench = filled();
-    assert!(bench.disk.wal_names().len() >= 3, "some are closed");
-    assert_eq!(bench.disk.paths_with(".sst").len(), 2);
+    let fixture = filled();
+    assert!(fixture.disk.wal_names().len() >= 3, "some are closed");
+    assert_eq!(fixture.disk.paths_with(".sst").len(), 2);
     for pass in 1..4 {
-        must_be_intact(&bench);
-        let metrics = bench.metrics();
+        must_be_intact(&fixture);
+        let metrics = fixture.metrics();
         assert_eq!(metrics.scrub_passes, pass);
         // Identity, hard state, CURRENT, manifest, the tables and some files of the log.
         assert!(metrics.scrub_files >= pass * 8, "{}", metrics.scrub_files);
         assert!(metrics.scrub_age.is_some());
     }
-    assert_eq!(bench.metrics().rereads, 0);
-    let elapsed = Duration::from_nanos(bench.stage.clock.monotonic().as_nanos());
+    assert_eq!(fixture.metrics().rereads, 0);
+    let elapsed = Duration::from_nanos(fixture.stage.clock.monotonic().as_nanos());
     assert!(elapsed > 2 * INTERVAL, "passes are apart");
 }
 
@@ -123,110 +123,112 @@ fn a_flipped_bit_in_manifest_identity_or_current_is_found() {
 
 #[test]
 fn a_lost_identity_is_found() {
-    let bench = filled();
+    let fixture = filled();
     let path = directory().join("IDENTITY");
-    bench.disk.remove(&path).unwrap();
-    scrub(&bench);
-    assert_eq!(bench.database.damage().unwrap().path, path);
+    fixture.disk.remove(&path).unwrap();
+    scrub(&fixture);
+    assert_eq!(fixture.database.damage().unwrap().path, path);
 }
 
 #[test]
 fn a_damaged_slot_of_the_hard_state_is_written_again() {
     for slot in [0, 4096] {
-        let bench = filled();
+        let fixture = filled();
         let path = directory().join("HARDSTATE");
-        bench.disk.flip(&path, slot + 70);
-        must_be_intact(&bench);
-        bench.database.close();
-        bench.stage.open().unwrap();
+        fixture.disk.flip(&path, slot + 70);
+        must_be_intact(&fixture);
+        fixture.database.close();
+        fixture.stage.open().unwrap();
     }
 }
 
 #[test]
 fn an_unreadable_slot_of_the_hard_state_is_written_again() {
     for slot in [0, 4096] {
-        let bench = filled();
+        let fixture = filled();
         let path = directory().join("HARDSTATE");
-        bench.faults.lose_sector(&path, slot..slot + 4096);
-        must_be_intact(&bench);
+        fixture.faults.lose_sector(&path, slot..slot + 4096);
+        must_be_intact(&fixture);
         // The older slot waits for the next change.
-        bench.database.raise_boot().unwrap();
-        let file = bench.faults.open(&path).unwrap();
+        fixture.database.raise_boot().unwrap();
+        let file = fixture.faults.open(&path).unwrap();
         file.read_at(&mut [0; 8192], 0).unwrap();
     }
 }
 
 #[test]
 fn a_hard_state_that_takes_nothing_any_more_stops_the_database() {
-    let bench = filled();
+    let fixture = filled();
     let path = directory().join("HARDSTATE");
     for slot in [0, 4096] {
-        bench.disk.flip(&path, slot + 70);
+        fixture.disk.flip(&path, slot + 70);
     }
-    bench
+    fixture
         .faults
         .fail_once(FaultOperation::Write, "HARDSTATE", 5);
-    scrub(&bench);
-    assert_eq!(bench.database.damage().unwrap().path, path);
+    scrub(&fixture);
+    assert_eq!(fixture.database.damage().unwrap().path, path);
 }
 
 #[test]
 fn a_file_that_fails_once_is_checked_again() {
     for (name, errno) in [("*.sst", 5), ("*.wal", 5), ("MANIFEST*", 5), ("*.sst", 12)] {
-        let bench = filled();
-        bench.faults.fail_once(FaultOperation::Read, name, errno);
-        must_be_intact(&bench);
+        let fixture = filled();
+        fixture.faults.fail_once(FaultOperation::Read, name, errno);
+        must_be_intact(&fixture);
         let rereads = u64::from(errno == 5);
-        assert_eq!(bench.metrics().rereads, rereads, "{name}");
+        assert_eq!(fixture.metrics().rereads, rereads, "{name}");
     }
 }
 
 #[test]
 fn a_file_that_cannot_be_read_stops_the_database() {
-    let bench = filled();
-    bench.faults.fail_times(FaultOperation::Read, "*.wal", 2, 5);
-    scrub(&bench);
-    let damage = bench.database.damage().unwrap();
+    let fixture = filled();
+    fixture
+        .faults
+        .fail_times(FaultOperation::Read, "*.wal", 2, 5);
+    scrub(&fixture);
+    let damage = fixture.database.damage().unwrap();
     assert_eq!(damage.kind, DamageKind::Unreadable);
 }
 
 #[test]
 fn the_rate_is_kept_and_no_step_reads_more_than_its_share() {
-    let bench = filled_with_rate(1000);
-    scrub(&bench);
-    let took = bench.stage.clock.monotonic();
+    let fixture = filled_with_rate(1000);
+    scrub(&fixture);
+    let took = fixture.stage.clock.monotonic();
     let took = took.saturating_duration_since(Monotonic::default());
-    let bytes = bench.metrics().scrub_bytes;
+    let bytes = fixture.metrics().scrub_bytes;
     let least = Duration::from_millis(bytes) + FIRST_DELAY;
     assert!(took >= least, "{took:?} for {bytes} bytes");
 }
 
 #[test]
 fn files_that_go_while_they_are_read_are_no_damage() {
-    let bench = filled_with_rate(2000);
-    let log = bench.database.log_of(0);
-    bench.stage.pass(FIRST_DELAY);
+    let fixture = filled_with_rate(2000);
+    let log = fixture.database.log_of(0);
+    fixture.stage.pass(FIRST_DELAY);
     for round in 0..60 {
-        bench.put_one("a", vec![7; 3000]);
-        bench.keyspace.flush();
+        fixture.put_one("a", vec![7; 3000]);
+        fixture.keyspace.flush();
         let index = 12 + round;
         log.append_one(index, vec![7; 400]);
-        bench.stage.idle();
+        fixture.stage.idle();
         log.discard_prefix(position(index - 2)).unwrap();
-        bench.stage.pass(Duration::from_millis(700));
-        assert_eq!(bench.database.damage(), None);
+        fixture.stage.pass(Duration::from_millis(700));
+        assert_eq!(fixture.database.damage(), None);
     }
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     assert!(metrics.compactions > 0 && metrics.manifest_rolls > 0);
-    must_be_intact(&bench);
+    must_be_intact(&fixture);
 }
 
 #[test]
 fn the_block_cache_is_left_alone() {
-    let bench = filled();
-    let before = bench.metrics().block_cache_bytes;
-    must_be_intact(&bench);
-    let metrics = bench.metrics();
+    let fixture = filled();
+    let before = fixture.metrics().block_cache_bytes;
+    must_be_intact(&fixture);
+    let metrics = fixture.metrics();
     assert_eq!(metrics.block_cache_bytes, before);
     assert_eq!(metrics.block_cache_misses, 0);
 }

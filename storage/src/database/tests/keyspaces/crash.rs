@@ -98,19 +98,19 @@ fn remove_with_fault(
         return None;
     }
     site.faults.clear();
-    let place = format!("{removal:?}, {fault:?}, skip {skip}: {result:?}");
-    assert_eq!(check(&site).0, result.is_ok(), "{place}");
+    let context = format!("{removal:?}, {fault:?}, skip {skip}: {result:?}");
+    assert_eq!(check(&site).0, result.is_ok(), "{context}");
     let is_unknown = matches!(result, Err(StorageError::Poisoned(_)));
     let mut images = vec![(site.disk.kill_clone(), false)];
     // The log retries a write that found the disk full.
     site.run();
     let is_written = write_after(&site).is_ok();
-    assert_eq!(is_written, !is_unknown, "{place}");
+    assert_eq!(is_written, !is_unknown, "{context}");
     images.push((site.disk.crash_clone(&SeededRng::new(skip)), is_written));
     for (image, has_after) in images {
         let found = check_image(image);
-        assert!(is_unknown || found.0 == result.is_ok(), "{place}");
-        assert_eq!(found.1, has_after, "{place}");
+        assert!(is_unknown || found.0 == result.is_ok(), "{context}");
+        assert_eq!(found.1, has_after, "{context}");
     }
     Some(result)
 }

@@ -19,12 +19,12 @@ const HIGHEST: usize = BOTTOM - 2;
 
 /// An in-memory table. Each value is the number of its write.
 #[derive(Debug)]
-struct Held {
+struct MemoryTable {
     meta: TableMeta,
     entries: Vec<Entry>,
 }
 
-impl TableInfo for Held {
+impl TableInfo for MemoryTable {
     fn meta(&self) -> &TableMeta {
         &self.meta
     }
@@ -46,7 +46,7 @@ impl TableInfo for Held {
     }
 }
 
-impl Held {
+impl MemoryTable {
     fn new(number: u64, entries: Vec<Entry>) -> Arc<Self> {
         let mut meta = table(number, "", "", 1);
         meta.smallest = entries.first().unwrap().0.clone();
@@ -61,7 +61,7 @@ impl Held {
 }
 
 /// The entries of a sorted run of tables.
-fn source(tables: &[Arc<Held>]) -> VecDeque<Entry> {
+fn source(tables: &[Arc<MemoryTable>]) -> VecDeque<Entry> {
     let entries = tables.iter().flat_map(|table| &table.entries);
     entries.cloned().collect()
 }
@@ -69,7 +69,7 @@ fn source(tables: &[Arc<Held>]) -> VecDeque<Entry> {
 /// The tables, and what each key must read as.
 #[derive(Clone, Default)]
 struct State {
-    levels: [Vec<Arc<Held>>; LEVELS],
+    levels: [Vec<Arc<MemoryTable>>; LEVELS],
     model: BTreeMap<Bytes, Bytes>,
     writes: u64,
     tables: u64,
@@ -77,7 +77,7 @@ struct State {
 }
 
 impl State {
-    fn shape(&self) -> Shape<'_, Held> {
+    fn shape(&self) -> Shape<'_, MemoryTable> {
         Shape::new(self.levels.each_ref().map(Vec::as_slice))
     }
 
@@ -99,11 +99,11 @@ impl State {
         }
         self.tables += 1;
         self.flushes += 1;
-        self.levels[0].insert(0, Held::new(self.tables, entries));
+        self.levels[0].insert(0, MemoryTable::new(self.tables, entries));
     }
 
     /// Every compaction that the rules allow.
-    fn compactions(&self) -> Vec<Compaction<Held>> {
+    fn compactions(&self) -> Vec<Compaction<MemoryTable>> {
         let shape = self.shape();
         let mut found = Vec::new();
         let highest = (1..BOTTOM).find(|&level| !self.levels[level].is_empty());
@@ -135,7 +135,7 @@ impl State {
         found
     }
 
-    fn compact(&mut self, compaction: &Compaction<Held>, table_bytes: u64) {
+    fn compact(&mut self, compaction: &Compaction<MemoryTable>, table_bytes: u64) {
         let outputs = if compaction.trivial_move {
             compaction.upper.clone()
         } else {
@@ -153,7 +153,11 @@ impl State {
         level.sort_by_key(|table| table.meta.smallest.clone());
     }
 
-    fn merge(&mut self, compaction: &Compaction<Held>, table_bytes: u64) -> Vec<Arc<Held>> {
+    fn merge(
+        &mut self,
+        compaction: &Compaction<MemoryTable>,
+        table_bytes: u64,
+    ) -> Vec<Arc<MemoryTable>> {
         let mut sources: Vec<_> = match compaction.upper_level {
             0 => compaction.upper.chunks(1).map(source).collect(),
             _ => vec![source(&compaction.upper)],
@@ -179,7 +183,7 @@ impl State {
         outputs.retain(|entries| !entries.is_empty());
         let make = |entries| {
             self.tables += 1;
-            Held::new(self.tables, entries)
+            MemoryTable::new(self.tables, entries)
         };
         outputs.into_iter().map(make).collect()
     }

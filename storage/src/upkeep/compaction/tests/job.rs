@@ -7,7 +7,7 @@ use kelp_seams::{Clock, Rng, SeededRng};
 use super::super::pick::{RoundRobin, pick};
 use super::super::run::{Failure, Run};
 use super::super::shape::shape;
-use super::stage::{Stage, options_of_stage};
+use super::stage::{JobFixture, job_options};
 use super::*;
 use crate::database::tests::shorthand::{EIO, ENOMEM, ENOSPC};
 use crate::database::tests::stage::directory;
@@ -26,22 +26,22 @@ fn noise(rng: &SeededRng, length: usize) -> String {
 
 #[test]
 fn tables_that_share_keys_become_one_sorted_run_and_their_files_go() {
-    let stage = Stage::new();
-    stage.flush_many(3, 200);
-    stage.compact();
-    assert_eq!(stage.table_counts(), [3, 0, 0, 0, 0, 0, 0], "too few");
-    stage.flush_many(1, 200);
-    stage.compact();
-    stage.check();
-    let counts = stage.table_counts();
+    let fixture = JobFixture::new();
+    fixture.flush_many(3, 200);
+    fixture.compact();
+    assert_eq!(fixture.table_counts(), [3, 0, 0, 0, 0, 0, 0], "too few");
+    fixture.flush_many(1, 200);
+    fixture.compact();
+    fixture.check();
+    let counts = fixture.table_counts();
     assert_eq!(counts[..6], [0; 6]);
     assert!(counts[6] > 1, "tables end when they are full");
-    assert_eq!(stage.files(), stage.live_files());
-    let metrics = stage.metrics();
+    assert_eq!(fixture.files(), fixture.live_files());
+    let metrics = fixture.metrics();
     assert_eq!(metrics.compactions, 1);
     assert_eq!(metrics.compaction_debt_bytes, 0);
     assert!(metrics.compaction_read_bytes > 3 * metrics.compaction_written_bytes);
-    let version = stage.keyspace.version();
+    let version = fixture.keyspace.version();
     let bottom: Vec<_> = version.level(6).iter().map(|table| table.meta()).collect();
     let entries: u64 = bottom.iter().map(|meta| meta.entries).sum();
     assert_eq!(entries, 200, "one version per key");
@@ -55,24 +55,24 @@ fn tables_that_share_keys_become_one_sorted_run_and_their_files_go() {
 
 #[test]
 fn a_view_reads_the_tables_that_it_began_with_and_keeps_their_files() {
-    let stage = Stage::new();
-    stage.flush_many(4, 50);
-    let (old, files) = (stage.keyspace.version(), stage.files());
-    stage.compact();
-    assert_eq!(stage.table_counts()[0], 0);
+    let fixture = JobFixture::new();
+    fixture.flush_many(4, 50);
+    let (old, files) = (fixture.keyspace.version(), fixture.files());
+    fixture.compact();
+    assert_eq!(fixture.table_counts()[0], 0);
     let key = b"key 0007";
     let found = old.get(key, SequenceNumber::new(60)).unwrap().unwrap();
     assert_eq!(*found.value, *format!("{:0100}", 1).as_bytes());
-    let kept = || files.iter().filter(|name| stage.files().contains(name));
+    let kept = || files.iter().filter(|name| fixture.files().contains(name));
     assert_eq!(kept().count(), 4);
     drop(old);
-    stage.executor.run_until_idle();
+    fixture.executor.run_until_idle();
     assert_eq!(kept().count(), 0);
 }
 
 #[test]
 fn a_moved_table_keeps_its_file_and_is_shared_with_older_views() {
-    let stage = Stage::new();
+    let fixture = JobFixture::new();
     let rng = SeededRng::new(1);
     let mut files = Vec::new();
     for first in (0..100).step_by(10) {
@@ -82,39 +82,39 @@ fn a_moved_table_keeps_its_file_and_is_shared_with_older_views() {
         let changes = lines
             .iter()
             .map(|(key, value)| (key.as_str(), Some(value.as_str())));
-        stage.flush(&changes.collect::<Vec<_>>());
-        files = stage.live_files();
-        stage.check();
+        fixture.flush(&changes.collect::<Vec<_>>());
+        files = fixture.live_files();
+        fixture.check();
         if first < 80 {
-            stage.compact();
+            fixture.compact();
         }
     }
-    let old = stage.keyspace.version();
-    stage.compact();
-    stage.check();
-    assert_eq!(stage.table_counts(), [6, 0, 0, 0, 0, 0, 4]);
-    assert_eq!(stage.metrics().compactions, 0, "nothing was rewritten");
+    let old = fixture.keyspace.version();
+    fixture.compact();
+    fixture.check();
+    assert_eq!(fixture.table_counts(), [6, 0, 0, 0, 0, 0, 4]);
+    assert_eq!(fixture.metrics().compactions, 0, "nothing was rewritten");
     drop(old);
-    stage.executor.run_until_idle();
-    assert_eq!(stage.files(), files, "no file is new or gone");
-    assert_eq!(stage.files(), stage.live_files());
-    stage.check();
+    fixture.executor.run_until_idle();
+    assert_eq!(fixture.files(), files, "no file is new or gone");
+    assert_eq!(fixture.files(), fixture.live_files());
+    fixture.check();
 }
 
 #[test]
 fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
-    let stage = Stage::new();
-    stage.flush(&[("a", Some("good"))]);
-    stage.flush_many(4, 100);
-    let bad = stage.keyspace.version().level(0)[1].meta().number;
+    let fixture = JobFixture::new();
+    fixture.flush(&[("a", Some("good"))]);
+    fixture.flush_many(4, 100);
+    let bad = fixture.keyspace.version().level(0)[1].meta().number;
     let path = directory().join(bad.sstable_name());
-    stage.disk.flip(&path, 300);
-    let before = stage.files();
-    let version = stage.keyspace.version();
+    fixture.disk.flip(&path, 300);
+    let before = fixture.files();
+    let version = fixture.keyspace.version();
 
-    let (options, now) = (options_of_stage(), WallMillis::default());
+    let (options, now) = (job_options(), WallMillis::default());
     let (_, compaction) = pick(&shape(&version), &options, &RoundRobin::default(), now).unwrap();
-    let mut run = Run::start(&stage.catalog, &version, &compaction, 2048, now).unwrap();
+    let mut run = Run::start(&fixture.catalog, &version, &compaction, 2048, now).unwrap();
     let failure = loop {
         if let Err(failure) = run.step(512) {
             break failure;
@@ -124,50 +124,54 @@ fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
         panic!("{failure:?} does not blame an input");
     };
     assert_eq!(corruption.path, path, "the error names the file");
-    let damage = stage.damage.damage().unwrap();
+    let damage = fixture.damage.damage().unwrap();
     assert_eq!(**damage, corruption.into(), "the database hears of it");
-    stage.catalog.discard(run.numbers());
+    fixture.catalog.discard(run.numbers());
 
-    stage.compact();
-    assert_eq!(stage.files(), before, "outputs are gone, inputs are there");
-    assert_eq!(stage.metrics().compaction_failures, 1);
-    assert_eq!(stage.get("a").as_deref(), Some("good"));
-    stage.flush_many(4, 10);
-    stage.compact();
-    stage.pass(Duration::from_mins(10));
+    fixture.compact();
     assert_eq!(
-        stage.metrics().compaction_failures,
+        fixture.files(),
+        before,
+        "outputs are gone, inputs are there"
+    );
+    assert_eq!(fixture.metrics().compaction_failures, 1);
+    assert_eq!(fixture.get("a").as_deref(), Some("good"));
+    fixture.flush_many(4, 10);
+    fixture.compact();
+    fixture.pass(Duration::from_mins(10));
+    assert_eq!(
+        fixture.metrics().compaction_failures,
         1,
         "it is not tried again"
     );
-    assert_eq!(stage.table_counts()[0], 9);
+    assert_eq!(fixture.table_counts()[0], 9);
 }
 
 #[test]
 fn a_full_disk_discards_the_outputs_and_retries_with_backoff() {
-    let stage = Stage::new();
-    stage.flush_many(4, 100);
-    let before = stage.files();
-    let faults = &stage.faults;
+    let fixture = JobFixture::new();
+    fixture.flush_many(4, 100);
+    let before = fixture.files();
+    let faults = &fixture.faults;
     faults.fail_times(FaultOperation::Write, "*.sst", 9, ENOSPC);
-    stage.compact();
+    fixture.compact();
     let mut waits = Vec::new();
-    while stage.metrics().compactions == 0 {
-        assert_eq!(stage.files(), before, "the outputs are gone");
-        stage.check();
-        let due = stage.executor.next_timer().unwrap();
-        let wait = due.saturating_duration_since(stage.clock.monotonic());
-        stage.compact();
+    while fixture.metrics().compactions == 0 {
+        assert_eq!(fixture.files(), before, "the outputs are gone");
+        fixture.check();
+        let due = fixture.executor.next_timer().unwrap();
+        let wait = due.saturating_duration_since(fixture.clock.monotonic());
+        fixture.compact();
         waits.push(wait.as_millis());
-        assert_eq!(stage.metrics().compaction_failures, waits.len() as u64);
-        stage.pass(wait);
+        assert_eq!(fixture.metrics().compaction_failures, waits.len() as u64);
+        fixture.pass(wait);
     }
     assert_eq!(
         waits,
         [100, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]
     );
-    stage.check();
-    assert_eq!(stage.files(), stage.live_files());
+    fixture.check();
+    assert_eq!(fixture.files(), fixture.live_files());
 }
 
 #[test]
@@ -185,29 +189,29 @@ fn a_failure_anywhere_changes_nothing_that_is_read_and_is_tried_again() {
     for (operation, name) in operations {
         let mut failed = 0;
         for skip in 0..200 {
-            let stage = Stage::new();
-            stage.flush_wide(4, 20, 400);
+            let fixture = JobFixture::new();
+            fixture.flush_wide(4, 20, 400);
             let errno = match operation {
                 FaultOperation::Read => ENOMEM,
                 _ => EIO,
             };
-            stage.faults.fail_after(operation, name, skip, errno);
-            stage.compact();
-            stage.faults.clear();
-            stage.check();
-            if stage.metrics().compaction_failures == 0 {
+            fixture.faults.fail_after(operation, name, skip, errno);
+            fixture.compact();
+            fixture.faults.clear();
+            fixture.check();
+            if fixture.metrics().compaction_failures == 0 {
                 break;
             }
             failed += 1;
-            assert_eq!(stage.table_counts()[0], 4);
-            stage.pass(Duration::from_millis(100));
+            assert_eq!(fixture.table_counts()[0], 4);
+            fixture.pass(Duration::from_millis(100));
             assert_eq!(
-                stage.metrics().compactions,
+                fixture.metrics().compactions,
                 1,
                 "{operation:?} {name} {skip}"
             );
-            stage.check();
-            assert_eq!(stage.files(), stage.live_files());
+            fixture.check();
+            assert_eq!(fixture.files(), fixture.live_files());
         }
         assert!((1..200).contains(&failed), "{operation:?} {name}: {failed}");
     }
@@ -215,39 +219,42 @@ fn a_failure_anywhere_changes_nothing_that_is_read_and_is_tried_again() {
 
 #[test]
 fn outputs_are_given_back_when_an_input_is_gone_meanwhile() {
-    let stage = Stage::new();
-    stage.flush_many(4, 100);
-    stage.job.notify();
+    let fixture = JobFixture::new();
+    fixture.flush_many(4, 100);
+    fixture.job.notify();
     // One step starts and the next one commits, so the commit sees the change made in between.
-    assert!(stage.executor.step_one());
-    let version = stage.keyspace.version();
+    assert!(fixture.executor.step_one());
+    let version = fixture.keyspace.version();
     let gone = version.level(0)[3].meta().number;
     let change = TableChange {
         removed: vec![(0, gone)],
         ..TableChange::default()
     };
-    let publish = |version: &Arc<Version>| stage.keyspace.publish(version);
-    let committed = stage.catalog.commit(version.id(), change, publish).unwrap();
+    let publish = |version: &Arc<Version>| fixture.keyspace.publish(version);
+    let committed = fixture
+        .catalog
+        .commit(version.id(), change, publish)
+        .unwrap();
     assert!(matches!(committed, Committed::Published(_)));
     drop((version, committed));
-    stage.executor.run_until_idle();
-    assert_eq!(stage.metrics().compactions, 0);
-    assert_eq!(stage.table_counts()[0], 3, "three tables are not enough");
-    assert_eq!(stage.files(), stage.live_files());
-    stage.check();
+    fixture.executor.run_until_idle();
+    assert_eq!(fixture.metrics().compactions, 0);
+    assert_eq!(fixture.table_counts()[0], 3, "three tables are not enough");
+    assert_eq!(fixture.files(), fixture.live_files());
+    fixture.check();
 }
 
 #[test]
 fn a_job_that_is_stopped_gives_back_what_it_wrote() {
-    let stage = Stage::new();
+    let fixture = JobFixture::new();
     // More than one step of input.
-    stage.flush_wide(4, 300, 1_000);
-    let before = stage.files();
-    stage.job.notify();
-    assert!(stage.executor.step_one() && stage.executor.step_one());
-    assert!(stage.files().len() > before.len());
-    stage.job.stop();
-    stage.executor.run_until_idle();
-    assert_eq!(stage.files(), before);
-    stage.check();
+    fixture.flush_wide(4, 300, 1_000);
+    let before = fixture.files();
+    fixture.job.notify();
+    assert!(fixture.executor.step_one() && fixture.executor.step_one());
+    assert!(fixture.files().len() > before.len());
+    fixture.job.stop();
+    fixture.executor.run_until_idle();
+    assert_eq!(fixture.files(), before);
+    fixture.check();
 }

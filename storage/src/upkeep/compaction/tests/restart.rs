@@ -52,25 +52,25 @@ fn table_files(disk: &MemFs) -> u64 {
 }
 
 /// Opens the disk, lets jobs run, and writes nothing.
-fn check(disk: &MemFs, style: CompactionStyle, place: &str) {
+fn check(disk: &MemFs, style: CompactionStyle, context: &str) {
     let fixture = open(disk, options(), style);
     let before = fixture.metrics();
     assert!(
         before.level_tables[0] >= 4,
-        "{place}: there is nothing to do"
+        "{context}: there is nothing to do"
     );
     fixture.run();
     let after = fixture.metrics();
-    assert!(after.compactions > 0, "{place}: nothing was done");
-    assert!(after.level_tables[0] < 4, "{place}: {after:?}");
-    assert_eq!(after.compaction_debt_bytes, 0, "{place}");
+    assert!(after.compactions > 0, "{context}: nothing was done");
+    assert!(after.level_tables[0] < 4, "{context}: {after:?}");
+    assert_eq!(after.compaction_debt_bytes, 0, "{context}");
     let tables = after.level_tables.iter().sum::<u64>();
-    assert_eq!(table_files(disk), tables, "{place}: files are left over");
+    assert_eq!(table_files(disk), tables, "{context}: files are left over");
     let found = fixture.view().scan_all(Direction::Forward);
     let found: BTreeMap<_, _> = found.map(Result::unwrap).collect();
     let newest = Bytes::from(vec![ROUNDS - 1; 10 << 10]);
     let expected = (0..KEYS).map(|key| (Bytes::from(vec![key]), newest.clone()));
-    assert!(found == expected.collect(), "{place}: other entries");
+    assert!(found == expected.collect(), "{context}: other entries");
 }
 
 #[test]
@@ -108,8 +108,8 @@ fn an_interrupted_compaction_is_done_after_the_next_open() {
         let killed = disk.kill_clone();
         let cut = disk.crash_clone(&SeededRng::new(1));
         database.close();
-        for (disk, place) in [(killed, "killed"), (cut, "power cut"), (disk, "closed")] {
-            check(&disk, style, place);
+        for (disk, context) in [(killed, "killed"), (cut, "power cut"), (disk, "closed")] {
+            check(&disk, style, context);
         }
     }
 }

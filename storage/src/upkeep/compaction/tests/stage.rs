@@ -24,14 +24,14 @@ use crate::tables::catalog::{
 use crate::tables::sstable::{BlockCache, Found, SstableFormat, SstableWriter};
 use crate::tables::version::Version;
 
-pub(super) struct Stage {
+pub(super) struct JobFixture {
     pub(super) disk: MemFs,
     pub(super) faults: FaultFs,
     pub(super) clock: Arc<ManualClock>,
     pub(super) executor: SteppedExecutor,
     pub(super) catalog: Arc<Catalog>,
     pub(super) damage: Arc<DamageWatch>,
-    pub(super) keyspace: Arc<Shown>,
+    pub(super) keyspace: Arc<FakeKeyspace>,
     pub(super) job: JobHandle,
     counters: Arc<CompactionCounters>,
     written: RefCell<Written>,
@@ -44,9 +44,9 @@ struct Written {
 }
 
 /// The keyspace: just its newest version.
-pub(super) struct Shown(Mutex<Arc<Version>>);
+pub(super) struct FakeKeyspace(Mutex<Arc<Version>>);
 
-impl Subject for Shown {
+impl Subject for FakeKeyspace {
     fn name(&self) -> &'static str {
         "test"
     }
@@ -68,7 +68,7 @@ impl Subject for Shown {
     }
 }
 
-impl Stage {
+impl JobFixture {
     pub(super) fn new() -> Self {
         let disk = MemFs::new();
         disk.create_dir_all(directory()).unwrap();
@@ -93,13 +93,13 @@ impl Stage {
             ..KeyspaceOptions::unlogged()
         };
         let version = catalog.keyspace("test", options).unwrap();
-        let keyspace = Arc::new(Shown(Mutex::new(version)));
+        let keyspace = Arc::new(FakeKeyspace(Mutex::new(version)));
         let counters = Arc::new(CompactionCounters::default());
-        let shown = Arc::clone(&keyspace);
+        let subject = Arc::clone(&keyspace);
         let compactor = Compactor::new(
             Arc::clone(&catalog),
-            Box::new(move || vec![Arc::clone(&shown) as Arc<dyn Subject>]),
-            options_of_stage(),
+            Box::new(move || vec![Arc::clone(&subject) as Arc<dyn Subject>]),
+            job_options(),
             Arc::clone(&clock) as Arc<dyn Clock>,
             Arc::clone(&counters),
             Arc::default(),
@@ -130,8 +130,8 @@ impl Stage {
             .version()
             .options()
             .table(0, SstableFormat::default());
-        let (vfs, place) = (&**catalog.vfs(), catalog.directory());
-        let mut writer = SstableWriter::create(vfs, place, birth, options).unwrap();
+        let vfs = &**catalog.vfs();
+        let mut writer = SstableWriter::create(vfs, directory(), birth, options).unwrap();
         for (key, value) in changes {
             written.sequence += 1;
             let kind = value.map_or(Kind::Delete, |_| Kind::Put);
@@ -144,7 +144,7 @@ impl Stage {
             };
         }
         let summary = writer.finish(RangeSet::default()).unwrap();
-        vfs.sync_dir(place).unwrap();
+        vfs.sync_dir(directory()).unwrap();
         let change = TableChange {
             added: vec![(0, TableMeta::new(&summary))],
             ..TableChange::default()
@@ -228,7 +228,7 @@ impl Stage {
     }
 }
 
-pub(super) fn options_of_stage() -> CompactionOptions {
+pub(super) fn job_options() -> CompactionOptions {
     CompactionOptions {
         bytes_per_second: None,
         table_bytes: 4 << 10,

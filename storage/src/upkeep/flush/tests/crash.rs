@@ -53,10 +53,10 @@ struct Entries {
 
 /// Returns the number of applied entries on `disk`, after checking keyspace and log against it.
 fn check_shown(disk: &MemFs) -> u64 {
-    let bench = Fixture::on(disk.clone());
-    let log = bench.database.log_of(0);
+    let fixture = Fixture::on(disk.clone());
+    let log = fixture.database.log_of(0);
     let logged = log.last().map_or(0, |last| last.index.get() + 1);
-    let view = bench.view();
+    let view = fixture.view();
     let applied = view.sequence().get() / OPERATIONS;
     assert_eq!(applied * OPERATIONS, view.sequence().get(), "half an entry");
     assert!(
@@ -66,7 +66,7 @@ fn check_shown(disk: &MemFs) -> u64 {
     let found: BTreeMap<_, _> = scan(&view, Direction::Forward).into_iter().collect();
     assert_eq!(found, model(applied), "no prefix of the entries");
     drop(view);
-    check_files(&bench);
+    check_files(&fixture);
     applied
 }
 
@@ -84,38 +84,38 @@ fn check(image: &Image, rng: &dyn Rng) {
 /// Runs one seed and returns the number of images checked.
 fn run(seed: u64) -> usize {
     let rng = SeededRng::new(seed);
-    let bench = Fixture::new();
+    let fixture = Fixture::new();
     let driver = CrashDriver::<(), Entries>::new(());
-    driver.watch(&bench.disk, Crashes::POWER_CUT_AND_KILL, seed + 1_000);
-    let (inside, pinned) = (driver.clone(), bench.keyspace.clone());
-    bench.on_flushed(Arc::new(move || {
+    driver.watch(&fixture.disk, Crashes::POWER_CUT_AND_KILL, seed + 1_000);
+    let (inside, pinned) = (driver.clone(), fixture.keyspace.clone());
+    fixture.on_flushed(Arc::new(move || {
         let last = pinned.sources().version().last_sequence().get();
         inside.with_facts(|entries| entries.flushed = last / OPERATIONS);
     }));
-    let log = bench.database.log_of(0);
+    let log = fixture.database.log_of(0);
     let mut index = 0;
     for _ in 0..250 {
         match rng.next_u64() % 16 {
             0..8 => {
                 log.append_one(index, vec![1; 60]);
                 driver.with_facts(|entries| entries.submitted = index + 1);
-                apply(&bench.keyspace, index);
+                apply(&fixture.keyspace, index);
                 index += 1;
             }
             8..13 => {
                 for _ in 0..rng.next_u64() % 8 {
-                    bench.stage.executor.step_one();
+                    fixture.stage.executor.step_one();
                 }
             }
-            13 => bench.keyspace.flush(),
+            13 => fixture.keyspace.flush(),
             14 => {
                 // The log finds no space for a while; a flush must not overtake it.
-                let (faults, count) = (&bench.faults, rng.next_u64() % 4);
+                let (faults, count) = (&fixture.faults, rng.next_u64() % 4);
                 faults.fail_times(FaultOperation::Write, "*.wal", count, ENOSPC);
             }
             _ => {
-                bench.run();
-                bench.stage.clock.advance(Duration::from_millis(100));
+                fixture.run();
+                fixture.stage.clock.advance(Duration::from_millis(100));
             }
         }
         for image in driver.take_images() {
@@ -123,7 +123,7 @@ fn run(seed: u64) -> usize {
         }
     }
     // Closing the database writes the queued records.
-    bench.faults.clear();
+    fixture.faults.clear();
     driver.taken_count()
 }
 
@@ -139,19 +139,22 @@ fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_that_the_log_holds() {
 
 #[test]
 fn a_flush_waits_for_the_log_and_never_overtakes_it() {
-    let bench = Fixture::new();
-    bench.run();
-    bench
+    let fixture = Fixture::new();
+    fixture.run();
+    fixture
         .faults
         .fail_always(FaultOperation::Write, "*.wal", ENOSPC);
-    let log = bench.database.log_of(0);
+    let log = fixture.database.log_of(0);
     log.append_one(0, "entry");
-    apply(&bench.keyspace, 0);
-    bench.settle();
-    assert_eq!(bench.metrics().flushes, 0);
-    assert_eq!(check_shown(&bench.disk.kill_clone()), 0);
-    bench.faults.clear();
-    bench.stage.pass(Duration::from_millis(100));
-    assert_eq!(bench.metrics().flushes, 1);
-    assert_eq!(check_shown(&bench.disk.crash_clone(&SeededRng::new(1))), 1);
+    apply(&fixture.keyspace, 0);
+    fixture.settle();
+    assert_eq!(fixture.metrics().flushes, 0);
+    assert_eq!(check_shown(&fixture.disk.kill_clone()), 0);
+    fixture.faults.clear();
+    fixture.stage.pass(Duration::from_millis(100));
+    assert_eq!(fixture.metrics().flushes, 1);
+    assert_eq!(
+        check_shown(&fixture.disk.crash_clone(&SeededRng::new(1))),
+        1
+    );
 }

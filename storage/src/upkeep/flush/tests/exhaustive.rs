@@ -64,7 +64,7 @@ struct Facts {
 }
 
 struct History {
-    bench: Fixture,
+    fixture: Fixture,
     log: Log,
     driver: CrashDriver<Snapshot, Facts>,
     entries: u64,
@@ -73,23 +73,23 @@ struct History {
 
 impl History {
     fn new() -> Self {
-        let bench = Fixture::new();
-        let log = bench.database.log_of(0);
+        let fixture = Fixture::new();
+        let log = fixture.database.log_of(0);
         let driver = CrashDriver::<_, Facts>::new(Snapshot::of(&log));
-        let (inside, keyspace) = (driver.clone(), bench.keyspace.clone());
-        bench.on_flushed(Arc::new(move || {
+        let (inside, keyspace) = (driver.clone(), fixture.keyspace.clone());
+        fixture.on_flushed(Arc::new(move || {
             let last = keyspace.sources().version().last_sequence().get();
             inside.with_facts(|facts| facts.flushed = last);
         }));
         let mut history = Self {
-            bench,
+            fixture,
             log,
             driver,
             entries: 0,
             votes: 0,
         };
         history.append(10);
-        history.bench.run();
+        history.fixture.run();
         history
     }
 
@@ -110,7 +110,7 @@ impl History {
             |log, durable| log.append(vec![added], durable).unwrap(),
             |state| state.entries.push(shown),
         );
-        self.bench.put_one(key, "value");
+        self.fixture.put_one(key, "value");
     }
 
     fn vote(&mut self) {
@@ -147,31 +147,31 @@ impl History {
         match operation {
             Operation::Append => self.append(10),
             Operation::Vote => self.vote(),
-            Operation::Flush => self.bench.settle(),
+            Operation::Flush => self.fixture.settle(),
             Operation::Purge => self.purge(),
             Operation::Compact => {
                 // Two tables in level 0 trigger a compaction.
                 for _ in 0..2 {
                     self.append(10);
-                    self.bench.settle();
+                    self.fixture.settle();
                 }
             }
             Operation::Bind => {
                 if !self.driver.with_facts(|facts| facts.bound) {
-                    self.bench.database.bind(OWNER).unwrap();
+                    self.fixture.database.bind(OWNER).unwrap();
                     self.driver.with_facts(|facts| facts.bound = true);
                 }
             }
             Operation::Roll => self.append(LARGE_ENTRY_BYTES),
         }
-        self.bench.run();
+        self.fixture.run();
     }
 }
 
 fn check(image: &Image) {
     let facts = &image.facts;
-    let bench = Fixture::on(image.disk.clone());
-    let log = bench.database.log_of(0);
+    let fixture = Fixture::on(image.disk.clone());
+    let log = fixture.database.log_of(0);
     let shown = Snapshot::of(&log);
     assert!(
         image.allows(&shown),
@@ -179,11 +179,11 @@ fn check(image: &Image) {
         image.allowed
     );
     if facts.bound {
-        assert_eq!(bench.database.owner().as_deref(), Some(OWNER));
+        assert_eq!(fixture.database.owner().as_deref(), Some(OWNER));
     }
     let last = shown.entries.last().map(LogEntry::position);
     let logged = last.or(shown.purged).map_or(0, |last| last.index.get() + 1);
-    let view = bench.view();
+    let view = fixture.view();
     let applied = view.sequence().get();
     assert!(
         (facts.flushed..=logged).contains(&applied),
@@ -203,7 +203,7 @@ fn run(before: &[Operation], last: Operation, sampling: Crashes) -> usize {
     for operation in before {
         history.act(*operation);
     }
-    let (driver, disk) = (history.driver.clone(), history.bench.disk.clone());
+    let (driver, disk) = (history.driver.clone(), history.fixture.disk.clone());
     driver.watch(&disk, sampling, disk.sync_count());
     history.act(last);
     if !before.is_empty() {

@@ -6,17 +6,17 @@ use super::*;
 /// The files that a flush uses. Log faults are fatal and are tested with the log.
 const NAMES: [&str; 4] = ["*.sst", "MANIFEST-*", "CURRENT*", "data"];
 
-fn fill(bench: &Fixture) {
+fn fill(fixture: &Fixture) {
     for number in 0..40 {
-        bench.put_one(format!("key {:02}", number % 25), vec![number; 200]);
+        fixture.put_one(format!("key {:02}", number % 25), vec![number; 200]);
     }
-    bench.delete_one("key 07");
+    fixture.delete_one("key 07");
 }
 
 fn expected() -> Vec<(Bytes, Bytes)> {
-    let bench = Fixture::new();
-    fill(&bench);
-    all(&bench)
+    let fixture = Fixture::new();
+    fill(&fixture);
+    all(&fixture)
 }
 
 /// All but removing: a file that cannot be removed stays until the next open.
@@ -33,33 +33,33 @@ const OPERATIONS: [FaultOperation; 7] = [
 /// Flushes with `fault` injected. Returns whether it fired.
 fn flush_with_fault(fault: &FaultRule) -> bool {
     let expected = expected();
-    let bench = Fixture::new();
-    bench.put_one("before", "flushed");
-    bench.settle();
-    bench.delete_one("before");
-    fill(&bench);
-    bench.faults.add(fault.clone());
-    bench.keyspace.flush();
+    let fixture = Fixture::new();
+    fixture.put_one("before", "flushed");
+    fixture.settle();
+    fixture.delete_one("before");
+    fill(&fixture);
+    fixture.faults.add(fault.clone());
+    fixture.keyspace.flush();
     for _ in 0..4 {
-        bench.run();
+        fixture.run();
         // The fault may hit the scan, which then returns an error.
-        let entries = bench.view().scan_all(Direction::Forward);
+        let entries = fixture.view().scan_all(Direction::Forward);
         if let Ok(found) = entries.collect::<Result<Vec<_>, _>>() {
             assert_eq!(found, expected);
         }
-        bench.stage.clock.advance(Duration::from_secs(20));
+        fixture.stage.clock.advance(Duration::from_secs(20));
     }
-    bench.faults.clear();
+    fixture.faults.clear();
     for _ in 0..4 {
-        bench.run();
-        bench.stage.clock.advance(Duration::from_secs(20));
+        fixture.run();
+        fixture.stage.clock.advance(Duration::from_secs(20));
     }
-    let metrics = bench.metrics();
+    let metrics = fixture.metrics();
     let struck = metrics.flush_failures + metrics.compaction_failures > 0;
     assert_eq!(metrics.memtables, 0, "the flush is done: {fault:?}");
-    check_files(&bench);
+    check_files(&fixture);
     for _ in 0..2 {
-        let killed = Fixture::on(bench.disk.kill_clone());
+        let killed = Fixture::on(fixture.disk.kill_clone());
         let view = killed.view();
         assert_eq!(scan(&view, Direction::Reverse).len(), expected.len());
         assert_eq!(scan(&view, Direction::Forward), expected);
@@ -114,32 +114,32 @@ fn no_files_pile_up_while_the_manifest_cannot_be_written() {
         FaultOperation::Sync,
         FaultOperation::Create,
     ] {
-        let bench = Fixture::new();
-        fill(&bench);
-        bench.settle();
-        let manifests = || bench.disk.names_of(FileNumber::from_manifest_name).len();
-        let tables_before = bench.disk.table_names().len();
-        fill(&bench);
+        let fixture = Fixture::new();
+        fill(&fixture);
+        fixture.settle();
+        let manifests = || fixture.disk.names_of(FileNumber::from_manifest_name).len();
+        let tables_before = fixture.disk.table_names().len();
+        fill(&fixture);
         // The first edit fails in the existing manifest; later ones fail to create a new one.
         for (operation, count) in [(FaultOperation::Sync, 1), (operation, u64::MAX)] {
-            bench
+            fixture
                 .faults
                 .fail_times(operation, "MANIFEST-*", count, ENOSPC);
         }
-        bench.keyspace.flush();
-        bench.run();
-        let once = bench.disk.table_names().len();
+        fixture.keyspace.flush();
+        fixture.run();
+        let once = fixture.disk.table_names().len();
         assert!(once > tables_before, "a crash may need them");
         for _ in 0..20 {
-            bench.stage.pass(Duration::from_secs(20));
+            fixture.stage.pass(Duration::from_secs(20));
         }
-        assert!(bench.metrics().flush_failures > 10);
-        assert_eq!(bench.disk.table_names().len(), once, "{operation:?}");
+        assert!(fixture.metrics().flush_failures > 10);
+        assert_eq!(fixture.disk.table_names().len(), once, "{operation:?}");
         assert_eq!(manifests(), 1);
-        bench.faults.clear();
-        bench.stage.pass(Duration::from_secs(20));
-        assert_eq!(bench.metrics().memtables, 0, "the flush is done");
-        check_files(&bench);
+        fixture.faults.clear();
+        fixture.stage.pass(Duration::from_secs(20));
+        assert_eq!(fixture.metrics().memtables, 0, "the flush is done");
+        check_files(&fixture);
         assert_eq!(manifests(), 1);
     }
 }

@@ -13,23 +13,23 @@ type Outcomes = Arc<Mutex<Vec<Result<(), StorageError>>>>;
 /// A flushed state of another database: 60 keys in several tables, at sequence number 63.
 fn shipped() -> (Fixture, PinnedVersion) {
     let site = Site::seeded(MemFs::new(), DatabaseOptions::for_tests(), 2);
-    let bench = site.with_keyspace("test", KeyspaceOptions::unlogged());
+    let fixture = site.with_keyspace("test", KeyspaceOptions::unlogged());
     for number in 0..60 {
-        bench.put_one(format!("shipped {number:02}"), vec![number; 300]);
+        fixture.put_one(format!("shipped {number:02}"), vec![number; 300]);
     }
     for key in ["shipped 07", "shipped 59", "never"] {
-        bench.delete_one(key);
+        fixture.delete_one(key);
     }
-    bench.settle();
-    let pinned = bench.pin();
+    fixture.settle();
+    let pinned = fixture.pin();
     assert!(pinned.file_count() > 1);
-    (bench, pinned)
+    (fixture, pinned)
 }
 
-fn stage(bench: &Fixture, pinned: &PinnedVersion) -> Result<StagedVersion, StorageError> {
-    let mut staging = bench
+fn stage(fixture: &Fixture, pinned: &PinnedVersion) -> Result<StagedVersion, StorageError> {
+    let mut staging = fixture
         .database
-        .stage(&bench.keyspace, &pinned.description())?;
+        .stage(&fixture.keyspace, &pinned.description())?;
     for index in 0..pinned.file_count() {
         let mut offset = 0;
         while offset < pinned.file_bytes(index) {
@@ -41,11 +41,11 @@ fn stage(bench: &Fixture, pinned: &PinnedVersion) -> Result<StagedVersion, Stora
     staging.finish()
 }
 
-fn install(bench: &Fixture, staged: StagedVersion) -> Outcomes {
+fn install(fixture: &Fixture, staged: StagedVersion) -> Outcomes {
     let outcomes = Outcomes::default();
     let inside = Arc::clone(&outcomes);
     let done = Box::new(move |result| inside.lock().unwrap().push(result));
-    bench.install(staged, done);
+    fixture.install(staged, done);
     outcomes
 }
 
@@ -54,88 +54,88 @@ fn succeeded(outcomes: &Outcomes) -> bool {
 }
 
 /// State of the keyspace before: some of it in tables, some frozen, some active.
-fn fill_old(bench: &Fixture) {
+fn fill_old(fixture: &Fixture) {
     for number in 0..40 {
-        bench.put_one(format!("old {number:02}"), vec![number; 200]);
+        fixture.put_one(format!("old {number:02}"), vec![number; 200]);
     }
-    bench.settle();
-    bench.put_one("old active", "value");
-    bench.freeze_active();
-    bench.put_one("shipped 01", "old value");
+    fixture.settle();
+    fixture.put_one("old active", "value");
+    fixture.freeze_active();
+    fixture.put_one("shipped 01", "old value");
 }
 
 #[test]
 fn an_installed_state_replaces_everything_and_old_views_stay() {
     let (source, pinned) = shipped();
     let expected = all(&source);
-    let bench = Fixture::new();
-    fill_old(&bench);
-    let old = bench.view();
-    let (old_entries, newest) = (all(&bench), old.sequence());
-    let staged = stage(&bench, &pinned).unwrap();
+    let fixture = Fixture::new();
+    fill_old(&fixture);
+    let old = fixture.view();
+    let (old_entries, newest) = (all(&fixture), old.sequence());
+    let staged = stage(&fixture, &pinned).unwrap();
     assert_eq!(scan(&staged.view(), Direction::Forward), expected);
-    let outcomes = install(&bench, staged);
-    bench.run();
+    let outcomes = install(&fixture, staged);
+    fixture.run();
     assert!(succeeded(&outcomes));
-    assert_eq!(all(&bench), expected);
-    assert_eq!(bench.metrics().frozen_memtables, 0);
+    assert_eq!(all(&fixture), expected);
+    assert_eq!(fixture.metrics().frozen_memtables, 0);
     assert_eq!(scan(&old, Direction::Forward), old_entries);
-    let first = bench.put_one("later", "value").first;
+    let first = fixture.put_one("later", "value").first;
     assert!(first > newest && first > pinned.view().sequence());
     drop(old);
-    check_files(&bench);
-    bench.settle();
-    let bench = bench.reopened();
-    assert_eq!(all(&bench).len(), expected.len() + 1);
-    assert!(bench.view().sequence() >= first);
-    check_files(&bench);
+    check_files(&fixture);
+    fixture.settle();
+    let fixture = fixture.reopened();
+    assert_eq!(all(&fixture).len(), expected.len() + 1);
+    assert!(fixture.view().sequence() >= first);
+    check_files(&fixture);
 }
 
 #[test]
 fn an_install_waits_for_the_log_and_ends_the_flush_that_waits_too() {
     let (source, pinned) = shipped();
-    let bench = Fixture::new();
-    let staged = stage(&bench, &pinned).unwrap();
-    bench.run();
-    bench
+    let fixture = Fixture::new();
+    let staged = stage(&fixture, &pinned).unwrap();
+    fixture.run();
+    fixture
         .faults
         .fail_always(FaultOperation::Write, "*.wal", ENOSPC);
-    let log = bench.database.log_of(0);
+    let log = fixture.database.log_of(0);
     log.append_one(0, "a tail that may contradict it");
-    bench.put_one("old", "value");
-    bench.settle();
-    assert_eq!(bench.metrics().flushes, 0);
-    let outcomes = install(&bench, staged);
-    bench.run();
+    fixture.put_one("old", "value");
+    fixture.settle();
+    assert_eq!(fixture.metrics().flushes, 0);
+    let outcomes = install(&fixture, staged);
+    fixture.run();
     assert!(outcomes.lock().unwrap().is_empty());
-    assert!(all(&Fixture::on(bench.disk.kill_clone())).is_empty());
-    bench.faults.clear();
-    bench.stage.pass(Duration::from_millis(100));
+    assert!(all(&Fixture::on(fixture.disk.kill_clone())).is_empty());
+    fixture.faults.clear();
+    fixture.stage.pass(Duration::from_millis(100));
     assert!(succeeded(&outcomes));
-    assert_eq!(all(&bench), all(&source));
-    assert_eq!(bench.metrics().flushes, 0);
-    check_files(&bench);
+    assert_eq!(all(&fixture), all(&source));
+    assert_eq!(fixture.metrics().flushes, 0);
+    check_files(&fixture);
 }
 
 #[test]
 fn an_install_that_waits_is_answered_when_the_database_is_closed() {
     let (_source, pinned) = shipped();
     for steps in 0..6 {
-        let bench = Fixture::new();
-        let late = stage(&bench, &pinned).unwrap();
-        let staged = stage(&bench, &pinned).unwrap();
-        let outcomes = install(&bench, staged);
+        let fixture = Fixture::new();
+        let late = stage(&fixture, &pinned).unwrap();
+        let staged = stage(&fixture, &pinned).unwrap();
+        let outcomes = install(&fixture, staged);
         for _ in 0..steps {
-            bench.stage.executor.step_one();
+            fixture.stage.executor.step_one();
         }
-        bench.database.close();
+        fixture.database.close();
         let outcomes = outcomes.lock().unwrap();
         assert_eq!(outcomes.len(), 1, "after {steps} steps");
         let installed = outcomes[0].is_ok();
         drop(outcomes);
-        let reopened = Fixture::on(bench.disk.clone());
+        let reopened = Fixture::on(fixture.disk.clone());
         assert_eq!(all(&reopened).is_empty(), !installed);
-        let late = install(&bench, late);
+        let late = install(&fixture, late);
         assert!(matches!(
             late.lock().unwrap().as_slice(),
             [Err(StorageError::Closed)]
@@ -150,22 +150,22 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
     let (mut old_seen, mut new_seen) = (0, 0);
     for seed in 0..10 {
         let rng = SeededRng::new(seed);
-        let bench = Fixture::new();
-        fill_old(&bench);
-        bench.settle();
-        let old = all(&bench);
-        let staged = stage(&bench, &pinned).unwrap();
+        let fixture = Fixture::new();
+        fill_old(&fixture);
+        fixture.settle();
+        let old = all(&fixture);
+        let staged = stage(&fixture, &pinned).unwrap();
         let driver = CrashDriver::<()>::new(());
-        driver.watch(&bench.disk, Crashes::POWER_CUT_AND_KILL, seed + 100);
-        let outcomes = install(&bench, staged);
+        driver.watch(&fixture.disk, Crashes::POWER_CUT_AND_KILL, seed + 100);
+        let outcomes = install(&fixture, staged);
         let mut certain = false;
         for step in 0..60 {
             if step % 7 == 3 && !certain {
                 // Concurrent writes are discarded with the old state, and their flush is declined.
-                bench.put_one("meanwhile", vec![0; 100]);
-                bench.keyspace.flush();
+                fixture.put_one("meanwhile", vec![0; 100]);
+                fixture.keyspace.flush();
             }
-            bench.stage.executor.step_one();
+            fixture.stage.executor.step_one();
             let was_certain = std::mem::replace(&mut certain, succeeded(&outcomes));
             for Image { disk, .. } in driver.take_images() {
                 let image = Fixture::on(disk.clone());
@@ -194,26 +194,26 @@ fn a_failed_install_is_reported_once_and_leaves_the_keyspace_intact() {
     let mut failed = 0;
     for name in ["*.sst", "MANIFEST-*", "CURRENT*", "data"] {
         for skip in 0..12 {
-            let bench = Fixture::new();
-            fill_old(&bench);
-            bench.settle();
-            let old = all(&bench);
-            let staged = stage(&bench, &pinned).unwrap();
+            let fixture = Fixture::new();
+            fill_old(&fixture);
+            fixture.settle();
+            let old = all(&fixture);
+            let staged = stage(&fixture, &pinned).unwrap();
             let rule = FaultRule::once(None, skip, Fault::Errno(EIO));
-            bench.faults.add(rule.for_files(name));
-            let outcomes = install(&bench, staged);
-            bench.run();
-            bench.faults.clear();
+            fixture.faults.add(rule.for_files(name));
+            let outcomes = install(&fixture, staged);
+            fixture.run();
+            fixture.faults.clear();
             assert_eq!(outcomes.lock().unwrap().len(), 1);
             let expected = if succeeded(&outcomes) { &new } else { &old };
-            assert_eq!(&all(&bench), expected, "{name} after {skip}");
+            assert_eq!(&all(&fixture), expected, "{name} after {skip}");
             failed += u32::from(!succeeded(&outcomes));
-            let killed = all(&Fixture::on(bench.disk.kill_clone()));
+            let killed = all(&Fixture::on(fixture.disk.kill_clone()));
             assert!(killed == new || killed == old, "{name} after {skip}");
-            bench.put_one("more", "value");
-            bench.settle();
-            bench.stage.pass(Duration::from_secs(20));
-            let reopened = bench.reopened();
+            fixture.put_one("more", "value");
+            fixture.settle();
+            fixture.stage.pass(Duration::from_secs(20));
+            let reopened = fixture.reopened();
             assert_eq!(all(&reopened).len(), expected.len() + 1);
             check_files(&reopened);
         }
@@ -229,27 +229,27 @@ fn no_crash_brings_back_an_install_that_failed() {
         (FaultOperation::Write, false),
         (FaultOperation::Sync, true),
     ] {
-        let mut bench = Fixture::new();
-        bench.keyspace = bench.database.keyspace("logged").unwrap();
-        bench.put_one("before", "value");
-        bench.settle();
-        let staged = stage(&bench, &pinned).unwrap();
-        bench.run();
+        let mut fixture = Fixture::new();
+        fixture.keyspace = fixture.database.keyspace("logged").unwrap();
+        fixture.put_one("before", "value");
+        fixture.settle();
+        let staged = stage(&fixture, &pinned).unwrap();
+        fixture.run();
         let count = if is_over { u64::MAX } else { 1 };
-        bench.faults.fail_times(operation, "MANIFEST-*", count, 5);
-        let outcomes = install(&bench, staged);
-        bench.run();
+        fixture.faults.fail_times(operation, "MANIFEST-*", count, 5);
+        let outcomes = install(&fixture, staged);
+        fixture.run();
         assert!(matches!(outcomes.lock().unwrap().as_slice(), [Err(_)]));
         let batch = WriteBatch::of_put("after", "value");
-        let written = bench.write(batch);
+        let written = fixture.write(batch);
         // If the state after a crash is unknown, no more writes are acknowledged.
         assert_eq!(written.is_err(), is_over, "{written:?}");
         if is_over {
             assert!(matches!(written, Err(StorageError::Poisoned(_))));
             continue;
         }
-        bench.run();
-        let mut killed = Fixture::on(bench.disk.kill_clone());
+        fixture.run();
+        let mut killed = Fixture::on(fixture.disk.kill_clone());
         killed.keyspace = killed.database.keyspace("logged").unwrap();
         let keys: Vec<_> = all(&killed).into_iter().map(|(key, _)| key).collect();
         assert_eq!(keys, ["after", "before"]);
