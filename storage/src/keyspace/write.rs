@@ -135,9 +135,11 @@ impl Keyspace {
         check_space(log, std::iter::once(&batch), || self.reusable_bytes())?;
         let guard = WriteGuard::lock(self, &batch)?;
         let parts = std::iter::once((guard.place(), guard.last));
+        // The record is queued first: a batch that the log refuses must not become visible.
         let (start, end) = log.submit(encoded, parts)?;
         guard.insert(batch, Some(start));
         let log = Arc::clone(log);
+        // The wait comes after the lock is released, so that concurrent writers share a sync.
         let written = guard.end(Some(Logged { log, end }));
         if let Some(logged) = &written.logged {
             logged.wait(options.durability)?;
@@ -306,6 +308,7 @@ pub(crate) fn write_atomically(
             guards.push(WriteGuard::lock(keyspace, part)?);
         }
     }
+    // Under all writer locks, so that no write comes between the check and the batch.
     check()?;
     let places = guards.iter().map(|guard| (guard.place(), guard.last));
     let (start, end) = log.submit(encoded, places)?;
