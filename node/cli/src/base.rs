@@ -6,4 +6,5 @@ pub(crate) mod login;
 pub(crate) mod saved_logins;
 pub(crate) mod tls_files;
 
+pub(crate) use connection::Context;
 pub use connection::{ClientArgs, OutputFormat};

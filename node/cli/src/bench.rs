@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use futures_util::FutureExt as _;
-use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use kelp_server::config::quantity::{parse_bytes, parse_duration};
 use kelp_transfer::bench::{self, Load, Pace, Setup, Span, WorkloadOptions};
 use kelp_wire::VALUE_BYTES_MAX;
 
-use super::base::{ClientArgs, OutputFormat};
+use super::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -119,12 +119,8 @@ Examples:
   kelp bench --txns 50 --watchers 100                     half transactions, all of them watched
   kelp bench --rate 5000 -o json                          fixed rate, JSON output";
 
-pub(super) fn run(
-    args: &BenchArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.clone().resolve(above, environment)?;
+pub(super) fn run(args: &BenchArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.clone().resolve(context)?;
     let value_bytes = usize::try_from(args.value_bytes)
         .ok()
         .filter(|bytes| *bytes <= VALUE_BYTES_MAX)

@@ -24,8 +24,8 @@ use kelp_command::{
 };
 use prompt::Prompt;
 
-use super::base::ClientArgs;
 use super::base::connection::Target;
+use super::base::{ClientArgs, Context};
 use super::dashes::{self, ParseError};
 use super::{Cli, Command, command, dispatch, refuse};
 
@@ -57,12 +57,9 @@ pub(super) struct ShellArgs {
     client: ClientArgs,
 }
 
-pub(super) fn run(
-    args: ShellArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let mut target = args.client.resolve(above, environment)?;
+pub(super) fn run(args: ShellArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let environment = context.environment;
+    let mut target = args.client.resolve(context)?;
     target.database = args.database;
     let is_prompt = io::stdin().is_terminal();
     match client_runtime()?.block_on(discovery::connect(&target, !args.no_discovery)) {

@@ -1,13 +1,13 @@
 //! `kelp audit`: shows who changed the cluster or deleted many keys.
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure};
+use kelp_command::{Exit, Failure};
 use kelp_server::ports::administration::{AccessRequest, AuditEntry};
 use time::OffsetDateTime;
 
 use super::output::{print, table};
 use super::request::send;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -29,12 +29,8 @@ pub(crate) struct AuditArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: AuditArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let (mut first, mut last_count) = (args.from, args.last);
     let mut entries = Vec::new();
     loop {

@@ -1,13 +1,13 @@
 //! `kelp auth`: turns authentication on or off for the whole cluster.
 
 use clap::{Args, Subcommand};
-use kelp_command::{Environment, Exit, Failure};
+use kelp_command::{Exit, Failure};
 use kelp_server::ports::administration::{AccessRequest, AuthInfo, Changed};
 use serde::Serialize;
 
 use super::output::print;
 use super::request::send;
-use crate::base::ClientArgs;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -43,17 +43,13 @@ struct State {
     open_users: Option<Vec<String>>,
 }
 
-pub(crate) fn run(
-    args: AuthArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: AuthArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let (client, on) = match args.command {
         AuthCommand::Enable(client) => (client, Some(true)),
         AuthCommand::Disable(client) => (client, Some(false)),
         AuthCommand::Status(client) => (client, None),
     };
-    let target = client.resolve(above, environment)?;
+    let target = client.resolve(context)?;
     let state = if let Some(on) = on {
         send::<Changed>(&target, &AccessRequest::SetAuth { on })?;
         State {

@@ -8,8 +8,8 @@ use kelp_server::ports::administration::{AccessRequest, UserInfo};
 
 use super::output::printable;
 use super::request::send_and_identify;
-use crate::base::ClientArgs;
 use crate::base::saved_logins::{SavedLogin, SavedLogins};
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -41,14 +41,10 @@ pub(crate) struct LogoutArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn log_in(
-    args: LoginArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let path = path(environment)?;
+pub(crate) fn log_in(args: LoginArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let path = path(context.environment)?;
     let mut logins = SavedLogins::read(&path)?;
-    let target = args.client.resolve_without_saved(above, environment)?;
+    let target = args.client.resolve_without_saved(context)?;
     let Some(login) = target.login.clone() else {
         return Err(Failure::usage("say who logs in with --user NAME"));
     };
@@ -75,17 +71,13 @@ pub(crate) fn log_in(
     Ok(Exit::Done)
 }
 
-pub(crate) fn log_out(
-    args: &LogoutArgs,
-    above: &ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let path = path(environment)?;
+pub(crate) fn log_out(args: &LogoutArgs, context: &Context<'_>) -> Result<Exit, Failure> {
+    let path = path(context.environment)?;
     if args.all {
         files::remove(&path).map_err(|error| Failure::file(Exit::Refused, &path, &error))?;
         return Ok(Exit::Done);
     }
-    let endpoints = args.client.endpoints(above, environment)?;
+    let endpoints = args.client.endpoints(context)?;
     let mut logins = SavedLogins::read(&path)?;
     if !logins.remove(&endpoints) {
         let text = format!("no login is saved for {}", endpoints.join(","));

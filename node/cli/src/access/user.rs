@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use kelp_server::ports::administration::{AccessRequest, Changed, UserInfo};
 use serde::Serialize;
 
@@ -12,7 +12,7 @@ use super::request::send;
 use super::rules::{ALL_DATABASES, RightsArgs};
 use crate::base::connection::Target;
 use crate::base::login::{ask_password, read_password};
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -146,27 +146,23 @@ struct Outcome<'a> {
     password: Option<&'a str>,
 }
 
-pub(crate) fn run(
-    args: UserArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: UserArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let (edit, user) = match args.command {
         UserCommand::Add(args) => (args.edit()?, args.user),
         UserCommand::Set(args) => (args.edit()?, args.user),
         UserCommand::Passwd(args) => (args.edit()?, args.user),
         UserCommand::Remove(NameArgs { name, client }) => {
             let request = AccessRequest::DeleteUser { name: name.clone() };
-            let target = client.resolve(above, environment)?;
+            let target = client.resolve(context)?;
             return change(&target, &name, &request, "removed");
         }
-        UserCommand::List(client) => return list(&client.resolve(above, environment)?),
+        UserCommand::List(client) => return list(&client.resolve(context)?),
         UserCommand::Show(NameArgs { name, client }) => {
-            let target = client.resolve(above, environment)?;
+            let target = client.resolve(context)?;
             return show(&target, &find(&target, &name)?);
         }
         UserCommand::Whoami(client) => {
-            let target = client.resolve(above, environment)?;
+            let target = client.resolve(context)?;
             return show(&target, &send(&target, &AccessRequest::WhoAmI)?);
         }
     };
@@ -177,7 +173,7 @@ pub(crate) fn run(
         generate_password: edit.generate_password,
     };
     let done = if edit.exists { "changed" } else { "added" };
-    let target = user.client.resolve(above, environment)?;
+    let target = user.client.resolve(context)?;
     let changed = change(&target, &user.name, &request(&edit.rules), done);
     match (changed, edit.rules.split_first()) {
         // A node of release 0.2.0 refuses this reset, and has no limits on databases to end.

@@ -83,6 +83,13 @@ pub enum OutputFormat {
     Raw,
 }
 
+/// What a client command gets beside its own arguments.
+pub(crate) struct Context<'a> {
+    /// The options before the command's name.
+    pub(crate) above: ClientArgs,
+    pub(crate) environment: Environment<'a>,
+}
+
 /// Checked options of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
@@ -106,13 +113,17 @@ pub(crate) struct Target {
 }
 
 impl ClientArgs {
-    /// The options `--endpoints` and `--certs`.
-    pub(crate) fn of_bundle(endpoints: String, bundle: PathBuf) -> Self {
-        Self {
+    /// The target of the options `--endpoints` and `--certs` alone.
+    pub(crate) fn resolve_bundle(endpoints: String, bundle: PathBuf) -> Result<Target, Failure> {
+        let options = Self {
             endpoints: Some(endpoints),
             certs: Some(bundle),
             ..Self::default()
-        }
+        };
+        options.resolve_without_saved(Context {
+            above: Self::default(),
+            environment: &|_| None,
+        })
     }
 
     /// Makes the options before a command's name continue those of a shell.
@@ -132,47 +143,36 @@ impl ClientArgs {
     }
 
     /// The endpoints that the options name.
-    pub(crate) fn endpoints(
-        &self,
-        above: &Self,
-        environment: Environment<'_>,
-    ) -> Result<Vec<String>, Failure> {
-        let variable = environment("KELP_ENDPOINTS").filter(|text| !text.is_empty());
-        let given = [&self.endpoints, &above.endpoints, &variable];
+    pub(crate) fn endpoints(&self, context: &Context<'_>) -> Result<Vec<String>, Failure> {
+        let variable = (context.environment)("KELP_ENDPOINTS").filter(|text| !text.is_empty());
+        let given = [&self.endpoints, &context.above.endpoints, &variable];
         let given = given.into_iter().find_map(Option::as_deref);
         parse_endpoints(given.unwrap_or(ENDPOINT_DEFAULT))
     }
 
     /// Merges and validates the options. Precedence: after the command name, before it,
     /// environment, `kelp login`, defaults.
-    pub(crate) fn resolve(
-        self,
-        above: Self,
-        environment: Environment<'_>,
-    ) -> Result<Target, Failure> {
-        self.resolve_with(above, environment, SavedLogins::path(environment))
+    pub(crate) fn resolve(self, context: Context<'_>) -> Result<Target, Failure> {
+        let logins = SavedLogins::path(context.environment);
+        self.resolve_with(context, logins)
     }
 
     /// Like `resolve`, but ignores what `kelp login` has saved.
-    pub(crate) fn resolve_without_saved(
-        self,
-        above: Self,
-        environment: Environment<'_>,
-    ) -> Result<Target, Failure> {
-        self.resolve_with(above, environment, None)
+    pub(crate) fn resolve_without_saved(self, context: Context<'_>) -> Result<Target, Failure> {
+        self.resolve_with(context, None)
     }
 
     fn resolve_with(
         self,
-        mut above: Self,
-        environment: Environment<'_>,
+        mut context: Context<'_>,
         logins: Option<PathBuf>,
     ) -> Result<Target, Failure> {
-        if let Some(shell) = above.shell.take() {
-            return self.apply_to(above.apply_to(*shell)?);
+        if let Some(shell) = context.above.shell.take() {
+            return self.apply_to(context.above.apply_to(*shell)?);
         }
+        let endpoints = self.endpoints(&context)?;
+        let Context { above, environment } = context;
         let variable = |name: &str| environment(name).filter(|text| !text.is_empty());
-        let endpoints = self.endpoints(&above, environment)?;
         let flags = self.tls_files()?.or(above.tls_files()?);
         let login = LoginOptions::merge(
             self.user.or(above.user),

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure, client_runtime, files, terminal};
+use kelp_command::{Exit, Failure, client_runtime, files, terminal};
 use kelp_seams::{Clock as _, SystemClock};
 use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::reports::ReportKind;
 
 use super::status::{ask_members_for, texts};
-use crate::base::ClientArgs;
 use crate::base::connection::Target;
+use crate::base::{ClientArgs, Context};
 
 const ABOUT: &str = "\
 What `kelp doctor` has collected of a cluster: how its nodes see themselves and each other (status.txt, status.json,
@@ -34,12 +34,8 @@ pub(crate) struct DoctorArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: DoctorArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let out = args.out.unwrap_or_else(|| {
         let seconds = SystemClock::new().wall().get() / 1_000;
         PathBuf::from(format!("kelp-doctor-{seconds}"))

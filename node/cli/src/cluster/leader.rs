@@ -1,14 +1,14 @@
 //! `kelp leader`: shows the leader or transfers leadership.
 
 use clap::{Args, Subcommand};
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_server::ports::members::{ChangeRequest, RequestedChange};
 use serde::Serialize;
 
 use super::member::request_change;
 use super::status::ask_members;
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 pub(crate) struct LeaderArgs {
@@ -51,14 +51,10 @@ struct Leader {
     leader: u16,
 }
 
-pub(crate) fn run(
-    args: LeaderArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match args.command {
         LeaderCommand::Show(args) => {
-            let target = args.client.resolve(above, environment)?;
+            let target = args.client.resolve(context)?;
             let (report, _) = client_runtime()?.block_on(ask_members(&target))?;
             let leader = report.leader.ok_or_else(|| {
                 let message = "no node leads now: `kelp status` shows who is missing";
@@ -67,7 +63,7 @@ pub(crate) fn run(
             print(&target, leader)
         }
         LeaderCommand::Move(args) => {
-            let target = args.client.resolve(above, environment)?;
+            let target = args.client.resolve(context)?;
             let request = ChangeRequest {
                 expected: None,
                 change: RequestedChange::Lead { id: args.node },

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use comfy_table::{Table, presets};
 use kelp_client::{ClientError, RequestOptions, Status};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, client_runtime, refusal, terminal};
+use kelp_command::{Exit, Failure, client_runtime, refusal, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::observe::cluster_view::states;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::join::Join;
 use super::status::ask_members;
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 /// A change of voters takes two log rounds, plus a leadership transfer if the leader is removed.
 const CHANGE_TIMEOUT_MIN: Duration = Duration::from_secs(15);
@@ -138,17 +138,13 @@ struct ListedMember {
     client: String,
 }
 
-pub(crate) fn run(
-    args: MemberArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match args.command {
-        MemberCommand::List(args) => list(&args.client.resolve(above, environment)?),
+        MemberCommand::List(args) => list(&args.client.resolve(context)?),
         MemberCommand::Add(args) => {
             let member = args.member()?;
             let change = args.change(member.clone())?;
-            let (target, done) = apply(args.options, change, above, environment)?;
+            let (target, done) = apply(args.options, change, context)?;
             let next = next_steps(done.id, &member, &target);
             print(&target, &done, &next)?;
             if args.wait {
@@ -164,13 +160,13 @@ pub(crate) fn run(
         }
         MemberCommand::Promote(args) => {
             let change = RequestedChange::Promote { id: args.node };
-            let (target, done) = apply(args.options, change, above, environment)?;
+            let (target, done) = apply(args.options, change, context)?;
             print(&target, &done, &format!("node {} has a vote\n", done.id))
         }
         MemberCommand::Remove(RemoveArgs { node, force }) => {
             let id = node.node;
             let change = RequestedChange::Remove { id, force };
-            let (target, done) = apply(node.options, change, above, environment)?;
+            let (target, done) = apply(node.options, change, context)?;
             let text =
                 format!("node {id} is removed and stops by itself; its directory can be deleted\n");
             print(&target, &done, &text)
@@ -242,10 +238,9 @@ fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
 fn apply(
     args: ChangeArgs,
     change: RequestedChange,
-    above: ClientArgs,
-    environment: Environment<'_>,
+    context: Context<'_>,
 ) -> Result<(Target, ChangeDone), Failure> {
-    let target = args.client.resolve(above, environment)?;
+    let target = args.client.resolve(context)?;
     let request = ChangeRequest {
         expected: args.expect,
         change,

@@ -3,11 +3,11 @@
 use std::fmt::Write;
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
 use super::status::ask_members_for;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -23,12 +23,8 @@ pub(crate) struct SlowlogArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: SlowlogArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: SlowlogArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let mut requests = client_runtime()?.block_on(async {
         let (_, answers) = ask_members_for(&target, &[ReportKind::SlowLog]).await?;
         let mut requests = Vec::new();

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_server::observe::cluster_view::{Answer, ClusterView, Health};
 use kelp_server::observe::status_report::StatusReport;
 use tokio::time::{Instant, sleep};
 
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 mod ask;
 
@@ -37,12 +37,8 @@ Examples:
 /// Far more than most elections take.
 const ELECTION_TIME: Duration = Duration::from_secs(1);
 
-pub(crate) fn run(
-    args: StatusArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let view = client_runtime()?.block_on(query(&target))?;
     let text = match target.output {
         OutputFormat::Table => view.table(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Table, presets};
 use indicatif::HumanBytes;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::metrics::{
@@ -22,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::samples::{Samples, label};
 use super::status::ask_members_for;
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 /// Faster polling loads the nodes for little benefit.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
@@ -68,16 +68,12 @@ struct Activity {
     errors_per_second: BTreeMap<&'static str, f64>,
 }
 
-pub(crate) fn run(
-    args: TopArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: TopArgs, context: Context<'_>) -> Result<Exit, Failure> {
     if args.every < INTERVAL_MIN {
         let text = format!("--every is at least {INTERVAL_MIN:?}");
         return Err(Failure::usage(text));
     }
-    let target = args.client.resolve(above, environment)?;
+    let target = args.client.resolve(context)?;
     client_runtime()?.block_on(watch(&target, args.every, args.times))?;
     Ok(Exit::Done)
 }

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::txn::script;
 use super::txn::script::Script;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -29,12 +29,8 @@ pub(crate) struct BatchArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: BatchArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: BatchArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let Script { then, .. } = script::read(&args.file, args.lines, script::Kind::Batch)?;
     let operations: Vec<_> = then.iter().map(script::Step::borrow).collect();
     let written = client_runtime()?.block_on(async {

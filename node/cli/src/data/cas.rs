@@ -5,13 +5,13 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::{RequestOptions, Swapped};
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::expire::TtlArgs;
 use super::txn::script::{Expected, Test};
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -51,12 +51,8 @@ Examples:
   kelp cas colour --revision 65536 red
   kelp cas colour blue --delete";
 
-pub(crate) fn run(
-    args: CasArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.clone().resolve(above, environment)?;
+pub(crate) fn run(args: CasArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.clone().resolve(context)?;
     let expiry = args.ttl.expiry();
     let change = Change::of(args)?;
     let swapped = client_runtime()?.block_on(async {

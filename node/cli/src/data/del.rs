@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::get::absent;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -24,12 +24,8 @@ pub(crate) struct DelArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: DelArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: DelArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
     let deleted = client_runtime()?.block_on(async {
         let client = target.client()?;

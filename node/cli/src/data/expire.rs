@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use kelp_client::{Expiry, RequestOptions};
-use kelp_command::{Environment, Exit, Failure, client_runtime};
+use kelp_command::{Exit, Failure, client_runtime};
 use kelp_server::config::quantity::{QuantityError, parse_duration};
 
 use super::get::absent;
-use crate::base::ClientArgs;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -64,17 +64,12 @@ pub(crate) fn parse_ttl(text: &str) -> Result<Duration, TtlError> {
     Ok(ttl)
 }
 
-pub(crate) fn run(
-    args: ExpireArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: ExpireArgs, context: Context<'_>) -> Result<Exit, Failure> {
     set(
         args.key,
         Expiry::After(args.duration),
         &args.client,
-        above,
-        environment,
+        context,
     )
 }
 
@@ -83,10 +78,9 @@ pub(crate) fn set(
     key: OsString,
     expiry: Expiry,
     client: &ClientArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
+    context: Context<'_>,
 ) -> Result<Exit, Failure> {
-    let target = client.clone().resolve(above, environment)?;
+    let target = client.clone().resolve(context)?;
     let key = key.into_vec();
     let options = RequestOptions {
         expiry,

@@ -6,12 +6,12 @@ use std::os::unix::ffi::OsStringExt;
 use clap::Args;
 use kelp_client::{CollectionType, Record};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::ttl::millis;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -33,12 +33,8 @@ Examples:
   kelp get logo -o raw > logo.png
   kelp get greeting -o json             key, value, revision and TTL";
 
-pub(crate) fn run(
-    args: GetArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: GetArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
     let record = client_runtime()?.block_on(async {
         let client = target.client()?;

@@ -5,11 +5,11 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::RequestOptions;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::expire::TtlArgs;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -33,12 +33,8 @@ pub(crate) struct IncrArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: IncrArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: IncrArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
     let sum = client_runtime()?.block_on(async {
         let client = target.client()?;

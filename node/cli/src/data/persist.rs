@@ -4,10 +4,10 @@ use std::ffi::OsString;
 
 use clap::Args;
 use kelp_client::Expiry;
-use kelp_command::{Environment, Exit, Failure};
+use kelp_command::{Exit, Failure};
 
 use super::expire;
-use crate::base::ClientArgs;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -23,10 +23,6 @@ pub(crate) struct PersistArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: PersistArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    expire::set(args.key, Expiry::Never, &args.client, above, environment)
+pub(crate) fn run(args: PersistArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    expire::set(args.key, Expiry::Never, &args.client, context)
 }

@@ -6,12 +6,12 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::RequestOptions;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_wire::VALUE_BYTES_MAX;
 use serde_json::json;
 
 use super::expire::TtlArgs;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -37,12 +37,8 @@ Examples:
   kelp put session:7 ann --ttl 30m
   kelp put -- -key-with-a-dash value";
 
-pub(crate) fn run(
-    args: PutArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: PutArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
     let value = match args.value.into_vec() {
         text if text == b"-" => read_value(terminal::input()?.lock())?,

@@ -10,11 +10,11 @@ use bytes::Bytes;
 use clap::Args;
 use kelp_client::{CollectionType, Revision, ScanOptions, ScanRange, ScanRecord};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -62,12 +62,8 @@ Examples:
   kelp scan --reverse --limit 1          the last key
   kelp scan -- -b -m                     keys that begin with a dash";
 
-pub(crate) fn run(
-    args: ScanArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.clone().resolve(above, environment)?;
+pub(crate) fn run(args: ScanArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.clone().resolve(context)?;
     let options = ScanOptions {
         range: range(args.start, args.end, args.prefix),
         limit: args.limit,

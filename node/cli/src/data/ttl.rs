@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::get::absent;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -27,12 +27,8 @@ pub(crate) struct TtlArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: TtlArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: TtlArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
     let record = client_runtime()?.block_on(async {
         let client = target.client()?;

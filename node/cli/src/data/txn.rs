@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use clap::Args;
 use kelp_client::{Operation, Outcome, RequestOptions, Revision, Transacted, Transaction};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_transfer::record::{Format, encode};
 use script::Script;
 use serde_json::{Value, json};
 
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -44,12 +44,8 @@ Examples:
   printf 'if owner absent\\nthen put owner ann\\nelse get owner\\n' | kelp txn
   kelp txn move.json -o json";
 
-pub(crate) fn run(
-    args: TxnArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: TxnArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let script = script::read(&args.file, args.lines, script::Kind::Transaction)?;
     let transaction = transaction(&script);
     let done = client_runtime()?.block_on(async {

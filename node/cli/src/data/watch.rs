@@ -10,12 +10,12 @@ use kelp_client::{
 };
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::scan::collection_json;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -49,12 +49,8 @@ Examples:
   kelp watch --prefix user:
   kelp watch --prefix -o json > changes.jsonl";
 
-pub(crate) fn run(
-    args: WatchArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.clone().resolve(above, environment)?;
+pub(crate) fn run(args: WatchArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.clone().resolve(context)?;
     let key = Bytes::from(args.key.unwrap_or_default().into_vec());
     let options = WatchOptions {
         keys: if args.prefix {

@@ -94,8 +94,7 @@ pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<()
         let cluster = control::running_cluster(directory)?;
         let endpoints: Vec<_> = cluster.nodes.iter().map(|node| &*node.client).collect();
         let bundle = Layout::new(directory).node_certs(node.id);
-        let options = ClientArgs::of_bundle(endpoints.join(","), bundle);
-        let target = options.resolve_without_saved(ClientArgs::default(), &|_| None)?;
+        let target = ClientArgs::resolve_bundle(endpoints.join(","), bundle)?;
         let join = Join {
             node: node.id,
             stays_learner: false,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
-use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{OsRng, Rng, SystemClock};
 use kelp_server::security::certs::{
@@ -15,7 +15,7 @@ use kelp_server::security::certs::{
     random_cluster, summarize_der,
 };
 
-use crate::base::ClientArgs;
+use crate::base::Context;
 
 /// A day, the unit in which lifetimes are given.
 const DAY: Duration = Duration::from_hours(24);
@@ -108,14 +108,10 @@ struct IssueArgs {
     days: u32,
 }
 
-pub(crate) fn run(
-    args: CertsArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: CertsArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match args.command {
         CertsCommand::Init(args) => init(&args),
-        CertsCommand::Cluster(command) => cluster::run(*command, above, environment),
+        CertsCommand::Cluster(command) => cluster::run(*command, context),
         CertsCommand::Issue(mut args) => {
             args.take_old_names()?;
             issue(&args, &rng()?).map_err(|error| refused(&error))?;

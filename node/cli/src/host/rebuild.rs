@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use clap::Args;
 use directory::Rebuild;
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::ports::members::{ChangeRequest, RequestedChange, RequestedMember};
 
-use crate::base::ClientArgs;
 use crate::base::connection::Target;
+use crate::base::{ClientArgs, Context};
 use crate::cluster::member::request_change;
 use crate::cluster::status::ask_members;
 
@@ -37,12 +37,8 @@ pub(crate) struct RebuildArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(
-    args: RebuildArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: RebuildArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let rebuild = Rebuild::prepare(&args.dir)?;
     let node = rebuild.node;
     let steps = Measure::Count(3);

@@ -7,14 +7,14 @@ use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use kelp_client::{ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, client_runtime, refusal, terminal};
+use kelp_command::{Exit, Failure, client_runtime, refusal, terminal};
 use kelp_raft::ClusterId;
 use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
 
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, OutputFormat};
+use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(
@@ -73,14 +73,10 @@ struct BackupSummary {
     copied_bytes: Option<u64>,
 }
 
-pub(crate) fn run(
-    args: BackupArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match (args.command, args.directory) {
         (Some(BackupCommand::Verify(args)), _) => {
-            let target = args.client.resolve(above, environment)?;
+            let target = args.client.resolve(context)?;
             let folder = BackupFolder::new(Arc::new(RealFs), &args.directory);
             let backup = folder.read().map_err(|error| backup_failure(&error))?;
             let verified = with_progress(folder, &backup, "verifying").verify();
@@ -88,7 +84,7 @@ pub(crate) fn run(
             print(target.output, &BackupSummary::of(&backup)?)
         }
         (None, Some(directory)) => {
-            let target = args.client.resolve(above, environment)?;
+            let target = args.client.resolve(context)?;
             let folder = BackupFolder::new(Arc::new(RealFs), &directory);
             let options = TakeOptions {
                 stale: stale_step(&target),

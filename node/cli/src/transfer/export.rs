@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure};
+use kelp_command::{Exit, Failure};
 use kelp_transfer::export::{self, ExportOptions};
 
 use super::record::RecordFormat;
-use crate::base::ClientArgs;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -47,12 +47,8 @@ Examples:
   kelp export --prefix user: --format jsonl | gzip > users.jsonl.gz
   kelp export backup.tsv --resume";
 
-pub(crate) fn run(
-    args: ExportArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.resolve(above, environment)?;
+pub(crate) fn run(args: ExportArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
     let options = ExportOptions {
         file: args.file,
         format: args.format.map(RecordFormat::into_format),

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
-use kelp_command::{Environment, Exit, Failure};
+use kelp_command::{Exit, Failure};
 use kelp_transfer::import::{self, Clients, ImportOptions, InputFormat, RedisOptions};
 use kelp_transfer::record::Columns;
 
-use crate::base::ClientArgs;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -109,11 +109,7 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
         .ok_or_else(|| "not known: utf-8, utf-16le, windows-1252 and shift_jis are some".to_owned())
 }
 
-pub(crate) fn run(
-    mut args: ImportArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(mut args: ImportArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let columns = args.columns()?;
     let format = match (args.format, args.no_header) {
         (Some(ImportFormat::Csv), true) => Some(InputFormat::CsvRows),
@@ -123,7 +119,8 @@ pub(crate) fn run(
         (Some(ImportFormat::Tsv), false) => Some(InputFormat::Tsv),
         (None, false) => None,
     };
-    let mut target = args.client.resolve(above, environment)?;
+    let environment = context.environment;
+    let mut target = args.client.resolve(context)?;
     target.timeout = target.timeout.max(TIMEOUT_MIN);
     let clients = Clients {
         values: target.client_over(usize::from(args.connections))?,

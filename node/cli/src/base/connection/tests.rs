@@ -1,84 +1,58 @@
 //! Options are layered, checked, and failed calls get their documented exit codes.
 
+use clap::FromArgMatches;
 use kelp_client::Status;
 
 use super::*;
 
-fn none(_: &str) -> Option<String> {
-    None
+/// Resolves the options after and before a command's name, with a value for `KELP_ENDPOINTS`.
+/// A bar separates their words.
+fn resolve(below: &str, above: &str, variable: Option<&str>) -> Result<Target, Failure> {
+    let parse = |line: &str| {
+        let grammar = ClientArgs::augment_args(clap::Command::new("kelp").no_binary_name(true));
+        let matches = grammar.try_get_matches_from(line.split_terminator('|'));
+        ClientArgs::from_arg_matches(&matches.unwrap()).unwrap()
+    };
+    parse(below).resolve(Context {
+        above: parse(above),
+        environment: &|name| {
+            variable
+                .filter(|_| name == "KELP_ENDPOINTS")
+                .map(str::to_owned)
+        },
+    })
 }
 
 #[test]
 fn most_specific_option_wins() {
-    let args = |endpoints: &str| ClientArgs {
-        endpoints: Some(endpoints.to_owned()),
-        ..ClientArgs::default()
-    };
-    let environment = |name: &str| (name == "KELP_ENDPOINTS").then(|| "e:1".to_owned());
-    let endpoints = |below: ClientArgs, above: ClientArgs, environment: Environment<'_>| {
-        below.resolve(above, environment).unwrap().endpoints
-    };
-    assert_eq!(
-        endpoints(args("a:1, b:2"), args("c:1"), &environment),
-        ["a:1", "b:2"]
-    );
-    assert_eq!(
-        endpoints(ClientArgs::default(), args("c:1"), &environment),
-        ["c:1"]
-    );
-    assert_eq!(
-        endpoints(ClientArgs::default(), ClientArgs::default(), &environment),
-        ["e:1"]
-    );
-    assert_eq!(
-        endpoints(ClientArgs::default(), ClientArgs::default(), &none),
-        ["127.0.0.1:4800"]
-    );
+    for (below, above, variable, expected) in [
+        (
+            "--endpoints|a:1, b:2",
+            "--endpoints|c:1",
+            Some("e:1"),
+            &["a:1", "b:2"][..],
+        ),
+        ("", "--endpoints|c:1", Some("e:1"), &["c:1"]),
+        ("", "", Some("e:1"), &["e:1"]),
+        ("", "", None, &["127.0.0.1:4800"]),
+    ] {
+        assert_eq!(resolve(below, above, variable).unwrap().endpoints, expected);
+    }
 }
 
 #[test]
 fn wrong_options_are_usage_errors() {
-    let check = |args: ClientArgs, expected: &str| {
-        let failure = args.resolve(ClientArgs::default(), &none).unwrap_err();
+    for (options, expected) in [
+        ("--timeout|5", "--timeout: '5' needs a unit"),
+        ("--timeout|0s", "--timeout: 0 leaves no time"),
+        ("--endpoints|, ", "at least one HOST:PORT"),
+        ("--cert|c", "--cert and --key together"),
+        ("--ca|/nonexistent/ca", "/nonexistent/ca: no such file"),
+    ] {
+        let failure = resolve(options, "", None).unwrap_err();
         assert_eq!(failure.exit, Exit::Usage);
         assert!(failure.message.contains(expected), "{failure}");
-    };
-    let base = ClientArgs::default;
-    check(
-        ClientArgs {
-            timeout: Some("5".to_owned()),
-            ..base()
-        },
-        "--timeout: '5' needs a unit",
-    );
-    check(
-        ClientArgs {
-            timeout: Some("0s".to_owned()),
-            ..base()
-        },
-        "--timeout: 0 leaves no time",
-    );
-    check(
-        ClientArgs {
-            endpoints: Some(", ".to_owned()),
-            ..base()
-        },
-        "at least one HOST:PORT",
-    );
-    check(
-        ClientArgs {
-            cert: Some("c".into()),
-            ..base()
-        },
-        "--cert and --key together",
-    );
-    check(
-        ClientArgs {
-            ca: Some("/nonexistent/ca".into()),
-            ..base()
-        },
-        "/nonexistent/ca: no such file",
-    );
+    }
 }
 
 #[test]

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use kelp_command::{Environment, Exit, Failure, files, terminal};
+use kelp_command::{Exit, Failure, files, terminal};
 use kelp_server::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
 use kelp_server::security::certs::{CertificateSummary, pem, read_public, summarize_der};
 use rustls::pki_types::CertificateDer;
 
 use super::listing;
 use crate::access::request::send;
-use crate::base::ClientArgs;
 use crate::base::connection::Target;
+use crate::base::{ClientArgs, Context};
 
 /// The node waits for members that are down, and for their renewals.
 const TIMEOUT_MIN: Duration = Duration::from_secs(20);
@@ -68,11 +68,7 @@ pub(super) enum ClusterCommand {
     },
 }
 
-pub(super) fn run(
-    command: ClusterCommand,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
+pub(super) fn run(command: ClusterCommand, context: Context<'_>) -> Result<Exit, Failure> {
     let (client, request) = match command {
         ClusterCommand::List { client } => (client, CertsRequest::List),
         ClusterCommand::Renew { node, client } => (client, CertsRequest::Renew { node }),
@@ -95,7 +91,7 @@ pub(super) fn run(
             client,
         } => (client, revocation(&which, force)?),
     };
-    let target = client.resolve(above, environment)?;
+    let target = client.resolve(context)?;
     let info = ask(&target, &request)?;
     match request {
         CertsRequest::Renew { .. } => {
