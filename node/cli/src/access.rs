@@ -3,7 +3,6 @@
 pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod login;
-mod output;
 pub(super) mod request;
 mod rules;
 pub(crate) mod user;

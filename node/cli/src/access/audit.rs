@@ -5,8 +5,8 @@ use kelp_command::{Exit, Failure};
 use kelp_server::ports::administration::{AccessRequest, AuditEntry};
 use time::OffsetDateTime;
 
-use super::output::{print, table};
 use super::request::send;
+use crate::base::output::{print, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]

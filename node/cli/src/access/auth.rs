@@ -5,8 +5,8 @@ use kelp_command::{Exit, Failure};
 use kelp_server::ports::administration::{AccessRequest, AuthInfo, Changed};
 use serde::Serialize;
 
-use super::output::print;
 use super::request::send;
+use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]

@@ -6,8 +6,8 @@ use clap::Args;
 use kelp_command::{Environment, Exit, Failure, files, terminal};
 use kelp_server::ports::administration::{AccessRequest, UserInfo};
 
-use super::output::printable;
 use super::request::send_and_identify;
+use crate::base::output::printable;
 use crate::base::saved_logins::{SavedLogin, SavedLogins};
 use crate::base::{ClientArgs, Context};
 

@@ -15,8 +15,8 @@ use kelp_server::ports::administration::{AccessRequest, CertsRequest};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::output::printable;
 use crate::base::connection::Target;
+use crate::base::output::printable;
 
 /// Longer than a node takes to make or refuse a change.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);

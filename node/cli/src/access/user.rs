@@ -7,11 +7,11 @@ use kelp_command::{Exit, Failure, terminal};
 use kelp_server::ports::administration::{AccessRequest, Changed, UserInfo};
 use serde::Serialize;
 
-use super::output::{print, printable, table};
 use super::request::send;
 use super::rules::{ALL_DATABASES, RightsArgs};
 use crate::base::connection::Target;
 use crate::base::login::{ask_password, read_password};
+use crate::base::output::{print, printable, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::base::OutputFormat;
 
 /// Prints `value` as one line of JSON, or else the text.
-pub(super) fn print(
+pub(crate) fn print(
     output: OutputFormat,
     value: &impl Serialize,
     text: impl FnOnce() -> String,
@@ -24,7 +24,7 @@ pub(super) fn print(
 }
 
 /// Aligns the cells in columns.
-pub(super) fn table<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> String {
+pub(crate) fn table<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     for row in rows {
@@ -34,7 +34,7 @@ pub(super) fn table<const N: usize>(rows: impl IntoIterator<Item = [String; N]>)
 }
 
 /// Escapes control characters, and those that change the direction of text.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for letter in text.chars() {
         let sets_direction = matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
