@@ -30,7 +30,7 @@ use clap::{Args, Subcommand, value_parser};
 use cluster::{DevOptions, NODES_MAX};
 use control::Order;
 use growth::add_node;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
@@ -127,7 +127,6 @@ struct NodeArgs {
 
 pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
     // Children die with the thread that spawned them, so spawn them on the main thread.
-    let runtime = client_runtime()?;
     match args.command {
         Some(DevCommand::Node { action }) => {
             let (order, args) = match action {
@@ -138,7 +137,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                 NodeAction::Resume(args) => (Order::Resume, args),
                 NodeAction::Restart(args) => (Order::Restart, args),
                 NodeAction::Add(args) => {
-                    let node = runtime.block_on(add_node(&args.dir))?;
+                    let node = block_on(add_node(&args.dir))?;
                     let text = format!(
                         "node {} runs: client {}, redis {}\n",
                         node.id,
@@ -146,14 +145,14 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                         node.resp.as_deref().unwrap_or("-")
                     );
                     terminal::data(text.as_bytes())?;
-                    runtime.block_on(growth::show_join(&args.dir, &node))?;
+                    block_on(growth::show_join(&args.dir, &node))?;
                     return Ok(Exit::Done);
                 }
             };
-            runtime.block_on(control::send(&args.dir, order, args.node))?;
+            block_on(control::send(&args.dir, order, args.node))?;
             Ok(Exit::Done)
         }
-        None => runtime.block_on(cluster::run_with_cluster_port(
+        None => block_on(cluster::run_with_cluster_port(
             &DevOptions {
                 nodes: args.nodes,
                 directory: args.dir,

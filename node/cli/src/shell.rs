@@ -19,9 +19,7 @@ use clap::{Args, FromArgMatches};
 use history::History;
 use input::{Input, Line, Place, Script};
 use kelp_command::mode::Mode;
-use kelp_command::{
-    Environment, Exit, Failure, client_runtime, interruption, progress, terminal, words,
-};
+use kelp_command::{Environment, Exit, Failure, block_on, interruption, progress, terminal, words};
 use prompt::Prompt;
 
 use super::base::connection::Target;
@@ -62,7 +60,7 @@ pub(super) fn run(args: ShellArgs, context: Context<'_>) -> Result<Exit, Failure
     let mut target = args.client.resolve(context)?;
     target.database = args.database;
     let is_prompt = io::stdin().is_terminal();
-    match client_runtime()?.block_on(discovery::connect(&target, !args.no_discovery)) {
+    match block_on(discovery::connect(&target, !args.no_discovery)) {
         Ok(found) => target = found,
         // The user may be about to start the cluster.
         Err(failure) if is_prompt && failure.exit == Exit::Unavailable => {

@@ -79,7 +79,7 @@ pub fn prepare_command() -> Result<(), Failure> {
         return Ok(());
     }
     // A runtime delivers pending signals when it polls for events, which a yield makes it do.
-    let drained = super::client_runtime()?.block_on(async {
+    let drained = super::block_on(async {
         tokio::task::yield_now().await;
         Ok(())
     });

@@ -30,7 +30,7 @@ pub mod words;
 pub use failure::{Exit, Failure};
 pub use identity::ProcessIdentity;
 #[doc(hidden)]
-pub use runtime::{ClientRuntime, client_runtime};
+pub use runtime::block_on;
 
 /// Looks up an environment variable.
 #[doc(hidden)]

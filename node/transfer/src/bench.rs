@@ -10,14 +10,14 @@ mod request;
 mod watcher;
 mod workload;
 
-use kelp_command::{Exit, Failure, client_runtime};
+use kelp_command::{Exit, Failure, block_on};
 pub use load::{Connect, Load, Pace, Span};
 pub use report::{Report, Setup};
 pub use workload::{Distribution, WorkloadOptions};
 
 /// Sends the load until its span is over.
 pub fn run<'a>(setup: Setup, pace: &Pace, load: &'a Load<'a>) -> Result<Report, Failure> {
-    let measured = client_runtime()?.block_on(async {
+    let measured = block_on(async {
         let connections = load.connect(setup.clients).await?;
         let watchers = load.connect(setup.watchers).await?;
         if load.fills_first {

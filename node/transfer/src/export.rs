@@ -13,7 +13,7 @@ use kelp_client::{
 };
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Exit, Failure, client_runtime, files, terminal};
+use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_wire::key_after_prefix;
 use tokio::time::Instant;
 
@@ -108,7 +108,7 @@ pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
         destination: Arc::new(destination),
         pool: BlockingPool::default(),
     };
-    client_runtime()?.block_on(export.run(client, options.request))
+    block_on(export.run(client, options.request))
 }
 
 /// A warning if the file extension suggests a format that the export does not write.
@@ -293,11 +293,7 @@ impl Export {
         deadlines: Option<Deadlines>,
         output: &mut Output<'_>,
     ) -> Result<(), Failure> {
-        while let Some(page) = scan
-            .next_typed_page()
-            .await
-            .map_err(|error| Failure::from(&error))?
-        {
+        while let Some(page) = scan.next_typed_page().await? {
             let found = match &deadlines {
                 Some(deadlines) => deadlines.of(page).await?,
                 None => page.into_iter().map(|record| (record, None)).collect(),
@@ -325,8 +321,7 @@ impl Export {
                 self.has_deadlines,
             ))
         });
-        let readers = try_join_all(readers).await;
-        let mut readers = readers.map_err(|error| Failure::from(&error))?.into_iter();
+        let mut readers = try_join_all(readers).await?.into_iter();
         for ((record, kind), expires_ms) in found {
             let ScanRecord { key, value, .. } = record;
             match kind.map(|kind| (kind, readers.next())) {
@@ -349,7 +344,7 @@ impl Export {
         mut reader: CollectionReader<'_>,
         output: &mut Output<'_>,
     ) -> Result<(), Failure> {
-        while let Some(part) = reader.next().await.map_err(|error| Failure::from(&error))? {
+        while let Some(part) = reader.next().await? {
             if output.lines.len() >= PAGE_BYTES as usize {
                 self.flush(output).await?;
             }

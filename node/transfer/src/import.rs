@@ -12,7 +12,7 @@ use indicatif::HumanBytes;
 use kelp_client::{Client, ClientError, Expiry, RequestOptions};
 use kelp_command::interruption::Interruption;
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, client_runtime, files, terminal};
+use kelp_command::{Environment, Exit, Failure, block_on, files, terminal};
 use kelp_seams::{SystemClock, ThreadExecutor, blocking};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -79,7 +79,7 @@ pub fn run(
                 "--format, --encoding, --resume-from and columns do not apply to an import from Redis",
             ));
         }
-        client_runtime()?.block_on(redis::import(source, options.redis, &clients.exactly_once))
+        block_on(redis::import(source, options.redis, &clients.exactly_once))
     };
     if let Some(address) = Address::parse(&options.file.to_string_lossy(), environment)? {
         return from_redis(redis::Source::Live(address));
@@ -96,7 +96,7 @@ pub fn run(
         ));
     }
     let source = Source::open(options, file)?;
-    client_runtime()?.block_on(import(options, clients, source))
+    block_on(import(options, clients, source))
 }
 
 /// Adds advice for a data directory of Redis, and for a server's address without its scheme.

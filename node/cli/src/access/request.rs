@@ -9,7 +9,7 @@ use std::time::Duration;
 use kelp_client::wire::Request;
 use kelp_client::{ClientError, Executed, Status};
 use kelp_command::refusal::is_of_older_node;
-use kelp_command::{Exit, Failure, client_runtime};
+use kelp_command::{Exit, Failure, block_on};
 use kelp_raft::ClusterId;
 use kelp_server::ports::administration::{AccessRequest, CertsRequest};
 use serde::de::DeserializeOwned;
@@ -40,7 +40,7 @@ pub(super) fn send_and_identify<T: DeserializeOwned>(
     target: &Target,
     request: &AccessRequest,
 ) -> Result<(T, ClusterId), Failure> {
-    let (json, cluster) = client_runtime()?.block_on(retry(target, request))?;
+    let (json, cluster) = block_on(retry(target, request))?;
     let reply = serde_json::from_slice(&json)
         .map_err(|_| Failure::new(Exit::Refused, "a node sent what is not understood"))?;
     Ok((reply, cluster))

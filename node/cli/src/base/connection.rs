@@ -7,10 +7,10 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use kelp_client::{
     Client, ClientBuilder, ClientError, ConnectError, Connection, ConnectionOptions, Consistency,
-    Login, RequestOptions, Tls, TokioTransport,
+    Expiry, Login, RequestOptions, Tls, TokioTransport,
 };
 use kelp_command::failure::with_hint;
-use kelp_command::{Environment, Exit, Failure};
+use kelp_command::{Environment, Exit, Failure, block_on};
 use kelp_raft::ClusterId;
 use kelp_server::config::quantity::parse_duration;
 use tokio::time::Instant;
@@ -266,18 +266,25 @@ impl Target {
 
     /// A client for all endpoints. Nothing is dialled yet.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
-        build(self.builder().endpoints(self.endpoints.clone()))
+        Ok(self.builder().build()?)
+    }
+
+    /// Makes one call with a new client, and waits for its result.
+    pub(crate) fn call<T>(
+        &self,
+        call: impl AsyncFnOnce(Client) -> Result<T, ClientError>,
+    ) -> Result<T, Failure> {
+        block_on(async { Ok(call(self.client()?).await?) })
     }
 
     /// Like `client`, with a session: a write whose reply is lost is retried and executed once.
     pub(crate) fn client_with_session(&self) -> Result<Client, Failure> {
-        let builder = self.builder().endpoints(self.endpoints.clone());
-        build(builder.exactly_once(true))
+        Ok(self.builder().exactly_once(true).build()?)
     }
 
     /// A client for one node alone.
     pub(crate) fn client_of(&self, endpoint: &str) -> Result<Client, Failure> {
-        build(self.builder().endpoints([endpoint]))
+        Ok(self.builder().endpoints([endpoint]).build()?)
     }
 
     /// A client for one node, which fails immediately if that node is down.
@@ -285,13 +292,13 @@ impl Target {
         // There is one attempt, which a busy host may answer late.
         let connect = self.timeout.min(CONNECT_TIME_MAX);
         let builder = self.builder().endpoints([endpoint]).patient(false);
-        build(builder.connect_timeout(connect).attempt_timeout(connect))
+        let builder = builder.connect_timeout(connect).attempt_timeout(connect);
+        Ok(builder.build()?)
     }
 
     /// A client for all endpoints that spreads over several connections.
     pub(crate) fn client_over(&self, connections: usize) -> Result<Client, Failure> {
-        let builder = self.builder().endpoints(self.endpoints.clone());
-        build(builder.connections(connections))
+        Ok(self.builder().connections(connections).build()?)
     }
 
     /// One connection to one node, in one attempt.
@@ -323,9 +330,18 @@ impl Target {
         }
     }
 
+    /// The options for a write that sets an expiry.
+    pub(crate) fn write_options(&self, expiry: Expiry) -> RequestOptions {
+        RequestOptions {
+            expiry,
+            ..self.request_options()
+        }
+    }
+
     fn builder(&self) -> ClientBuilder {
         // A command exits after its reply, so a session would cost more than it saves.
         let builder = Client::builder().timeout(self.timeout).exactly_once(false);
+        let builder = builder.endpoints(&self.endpoints);
         builder.connection_options(self.connection_options())
     }
 
@@ -337,10 +353,6 @@ impl Target {
             ..ConnectionOptions::default()
         }
     }
-}
-
-fn build(builder: ClientBuilder) -> Result<Client, Failure> {
-    builder.build().map_err(|error| Failure::from(&error))
 }
 
 fn parse_endpoints(text: &str) -> Result<Vec<String>, Failure> {

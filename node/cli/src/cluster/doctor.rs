@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use kelp_command::{Exit, Failure, client_runtime, files, terminal};
+use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_seams::{Clock as _, SystemClock};
 use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::reports::ReportKind;
@@ -40,7 +40,7 @@ pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failur
         let seconds = SystemClock::new().wall().get() / 1_000;
         PathBuf::from(format!("kelp-doctor-{seconds}"))
     });
-    let findings = client_runtime()?.block_on(collect(&target))?;
+    let findings = block_on(collect(&target))?;
     files::create_empty_directory(&out).map_err(|error| {
         Failure::file(Exit::Refused, &out, &error).hint("name a new or empty directory with --out")
     })?;

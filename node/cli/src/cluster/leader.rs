@@ -1,7 +1,7 @@
 //! `kelp leader`: shows the leader or transfers leadership.
 
 use clap::{Args, Subcommand};
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::ports::members::{ChangeRequest, RequestedChange};
 use serde::Serialize;
 
@@ -55,7 +55,7 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
     match args.command {
         LeaderCommand::Show(args) => {
             let target = args.client.resolve(context)?;
-            let (report, _) = client_runtime()?.block_on(ask_members(&target))?;
+            let (report, _) = block_on(ask_members(&target))?;
             let leader = report.leader.ok_or_else(|| {
                 let message = "no node leads now: `kelp status` shows who is missing";
                 Failure::new(Exit::Unavailable, message)

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use comfy_table::{Table, presets};
 use kelp_client::{ClientError, RequestOptions, Status};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Exit, Failure, client_runtime, refusal, terminal};
+use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::observe::cluster_view::states;
@@ -153,7 +153,7 @@ pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failur
                     stays_learner: args.learner,
                     silence_max: None,
                 };
-                client_runtime()?.block_on(join.wait(&target))?;
+                block_on(join.wait(&target))?;
                 terminal::message(format!("node {} has joined", done.id));
             }
             Ok(Exit::Done)
@@ -217,7 +217,7 @@ fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
     let host = peer
         .rsplit_once(':')
         .map_or(peer.as_str(), |(host, _)| host);
-    let members = client_runtime().and_then(|runtime| runtime.block_on(ask_members(target)));
+    let members = block_on(ask_members(target));
     let others = members.map(|(_, members)| {
         let others = members.into_iter().filter(|answer| answer.member.id != id);
         let others = others.map(|answer| answer.member.peer);
@@ -259,7 +259,7 @@ pub(crate) fn request_change(
         timeout: Some(target.timeout.max(CHANGE_TIMEOUT_MIN)),
         ..target.request_options()
     };
-    let reply = client_runtime()?.block_on(async {
+    let reply = block_on(async {
         let client = target.client()?;
         let reply = client.change_members(&request.encode(), &options).await;
         reply.map_err(|error| match error {
@@ -291,7 +291,7 @@ fn print(target: &Target, done: &ChangeDone, text: &str) -> Result<Exit, Failure
 }
 
 fn list(target: &Target) -> Result<Exit, Failure> {
-    let (report, answers) = client_runtime()?.block_on(ask_members(target))?;
+    let (report, answers) = block_on(ask_members(target))?;
     let states = states(&answers).into_iter();
     let members = answers
         .iter()

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
 use super::status::ask_members_for;
@@ -25,7 +25,7 @@ pub(crate) struct SlowlogArgs {
 
 pub(crate) fn run(args: SlowlogArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let mut requests = client_runtime()?.block_on(async {
+    let mut requests = block_on(async {
         let (_, answers) = ask_members_for(&target, &[ReportKind::SlowLog]).await?;
         let mut requests = Vec::new();
         for answer in &answers {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::cluster_view::{Answer, ClusterView, Health};
 use kelp_server::observe::status_report::StatusReport;
 use tokio::time::{Instant, sleep};
@@ -39,7 +39,7 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let view = client_runtime()?.block_on(query(&target))?;
+    let view = block_on(query(&target))?;
     let text = match target.output {
         OutputFormat::Table => view.table(),
         OutputFormat::Json | OutputFormat::Raw => view.json(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Table, presets};
 use indicatif::HumanBytes;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::metrics::{
@@ -74,7 +74,7 @@ pub(crate) fn run(args: TopArgs, context: Context<'_>) -> Result<Exit, Failure> 
         return Err(Failure::usage(text));
     }
     let target = args.client.resolve(context)?;
-    client_runtime()?.block_on(watch(&target, args.every, args.times))?;
+    block_on(watch(&target, args.every, args.times))?;
     Ok(Exit::Done)
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
 use super::txn::script;
@@ -33,13 +33,8 @@ pub(crate) fn run(args: BatchArgs, context: Context<'_>) -> Result<Exit, Failure
     let target = args.client.resolve(context)?;
     let Script { then, .. } = script::read(&args.file, args.lines, script::Kind::Batch)?;
     let operations: Vec<_> = then.iter().map(script::Step::borrow).collect();
-    let written = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        client
-            .batch_with(&operations, &target.request_options())
-            .await
-            .map_err(|error| Failure::from(&error))
-    })?;
+    let options = target.request_options();
+    let written = target.call(async |client| client.batch_with(&operations, &options).await)?;
     if target.output == OutputFormat::Json {
         let line = json!({ "revision": written.revision.get() });
         terminal::data(format!("{line}\n").as_bytes())?;

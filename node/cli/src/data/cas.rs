@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_client::{RequestOptions, Swapped};
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_client::Swapped;
+use kelp_command::{Exit, Failure, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
@@ -53,24 +53,10 @@ Examples:
 
 pub(crate) fn run(args: CasArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.clone().resolve(context)?;
-    let expiry = args.ttl.expiry();
-    let change = Change::of(args)?;
-    let swapped = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        let options = RequestOptions {
-            expiry,
-            ..target.request_options()
-        };
-        client
-            .swap(
-                &change.test.key,
-                change.test.condition(),
-                change.new.as_deref(),
-                &options,
-            )
-            .await
-            .map_err(|error| Failure::from(&error))
-    })?;
+    let options = target.write_options(args.ttl.expiry());
+    let Change { test, new } = Change::of(args)?;
+    let (key, condition, new) = (&test.key, test.condition(), new.as_deref());
+    let swapped = target.call(async |client| client.swap(key, condition, new, &options).await)?;
     let (done, revision) = match swapped {
         Swapped::Done(written) => (true, written.revision),
         Swapped::NotMet { revision } => (false, revision),
@@ -82,7 +68,7 @@ pub(crate) fn run(args: CasArgs, context: Context<'_>) -> Result<Exit, Failure> 
     if done {
         return Ok(Exit::Done);
     }
-    let key = escape(&change.test.key);
+    let key = escape(key);
     let found = match revision.get() {
         0 => format!("'{key}' is absent"),
         revision => format!("'{key}' was last written at revision {revision}"),

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
 use super::get::absent;
@@ -27,13 +27,8 @@ pub(crate) struct DelArgs {
 pub(crate) fn run(args: DelArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
-    let deleted = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        client
-            .delete_with(&key, &target.request_options())
-            .await
-            .map_err(|error| Failure::from(&error))
-    })?;
+    let options = target.request_options();
+    let deleted = target.call(async |client| client.delete_with(&key, &options).await)?;
     if target.output == OutputFormat::Json {
         let line = json!({
             "existed": deleted.existed,

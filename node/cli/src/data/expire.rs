@@ -5,11 +5,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
 use clap::Args;
-use kelp_client::{Expiry, RequestOptions};
-use kelp_command::{Exit, Failure, client_runtime};
+use kelp_client::Expiry;
+use kelp_command::{Exit, Failure};
 use kelp_server::config::quantity::{QuantityError, parse_duration};
 
 use super::get::absent;
+use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
@@ -65,32 +66,14 @@ pub(crate) fn parse_ttl(text: &str) -> Result<Duration, TtlError> {
 }
 
 pub(crate) fn run(args: ExpireArgs, context: Context<'_>) -> Result<Exit, Failure> {
-    set(
-        args.key,
-        Expiry::After(args.duration),
-        &args.client,
-        context,
-    )
+    let target = args.client.resolve(context)?;
+    set(&target, args.key, Expiry::After(args.duration))
 }
 
 /// Sets or clears the expiry of a key.
-pub(crate) fn set(
-    key: OsString,
-    expiry: Expiry,
-    client: &ClientArgs,
-    context: Context<'_>,
-) -> Result<Exit, Failure> {
-    let target = client.clone().resolve(context)?;
-    let key = key.into_vec();
-    let options = RequestOptions {
-        expiry,
-        ..target.request_options()
-    };
-    let existed = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        let expired = client.expire_with(&key, &options);
-        expired.await.map_err(|error| Failure::from(&error))
-    })?;
+pub(crate) fn set(target: &Target, key: OsString, expiry: Expiry) -> Result<Exit, Failure> {
+    let (key, options) = (key.into_vec(), target.write_options(expiry));
+    let existed = target.call(async |client| client.expire_with(&key, &options).await)?;
     if existed {
         Ok(Exit::Done)
     } else {

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use clap::Args;
 use kelp_client::{CollectionType, Record};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
@@ -36,23 +36,17 @@ Examples:
 pub(crate) fn run(args: GetArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
-    let record = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        client
-            .get_with(&key, &target.request_options())
-            .await
-            .map_err(|error| match error.wrong_type() {
-                Some(kind) => not_plain(&key, kind),
-                None => Failure::from(&error),
-            })
+    let options = target.request_options();
+    let record = block_on(async {
+        let record = target.client()?.get_with(&key, &options).await;
+        record.map_err(|error| match error.wrong_type() {
+            Some(kind) => not_plain(&key, kind),
+            None => error.into(),
+        })
     })?;
-    match record {
-        Some(record) => {
-            terminal::data(&printed(&key, &record, target.output))?;
-            Ok(Exit::Done)
-        }
-        None => Err(absent(&key)),
-    }
+    let record = record.ok_or_else(|| absent(&key))?;
+    terminal::data(&printed(&key, &record, target.output))?;
+    Ok(Exit::Done)
 }
 
 /// The error for a missing key.

@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_client::RequestOptions;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
 use super::expire::TtlArgs;
@@ -36,17 +35,8 @@ pub(crate) struct IncrArgs {
 pub(crate) fn run(args: IncrArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
-    let sum = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        let options = RequestOptions {
-            expiry: args.ttl.expiry(),
-            ..target.request_options()
-        };
-        client
-            .increment_with(key, args.by, &options)
-            .await
-            .map_err(|error| Failure::from(&error))
-    })?;
+    let options = target.write_options(args.ttl.expiry());
+    let sum = target.call(async |client| client.increment_with(key, args.by, &options).await)?;
     let line = match target.output {
         OutputFormat::Json => {
             json!({ "value": sum.value, "revision": sum.revision.get() }).to_string()

@@ -24,5 +24,5 @@ pub(crate) struct PersistArgs {
 }
 
 pub(crate) fn run(args: PersistArgs, context: Context<'_>) -> Result<Exit, Failure> {
-    expire::set(args.key, Expiry::Never, &args.client, context)
+    expire::set(&args.client.resolve(context)?, args.key, Expiry::Never)
 }

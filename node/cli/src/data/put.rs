@@ -5,8 +5,7 @@ use std::io::Read;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_client::RequestOptions;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use kelp_wire::VALUE_BYTES_MAX;
 use serde_json::json;
 
@@ -44,15 +43,8 @@ pub(crate) fn run(args: PutArgs, context: Context<'_>) -> Result<Exit, Failure> 
         text if text == b"-" => read_value(terminal::input()?.lock())?,
         text => text,
     };
-    let written = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        let options = RequestOptions {
-            expiry: args.ttl.expiry(),
-            ..target.request_options()
-        };
-        let written = client.put_with(key, value, &options);
-        written.await.map_err(|error| Failure::from(&error))
-    })?;
+    let options = target.write_options(args.ttl.expiry());
+    let written = target.call(async |client| client.put_with(key, value, &options).await)?;
     if target.output == OutputFormat::Json {
         let line = json!({ "revision": written.revision.get() });
         terminal::data(format!("{line}\n").as_bytes())?;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use clap::Args;
 use kelp_client::{CollectionType, Revision, ScanOptions, ScanRange, ScanRecord};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
@@ -74,16 +74,12 @@ pub(crate) fn run(args: ScanArgs, context: Context<'_>) -> Result<Exit, Failure>
         ..ScanOptions::default()
     };
     if terminal::is_shell_screen() && target.output == OutputFormat::Table {
-        return client_runtime()?.block_on(table::print(&target, options));
+        return block_on(table::print(&target, options));
     }
-    client_runtime()?.block_on(async {
+    block_on(async {
         let mut scan = target.client()?.scan(options);
         let mut output = BufWriter::new(terminal::Output);
-        while let Some(page) = scan
-            .next_typed_page()
-            .await
-            .map_err(|error| Failure::from(&error))?
-        {
+        while let Some(page) = scan.next_typed_page().await? {
             for (record, collection) in &page {
                 let (format, keys_only) = (target.output, args.keys_only);
                 let written = match collection {

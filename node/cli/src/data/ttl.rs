@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
 use super::get::absent;
@@ -30,12 +30,7 @@ pub(crate) struct TtlArgs {
 pub(crate) fn run(args: TtlArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
-    let record = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        let options = target.request_options();
-        let head = client.head(&key, &options);
-        head.await.map_err(|error| Failure::from(&error))
-    })?;
+    let record = target.call(async |client| client.head(&key, &target.request_options()).await)?;
     let time_left = record.ok_or_else(|| absent(&key))?.time_left;
     let line = match (target.output, time_left) {
         (OutputFormat::Json, left) => {

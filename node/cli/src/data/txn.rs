@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use kelp_client::{Operation, Outcome, RequestOptions, Revision, Transacted, Transaction};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, terminal};
 use kelp_transfer::record::{Format, encode};
 use script::Script;
 use serde_json::{Value, json};
@@ -48,18 +48,12 @@ pub(crate) fn run(args: TxnArgs, context: Context<'_>) -> Result<Exit, Failure> 
     let target = args.client.resolve(context)?;
     let script = script::read(&args.file, args.lines, script::Kind::Transaction)?;
     let transaction = transaction(&script);
-    let done = client_runtime()?.block_on(async {
-        let client = target.client()?;
-        // A transaction is linearizable whatever --consistency says.
-        let options = RequestOptions {
-            database: target.database,
-            ..RequestOptions::default()
-        };
-        client
-            .transact_with(&transaction, &options)
-            .await
-            .map_err(|error| Failure::from(&error))
-    })?;
+    // A transaction is linearizable whatever --consistency says.
+    let options = RequestOptions {
+        database: target.database,
+        ..RequestOptions::default()
+    };
+    let done = target.call(async |client| client.transact_with(&transaction, &options).await)?;
     let steps = if done.succeeded {
         &script.then
     } else {

@@ -10,7 +10,7 @@ use kelp_client::{
 };
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::json_bytes::JsonBytes;
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
@@ -61,7 +61,7 @@ pub(crate) fn run(args: WatchArgs, context: Context<'_>) -> Result<Exit, Failure
         after: args.after.map(Revision::new),
         database: target.database,
     };
-    client_runtime()?.block_on(async {
+    block_on(async {
         let mut watch = target.client()?.watch(options);
         let mut interruption = Interruption::new()?;
         let mut printed = None;

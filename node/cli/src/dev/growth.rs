@@ -123,8 +123,7 @@ async fn add_member(
         return Err(Failure::new(Exit::Unavailable, text));
     };
     let tls = tls_of_bundle(&layout.node_certs(running.id))?;
-    let client = Client::builder().endpoints(endpoints).tls(tls).build();
-    let client = client.map_err(|error| Failure::from(&error))?;
+    let client = Client::builder().endpoints(endpoints).tls(tls).build()?;
     let request = ChangeRequest {
         expected: None,
         change: RequestedChange::Add {
@@ -135,8 +134,7 @@ async fn add_member(
         },
     };
     let options = RequestOptions::default();
-    let reply = client.change_members(&request.encode(), &options).await;
-    let reply = reply.map_err(|error| Failure::from(&error))?;
+    let reply = client.change_members(&request.encode(), &options).await?;
     let done = ChangeDone::decode(&reply);
     done.map(|done| done.id)
         .map_err(|error| Failure::caused(Exit::Refused, &error))

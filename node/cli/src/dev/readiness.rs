@@ -21,8 +21,7 @@ pub(crate) fn client(endpoint: &str, certs: &Path) -> Result<Client, Failure> {
     let builder = Client::builder()
         .endpoints([endpoint])
         .timeout(ANSWER_TIMEOUT);
-    let client = builder.tls(tls_of_bundle(certs)?).build();
-    client.map_err(|error| Failure::from(&error))
+    Ok(builder.tls(tls_of_bundle(certs)?).build()?)
 }
 
 /// Waits until the nodes of all `clients` follow one leader, and returns its id.

@@ -3,7 +3,7 @@
 pub(crate) mod probe;
 
 use clap::Args;
-use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_command::{Environment, Exit, Failure, block_on, terminal};
 
 use super::start::{OptionArgs, settings};
 
@@ -24,7 +24,7 @@ Examples:
 
 pub(crate) fn run(args: &HealthArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let settings = settings(&args.options, environment)?;
-    let health = client_runtime()?.block_on(probe::ask(&settings.node))?;
+    let health = block_on(probe::ask(&settings.node))?;
     terminal::data(health.text.as_bytes())?;
     Ok(if health.is_ready {
         Exit::Done

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use directory::Rebuild;
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Exit, Failure, client_runtime, terminal};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::ports::members::{ChangeRequest, RequestedChange, RequestedMember};
 
@@ -73,7 +73,7 @@ fn member(
     rebuild: &Rebuild,
     peer: Option<&str>,
 ) -> Result<RequestedMember, Failure> {
-    let (report, answers) = client_runtime()?.block_on(ask_members(target))?;
+    let (report, answers) = block_on(ask_members(target))?;
     if report.cluster_id != rebuild.cluster.to_string() {
         let text = format!(
             "the data is of cluster {}, and {} is one of cluster {}",

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use kelp_client::{ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Exit, Failure, client_runtime, refusal, terminal};
+use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_raft::ClusterId;
 use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
@@ -90,8 +90,7 @@ pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failur
                 stale: stale_step(&target),
                 replaces: args.force,
             };
-            let Received { taken, repaired } =
-                client_runtime()?.block_on(take_from_any(&target, &folder, options))?;
+            let Received { taken, repaired } = block_on(take_from_any(&target, &folder, options))?;
             for name in repaired {
                 terminal::message(format!(
                     "{name} of the earlier backup was damaged or missing, and was copied again"

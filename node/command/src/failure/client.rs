@@ -38,6 +38,12 @@ pub fn with_hint(failure: Failure, status: Status) -> Failure {
     }
 }
 
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        Self::from(&error)
+    }
+}
+
 impl From<&ClientError> for Failure {
     fn from(error: &ClientError) -> Self {
         match error {

@@ -41,16 +41,14 @@ impl Deadlines {
         mut record: ScanRecord,
         mut collection: Option<CollectionType>,
     ) -> Result<Option<Found>, Failure> {
-        let failed = |error: ClientError| Failure::from(&error);
-        let head = self.client.head(&record.key, &self.request).await;
-        let Some(mut found) = head.map_err(failed)? else {
+        let Some(mut found) = self.client.head(&record.key, &self.request).await? else {
             return Ok(None);
         };
         if found.revision != record.revision {
             let newer = self.client.get_with(&record.key, &self.request).await;
             collection = newer.as_ref().err().and_then(ClientError::wrong_type);
             if collection.is_none() {
-                let Some(newer) = newer.map_err(failed)? else {
+                let Some(newer) = newer? else {
                     return Ok(None);
                 };
                 found = newer;

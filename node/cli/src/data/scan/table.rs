@@ -28,11 +28,7 @@ pub(super) async fn print(target: &Target, mut options: ScanOptions) -> Result<E
     };
     let mut scan: Scan = target.client()?.scan(options);
     let (mut count, mut has_more) = (0, false);
-    while let Some(mut page) = scan
-        .next_typed_page()
-        .await
-        .map_err(|error| Failure::from(&error))?
-    {
+    while let Some(mut page) = scan.next_typed_page().await? {
         let left = usize::try_from(rows_max - count).unwrap_or(usize::MAX);
         has_more |= page.len() > left;
         page.truncate(left);

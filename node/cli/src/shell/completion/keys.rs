@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::select_ok;
 use kelp_client::{Client, RequestOptions, ScanOptions, ScanRange};
-use kelp_command::{Exit, Failure, client_runtime};
+use kelp_command::{Exit, Failure, block_on};
 use kelp_wire::key_after_prefix;
 use tokio::time::timeout;
 
@@ -50,7 +50,7 @@ pub(super) fn find(target: &Target, prefix: &[u8]) -> Result<Found, Failure> {
             .await
         })
     });
-    client_runtime()?.block_on(async {
+    block_on(async {
         let Ok(answer) = timeout(TIME_MAX, select_ok(asked)).await else {
             let text = format!("no answer within {TIME_MAX:?}");
             return Err(Failure::new(Exit::Unavailable, text));
