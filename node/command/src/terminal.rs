@@ -56,6 +56,11 @@ pub fn data(bytes: &[u8]) -> Result<(), Failure> {
         .map_err(|error| Failure::output(&error))
 }
 
+/// Writes one line of data to standard output.
+pub fn line(text: impl Display) -> Result<(), Failure> {
+    data(format!("{text}\n").as_bytes())
+}
+
 /// Standard output. A write must not end within a character.
 pub struct Output;
 

@@ -6,7 +6,7 @@ use kelp_server::ports::administration::{AccessRequest, AuditEntry};
 use time::OffsetDateTime;
 
 use super::request::send;
-use crate::base::output::{print, table};
+use crate::base::output::{print, print_json, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
@@ -41,7 +41,7 @@ pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure
     }
     if target.output != OutputFormat::Table {
         for entry in &entries {
-            print(target.output, entry, String::new)?;
+            print_json(entry)?;
         }
         return Ok(Exit::Done);
     }

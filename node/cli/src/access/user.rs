@@ -11,7 +11,7 @@ use super::request::send;
 use super::rules::{ALL_DATABASES, RightsArgs};
 use crate::base::connection::Target;
 use crate::base::login::{ask_password, read_password};
-use crate::base::output::{print, printable, table};
+use crate::base::output::{print, print_json, printable, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
@@ -270,16 +270,12 @@ fn change(
     let Changed { password, .. } = send(target, request)?;
     let password = password.as_deref();
     let printed = match target.output {
-        OutputFormat::Json => {
-            print(target.output, &Outcome { name, password }, String::new).map(drop)
-        }
+        OutputFormat::Json => print_json(&Outcome { name, password }),
         OutputFormat::Raw => terminal::data(password.unwrap_or_default().as_bytes()),
         OutputFormat::Table => {
             let note = password.map_or("", |_| "; its password is shown only this once");
             terminal::message(format!("{done} the user {}{note}", printable(name)));
-            password.map_or(Ok(()), |password| {
-                terminal::data(format!("{password}\n").as_bytes())
-            })
+            password.map_or(Ok(()), terminal::line)
         }
     };
     match printed {
@@ -321,7 +317,7 @@ fn list(target: &Target) -> Result<Exit, Failure> {
 
 fn show(target: &Target, user: &UserInfo) -> Result<Exit, Failure> {
     if target.output == OutputFormat::Raw {
-        return terminal::data(format!("{}\n", user.name).as_bytes()).map(|()| Exit::Done);
+        return terminal::line(&user.name).map(|()| Exit::Done);
     }
     print(target.output, user, || {
         let rows = FIELDS.into_iter().zip(cells(user));

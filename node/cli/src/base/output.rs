@@ -1,4 +1,5 @@
-//! Prints texts that users chose, so that a terminal shows them and does not obey them.
+//! Prints results as text or JSON. Texts that users chose are escaped, so that a terminal shows
+//! them and does not obey them.
 
 use comfy_table::{Table, presets};
 use kelp_command::{Exit, Failure, terminal};
@@ -12,15 +13,16 @@ pub(crate) fn print(
     value: &impl Serialize,
     text: impl FnOnce() -> String,
 ) -> Result<Exit, Failure> {
-    let text = match output {
-        OutputFormat::Table => text(),
-        OutputFormat::Json | OutputFormat::Raw => {
-            let json = serde_json::to_string(value).expect("numbers and texts always encode");
-            json + "\n"
-        }
-    };
-    terminal::data(text.as_bytes())?;
+    match output {
+        OutputFormat::Table => terminal::data(text().as_bytes())?,
+        OutputFormat::Json | OutputFormat::Raw => print_json(value)?,
+    }
     Ok(Exit::Done)
+}
+
+/// Prints `value` as one line of JSON.
+pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
+    terminal::line(serde_json::to_string(value).expect("numbers and texts always encode"))
 }
 
 /// Aligns the cells in columns.

@@ -1,16 +1,17 @@
 //! `kelp doctor`: collects diagnostics for a bug report, without user data.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_seams::{Clock as _, SystemClock};
-use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::cluster_view::{Answer, ClusterView};
 use kelp_server::observe::reports::ReportKind;
 
-use super::status::{ask_members_for, texts};
-use crate::base::connection::Target;
+use super::status::ask_members_for;
 use crate::base::{ClientArgs, Context};
+
+const VERSION: &str = concat!("kelp ", env!("CARGO_PKG_VERSION"), "\n");
 
 const ABOUT: &str = "\
 What `kelp doctor` has collected of a cluster: how its nodes see themselves and each other (status.txt, status.json,
@@ -40,41 +41,30 @@ pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failur
         let seconds = SystemClock::new().wall().get() / 1_000;
         PathBuf::from(format!("kelp-doctor-{seconds}"))
     });
-    let findings = block_on(collect(&target))?;
+    let reports = [ReportKind::Status, ReportKind::Metrics];
+    let (first, answers) = block_on(ask_members_for(&target, &reports))?;
+    let view = ClusterView::new(first.cluster_id, &answers);
     files::create_empty_directory(&out).map_err(|error| {
         Failure::file(Exit::Refused, &out, &error).hint("name a new or empty directory with --out")
     })?;
-    for (name, content) in &findings.files {
-        write(&out.join(name), content)?;
+    let write = |name: &str, content: &str| {
+        let path = out.join(name);
+        let written = files::write_atomically(&path, content.as_bytes());
+        written.map_err(|error| Failure::file(Exit::Refused, &path, &error))
+    };
+    write("README.txt", ABOUT)?;
+    write("version.txt", VERSION)?;
+    write("status.txt", &view.table())?;
+    write("status.json", &view.json())?;
+    for (name, content) in answers.iter().flat_map(of_node) {
+        write(&name, &content)?;
     }
-    terminal::data(findings.summary.as_bytes())?;
+    terminal::data(view.table().as_bytes())?;
     terminal::message(format!(
         "wrote the diagnostic report to {}; there are no keys or values in it",
         out.display()
     ));
     Ok(Exit::Done)
-}
-
-struct Findings {
-    summary: String,
-    files: Vec<(String, String)>,
-}
-
-async fn collect(target: &Target) -> Result<Findings, Failure> {
-    let reports = [ReportKind::Status, ReportKind::Metrics];
-    let (first, answers) = ask_members_for(target, &reports).await?;
-    let (summary, json) = texts(&first, &answers);
-    let mut files = vec![
-        ("README.txt".to_owned(), ABOUT.to_owned()),
-        (
-            "version.txt".to_owned(),
-            format!("kelp {}\n", env!("CARGO_PKG_VERSION")),
-        ),
-        ("status.txt".to_owned(), summary.clone()),
-        ("status.json".to_owned(), json),
-    ];
-    files.extend(answers.iter().flat_map(of_node));
-    Ok(Findings { summary, files })
 }
 
 /// One node's status and metrics files, which hold the error if it did not answer.
@@ -88,9 +78,4 @@ fn of_node(answer: &Answer) -> impl Iterator<Item = (String, String)> {
         };
         (format!("node{node}.{kind}"), text)
     })
-}
-
-fn write(path: &Path, content: &str) -> Result<(), Failure> {
-    let written = files::write_atomically(path, content.as_bytes());
-    written.map_err(|error| Failure::file(Exit::Refused, path, &error))
 }

@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::members::{ChangeRequest, RequestedChange};
-use serde::Serialize;
+use kelp_server::ports::members::RequestedChange;
+use serde_json::json;
 
 use super::member::request_change;
 use super::status::ask_members;
@@ -45,12 +45,6 @@ struct MoveArgs {
     client: ClientArgs,
 }
 
-/// The JSON of both commands.
-#[derive(Debug, Serialize)]
-struct Leader {
-    leader: u16,
-}
-
 pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match args.command {
         LeaderCommand::Show(args) => {
@@ -64,25 +58,17 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
         }
         LeaderCommand::Move(args) => {
             let target = args.client.resolve(context)?;
-            let request = ChangeRequest {
-                expected: None,
-                change: RequestedChange::Lead { id: args.node },
-            };
-            let done = request_change(&target, &request)?;
+            let done = request_change(&target, RequestedChange::Lead { id: args.node }, None)?;
             print(&target, done.id)
         }
     }
 }
 
 fn print(target: &Target, leader: u16) -> Result<Exit, Failure> {
-    let text = match target.output {
-        OutputFormat::Table => format!("node {leader} leads\n"),
-        OutputFormat::Json => {
-            let json = serde_json::to_string(&Leader { leader }).expect("a number always encodes");
-            format!("{json}\n")
-        }
-        OutputFormat::Raw => format!("{leader}\n"),
-    };
-    terminal::data(text.as_bytes())?;
+    match target.output {
+        OutputFormat::Table => terminal::line(format!("node {leader} leads"))?,
+        OutputFormat::Json => terminal::line(json!({ "leader": leader }))?,
+        OutputFormat::Raw => terminal::line(leader)?,
+    }
     Ok(Exit::Done)
 }

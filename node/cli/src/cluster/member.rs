@@ -16,7 +16,8 @@ use serde::Serialize;
 use super::join::Join;
 use super::status::ask_members;
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::output::print;
+use crate::base::{ClientArgs, Context};
 
 /// A change of voters takes two log rounds, plus a leadership transfer if the leader is removed.
 const CHANGE_TIMEOUT_MIN: Duration = Duration::from_secs(15);
@@ -146,7 +147,7 @@ pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failur
             let change = args.change(member.clone())?;
             let (target, done) = apply(args.options, change, context)?;
             let next = next_steps(done.id, &member, &target);
-            print(&target, &done, &next)?;
+            print(target.output, &done, || next)?;
             if args.wait {
                 let join = Join {
                     node: done.id,
@@ -161,7 +162,8 @@ pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failur
         MemberCommand::Promote(args) => {
             let change = RequestedChange::Promote { id: args.node };
             let (target, done) = apply(args.options, change, context)?;
-            print(&target, &done, &format!("node {} has a vote\n", done.id))
+            let text = format!("node {} has a vote\n", done.id);
+            print(target.output, &done, || text)
         }
         MemberCommand::Remove(RemoveArgs { node, force }) => {
             let id = node.node;
@@ -169,7 +171,7 @@ pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failur
             let (target, done) = apply(node.options, change, context)?;
             let text =
                 format!("node {id} is removed and stops by itself; its directory can be deleted\n");
-            print(&target, &done, &text)
+            print(target.output, &done, || text)
         }
     }
 }
@@ -241,20 +243,19 @@ fn apply(
     context: Context<'_>,
 ) -> Result<(Target, ChangeDone), Failure> {
     let target = args.client.resolve(context)?;
-    let request = ChangeRequest {
-        expected: args.expect,
-        change,
-    };
     let _progress = Progress::start("changing the members", Measure::Time);
-    let done = request_change(&target, &request)?;
+    let done = request_change(&target, change, args.expect)?;
     Ok((target, done))
 }
 
-/// Sends a change and waits for its outcome.
+/// Sends a change and waits for its outcome. `expected` is the log index that the current
+/// membership must have.
 pub(crate) fn request_change(
     target: &Target,
-    request: &ChangeRequest,
+    change: RequestedChange,
+    expected: Option<u64>,
 ) -> Result<ChangeDone, Failure> {
+    let request = ChangeRequest { expected, change };
     let options = RequestOptions {
         timeout: Some(target.timeout.max(CHANGE_TIMEOUT_MIN)),
         ..target.request_options()
@@ -277,17 +278,6 @@ pub(crate) fn request_change(
             format!("a node sent what is not understood: {error}"),
         )
     })
-}
-
-fn print(target: &Target, done: &ChangeDone, text: &str) -> Result<Exit, Failure> {
-    match target.output {
-        OutputFormat::Table => terminal::data(text.as_bytes())?,
-        OutputFormat::Json | OutputFormat::Raw => {
-            let json = serde_json::to_string(done).expect("numbers always encode");
-            terminal::data(format!("{json}\n").as_bytes())?;
-        }
-    }
-    Ok(Exit::Done)
 }
 
 fn list(target: &Target) -> Result<Exit, Failure> {
@@ -313,15 +303,7 @@ fn list(target: &Target) -> Result<Exit, Failure> {
         since: report.members_since,
         changing: report.members_changing,
     };
-    let text = match target.output {
-        OutputFormat::Table => list.table(),
-        OutputFormat::Json | OutputFormat::Raw => {
-            let json = serde_json::to_string(&list).expect("numbers and texts always encode");
-            format!("{json}\n")
-        }
-    };
-    terminal::data(text.as_bytes())?;
-    Ok(Exit::Done)
+    print(target.output, &list, || list.table())
 }
 
 impl MemberList {
@@ -339,8 +321,6 @@ impl MemberList {
                 &member.client,
             ]);
         }
-        let lines = table.lines().map(|line| format!("{}\n", line.trim_end()));
-        let lines: String = lines.collect();
         let since = self
             .since
             .map_or_else(|| "-".to_owned(), |since| since.to_string());
@@ -349,6 +329,6 @@ impl MemberList {
         } else {
             ""
         };
-        format!("{lines}SINCE {since}{changing}\n")
+        format!("{}\nSINCE {since}{changing}\n", table.trim_fmt())
     }
 }

@@ -7,7 +7,8 @@ use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
 use super::status::ask_members_for;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::output::print;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -25,30 +26,19 @@ pub(crate) struct SlowlogArgs {
 
 pub(crate) fn run(args: SlowlogArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let mut requests = block_on(async {
-        let (_, answers) = ask_members_for(&target, &[ReportKind::SlowLog]).await?;
-        let mut requests = Vec::new();
-        for answer in &answers {
-            let node = answer.member.id;
-            match answer.reported(0) {
-                Ok(log) => {
-                    requests.extend(SlowRequest::decode_all(node, log).map_err(not_understood)?);
-                }
-                Err(reason) => terminal::message(format!("node {node} unavailable: {reason}")),
+    let (_, answers) = block_on(ask_members_for(&target, &[ReportKind::SlowLog]))?;
+    let mut requests = Vec::new();
+    for answer in &answers {
+        let node = answer.member.id;
+        match answer.reported(0) {
+            Ok(log) => {
+                requests.extend(SlowRequest::decode_all(node, log).map_err(not_understood)?);
             }
+            Err(reason) => terminal::message(format!("node {node} unavailable: {reason}")),
         }
-        Ok::<_, Failure>(requests)
-    })?;
+    }
     requests.sort_by_key(|request| request.ago_ms);
-    let text = match target.output {
-        OutputFormat::Json | OutputFormat::Raw => {
-            let json = serde_json::to_string(&requests).expect("numbers and text are JSON");
-            format!("{json}\n")
-        }
-        OutputFormat::Table => table(&requests),
-    };
-    terminal::data(text.as_bytes())?;
-    Ok(Exit::Done)
+    print(target.output, &requests, || table(&requests))
 }
 
 fn not_understood(error: impl std::fmt::Display) -> Failure {
@@ -105,19 +95,8 @@ mod tests {
         };
         let text = table(&[request]);
         let line = text.lines().nth(1).unwrap();
-        assert_eq!(
-            line.split_whitespace().collect::<Vec<_>>(),
-            [
-                "5s",
-                "2",
-                "put",
-                "130ms",
-                "40",
-                "ok",
-                "10.0.0.4:5000",
-                "colour"
-            ]
-        );
+        let cells = line.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(cells, "5s 2 put 130ms 40 ok 10.0.0.4:5000 colour");
         assert_eq!(table(&[]), "no request took 100 ms or more\n");
     }
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::observe::cluster_view::{Answer, ClusterView, Health};
-use kelp_server::observe::status_report::StatusReport;
+use kelp_command::{Exit, Failure, block_on};
+use kelp_server::observe::cluster_view::{ClusterView, Health};
 use tokio::time::{Instant, sleep};
 
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::output::print;
+use crate::base::{ClientArgs, Context};
 
 mod ask;
 
@@ -40,11 +40,7 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
     let view = block_on(query(&target))?;
-    let text = match target.output {
-        OutputFormat::Table => view.table(),
-        OutputFormat::Json | OutputFormat::Raw => view.json(),
-    };
-    terminal::data(text.as_bytes())?;
+    print(target.output, &view, || view.table())?;
     Ok(exit(view.health()))
 }
 
@@ -76,12 +72,6 @@ async fn query(target: &Target) -> Result<ClusterView, Failure> {
 async fn query_once(target: &Target) -> Result<ClusterView, Failure> {
     let (first, answers) = ask_members(target).await?;
     Ok(ClusterView::new(first.cluster_id, &answers))
-}
-
-/// The output of `kelp status` for these answers, as a table and as JSON.
-pub(crate) fn texts(first: &StatusReport, answers: &[Answer]) -> (String, String) {
-    let view = ClusterView::new(first.cluster_id.clone(), answers);
-    (view.table(), view.json())
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::samples::{Samples, label};
 use super::status::ask_members_for;
 use crate::base::connection::Target;
+use crate::base::output::print;
 use crate::base::{ClientArgs, Context, OutputFormat};
 
 /// Faster polling loads the nodes for little benefit.
@@ -94,15 +95,14 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
             .iter()
             .filter_map(|(node, (answer, samples))| {
                 let (_, earlier) = before.get(node)?;
-                Some(Activity::of(
-                    answer,
-                    &samples.since(earlier),
-                    samples,
-                    passed,
-                ))
+                let gained = samples.since(earlier);
+                Some(Activity::of(answer, &gained, samples, passed))
             })
             .collect();
-        show(target.output, &activities)?;
+        if target.output == OutputFormat::Table {
+            terminal::clear()?;
+        }
+        print(target.output, &activities, || table(&activities))?;
         before = now;
         shown += 1;
     }
@@ -178,20 +178,6 @@ fn is_of(labels: &str, kinds: &[RequestKind]) -> bool {
     kinds.iter().any(|kind| found == Some(kind.label()))
 }
 
-fn show(output: OutputFormat, activities: &[Activity]) -> Result<(), Failure> {
-    let text = match output {
-        OutputFormat::Json | OutputFormat::Raw => {
-            let json = serde_json::to_string(activities).expect("numbers and names are JSON");
-            format!("{json}\n")
-        }
-        OutputFormat::Table => {
-            terminal::clear()?;
-            table(activities)
-        }
-    };
-    terminal::data(text.as_bytes())
-}
-
 fn table(activities: &[Activity]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header([
@@ -227,11 +213,7 @@ fn table(activities: &[Activity]) -> String {
             causes(&activity.errors_per_second),
         ]);
     }
-    let lines: Vec<String> = table
-        .lines()
-        .map(|line| line.trim_end().to_owned())
-        .collect();
-    format!("{}\n", lines.join("\n"))
+    table.trim_fmt() + "\n"
 }
 
 /// Rounds up, so that a rare error is not shown as none.

@@ -36,8 +36,7 @@ pub(crate) fn run(args: BatchArgs, context: Context<'_>) -> Result<Exit, Failure
     let options = target.request_options();
     let written = target.call(async |client| client.batch_with(&operations, &options).await)?;
     if target.output == OutputFormat::Json {
-        let line = json!({ "revision": written.revision.get() });
-        terminal::data(format!("{line}\n").as_bytes())?;
+        terminal::line(json!({ "revision": written.revision.get() }))?;
     }
     Ok(Exit::Done)
 }

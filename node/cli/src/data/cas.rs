@@ -62,8 +62,7 @@ pub(crate) fn run(args: CasArgs, context: Context<'_>) -> Result<Exit, Failure> 
         Swapped::NotMet { revision } => (false, revision),
     };
     if target.output == OutputFormat::Json {
-        let line = json!({ "done": done, "revision": revision.get() });
-        terminal::data(format!("{line}\n").as_bytes())?;
+        terminal::line(json!({ "done": done, "revision": revision.get() }))?;
     }
     if done {
         return Ok(Exit::Done);

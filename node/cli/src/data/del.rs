@@ -30,11 +30,8 @@ pub(crate) fn run(args: DelArgs, context: Context<'_>) -> Result<Exit, Failure> 
     let options = target.request_options();
     let deleted = target.call(async |client| client.delete_with(&key, &options).await)?;
     if target.output == OutputFormat::Json {
-        let line = json!({
-            "existed": deleted.existed,
-            "revision": deleted.revision.map(kelp_client::Revision::get),
-        });
-        terminal::data(format!("{line}\n").as_bytes())?;
+        let revision = deleted.revision.map(kelp_client::Revision::get);
+        terminal::line(json!({ "existed": deleted.existed, "revision": revision }))?;
     }
     if deleted.existed {
         Ok(Exit::Done)

@@ -37,12 +37,10 @@ pub(crate) fn run(args: IncrArgs, context: Context<'_>) -> Result<Exit, Failure>
     let key = args.key.into_vec();
     let options = target.write_options(args.ttl.expiry());
     let sum = target.call(async |client| client.increment_with(key, args.by, &options).await)?;
-    let line = match target.output {
-        OutputFormat::Json => {
-            json!({ "value": sum.value, "revision": sum.revision.get() }).to_string()
-        }
-        OutputFormat::Table | OutputFormat::Raw => sum.value.to_string(),
-    };
-    terminal::data(format!("{line}\n").as_bytes())?;
+    if target.output == OutputFormat::Json {
+        terminal::line(json!({ "value": sum.value, "revision": sum.revision.get() }))?;
+    } else {
+        terminal::line(sum.value)?;
+    }
     Ok(Exit::Done)
 }

@@ -46,8 +46,7 @@ pub(crate) fn run(args: PutArgs, context: Context<'_>) -> Result<Exit, Failure> 
     let options = target.write_options(args.ttl.expiry());
     let written = target.call(async |client| client.put_with(key, value, &options).await)?;
     if target.output == OutputFormat::Json {
-        let line = json!({ "revision": written.revision.get() });
-        terminal::data(format!("{line}\n").as_bytes())?;
+        terminal::line(json!({ "revision": written.revision.get() }))?;
     }
     Ok(Exit::Done)
 }

@@ -39,7 +39,7 @@ pub(crate) fn run(args: TtlArgs, context: Context<'_>) -> Result<Exit, Failure> 
         (_, Some(left)) => format!("{}ms", millis(left)),
         (_, None) => "never".to_owned(),
     };
-    terminal::data(format!("{line}\n").as_bytes())?;
+    terminal::line(line)?;
     Ok(Exit::Done)
 }
 

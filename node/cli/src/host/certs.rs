@@ -142,7 +142,7 @@ fn init(args: &InitArgs) -> Result<Exit, Failure> {
     Authority::generate_for(cluster, DAY * args.days, &SystemClock::new(), &rng)
         .and_then(|authority| authority.beside(&previous).write(&args.ca_dir))
         .map_err(|error| refused(&error))?;
-    terminal::data(format!("{cluster}\n").as_bytes())?;
+    terminal::line(cluster)?;
     terminal::message(format!("made the authority in {dir}: {next}"));
     Ok(Exit::Done)
 }

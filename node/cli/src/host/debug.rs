@@ -1,6 +1,6 @@
 //! `kelp debug`: inspects the files of a data directory.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
@@ -51,23 +51,23 @@ struct Directory {
 }
 
 pub(crate) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
-    let open = |directory: &Directory| inspect(&directory.directory);
+    let open = |args: &Directory| Inspection::new(&args.directory, Arc::new(RealFs));
     match &args.what {
         DebugCommand::Verify(directory) => return verify(&open(directory)?),
-        DebugCommand::Manifest(directory) => open(directory)?.manifest(say)?,
-        DebugCommand::Sst { directory, name } => open(directory)?.table(name, say)?,
-        DebugCommand::Wal(directory) => open(directory)?.wal(say)?,
-        DebugCommand::Log(directory) => open(directory)?.logs(say)?,
+        DebugCommand::Manifest(directory) => open(directory)?.manifest(terminal::line)?,
+        DebugCommand::Sst { directory, name } => open(directory)?.table(name, terminal::line)?,
+        DebugCommand::Wal(directory) => open(directory)?.wal(terminal::line)?,
+        DebugCommand::Log(directory) => open(directory)?.logs(terminal::line)?,
     }
     Ok(Exit::Done)
 }
 
 fn verify(inspection: &Inspection) -> Result<Exit, Failure> {
-    let verified = inspection.verify().map_err(Failure::from)?;
+    let verified = inspection.verify()?;
     for fault in &verified.faults {
-        say(fault.clone())?;
+        terminal::line(fault)?;
     }
-    say(format!(
+    terminal::line(format!(
         "{} tables of {} bytes are whole, {} are not",
         verified.tables,
         verified.bytes,
@@ -78,12 +78,4 @@ fn verify(inspection: &Inspection) -> Result<Exit, Failure> {
     } else {
         Exit::Refused
     })
-}
-
-fn inspect(directory: &Path) -> Result<Inspection, Failure> {
-    Ok(Inspection::new(directory, Arc::new(RealFs))?)
-}
-
-fn say(line: String) -> Result<(), Failure> {
-    terminal::data((line + "\n").as_bytes())
 }

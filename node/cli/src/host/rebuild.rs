@@ -9,7 +9,7 @@ use directory::Rebuild;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::config::MemberSettings;
-use kelp_server::ports::members::{ChangeRequest, RequestedChange, RequestedMember};
+use kelp_server::ports::members::{RequestedChange, RequestedMember};
 
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};
@@ -50,12 +50,8 @@ pub(crate) fn run(args: RebuildArgs, context: Context<'_>) -> Result<Exit, Failu
         boot: rebuild.boot.get(),
         member,
     };
-    let request = ChangeRequest {
-        expected: None,
-        change,
-    };
     progress.stage("readmitting the node", steps, 1);
-    request_change(&target, &request)?;
+    request_change(&target, change, None)?;
     progress.stage("deleting its data", steps, 2);
     rebuild.finish()?;
     progress.finish();

@@ -14,7 +14,8 @@ use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
 
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::output::print;
+use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(
@@ -81,7 +82,8 @@ pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failur
             let backup = folder.read().map_err(|error| backup_failure(&error))?;
             let verified = with_progress(folder, &backup, "verifying").verify();
             let backup = verified.map_err(|error| backup_failure(&error))?;
-            print(target.output, &BackupSummary::of(&backup)?)
+            let summary = BackupSummary::of(&backup)?;
+            print(target.output, &summary, || summary.text())
         }
         (None, Some(directory)) => {
             let target = args.client.resolve(context)?;
@@ -100,7 +102,7 @@ pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failur
                 copied_bytes: Some(taken.copied_bytes),
                 ..BackupSummary::of(&taken.backup)?
             };
-            print(target.output, &summary)
+            print(target.output, &summary, || summary.text())
         }
         (None, None) => Err(Failure::usage("say where the backup is to be")),
     }
@@ -194,25 +196,16 @@ impl BackupSummary {
             copied_bytes: None,
         })
     }
-}
 
-fn print(output: OutputFormat, summary: &BackupSummary) -> Result<Exit, Failure> {
-    let text = match output {
-        OutputFormat::Json | OutputFormat::Raw => {
-            serde_json::to_string(summary).expect("numbers and text are JSON")
-        }
-        OutputFormat::Table => {
-            let size = HumanBytes(summary.bytes);
-            let copied = match summary.copied_bytes {
-                Some(bytes) => format!("{} copied", HumanBytes(bytes)),
-                None => "all whole".to_owned(),
-            };
-            format!(
-                "backup of cluster {} up to revision {}: {} files, {size}, {copied}",
-                summary.cluster_id, summary.revision, summary.files
-            )
-        }
-    };
-    terminal::data(format!("{text}\n").as_bytes())?;
-    Ok(Exit::Done)
+    fn text(&self) -> String {
+        let size = HumanBytes(self.bytes);
+        let copied = match self.copied_bytes {
+            Some(bytes) => format!("{} copied", HumanBytes(bytes)),
+            None => "all whole".to_owned(),
+        };
+        format!(
+            "backup of cluster {} up to revision {}: {} files, {size}, {copied}\n",
+            self.cluster_id, self.revision, self.files
+        )
+    }
 }

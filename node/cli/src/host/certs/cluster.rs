@@ -11,7 +11,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::listing;
 use crate::access::request::send;
-use crate::base::connection::Target;
+use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
 
 /// The node waits for members that are down, and for their renewals.
@@ -91,11 +91,15 @@ pub(super) fn run(command: ClusterCommand, context: Context<'_>) -> Result<Exit,
             client,
         } => (client, revocation(&which, force)?),
     };
-    let target = client.resolve(context)?;
-    let info = ask(&target, &request)?;
+    let mut target = client.resolve(context)?;
+    if !target.is_timeout_given {
+        target.timeout = TIMEOUT_MIN;
+    }
+    let info: CertsInfo = send(&target, &AccessRequest::Certs(request.clone()))?;
+    let list = || print(target.output, &info, || listing::tables(&info));
     match request {
         CertsRequest::Renew { .. } => {
-            listing::print(&info, target.output)?;
+            list()?;
             if info.members.iter().any(|member| member.error.is_some()) {
                 return Err(Failure::new(
                     Exit::Refused,
@@ -109,7 +113,7 @@ pub(super) fn run(command: ClusterCommand, context: Context<'_>) -> Result<Exit,
         ),
         CertsRequest::Distrust { id, .. } => terminal::message(format!("distrusted the CA {id}")),
         CertsRequest::Revoke { serial, .. } => terminal::message(format!("revoked {serial}")),
-        _ => listing::print(&info, target.output)?,
+        _ => return list(),
     }
     Ok(Exit::Done)
 }
@@ -176,14 +180,6 @@ fn read_summaries(path: &Path) -> Result<Vec<CertificateSummary>, Failure> {
 
 fn unusable(path: &Path, reason: &str) -> Failure {
     Failure::usage(format!("{}: {reason}", path.display()))
-}
-
-fn ask(target: &Target, request: &CertsRequest) -> Result<CertsInfo, Failure> {
-    let mut target = target.clone();
-    if !target.is_timeout_given {
-        target.timeout = TIMEOUT_MIN;
-    }
-    send(&target, &AccessRequest::Certs(request.clone()))
 }
 
 #[cfg(test)]

@@ -1,23 +1,10 @@
-//! Prints the CAs, the certificates of the members and the revocations.
+//! The tables of the CAs, the certificates of the members and the revocations.
 
 use comfy_table::{Table, presets};
-use kelp_command::{Failure, terminal};
 use kelp_server::ports::administration::CertsInfo;
 use x509_parser::time::ASN1Time;
 
-use crate::base::OutputFormat;
-
-pub(super) fn print(info: &CertsInfo, output: OutputFormat) -> Result<(), Failure> {
-    let text = match output {
-        OutputFormat::Table => tables(info),
-        OutputFormat::Json | OutputFormat::Raw => {
-            serde_json::to_string(info).expect("texts and numbers always encode") + "\n"
-        }
-    };
-    terminal::data(text.as_bytes())
-}
-
-fn tables(info: &CertsInfo) -> String {
+pub(super) fn tables(info: &CertsInfo) -> String {
     let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let cas = info.cas.iter().map(|ca| {
         [
