@@ -124,6 +124,12 @@ impl Failure {
         Self::new(exit, format!("{}: {}", path.display(), plain(error)))
     }
 
+    /// A file that the user has named, and whose contents do not serve.
+    #[doc(hidden)]
+    pub fn unusable(path: &std::path::Path, problem: impl std::fmt::Display) -> Self {
+        Self::usage(format!("{}: {problem}", path.display()))
+    }
+
     /// An unusable directory, with advice.
     pub fn directory(path: &std::path::Path, error: &io::Error) -> Self {
         Self::file(Exit::Refused, path, error).hint(directory_hint(error.kind()))

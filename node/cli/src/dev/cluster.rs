@@ -14,7 +14,6 @@ use kelp_server::process::{origin, removal, workers_per_node};
 use kelp_server::security::certs;
 use kelp_server::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
 
-use super::child::NodeProcess;
 use super::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
 use super::http::ConsolePort;
 use super::layout::Layout;
@@ -84,43 +83,30 @@ async fn run_in(
     cluster_port: Option<u16>,
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
+    let root = layout.root();
     let lock = files::lock(&layout.lock()).map_err(|error| broken(&layout.lock(), &error))?;
     let _lock = lock.ok_or_else(|| {
-        Failure::new(
-            Exit::Refused,
-            format!(
-                "another `kelp dev` runs in {}: stop it or choose another --dir",
-                layout.root().display()
-            ),
-        )
+        let root = root.display();
+        let text = format!("another `kelp dev` runs in {root}: stop it or choose another --dir");
+        Failure::new(Exit::Refused, text)
     })?;
-    let existing =
-        ClusterFile::read(layout.root()).map_err(|error| broken(layout.root(), &error))?;
-    if let Some(cluster) = existing {
-        return supervise(
-            layout,
-            options,
-            cluster_port,
-            resume(layout, cluster, options)?,
-            signals,
-        )
-        .await
-        .map_err(|refusal| refusal.failure);
-    }
-    let mut attempts_left = if ports::are_any(options.base_port, options.resp_port) {
-        FREE_PORT_ATTEMPTS
-    } else {
-        1
+    let existing = ClusterFile::read(root).map_err(|error| broken(root, &error))?;
+    let has_any_ports = existing.is_none() && ports::are_any(options.base_port, options.resp_port);
+    let mut attempts_left = if has_any_ports { FREE_PORT_ATTEMPTS } else { 1 };
+    let mut cluster = match existing {
+        Some(cluster) => resume(layout, cluster, options)?,
+        None => create(layout, options)?,
     };
     loop {
-        let cluster = create(layout, options)?;
         let count = cluster.nodes.len();
         attempts_left -= 1;
-        match supervise(layout, options, cluster_port, cluster, signals).await {
-            Ok(exit) => return Ok(exit),
-            Err(refusal) if refusal.port_taken && attempts_left > 0 => forget(layout, count)?,
-            Err(refusal) => return Err(refusal.failure),
+        let supervisor = Supervisor::new(cluster, layout, options.restart, cluster_port);
+        let supervisor = supervisor.map_err(|error| broken(root, &error))?;
+        if let Some(exit) = supervise(supervisor, signals, attempts_left > 0).await? {
+            return Ok(exit);
         }
+        forget(layout, count)?;
+        cluster = create(layout, options)?;
     }
 }
 
@@ -134,56 +120,21 @@ fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {
     files::remove(&layout.root().join(CLUSTER_FILE)).map_err(|error| broken(layout.root(), &error))
 }
 
-/// Why a cluster failed to start or run.
-struct ClusterFailure {
-    failure: Failure,
-    port_taken: bool,
-}
-
-impl From<Failure> for ClusterFailure {
-    fn from(failure: Failure) -> Self {
-        Self {
-            failure,
-            port_taken: false,
-        }
-    }
-}
-
-/// Starts the nodes, announces readiness, supervises them until a signal, then stops them.
+/// Starts the nodes, announces readiness, supervises them until a signal, then stops them. With
+/// `may_retry`, a port that was taken is no failure, and the result is `None`.
 async fn supervise(
-    layout: &Layout,
-    options: &DevOptions,
-    cluster_port: Option<u16>,
-    cluster: ClusterFile,
+    mut supervisor: Supervisor,
     signals: &mut Signals,
-) -> Result<Exit, ClusterFailure> {
-    let processes = cluster
-        .nodes
-        .iter()
-        .map(|node| {
-            NodeProcess::new(
-                node.id,
-                arguments(layout, node, &cluster, cluster_port),
-                node.log.clone(),
-            )
-        })
-        .collect();
-    let mut supervisor = Supervisor::new(processes, cluster, layout.clone(), options.restart)
-        .map_err(|error| broken(layout.root(), &error))?;
-    supervisor.cluster_port = cluster_port;
+    may_retry: bool,
+) -> Result<Option<Exit>, Failure> {
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
-        Ok(Started::Ready { leader }) => serve(&mut supervisor, layout, leader, signals)
-            .await
-            .map_err(ClusterFailure::from),
-        Ok(Started::Ended(exit)) => Ok(exit),
-        Ok(Started::PortTaken(failure)) => Err(ClusterFailure {
-            failure,
-            port_taken: true,
-        }),
-        Err(failure) => Err(failure.into()),
+        Ok(Started::Ready { leader }) => serve(&mut supervisor, leader, signals).await.map(Some),
+        Ok(Started::Ended(exit)) => Ok(Some(exit)),
+        Ok(Started::PortTaken(_)) if may_retry => Ok(None),
+        Ok(Started::PortTaken(failure)) | Err(failure) => Err(failure),
     };
     let stopped = supervisor.stop_all(signals).await;
-    stopped.map_err(|error| broken(layout.root(), &error))?;
+    stopped.map_err(|error| supervisor.broken(&error))?;
     outcome
 }
 
@@ -191,10 +142,10 @@ async fn supervise(
 /// last, so that it never takes one that a node needs.
 async fn serve(
     supervisor: &mut Supervisor,
-    layout: &Layout,
     leader: u16,
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
+    let layout = &supervisor.layout.clone();
     let wanted = supervisor.cluster().nodes.first().and_then(|node| {
         let client = ports_of(node)?.client;
         ports::console(node.id, client)
@@ -213,27 +164,24 @@ struct ClusterDir {
 
 impl ClusterDir {
     fn open(options: &DevOptions) -> Result<Self, Failure> {
-        let (path, temporary) = if let Some(path) = &options.directory {
+        let path = if let Some(path) = &options.directory {
             files::create_directory(path).map_err(|error| Failure::directory(path, &error))?;
-            claim(&Layout::new(path))?;
-            (path.clone(), false)
+            path.clone()
         } else {
-            let path =
-                files::temporary_on_disk().join(format!("kelp-dev-{:016x}", rng()?.next_u64()));
+            let name = format!("kelp-dev-{:016x}", rng()?.next_u64());
+            let path = files::temporary_on_disk().join(name);
             files::create_new_directory(&path).map_err(|error| broken(&path, &error))?;
-            claim(&Layout::new(&path))?;
-            (path, true)
+            path
         };
+        claim(&Layout::new(&path))?;
         let path = files::absolute(&path).map_err(|error| broken(&path, &error))?;
         if path.to_str().is_none() {
-            return Err(Failure::usage(format!(
-                "{}: the path must be UTF-8, because cluster.json names it",
-                path.display()
-            )));
+            let problem = "the path must be UTF-8, because cluster.json names it";
+            return Err(Failure::unusable(&path, problem));
         }
         Ok(Self {
             layout: Layout::new(&path),
-            temporary,
+            temporary: options.directory.is_none(),
         })
     }
 
@@ -312,7 +260,10 @@ fn resume(
     // Nodes that were made before there was a Redis port get one now.
     if ports.iter().any(|ports| ports.resp.is_none()) {
         let base = options.resp_port.unwrap_or(RESP_PORT);
-        give_resp_ports(&mut cluster, &mut ports, base)?;
+        ports::add_resp(&mut ports, base, &rng()?)?;
+        for (node, ports) in cluster.nodes.iter_mut().zip(&ports) {
+            node.resp = ports.resp.map(ports::address);
+        }
     }
     if !ports::are_as_wanted(&ports, options.base_port, options.resp_port) {
         return Err(Failure::usage(
@@ -320,8 +271,7 @@ fn resume(
              --resp-port",
         ));
     }
-    ports::check_free(&ports)
-        .map_err(|error| Failure::new(Exit::Unavailable, error.to_string()))?;
+    ports::check_free(&ports)?;
     Ok(cluster)
 }
 
@@ -338,55 +288,22 @@ fn ports_of(node: &ClusterNode) -> Option<NodePorts> {
     })
 }
 
-/// Plans the Redis ports of nodes that have none.
-fn give_resp_ports(
-    cluster: &mut ClusterFile,
-    ports: &mut [NodePorts],
-    base: u16,
-) -> Result<(), Failure> {
-    ports::add_resp(ports, base, &rng()?).map_err(|error| Failure::usage(error.to_string()))?;
-    for (node, ports) in cluster.nodes.iter_mut().zip(ports) {
-        node.resp = ports.resp.map(|port| format!("127.0.0.1:{port}"));
-    }
-    Ok(())
-}
-
 /// Allocates ports, certificates and directories. `cluster.json` is written last, as the commit.
 fn create(layout: &Layout, options: &DevOptions) -> Result<ClusterFile, Failure> {
     let count = options.nodes.unwrap_or(3);
     let rng = rng()?;
-    let ports = match options.base_port.unwrap_or(BASE_PORT) {
-        0 => ports::any_free(count, &rng),
-        base => ports::from_base(base, count),
+    let (mut ports, resp_default) = match options.base_port.unwrap_or(BASE_PORT) {
+        0 => (ports::any_free(count, &rng)?, 0),
+        base => (ports::from_base(base, count)?, RESP_PORT),
     };
-    let resp_default = if options.base_port == Some(0) {
-        0
-    } else {
-        RESP_PORT
-    };
-    let ports = ports.and_then(|mut ports| {
-        ports::add_resp(&mut ports, options.resp_port.unwrap_or(resp_default), &rng)?;
-        Ok(ports)
-    });
-    let ports = ports.map_err(|error| Failure::usage(error.to_string()))?;
-    ports::check_free(&ports)
-        .map_err(|error| Failure::new(Exit::Unavailable, error.to_string()))?;
+    ports::add_resp(&mut ports, options.resp_port.unwrap_or(resp_default), &rng)?;
+    ports::check_free(&ports)?;
     let authority =
         certify(layout, count, &rng).map_err(|error| Failure::caused(Exit::Refused, &error))?;
     let mut nodes = Vec::new();
     for (id, ports) in (1..=count).zip(ports) {
         create_empty(&layout.node(id))?;
-        nodes.push(ClusterNode {
-            id,
-            name: format!("n{id}"),
-            pid: None,
-            client: format!("127.0.0.1:{}", ports.client),
-            resp: ports.resp.map(|port| format!("127.0.0.1:{port}")),
-            peer: format!("127.0.0.1:{}", ports.peer),
-            http: format!("127.0.0.1:{}", ports.http),
-            data_dir: layout.data(id),
-            log: layout.log(id),
-        });
+        nodes.push(ClusterNode::new(id, ports, layout));
     }
     let cluster = ClusterFile {
         cluster_id: authority.cluster().to_string(),
@@ -469,13 +386,10 @@ pub(crate) fn arguments(
         add("memory", part);
     }
     for member in &cluster.nodes {
-        add(
-            "member",
-            format!(
-                "id={},name={},peer={},client={},http={}",
-                member.id, member.name, member.peer, member.client, member.http
-            ),
-        );
+        let ClusterNode { id, name, .. } = member;
+        let (peer, client, http) = (&member.peer, &member.client, &member.http);
+        let text = format!("id={id},name={name},peer={peer},client={client},http={http}");
+        add("member", text);
     }
     arguments
 }

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use kelp_command::files;
 use serde::{Deserialize, Serialize};
 
+use super::layout::Layout;
+use super::ports::{NodePorts, address};
+
 /// The name of the file in the directory of a development cluster.
 pub const CLUSTER_FILE: &str = "cluster.json";
 /// Far above the file size of the largest cluster.
@@ -41,6 +44,23 @@ pub struct ClusterNode {
     pub data_dir: PathBuf,
     /// Its log file.
     pub log: PathBuf,
+}
+
+impl ClusterNode {
+    /// A node that does not run yet.
+    pub(crate) fn new(id: u16, ports: NodePorts, layout: &Layout) -> Self {
+        Self {
+            id,
+            name: format!("n{id}"),
+            pid: None,
+            client: address(ports.client),
+            resp: ports.resp.map(address),
+            peer: address(ports.peer),
+            http: address(ports.http),
+            data_dir: layout.data(id),
+            log: layout.log(id),
+        }
+    }
 }
 
 /// `console` is no field of [`ClusterFile`], because programs construct that by its fields.

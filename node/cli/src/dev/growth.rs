@@ -16,6 +16,7 @@ use super::cluster::{NODES_MAX, broken, rng};
 use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::Order;
 use super::layout::Layout;
+use super::ports::NodePorts;
 use super::{control, ports};
 use crate::base::ClientArgs;
 use crate::base::tls_files::tls_of_bundle;
@@ -47,35 +48,13 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     });
     let planned = planned.map_err(|error| Failure::new(Exit::Unavailable, error.to_string()))?;
     let ports = planned[0];
-    let at = |port: u16| format!("127.0.0.1:{port}");
-    let member = RequestedMember {
-        name: String::new(),
-        peer: at(ports.peer),
-        client: at(ports.client),
-        http: at(ports.http),
-    };
-    let id = add_member(&layout, &cluster, member.clone()).await?;
-    let authority = Authority::open(&layout.authority());
-    let bundle = authority.and_then(|authority| {
-        authority.issue_node(
-            &NodeRequest::local(NodeId::new(id)),
-            &SystemClock::new(),
-            &rng,
-        )
-    });
-    let written = bundle.and_then(|bundle| bundle.replace(&layout.node_certs(id)));
-    written.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let node = ClusterNode {
-        id,
-        name: format!("n{id}"),
-        pid: None,
-        client: member.client,
-        resp: ports.resp.map(at),
-        peer: member.peer,
-        http: member.http,
-        data_dir: layout.data(id),
-        log: layout.log(id),
-    };
+    let id = add_member(&layout, &cluster, ports).await?;
+    let request = NodeRequest::local(NodeId::new(id));
+    Authority::open(&layout.authority())
+        .and_then(|authority| authority.issue_node(&request, &SystemClock::new(), &rng))
+        .and_then(|bundle| bundle.replace(&layout.node_certs(id)))
+        .map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    let node = ClusterNode::new(id, ports, &layout);
     let path = layout.node(id);
     files::create_directory(&path).map_err(|error| broken(&path, &error))?;
     let description = serde_json::to_vec(&node).expect("names, numbers and paths always encode");
@@ -92,9 +71,8 @@ pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<()
     }
     let followed = async {
         let cluster = control::running_cluster(directory)?;
-        let endpoints: Vec<_> = cluster.nodes.iter().map(|node| &*node.client).collect();
         let bundle = Layout::new(directory).node_certs(node.id);
-        let target = ClientArgs::resolve_bundle(endpoints.join(","), bundle)?;
+        let target = ClientArgs::resolve_bundle(cluster.endpoints(), bundle)?;
         let join = Join {
             node: node.id,
             stays_learner: false,
@@ -114,7 +92,7 @@ pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<()
 async fn add_member(
     layout: &Layout,
     cluster: &ClusterFile,
-    member: RequestedMember,
+    ports: NodePorts,
 ) -> Result<u16, Failure> {
     let endpoints = cluster.nodes.iter().map(|node| node.client.as_str());
     // The certificate of a member is an administrator also after `kelp auth enable`.
@@ -128,7 +106,12 @@ async fn add_member(
         expected: None,
         change: RequestedChange::Add {
             id: None,
-            member,
+            member: RequestedMember {
+                name: String::new(),
+                peer: ports::address(ports.peer),
+                client: ports::address(ports.client),
+                http: ports::address(ports.http),
+            },
             stays_learner: false,
             join_within_ms: None,
         },

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
 
+use kelp_command::{Exit, Failure};
 use kelp_seams::Rng;
 
 /// Distance between the ports of two nodes.
@@ -54,20 +55,26 @@ pub(crate) enum PortError {
     Taken(u16),
     /// The last port would exceed 65535.
     #[error("--{option} {base} leaves no room for all nodes below port 65536")]
-    BeyondLast {
-        /// The flag that named the first port.
-        option: &'static str,
-        /// The first port.
-        base: u16,
-    },
+    BeyondLast { option: &'static str, base: u16 },
     /// The Redis ports overlap other ports.
     #[error("--resp-port {base} makes a Redis port collide with another port")]
-    Overlap {
-        /// The first Redis port.
-        base: u16,
-    },
+    Overlap { base: u16 },
     #[error("found no free ports between {FREE_PORT_MIN} and {FREE_PORT_MAX}")]
     NoneFree,
+}
+
+impl From<PortError> for Failure {
+    fn from(error: PortError) -> Self {
+        match error {
+            PortError::Taken(_) => Self::new(Exit::Unavailable, error.to_string()),
+            _ => Self::usage(error.to_string()),
+        }
+    }
+}
+
+/// The address of a port, as `cluster.json` has it.
+pub(crate) fn address(port: u16) -> String {
+    format!("127.0.0.1:{port}")
 }
 
 /// Client `base + 10 i`, peer one above, HTTP two above, for i = 0, 1, ...

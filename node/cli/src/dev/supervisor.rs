@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::child::NodeProcess;
+use super::cluster::arguments;
 use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::ControlInbox;
 use super::layout::Layout;
@@ -50,10 +51,10 @@ struct Supervised {
 pub(crate) struct Supervisor {
     nodes: Vec<Supervised>,
     cluster: ClusterFile,
-    layout: Layout,
+    pub(super) layout: Layout,
     inbox: ControlInbox,
     /// The first port for clients of Redis Cluster, for nodes that are added.
-    pub(super) cluster_port: Option<u16>,
+    cluster_port: Option<u16>,
     restart: bool,
     pub(super) overview: Arc<Overview>,
     /// The address of the console while it is served.
@@ -63,21 +64,19 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     /// A supervisor of nodes that do not run yet; announces itself to `kelp dev node`.
     pub(crate) fn new(
-        processes: Vec<NodeProcess>,
         cluster: ClusterFile,
-        layout: Layout,
+        layout: &Layout,
         restart: bool,
+        cluster_port: Option<u16>,
     ) -> io::Result<Self> {
-        let inbox = ControlInbox::open(&layout)?;
         let supervise =
-            |(process, node): (_, &ClusterNode)| Supervised::new(process, node.data_dir.clone());
-        let processes = processes.into_iter().zip(&cluster.nodes);
+            |node| Supervised::new(node, arguments(layout, node, &cluster, cluster_port));
         Ok(Self {
-            nodes: processes.map(supervise).collect(),
+            nodes: cluster.nodes.iter().map(supervise).collect(),
             cluster,
-            layout,
-            inbox,
-            cluster_port: None,
+            layout: layout.clone(),
+            inbox: ControlInbox::open(layout)?,
+            cluster_port,
             restart,
             overview: Arc::default(),
             console: None,
@@ -150,23 +149,22 @@ impl Supervisor {
 
     /// Starts the nodes whose data is not known to be damaged, if they are a majority.
     fn start_intact(&mut self) -> Result<(), Failure> {
-        let mut fenced: Vec<Failure> = Vec::new();
+        let mut quarantined: Vec<Failure> = Vec::new();
         let count = self.nodes.len();
         for node in &mut self.nodes {
-            match node.fenced() {
-                Some(mut failure) => {
-                    failure.message = format!("node {}: {}", node.process.id, failure.message);
-                    fenced.push(failure);
-                }
-                None => {
-                    start(node).map_err(|error| cannot_start(node.process.id, &error))?;
-                }
+            let id = node.process.id;
+            if let Some(mut failure) = fenced(&node.data) {
+                failure.message = format!("node {id}: {}", failure.message);
+                quarantined.push(failure);
+            } else if let Err(error) = node.start() {
+                let text = format!("cannot start node {id}: {error}");
+                return Err(Failure::new(Exit::Refused, text));
             }
         }
-        if fenced.len() > (count - 1) / 2 {
-            return Err(fenced.swap_remove(0));
+        if quarantined.len() > (count - 1) / 2 {
+            return Err(quarantined.swap_remove(0));
         }
-        for failure in fenced {
+        for failure in quarantined {
             terminal::message(failure.message);
         }
         Ok(())
@@ -280,7 +278,7 @@ impl Supervisor {
             let had_settled = node.started.elapsed() >= RESTART_SETTLED;
             // A node that was refused at startup would be refused again.
             let refused = status.code() == Some(i32::from(Exit::Refused.code())) && !had_settled;
-            let fenced = node.fenced();
+            let fenced = fenced(&node.data);
             if self.restart && !refused && fenced.is_none() {
                 if had_settled {
                     node.restart_delay = RESTART_DELAY;
@@ -309,7 +307,7 @@ impl Supervisor {
         let mut changed = false;
         for node in &mut self.nodes {
             if node.restart_at.is_some_and(|at| at <= now) {
-                start(node)?;
+                node.start()?;
                 self.overview
                     .note(Some(node.process.id), "was started again");
                 changed = true;
@@ -331,7 +329,7 @@ impl Supervisor {
         self.nodes.len() < count
     }
 
-    fn broken(&self, error: &io::Error) -> Failure {
+    pub(super) fn broken(&self, error: &io::Error) -> Failure {
         Failure::file(Exit::Refused, self.layout.root(), error)
     }
 }
@@ -349,30 +347,21 @@ pub(crate) enum Started {
 }
 
 impl Supervised {
-    fn new(process: NodeProcess, data: PathBuf) -> Self {
+    fn new(node: &ClusterNode, arguments: Vec<String>) -> Self {
         Self {
-            process,
-            data,
+            process: NodeProcess::new(node.id, arguments, node.log.clone()),
+            data: node.data_dir.clone(),
             started: Instant::now(),
             restart_at: None,
             restart_delay: RESTART_DELAY,
         }
     }
 
-    /// The reason not to start the node, if it is quarantined.
-    fn fenced(&self) -> Option<Failure> {
-        fenced(&self.data)
+    fn start(&mut self) -> io::Result<()> {
+        self.started = Instant::now();
+        self.restart_at = None;
+        self.process.start()
     }
-}
-
-fn start(node: &mut Supervised) -> io::Result<()> {
-    node.started = Instant::now();
-    node.restart_at = None;
-    node.process.start()
-}
-
-fn cannot_start(id: u16, error: &io::Error) -> Failure {
-    Failure::new(Exit::Refused, format!("cannot start node {id}: {error}"))
 }
 
 /// The last non-blank line of a log.

@@ -13,11 +13,17 @@ fn options(directory: &Path) -> DevOptions {
     }
 }
 
-#[test]
-fn a_new_directory_gets_certificates_ports_and_its_file() {
+/// A new cluster of three nodes, which does not run.
+fn created() -> (tempfile::TempDir, Layout, ClusterFile) {
     let directory = tempfile::tempdir().unwrap();
     let layout = Layout::new(directory.path());
     let cluster = create(&layout, &options(directory.path())).unwrap();
+    (directory, layout, cluster)
+}
+
+#[test]
+fn a_new_directory_gets_certificates_ports_and_its_file() {
+    let (directory, layout, cluster) = created();
     assert_eq!(cluster.cluster_id.len(), 32);
     assert_eq!(cluster.nodes.len(), 3);
     assert!(cluster.nodes.iter().all(|node| node.pid.is_none()));
@@ -28,33 +34,23 @@ fn a_new_directory_gets_certificates_ports_and_its_file() {
 
 #[test]
 fn a_resumed_cluster_keeps_its_ports_and_size() {
-    let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(directory.path());
-    let made = create(&layout, &options(directory.path())).unwrap();
-    let resumed = resume(&layout, made.clone(), &options(directory.path())).unwrap();
-    assert_eq!(resumed, made);
-    let five = DevOptions {
-        nodes: Some(5),
-        ..options(directory.path())
+    let (directory, layout, made) = created();
+    let resumed = |nodes, base_port| {
+        let options = DevOptions {
+            nodes,
+            base_port,
+            ..options(directory.path())
+        };
+        resume(&layout, made.clone(), &options).map_err(|failure| failure.exit)
     };
-    assert_eq!(
-        resume(&layout, made.clone(), &five).unwrap_err().exit,
-        Exit::Usage
-    );
-    let elsewhere = DevOptions {
-        base_port: Some(9),
-        ..options(directory.path())
-    };
-    assert_eq!(
-        resume(&layout, made, &elsewhere).unwrap_err().exit,
-        Exit::Usage
-    );
+    assert_eq!(resumed(None, Some(0)), Ok(made.clone()));
+    assert_eq!(resumed(Some(5), Some(0)), Err(Exit::Usage));
+    assert_eq!(resumed(None, Some(9)), Err(Exit::Usage));
 }
 
 #[test]
 fn a_cluster_whose_directory_was_moved_lives_where_it_is_now() {
-    let before = tempfile::tempdir().unwrap();
-    let made = create(&Layout::new(before.path()), &options(before.path())).unwrap();
+    let (_before, _, made) = created();
     let now = tempfile::tempdir().unwrap();
     let layout = Layout::new(now.path());
     let resumed = resume(&layout, made, &options(now.path())).unwrap();
@@ -66,22 +62,16 @@ fn a_cluster_whose_directory_was_moved_lives_where_it_is_now() {
 
 #[test]
 fn children_are_configured_by_flags_alone() {
-    let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(directory.path());
-    let cluster = create(&layout, &options(directory.path())).unwrap();
+    let (_directory, layout, cluster) = created();
     let arguments = arguments(&layout, &cluster.nodes[0], &cluster, None);
-    assert_eq!(
-        arguments.iter().filter(|word| *word == "--member").count(),
-        3
-    );
+    let members = arguments.iter().filter(|word| *word == "--member");
+    assert_eq!(members.count(), 3);
     assert_eq!(arguments[0], "--dir");
 }
 
 #[test]
 fn the_announcement_begins_with_ready_and_names_every_endpoint() {
-    let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(directory.path());
-    let cluster = create(&layout, &options(directory.path())).unwrap();
+    let (_directory, layout, cluster) = created();
     let text = banner::announcement(&cluster, &layout, 2, "http://127.0.0.1:4809", "kelp");
     assert!(text.starts_with("ready\nconsole http://127.0.0.1:4809\n"));
     assert!(text.contains(&cluster.endpoints()));
@@ -131,9 +121,7 @@ fn an_empty_directory_is_marked_and_taken_again() {
 
 #[test]
 fn data_of_a_node_without_the_cluster_file_is_never_taken_over() {
-    let directory = tempfile::tempdir().unwrap();
-    let layout = Layout::new(directory.path());
-    create(&layout, &options(directory.path())).unwrap();
+    let (directory, layout, _) = created();
     files::create_directory(&layout.data(2)).unwrap();
     files::remove(&directory.path().join(CLUSTER_FILE)).unwrap();
     let refused = create(&layout, &options(directory.path())).unwrap_err();

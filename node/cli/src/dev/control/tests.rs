@@ -2,22 +2,13 @@
 
 use super::*;
 use crate::dev::cluster_file::ClusterNode;
+use crate::dev::ports;
 
 fn cluster_in(directory: &Path) {
-    let node = ClusterNode {
-        id: 1,
-        name: "n1".to_owned(),
-        pid: None,
-        client: "127.0.0.1:1".to_owned(),
-        resp: None,
-        peer: "127.0.0.1:2".to_owned(),
-        http: "127.0.0.1:3".to_owned(),
-        data_dir: "data".into(),
-        log: "log".into(),
-    };
+    let ports = ports::from_base(1, 1).unwrap()[0];
     let cluster = ClusterFile {
         cluster_id: "00".repeat(16),
-        nodes: vec![node],
+        nodes: vec![ClusterNode::new(1, ports, &Layout::new(directory))],
     };
     cluster.write(directory).unwrap();
 }
@@ -65,18 +56,12 @@ fn the_announcement_names_this_process_until_it_is_closed() {
 #[tokio::test]
 async fn without_a_supervisor_the_command_says_how_to_start_one() {
     let directory = tempfile::tempdir().unwrap();
-    let failure = request(directory.path(), Action::Stop, 1)
-        .await
-        .unwrap_err();
-    assert_eq!(failure.exit, Exit::Usage);
+    let stop = async |node| request(directory.path(), Action::Stop, node).await;
+    assert_eq!(stop(1).await.unwrap_err().exit, Exit::Usage);
     cluster_in(directory.path());
-    let failure = request(directory.path(), Action::Stop, 1)
-        .await
-        .unwrap_err();
+    let failure = stop(1).await.unwrap_err();
     assert_eq!(failure.exit, Exit::Unavailable);
     assert!(failure.message.contains("kelp dev --dir"), "{failure}");
-    let failure = request(directory.path(), Action::Stop, 9)
-        .await
-        .unwrap_err();
+    let failure = stop(9).await.unwrap_err();
     assert_eq!(failure.message, "no node 9: this cluster has the nodes 1");
 }

@@ -3,11 +3,11 @@
 use std::io;
 
 use kelp_command::Failure;
+use kelp_server::process::fenced;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{RESTART_DELAY, STOP_GRACE, Supervised, Supervisor, start};
-use crate::dev::child::NodeProcess;
+use super::{RESTART_DELAY, STOP_GRACE, Supervised, Supervisor};
 use crate::dev::control::Order;
 use crate::dev::{cluster, growth};
 
@@ -65,7 +65,7 @@ impl Supervisor {
         if let Some(obstacle) = order.obstacle(node.process.state()) {
             return Err(format!("node {id} {obstacle}"));
         }
-        match node.fenced() {
+        match fenced(&node.data) {
             Some(failure) if matches!(order, Order::Start | Order::Restart) => {
                 Err(format!("node {id}: {}", failure.message))
             }
@@ -83,9 +83,9 @@ impl Supervisor {
         }
         let node = &mut self.nodes[index];
         match order {
-            Order::Start => start(node).map(|()| "was started"),
-            Order::Adopt => start(node).map(|()| "was added"),
-            Order::Restart => start(node).map(|()| "was restarted"),
+            Order::Start => node.start().map(|()| "was started"),
+            Order::Adopt => node.start().map(|()| "was added"),
+            Order::Restart => node.start().map(|()| "was restarted"),
             Order::Stop => Ok("was stopped"),
             Order::Kill => node.process.kill().await.map(|()| "was killed"),
             Order::Halt => node.process.halt().map(|()| "was halted"),
@@ -98,8 +98,7 @@ impl Supervisor {
         let node = growth::described(&self.layout, id)?;
         self.cluster.nodes.push(node.clone());
         let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.cluster_port);
-        let process = NodeProcess::new(id, arguments, node.log);
-        self.nodes.push(Supervised::new(process, node.data_dir));
+        self.nodes.push(Supervised::new(&node, arguments));
         Ok(self.nodes.len() - 1)
     }
 }
