@@ -19,21 +19,21 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
-use axum::http::header::{CONNECTION, WWW_AUTHENTICATE};
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::Method;
+use axum::http::header::CONNECTION;
 use axum::response::{IntoResponse, Response};
 use cluster::Collected;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{Action, Denial, Rights};
 use kelp_server::access::{AccessGate, AccessRefusal, RightsCheck};
 use kelp_server::ports::connections::PortContext;
-use kelp_server::ports::http::{CHALLENGE, Client, Console, ConsoleParts};
+use kelp_server::ports::http::{Client, Console, ConsoleParts};
 use rounds::Rounds;
 use sessions::Sessions;
 use slots::{ConnectionSlot, Slots};
 use slow::SlowRequests;
 
-use crate::guard::{Guarded, KELP_REQUEST, Site};
+use crate::guard::{Guarded, Site};
 use crate::routes::ENDPOINTS;
 use crate::{ApiError, console_file, guard, wrong_method};
 
@@ -137,18 +137,13 @@ impl Api {
             let message = "too many connections use the console; try again";
             return closing(refusal(ApiError::busy(message)));
         }
-        let wants_challenge = !request.headers().contains_key(KELP_REQUEST);
         let site = Site {
             names: &self.names(),
             advice: ADVICE,
             is_tls: client.is_tls,
         };
         let handle = |request| self.route(client, request);
-        let mut response = guard::guarded(site, request, handle).await;
-        if wants_challenge && response.status() == StatusCode::UNAUTHORIZED {
-            let challenge = HeaderValue::from_static(CHALLENGE);
-            response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
-        }
+        let response = guard::guarded(site, request, handle).await;
         if self.slots.may_keep(slot) {
             response
         } else {

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
-use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
+use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use kelp_server::ports::http::hosts;
+use kelp_server::ports::http::{CHALLENGE, hosts};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -91,12 +91,19 @@ where
     F: Future<Output = Result<Response, ApiError>>,
 {
     let (head, body) = request.into_parts();
+    // A challenge would make the browser show its own login dialog over the page.
+    let wants_challenge = !head.headers.contains_key(KELP_REQUEST);
     let answer = async {
         check(site, &head)?;
         let body = read(&head.headers, body).await?;
         handle(Guarded { head, body }).await
     };
-    protect(answer.await.into_response())
+    let mut response = protect(answer.await.into_response());
+    if wants_challenge && response.status() == StatusCode::UNAUTHORIZED {
+        let challenge = HeaderValue::from_static(CHALLENGE);
+        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+    }
+    response
 }
 
 /// Adds the headers that every answer needs.

@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::header::{CONNECTION, WWW_AUTHENTICATE};
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::header::CONNECTION;
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use callers::{Callers, Identity, Right};
 use exchange::NodeRequest;
@@ -27,10 +27,10 @@ use forward::Forwarder;
 use kelp_client::{Executed, Listener, TokioTransport, Transport as _};
 use kelp_command::failure::plain;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_console::guard::{Guarded, KELP_REQUEST, Site};
+use kelp_console::guard::{Guarded, Site};
 use kelp_console::{ApiError, console_file, guard, json_response, wrong_method};
 use kelp_server::base::accept::AcceptLoop;
-use kelp_server::ports::http::{CHALLENGE, connections};
+use kelp_server::ports::http::connections;
 use serde_json::{Map, Value, json};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
@@ -139,12 +139,7 @@ async fn listen(port: u16) -> io::Result<(Box<dyn Listener>, SocketAddr)> {
 }
 
 async fn answer(State(server): State<Arc<Server>>, request: Request) -> Response {
-    let wants_challenge = !request.headers().contains_key(KELP_REQUEST);
-    let mut response = guard::guarded(SITE, request, |request| server.route(request)).await;
-    if wants_challenge && response.status() == StatusCode::UNAUTHORIZED {
-        let challenge = HeaderValue::from_static(CHALLENGE);
-        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
-    }
+    let response = guard::guarded(SITE, request, |request| server.route(request)).await;
     // The port cuts an old connection even during a change, which a browser would then send again.
     ([(CONNECTION, "close")], response).into_response()
 }
