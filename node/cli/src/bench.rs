@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use futures_util::FutureExt as _;
-use kelp_command::{Exit, Failure, terminal};
+use kelp_command::{Exit, Failure};
 use kelp_server::config::quantity::{parse_bytes, parse_duration};
-use kelp_transfer::bench::{self, Load, Pace, Setup, Span, WorkloadOptions};
+use kelp_transfer::bench::{self, Load, Setup, Span};
 use kelp_wire::VALUE_BYTES_MAX;
 
-use super::base::{ClientArgs, Context, OutputFormat};
+use super::base::output::print;
+use super::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -123,13 +124,10 @@ pub(super) fn run(args: &BenchArgs, context: Context<'_>) -> Result<Exit, Failur
     let target = args.client.clone().resolve(context)?;
     let value_bytes = usize::try_from(args.value_bytes)
         .ok()
-        .filter(|bytes| *bytes <= VALUE_BYTES_MAX)
-        .ok_or_else(|| {
-            Failure::usage(format!(
-                "--value-bytes: at most {} MiB",
-                VALUE_BYTES_MAX >> 20
-            ))
-        })?;
+        .filter(|bytes| *bytes <= VALUE_BYTES_MAX);
+    let mebibytes = VALUE_BYTES_MAX >> 20;
+    let value_bytes = value_bytes
+        .ok_or_else(|| Failure::usage(format!("--value-bytes: at most {mebibytes} MiB")))?;
     if args.reads + args.txns > 100 {
         return Err(Failure::usage(
             "--reads and --txns are more than 100 percent together",
@@ -139,58 +137,37 @@ pub(super) fn run(args: &BenchArgs, context: Context<'_>) -> Result<Exit, Failur
         Distribution::Uniform => bench::Distribution::Uniform,
         Distribution::Zipf => bench::Distribution::Zipf,
     };
-    let workload = WorkloadOptions {
-        seed: args.seed,
-        keys: args.keys,
-        distribution,
-        read_percent: args.reads,
-        txn_percent: args.txns,
-        value_bytes,
-        prefix: args.prefix.clone(),
-    };
     let setup = Setup {
         endpoints: target.endpoints.clone(),
         clients: args.clients,
         pipeline: args.pipeline,
         outstanding: u32::from(args.clients) * u32::from(args.pipeline),
-        value_bytes: args.value_bytes,
+        value_bytes,
         keys: args.keys,
-        distribution: distribution.word(),
+        distribution,
         read_percent: args.reads,
         txn_percent: args.txns,
         watchers: args.watchers,
         rate: args.rate,
         seed: args.seed,
-    };
-    let pace = Pace {
-        rate: args.rate,
-        warm_up: args.warm_up,
-        span: match args.operations {
-            Some(operations) => Span::Operations(operations),
-            None => Span::Time(args.duration),
-        },
+        prefix: args.prefix.clone(),
     };
     let connect = |index: usize| {
         target
             .connect(&target.endpoints[index % target.endpoints.len()])
             .boxed_local()
     };
-    let report = bench::run(
+    let report = bench::run(&Load {
+        connect: &connect,
+        consistency: target.consistency,
+        timeout: target.timeout,
         setup,
-        &pace,
-        &Load {
-            connect: &connect,
-            consistency: target.consistency,
-            timeout: target.timeout,
-            pipeline: args.pipeline,
-            workload,
-            fills_first: args.load,
-        },
-    )?;
-    let text = match target.output {
-        OutputFormat::Table => report.table(),
-        OutputFormat::Json | OutputFormat::Raw => report.json(),
-    };
-    terminal::data(text.as_bytes())?;
+        warm_up: args.warm_up,
+        span: args
+            .operations
+            .map_or(Span::Time(args.duration), Span::Operations),
+        fills_first: args.load,
+    })?;
+    print(target.output, &report, || report.table())?;
     report.verdict()
 }

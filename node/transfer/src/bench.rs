@@ -11,25 +11,25 @@ mod watcher;
 mod workload;
 
 use kelp_command::{Exit, Failure, block_on};
-pub use load::{Connect, Load, Pace, Span};
-pub use report::{Report, Setup};
-pub use workload::{Distribution, WorkloadOptions};
+pub use load::{Connect, Load, Span};
+pub use report::Report;
+pub use workload::{Distribution, Setup};
 
 /// Sends the load until its span is over.
-pub fn run<'a>(setup: Setup, pace: &Pace, load: &'a Load<'a>) -> Result<Report, Failure> {
+pub fn run<'a>(load: &'a Load<'a>) -> Result<Report, Failure> {
     let measured = block_on(async {
-        let connections = load.connect(setup.clients).await?;
-        let watchers = load.connect(setup.watchers).await?;
+        let connections = load.connect(load.setup.clients).await?;
+        let watchers = load.connect(load.setup.watchers).await?;
         if load.fills_first {
             load.fill(&connections).await?;
         }
         tokio::select! {
-            measured = load.measure(&connections, &watchers, pace) => {
+            measured = load.measure(&connections, &watchers) => {
                 load::check_allowed(&connections)?;
                 load::check_allowed(&watchers).map(|()| measured)
             }
             _ = tokio::signal::ctrl_c() => Err(Failure::new(Exit::Interrupted, "interrupted")),
         }
     })?;
-    Ok(Report::new(setup, &measured))
+    Ok(Report::new(load.setup.clone(), &measured))
 }

@@ -15,17 +15,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::report::{Measured, Tally};
 use super::request::request;
 use super::watcher::Watcher;
-use super::workload::{Operation, Workload, WorkloadOptions};
+use super::workload::{Operation, Setup, Workload, float};
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
-
-/// The rate and duration of a run.
-#[derive(Clone, Copy, Debug)]
-pub struct Pace {
-    pub rate: Option<u64>,
-    pub warm_up: Duration,
-    pub span: Span,
-}
 
 /// When a measurement is over.
 #[derive(Clone, Copy, Debug)]
@@ -43,8 +35,9 @@ pub struct Load<'a> {
     pub consistency: Consistency,
     /// The limit of each request.
     pub timeout: Duration,
-    pub pipeline: u16,
-    pub workload: WorkloadOptions,
+    pub setup: Setup,
+    pub warm_up: Duration,
+    pub span: Span,
     /// Whether every key is written before the measurement, so that reads find them.
     pub fills_first: bool,
 }
@@ -87,8 +80,8 @@ impl<'a> Load<'a> {
         let next = Cell::new(0);
         let failure = RefCell::new(None);
         join_all(self.workers(links).map(async |(stream, link)| {
-            let mut workload = Workload::new(&self.workload, stream);
-            while next.get() < self.workload.keys && failure.borrow().is_none() {
+            let mut workload = Workload::new(&self.setup, stream);
+            while next.get() < self.setup.keys && failure.borrow().is_none() {
                 let key = workload.key(next.replace(next.get() + 1));
                 let value = workload.value();
                 let operation = Operation::Write { key, value };
@@ -113,31 +106,23 @@ impl<'a> Load<'a> {
     }
 
     /// Runs the workload while `watchers` watch its keys. Counts only results after the warm-up.
-    pub(super) async fn measure(
-        &self,
-        links: &[Link<'a>],
-        watchers: &[Link<'a>],
-        pace: &Pace,
-    ) -> Measured {
-        let begin = Instant::now() + pace.warm_up;
+    pub(super) async fn measure(&self, links: &[Link<'a>], watchers: &[Link<'a>]) -> Measured {
+        let begin = Instant::now() + self.warm_up;
+        let (end, left) = match self.span {
+            Span::Time(duration) => (Some(begin + duration), u64::MAX),
+            Span::Operations(operations) => (None, operations),
+        };
+        let interval = |rate| Duration::from_secs(1).div_f64(float(rate));
         let schedule = Schedule {
             begin,
-            end: match pace.span {
-                Span::Time(duration) => Some(begin + duration),
-                Span::Operations(_) => None,
-            },
-            left: Cell::new(match pace.span {
-                Span::Time(_) => u64::MAX,
-                Span::Operations(operations) => operations,
-            }),
-            interval: pace
-                .rate
-                .map(|rate| Duration::from_secs(1).div_f64(as_float(rate))),
+            end,
+            left: Cell::new(left),
+            interval: self.setup.rate.map(interval),
             next_at: Cell::new(Instant::now()),
         };
         let tally = RefCell::new(Tally::new());
         let work = join_all(self.workers(links).map(async |(stream, link)| {
-            let mut workload = Workload::new(&self.workload, stream);
+            let mut workload = Workload::new(&self.setup, stream);
             while link.refusal.borrow().is_none()
                 && let Some(due) = schedule.next().await
             {
@@ -155,7 +140,7 @@ impl<'a> Load<'a> {
             cpu_seconds()
         };
         let watching = join_all(watchers.iter().map(async |link| {
-            let mut watcher = Watcher::new(&self.workload.prefix);
+            let mut watcher = Watcher::new(&self.setup.prefix);
             loop {
                 let seen = watcher.next(link).await;
                 if Instant::now() >= begin {
@@ -180,7 +165,7 @@ impl<'a> Load<'a> {
         &self,
         links: &'l [Link<'a>],
     ) -> impl Iterator<Item = (u64, &'l Link<'a>)> + use<'l, 'a> {
-        let pipeline = usize::from(self.pipeline);
+        let pipeline = usize::from(self.setup.pipeline);
         let each = move |link| std::iter::repeat_n(link, pipeline);
         (0..).zip(links.iter().flat_map(each))
     }
@@ -275,9 +260,4 @@ pub(super) fn check_allowed(links: &[Link<'_>]) -> Result<(), Failure> {
 /// The time that this process has run; 0 without `/proc`.
 fn cpu_seconds() -> f64 {
     Stat::own().map_or(0.0, |stat| stat.cpu_time().as_secs_f64())
-}
-
-#[expect(clippy::cast_precision_loss, reason = "a rate is far below 2^53")]
-fn as_float(rate: u64) -> f64 {
-    rate as f64
 }

@@ -8,7 +8,7 @@ use kelp_client::Executed;
 use kelp_command::{Exit, Failure};
 use serde::Serialize;
 
-use super::workload::Operation;
+use super::workload::{Operation, Setup, float};
 
 /// Higher latencies are recorded as this value.
 const LATENCY_MAX: Duration = Duration::from_mins(2);
@@ -38,7 +38,8 @@ impl Latencies {
     }
 
     fn summary(&self) -> LatencySummary {
-        let microseconds = |nanoseconds: u64| thousandths(nanoseconds);
+        // Rounded to one decimal place.
+        let microseconds = |nanoseconds: u64| (float(nanoseconds) / 100.0).round() / 10.0;
         let at = |quantile| microseconds(self.0.value_at_quantile(quantile));
         LatencySummary {
             count: self.0.len(),
@@ -52,29 +53,14 @@ impl Latencies {
     }
 }
 
-/// Failed requests, by outcome.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct ErrorCounts {
-    not_executed: u64,
-    /// May have been executed.
-    unknown: u64,
-}
-
-impl ErrorCounts {
-    fn count(&mut self, executed: Executed) {
-        match executed {
-            Executed::Unknown => self.unknown += 1,
-            Executed::No | Executed::Yes => self.not_executed += 1,
-        }
-    }
-}
-
 /// The counters and latencies of a run.
 pub(crate) struct Tally {
     reads: Latencies,
     writes: Latencies,
     txns: Latencies,
-    errors: ErrorCounts,
+    not_executed: u64,
+    /// Failed requests that may have been executed.
+    unknown: u64,
     watched: u64,
     watch_errors: u64,
 }
@@ -85,7 +71,8 @@ impl Tally {
             reads: Latencies::new(),
             writes: Latencies::new(),
             txns: Latencies::new(),
-            errors: ErrorCounts::default(),
+            not_executed: 0,
+            unknown: 0,
             watched: 0,
             watch_errors: 0,
         }
@@ -99,7 +86,8 @@ impl Tally {
         latency: Duration,
     ) {
         match (outcome, operation) {
-            (Err(executed), _) => self.errors.count(executed),
+            (Err(Executed::Unknown), _) => self.unknown += 1,
+            (Err(Executed::No | Executed::Yes), _) => self.not_executed += 1,
             (Ok(()), Operation::Read { .. }) => self.reads.record(latency),
             (Ok(()), Operation::Write { .. }) => self.writes.record(latency),
             (Ok(()), Operation::Transact { .. }) => self.txns.record(latency),
@@ -136,23 +124,6 @@ struct LatencySummary {
     max: f64,
 }
 
-/// The benchmark parameters, repeated in the report.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Setup {
-    pub endpoints: Vec<String>,
-    pub clients: u16,
-    pub pipeline: u16,
-    pub outstanding: u32,
-    pub value_bytes: u64,
-    pub keys: u64,
-    pub distribution: &'static str,
-    pub read_percent: u8,
-    pub txn_percent: u8,
-    pub watchers: u16,
-    pub rate: Option<u64>,
-    pub seed: u64,
-}
-
 /// The whole report; latencies are in microseconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Report {
@@ -178,16 +149,15 @@ impl Report {
     pub(crate) fn new(setup: Setup, measured: &Measured) -> Self {
         let tally = &measured.tally;
         let all = tally.reads.joined(&tally.writes).joined(&tally.txns);
-        let errors = tally.errors;
         let seconds = measured.elapsed.as_secs_f64();
         Self {
             setup,
             seconds: (seconds * 1e3).round() / 1e3,
             operations: all.0.len(),
             operations_per_second: per_second(all.0.len(), seconds),
-            errors: errors.not_executed + errors.unknown,
-            errors_not_executed: errors.not_executed,
-            errors_unknown: errors.unknown,
+            errors: tally.not_executed + tally.unknown,
+            errors_not_executed: tally.not_executed,
+            errors_unknown: tally.unknown,
             cpu_seconds: (measured.cpu_seconds * 1e2).round() / 1e2,
             latency_us: all.summary(),
             reads_us: tally.reads.summary(),
@@ -215,12 +185,6 @@ impl Report {
         ))
     }
 
-    /// One line of JSON.
-    pub fn json(&self) -> String {
-        let text = serde_json::to_string(self).expect("numbers and texts always encode");
-        format!("{text}\n")
-    }
-
     pub fn table(&self) -> String {
         let setup = &self.setup;
         let rate = setup
@@ -234,7 +198,7 @@ impl Report {
                 setup.pipeline,
                 setup.value_bytes,
                 setup.keys,
-                setup.distribution,
+                setup.distribution.word(),
                 setup.read_percent,
                 setup.txn_percent,
             ),
@@ -290,18 +254,8 @@ fn nanoseconds(duration: Duration) -> u64 {
 }
 
 /// A rate, rounded to one decimal place.
-#[expect(clippy::cast_precision_loss, reason = "counts are far below 2^53")]
 fn per_second(count: u64, seconds: f64) -> f64 {
-    (count as f64 / seconds.max(f64::EPSILON) * 10.0).round() / 10.0
-}
-
-/// `number / 1000`, rounded to one decimal place.
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "latencies are far below 2^53 ns"
-)]
-fn thousandths(number: u64) -> f64 {
-    (number as f64 / 100.0).round() / 10.0
+    (float(count) / seconds.max(f64::EPSILON) * 10.0).round() / 10.0
 }
 
 #[cfg(test)]

@@ -2,11 +2,14 @@
 
 use bytes::Bytes;
 use kelp_seams::{Rng, SeededRng};
+use serde::Serialize;
 
 /// How keys are chosen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Distribution {
     /// Every key equally often.
+    #[default]
     Uniform,
     /// A few hot keys and many cold ones (Zipf, exponent 0.99).
     Zipf,
@@ -14,7 +17,7 @@ pub enum Distribution {
 
 impl Distribution {
     /// The word on the command line.
-    pub fn word(self) -> &'static str {
+    pub(super) fn word(self) -> &'static str {
         match self {
             Self::Uniform => "uniform",
             Self::Zipf => "zipf",
@@ -27,45 +30,46 @@ const ZIPF_EXPONENT: f64 = 0.99;
 /// Values are slices of a random block this much longer, so they differ and do not compress.
 const VALUE_SLACK_BYTES: usize = 64 << 10;
 
-#[derive(Clone, Debug)]
-pub struct WorkloadOptions {
-    pub seed: u64,
+/// The parameters of a benchmark, in the order in which its report repeats them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Setup {
+    pub endpoints: Vec<String>,
+    pub clients: u16,
+    pub pipeline: u16,
+    pub outstanding: u32,
+    pub value_bytes: usize,
     pub keys: u64,
     pub distribution: Distribution,
     pub read_percent: u8,
     /// Requests that are neither reads nor transactions are writes.
     pub txn_percent: u8,
-    pub value_bytes: usize,
+    pub watchers: u16,
+    pub rate: Option<u64>,
+    pub seed: u64,
+    #[serde(skip)]
     pub prefix: String,
 }
 
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
-    /// Read a key.
     Read {
-        /// The key.
         key: Bytes,
     },
-    /// Write a key.
     Write {
-        /// The key.
         key: Bytes,
-        /// The value.
         value: Bytes,
     },
     /// Write two keys if the first one exists, and only the first one otherwise.
     Transact {
-        /// The keys.
         keys: [Bytes; 2],
-        /// The value of each.
         value: Bytes,
     },
 }
 
 /// An endless sequence of requests.
 pub(crate) struct Workload {
-    options: WorkloadOptions,
+    setup: Setup,
     rng: SeededRng,
     zipf: Option<Zipf>,
     block: Bytes,
@@ -73,16 +77,16 @@ pub(crate) struct Workload {
 
 impl Workload {
     /// The sequence of one client; clients of one seed differ by `stream`.
-    pub(crate) fn new(options: &WorkloadOptions, stream: u64) -> Self {
-        let rng = SeededRng::new(mix(options.seed ^ mix(stream.wrapping_add(1))));
-        let mut block = vec![0; options.value_bytes + VALUE_SLACK_BYTES];
+    pub(crate) fn new(setup: &Setup, stream: u64) -> Self {
+        let rng = SeededRng::new(mix(setup.seed ^ mix(stream.wrapping_add(1))));
+        let mut block = vec![0; setup.value_bytes + VALUE_SLACK_BYTES];
         rng.fill(&mut block);
-        let zipf = match options.distribution {
+        let zipf = match setup.distribution {
             Distribution::Uniform => None,
-            Distribution::Zipf => Some(Zipf::new(options.keys)),
+            Distribution::Zipf => Some(Zipf::new(setup.keys)),
         };
         Self {
-            options: options.clone(),
+            setup: setup.clone(),
             rng,
             zipf,
             block: block.into(),
@@ -92,8 +96,8 @@ impl Workload {
     pub(crate) fn next(&mut self) -> Operation {
         let key = self.next_key();
         let kind = self.rng.next_u64() % 100;
-        let reads = u64::from(self.options.read_percent);
-        let txns = u64::from(self.options.txn_percent);
+        let reads = u64::from(self.setup.read_percent);
+        let txns = u64::from(self.setup.txn_percent);
         if kind < reads {
             return Operation::Read { key };
         }
@@ -112,19 +116,19 @@ impl Workload {
             // Scatter the hot keys over the key space, as in real workloads.
             Some(zipf) => mix(zipf.rank(fraction(random))),
         };
-        self.key(number % self.options.keys)
+        self.key(number % self.setup.keys)
     }
 
     /// The key of a number, with a fixed width so that keys sort as their numbers.
     pub(crate) fn key(&self, number: u64) -> Bytes {
-        format!("{}{number:012}", self.options.prefix).into()
+        format!("{}{number:012}", self.setup.prefix).into()
     }
 
     /// A value of the wanted length.
     pub(crate) fn value(&mut self) -> Bytes {
         let slack = u64::try_from(VALUE_SLACK_BYTES).expect("64 KiB fits");
         let start = usize::try_from(self.rng.next_u64() % slack).expect("below 64 KiB");
-        self.block.slice(start..start + self.options.value_bytes)
+        self.block.slice(start..start + self.setup.value_bytes)
     }
 }
 
@@ -168,16 +172,15 @@ impl Zipf {
 }
 
 /// A fraction in 0..1 from the upper 53 bits of a random number.
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "53 bits are exactly what a double holds"
-)]
 fn fraction(random: u64) -> f64 {
-    (random >> 11) as f64 / (1_u64 << 53) as f64
+    float(random >> 11) / float(1 << 53)
 }
 
-#[expect(clippy::cast_precision_loss, reason = "key counts are far below 2^53")]
-fn float(number: u64) -> f64 {
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "counts, rates and nanoseconds of a run fit the 53 bits of a double"
+)]
+pub(super) fn float(number: u64) -> f64 {
     number as f64
 }
 

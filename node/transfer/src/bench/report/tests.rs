@@ -4,21 +4,19 @@ use bytes::Bytes;
 
 use super::*;
 
-fn setup() -> Setup {
-    Setup {
-        endpoints: vec!["127.0.0.1:4800".to_owned()],
-        clients: 2,
-        pipeline: 4,
+/// The report of a run of two seconds.
+fn report_of(tally: Tally, watchers: u16) -> Report {
+    let setup = Setup {
         outstanding: 8,
-        value_bytes: 100,
-        keys: 1000,
-        distribution: "uniform",
-        read_percent: 0,
-        txn_percent: 0,
-        watchers: 0,
-        rate: None,
-        seed: 1,
-    }
+        watchers,
+        ..Setup::default()
+    };
+    let measured = Measured {
+        elapsed: Duration::from_secs(2),
+        cpu_seconds: 0.256,
+        tally,
+    };
+    Report::new(setup, &measured)
 }
 
 fn report() -> Report {
@@ -33,12 +31,7 @@ fn report() -> Report {
     for executed in [Executed::No, Executed::Unknown, Executed::Unknown] {
         tally.count(&write, Err(executed), Duration::from_secs(1));
     }
-    let measured = Measured {
-        elapsed: Duration::from_secs(2),
-        cpu_seconds: 0.256,
-        tally,
-    };
-    Report::new(setup(), &measured)
+    report_of(tally, 0)
 }
 
 #[test]
@@ -53,7 +46,9 @@ fn latencies_are_those_of_answered_requests_alone() {
 
 #[test]
 fn json_names_every_figure() {
-    let parsed: serde_json::Value = serde_json::from_str(&report().json()).unwrap();
+    let parsed = serde_json::to_value(report()).unwrap();
+    assert_eq!(parsed["distribution"], "uniform");
+    assert_eq!(parsed.get("prefix"), None);
     assert_eq!(parsed["outstanding"], 8);
     assert_eq!(parsed["operations"], 100);
     assert_eq!(parsed["errors"], 3);
@@ -77,16 +72,7 @@ fn watched_and_missed_changes_are_reported() {
     for seen in [Ok(30), Ok(10), Err(Executed::No)] {
         tally.count_watched(seen);
     }
-    let measured = Measured {
-        elapsed: Duration::from_secs(2),
-        cpu_seconds: 0.0,
-        tally,
-    };
-    let watched = Setup {
-        watchers: 3,
-        ..setup()
-    };
-    let table = Report::new(watched, &measured).table();
+    let table = report_of(tally, 3).table();
     let line = "3 watchers saw 40 changes: 20/s; they missed some 1 times";
     assert!(table.contains(line), "{table}");
 }
@@ -100,12 +86,7 @@ fn a_benchmark_without_one_success_has_failed() {
         for executed in outcomes {
             tally.count(&read, Err(*executed), Duration::ZERO);
         }
-        let measured = Measured {
-            elapsed: Duration::from_secs(1),
-            cpu_seconds: 0.0,
-            tally,
-        };
-        Report::new(setup(), &measured).verdict()
+        report_of(tally, 0).verdict()
     };
     let exit = |outcomes: &[Executed]| verdict(outcomes).unwrap_err().exit;
     assert_eq!(exit(&[Executed::No, Executed::No]), Exit::Unavailable);

@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 use super::*;
 
-fn options(distribution: Distribution, read_percent: u8) -> WorkloadOptions {
-    WorkloadOptions {
+fn setup(distribution: Distribution, read_percent: u8) -> Setup {
+    Setup {
         seed: 42,
         keys: 1000,
         distribution,
         read_percent,
-        txn_percent: 0,
         value_bytes: 100,
         prefix: "bench:".to_owned(),
+        ..Setup::default()
     }
 }
 
 fn counts(distribution: Distribution, read_percent: u8) -> (usize, BTreeMap<Bytes, usize>) {
-    let mut workload = Workload::new(&options(distribution, read_percent), 0);
+    let mut workload = Workload::new(&setup(distribution, read_percent), 0);
     let mut reads = 0;
     let mut keys = BTreeMap::new();
     for _ in 0..20_000 {
@@ -40,7 +40,7 @@ fn counts(distribution: Distribution, read_percent: u8) -> (usize, BTreeMap<Byte
 #[test]
 fn equal_seeds_give_equal_requests_and_other_streams_differ() {
     let sequence = |stream| {
-        let mut workload = Workload::new(&options(Distribution::Zipf, 50), stream);
+        let mut workload = Workload::new(&setup(Distribution::Zipf, 50), stream);
         (0..50).map(|_| workload.next()).collect::<Vec<_>>()
     };
     assert_eq!(sequence(1), sequence(1));
@@ -57,9 +57,9 @@ fn the_read_share_is_kept() {
 
 #[test]
 fn what_is_neither_read_nor_transaction_is_a_write() {
-    let shares = WorkloadOptions {
+    let shares = Setup {
         txn_percent: 70,
-        ..options(Distribution::Uniform, 30)
+        ..setup(Distribution::Uniform, 30)
     };
     let mut workload = Workload::new(&shares, 0);
     let operations: Vec<_> = (0..1000).map(|_| workload.next()).collect();
@@ -82,7 +82,7 @@ fn uniform_reaches_every_key_and_zipf_favours_one() {
 
 #[test]
 fn keys_sort_as_their_numbers() {
-    let workload = Workload::new(&options(Distribution::Uniform, 0), 0);
+    let workload = Workload::new(&setup(Distribution::Uniform, 0), 0);
     assert_eq!(workload.key(7), "bench:000000000007");
     assert!(workload.key(9) < workload.key(10));
 }
@@ -90,9 +90,9 @@ fn keys_sort_as_their_numbers() {
 #[test]
 fn one_key_is_enough_for_both_distributions() {
     for distribution in [Distribution::Uniform, Distribution::Zipf] {
-        let single = WorkloadOptions {
+        let single = Setup {
             keys: 1,
-            ..options(distribution, 0)
+            ..setup(distribution, 0)
         };
         let mut workload = Workload::new(&single, 0);
         for _ in 0..100 {
