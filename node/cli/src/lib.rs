@@ -183,15 +183,15 @@ fn run(arguments: impl IntoIterator<Item = OsString>, environment: Environment<'
         Ok(cli) => cli,
         Err(refusal) => return refuse(&refusal),
     };
-    match dispatch(cli, environment) {
-        Ok(exit) => exit,
-        Err(failure) => {
-            if !failure.message.is_empty() {
-                terminal::message(&failure);
-            }
-            failure.exit
-        }
+    dispatch(cli, environment).unwrap_or_else(report)
+}
+
+/// Prints the message of a failure, if it has one, and returns its exit code.
+fn report(failure: Failure) -> Exit {
+    if !failure.message.is_empty() {
+        terminal::message(failure.message);
     }
+    failure.exit
 }
 
 /// The whole grammar, for parsing, completion scripts and man pages.

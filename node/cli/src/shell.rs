@@ -25,7 +25,7 @@ use prompt::Prompt;
 use super::base::connection::Target;
 use super::base::{ClientArgs, Context};
 use super::dashes::{self, ParseError};
-use super::{Cli, Command, command, dispatch, refuse};
+use super::{Cli, Command, command, dispatch, refuse, report};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -123,12 +123,7 @@ impl Shell<'_> {
                 Ok(Request::Exit) => return Ok(highest),
                 request => request.and_then(|request| self.execute(request, input)),
             };
-            let exit = exit.unwrap_or_else(|failure| {
-                if !failure.message.is_empty() {
-                    terminal::message(&failure);
-                }
-                failure.exit
-            });
+            let exit = exit.unwrap_or_else(report);
             highest = highest.max(exit);
             // Later lines must not run outside their batch, or in another database.
             let spoils_rest =

@@ -92,6 +92,18 @@ impl Failure {
         Self::new(Exit::Usage, message)
     }
 
+    /// A refusal that a retry does not change.
+    #[doc(hidden)]
+    pub fn refused(message: impl Into<String>) -> Self {
+        Self::new(Exit::Refused, message)
+    }
+
+    /// Something cannot be reached now; nothing was executed.
+    #[doc(hidden)]
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(Exit::Unavailable, message)
+    }
+
     /// An exit code without a message.
     pub fn silent(exit: Exit) -> Self {
         Self::new(exit, "")

@@ -95,7 +95,7 @@ pub fn interrupted() -> Failure {
 }
 
 fn listen(kind: SignalKind) -> Result<Signal, Failure> {
-    signal(kind).map_err(|error| Failure::new(Exit::Refused, format!("no signals: {error}")))
+    signal(kind).map_err(|error| Failure::refused(format!("no signals: {error}")))
 }
 
 /// Threads for blocking work, such as writing to a full pipe, so that signals are still handled.

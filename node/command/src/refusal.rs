@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-use crate::{Exit, Failure};
+use crate::Failure;
 
 /// Where the password that this process sends came from. A process has one login, also as a shell,
 /// and its refusal arrives in many places that have only the node's message.
@@ -68,5 +68,5 @@ pub fn wrong_password(message: &str) -> Option<Failure> {
         "login refused: wrong password, or the user is unknown or off; the password came from \
          {origin}"
     );
-    Some(Failure::new(Exit::Refused, text))
+    Some(Failure::refused(text))
 }

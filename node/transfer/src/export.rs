@@ -151,10 +151,8 @@ fn range(prefix: Option<OsString>, after: Option<&[u8]>) -> ScanRange {
 fn last_key(part: &Path, format: Format) -> Result<Option<Vec<u8>>, Failure> {
     let broken = |error: io::Error| Failure::file(Exit::Usage, part, &error);
     if !files::exists(part) {
-        return Err(Failure::usage(format!(
-            "{}: no interrupted export to resume: leave out --resume",
-            part.display()
-        )));
+        let problem = "no interrupted export to resume: leave out --resume";
+        return Err(Failure::unusable(part, problem));
     }
     loop {
         let tail = files::read_tail(part, TAIL_BYTES_MAX).map_err(broken)?;
@@ -168,10 +166,8 @@ fn last_key(part: &Path, format: Format) -> Result<Option<Vec<u8>>, Failure> {
         for line in lines.rev() {
             let record = line.strip_suffix(b"\n").map(|line| decode(format, line));
             let record = record.transpose().map_err(|error| {
-                Failure::usage(format!(
-                    "{}: {error}: use the --format of the first attempt",
-                    part.display()
-                ))
+                let problem = format!("{error}: use the --format of the first attempt");
+                Failure::unusable(part, problem)
             })?;
             if let Some(record) = record.filter(|record| !record.has_more()) {
                 key = Some(record.key);

@@ -42,7 +42,7 @@ pub(super) fn send_and_identify<T: DeserializeOwned>(
 ) -> Result<(T, ClusterId), Failure> {
     let (json, cluster) = block_on(retry(target, request))?;
     let reply = serde_json::from_slice(&json)
-        .map_err(|_| Failure::new(Exit::Refused, "a node sent what is not understood"))?;
+        .map_err(|_| Failure::refused("a node sent what is not understood"))?;
     Ok((reply, cluster))
 }
 
@@ -93,7 +93,7 @@ async fn retry(
 fn not_upgraded(endpoints: BTreeSet<&str>) -> Failure {
     let endpoints = Vec::from_iter(endpoints).join(", ");
     let text = format!("a release without this command runs at {endpoints}");
-    Failure::new(Exit::Unavailable, text).hint("upgrade all nodes first")
+    Failure::unavailable(text).hint("upgrade all nodes first")
 }
 
 /// A failed attempt. Unless it is final, nothing was executed.

@@ -112,7 +112,7 @@ impl LoginOptions {
 /// Reads a password from a file; `-` is standard input.
 pub(crate) fn read_password(path: &Path) -> Result<String, Failure> {
     let bytes = text::read(path, PASSWORD_BYTES_MAX)?;
-    password_of(&bytes).map_err(|problem| Failure::usage(format!("{}: {problem}", path.display())))
+    password_of(&bytes).map_err(|problem| Failure::unusable(path, problem))
 }
 
 /// Asks for a password without showing it.

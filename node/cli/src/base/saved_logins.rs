@@ -54,8 +54,7 @@ impl SavedLogins {
     /// service managers often keep another user's `HOME`.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let unusable = |problem: &str| {
-            Failure::usage(format!("{}: {problem}", path.display()))
-                .hint("`kelp logout --all` removes the file")
+            Failure::unusable(path, problem).hint("`kelp logout --all` removes the file")
         };
         let bytes = match files::read(path, FILE_BYTES_MAX) {
             Ok(bytes) => bytes,

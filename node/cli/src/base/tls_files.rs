@@ -37,10 +37,8 @@ impl TlsFiles {
         let names = names.map_err(|error| Failure::file(Exit::Usage, directory, &error))?;
         let mut stems = ["client", "node", "tls"].into_iter();
         let Some(stem) = stems.find(|stem| names.contains(&format!("{stem}.crt"))) else {
-            return Err(
-                unusable(directory, &"no client.crt, node.crt or tls.crt in it")
-                    .hint("`kelp certs issue` writes a bundle"),
-            );
+            let failure = Failure::unusable(directory, "no client.crt, node.crt or tls.crt in it");
+            return Err(failure.hint("`kelp certs issue` writes a bundle"));
         };
         Ok(Self {
             ca: Some(directory.join("ca.crt")),
@@ -85,18 +83,18 @@ impl TlsFiles {
         for certificate in read_certificates(&ca)? {
             roots
                 .add(certificate)
-                .map_err(|error| unusable(&ca, &error))?;
+                .map_err(|error| Failure::unusable(&ca, error))?;
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| unusable(&ca, &error))?
+            .map_err(|error| Failure::unusable(&ca, error))?
             .with_root_certificates(roots);
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((cert, key)) => builder
                 .with_client_auth_cert(read_certificates(&cert)?, read_key(&key)?)
-                .map_err(|error| unusable(&cert, &error))?,
+                .map_err(|error| Failure::unusable(&cert, error))?,
         };
         Ok(Some(Tls {
             config: Arc::new(config),
@@ -114,17 +112,13 @@ fn read_pem(path: &Path) -> Result<Vec<u8>, Failure> {
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(&read_pem(path)?)
         .collect::<Result<_, _>>()
-        .map_err(|error| unusable(path, &error))?;
+        .map_err(|error| Failure::unusable(path, error))?;
     if certificates.is_empty() {
-        return Err(unusable(path, &"no certificate in it"));
+        return Err(Failure::unusable(path, "no certificate in it"));
     }
     Ok(certificates)
 }
 
 fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, Failure> {
-    PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| unusable(path, &error))
-}
-
-fn unusable(path: &Path, reason: &dyn std::fmt::Display) -> Failure {
-    Failure::usage(format!("{}: {reason}", path.display()))
+    PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| Failure::unusable(path, error))
 }

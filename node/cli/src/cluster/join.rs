@@ -39,7 +39,7 @@ impl Join {
                 Stage::Voter => return Ok(()),
                 Stage::NoMember => {
                     let text = format!("{name} was removed before it had joined");
-                    return Err(Failure::new(Exit::Refused, text));
+                    return Err(Failure::refused(text));
                 }
                 // Under load a learner is always a little behind the newest commit.
                 Stage::Applying { done, .. } if self.stays_learner && done >= committed_before => {
@@ -55,7 +55,7 @@ impl Join {
                         .is_some_and(|max| Instant::now() > heard + max) =>
                 {
                     let text = format!("{name} has not joined yet; see `kelp status`");
-                    return Err(Failure::new(Exit::Unavailable, text));
+                    return Err(Failure::unavailable(text));
                 }
                 Stage::Waiting => {}
             }

@@ -50,10 +50,8 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
         LeaderCommand::Show(args) => {
             let target = args.client.resolve(context)?;
             let (report, _) = block_on(ask_members(&target))?;
-            let leader = report.leader.ok_or_else(|| {
-                let message = "no node leads now: `kelp status` shows who is missing";
-                Failure::new(Exit::Unavailable, message)
-            })?;
+            let message = "no node leads now: `kelp status` shows who is missing";
+            let leader = report.leader.ok_or_else(|| Failure::unavailable(message))?;
             print(&target, leader)
         }
         LeaderCommand::Move(args) => {

@@ -268,16 +268,15 @@ pub(crate) fn request_change(
             ClientError::Refused {
                 status: Status::Refused,
                 message,
-            } if refusal::hint(&message).is_none() => Failure::new(Exit::Refused, message),
+            } if refusal::hint(&message).is_none() => Failure::refused(message),
             error => Failure::from(&error),
         })
     })?;
-    ChangeDone::decode(&reply).map_err(|error| {
-        Failure::new(
-            Exit::Refused,
-            format!("a node sent what is not understood: {error}"),
-        )
-    })
+    ChangeDone::decode(&reply).map_err(not_understood)
+}
+
+pub(super) fn not_understood(error: impl std::fmt::Display) -> Failure {
+    Failure::refused(format!("a node sent what is not understood: {error}"))
 }
 
 fn list(target: &Target) -> Result<Exit, Failure> {

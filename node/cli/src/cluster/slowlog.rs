@@ -6,6 +6,7 @@ use clap::Args;
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
+use super::member::not_understood;
 use super::status::ask_members_for;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
@@ -39,13 +40,6 @@ pub(crate) fn run(args: SlowlogArgs, context: Context<'_>) -> Result<Exit, Failu
     }
     requests.sort_by_key(|request| request.ago_ms);
     print(target.output, &requests, || table(&requests))
-}
-
-fn not_understood(error: impl std::fmt::Display) -> Failure {
-    Failure::new(
-        Exit::Refused,
-        format!("a node sent what is not understood: {error}"),
-    )
 }
 
 fn table(requests: &[SlowRequest]) -> String {

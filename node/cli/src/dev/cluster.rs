@@ -88,7 +88,7 @@ async fn run_in(
     let _lock = lock.ok_or_else(|| {
         let root = root.display();
         let text = format!("another `kelp dev` runs in {root}: stop it or choose another --dir");
-        Failure::new(Exit::Refused, text)
+        Failure::refused(text)
     })?;
     let existing = ClusterFile::read(root).map_err(|error| broken(root, &error))?;
     let has_any_ports = existing.is_none() && ports::are_any(options.base_port, options.resp_port);
@@ -211,14 +211,11 @@ fn claim(layout: &Layout) -> Result<(), Failure> {
     }
     let names = files::list(root).map_err(|error| broken(root, &error))?;
     if let Some(name) = names.first() {
-        return Err(Failure::new(
-            Exit::Refused,
-            format!(
-                "{} holds {name} and no development cluster: give an empty or absent directory \
-                 with --dir",
-                root.display()
-            ),
-        ));
+        return Err(Failure::refused(format!(
+            "{} holds {name} and no development cluster: give an empty or absent directory \
+             with --dir",
+            root.display()
+        )));
     }
     let marker = layout.marker();
     files::write_atomically(&marker, MARKER_TEXT).map_err(|error| Failure::directory(root, &error))
@@ -323,14 +320,11 @@ fn create_empty(path: &Path) -> Result<(), Failure> {
     if names.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(
-        Exit::Refused,
-        format!(
-            "{} holds the data of an earlier cluster whose {CLUSTER_FILE} is gone: bring it back, \
-             or choose another --dir",
-            path.display()
-        ),
-    ))
+    Err(Failure::refused(format!(
+        "{} holds the data of an earlier cluster whose {CLUSTER_FILE} is gone: bring it back, \
+         or choose another --dir",
+        path.display()
+    )))
 }
 
 /// Creates the CA, or reuses one from an interrupted start, and reissues all bundles. The old

@@ -166,7 +166,7 @@ pub(crate) async fn ask(directory: &Path, order: Order, node: u16) -> Result<(),
         .ok_or_else(|| not_running(directory))?;
     match answer.as_str() {
         "ok" => Ok(()),
-        other => Err(Failure::new(Exit::Refused, other)),
+        other => Err(Failure::refused(other)),
     }
 }
 
@@ -186,20 +186,14 @@ async fn wait_for_reply(path: &Path, supervisor: ProcessIdentity) -> Option<Stri
 }
 
 fn not_running(directory: &Path) -> Failure {
-    Failure::new(
-        Exit::Unavailable,
-        format!(
-            "no `kelp dev` runs in {dir}: start it with `kelp dev --dir {dir}`",
-            dir = directory.display()
-        ),
-    )
+    Failure::unavailable(format!(
+        "no `kelp dev` runs in {dir}: start it with `kelp dev --dir {dir}`",
+        dir = directory.display()
+    ))
 }
 
 fn internal(error: &io::Error) -> Failure {
-    Failure::new(
-        Exit::Unavailable,
-        format!("cannot reach `kelp dev`: {error}"),
-    )
+    Failure::unavailable(format!("cannot reach `kelp dev`: {error}"))
 }
 
 /// The supervisor that runs now, if one does.

@@ -39,14 +39,14 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
         Layout::new(&files::absolute(directory).map_err(|error| broken(directory, &error))?);
     if cluster.nodes.len() >= usize::from(NODES_MAX) {
         let message = format!("the cluster has {NODES_MAX} nodes, the most on one machine");
-        return Err(Failure::new(Exit::Refused, message));
+        return Err(Failure::refused(message));
     }
     let rng = rng()?;
     let planned = ports::any_free(1, &rng).and_then(|mut ports| {
         ports::add_resp(&mut ports, 0, &rng)?;
         Ok(ports)
     });
-    let planned = planned.map_err(|error| Failure::new(Exit::Unavailable, error.to_string()))?;
+    let planned = planned.map_err(|error| Failure::unavailable(error.to_string()))?;
     let ports = planned[0];
     let id = add_member(&layout, &cluster, ports).await?;
     let request = NodeRequest::local(NodeId::new(id));
@@ -98,7 +98,7 @@ async fn add_member(
     // The certificate of a member is an administrator also after `kelp auth enable`.
     let Some(running) = cluster.nodes.iter().find(|node| node.pid.is_some()) else {
         let text = "no node runs: start them with `kelp dev node start`";
-        return Err(Failure::new(Exit::Unavailable, text));
+        return Err(Failure::unavailable(text));
     };
     let tls = tls_of_bundle(&layout.node_certs(running.id))?;
     let client = Client::builder().endpoints(endpoints).tls(tls).build()?;

@@ -26,7 +26,7 @@ use exchange::NodeRequest;
 use forward::Forwarder;
 use kelp_client::{Executed, Listener, TokioTransport, Transport as _};
 use kelp_command::failure::plain;
-use kelp_command::{Exit, Failure, terminal};
+use kelp_command::{Failure, terminal};
 use kelp_console::guard::{Guarded, Site};
 use kelp_console::{ApiError, console_file, guard, json_response, wrong_method};
 use kelp_server::base::accept::AcceptLoop;
@@ -92,7 +92,7 @@ impl ConsolePort {
     ) -> Result<(Self, mpsc::Receiver<Ordered>), Failure> {
         let (listener, address) = listen(wanted.unwrap_or(0)).await.map_err(|error| {
             let message = format!("cannot open a port for the console: {}", plain(&error));
-            Failure::new(Exit::Unavailable, message)
+            Failure::unavailable(message)
         })?;
         let (orders, received) = mpsc::channel(ORDERS_MAX);
         let nodes = Arc::new(Forwarder::new(Arc::clone(overview)));

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
 
-use kelp_command::{Exit, Failure};
+use kelp_command::Failure;
 use kelp_seams::Rng;
 
 /// Distance between the ports of two nodes.
@@ -66,7 +66,7 @@ pub(crate) enum PortError {
 impl From<PortError> for Failure {
     fn from(error: PortError) -> Self {
         match error {
-            PortError::Taken(_) => Self::new(Exit::Unavailable, error.to_string()),
+            PortError::Taken(_) => Self::unavailable(error.to_string()),
             _ => Self::usage(error.to_string()),
         }
     }

@@ -128,14 +128,11 @@ impl Supervisor {
                     },
                     Event::Control => {}
                 },
-                () = sleep_until(deadline_at) => return Err(Failure::new(
-                    Exit::Unavailable,
-                    format!(
-                        "no leader and not every node answering after {} s: see {}",
-                        deadline.as_secs(),
-                        self.layout.log(1).display(),
-                    ),
-                )),
+                () = sleep_until(deadline_at) => return Err(Failure::unavailable(format!(
+                    "no leader and not every node answering after {} s: see {}",
+                    deadline.as_secs(),
+                    self.layout.log(1).display(),
+                ))),
             }
         }
     }
@@ -158,7 +155,7 @@ impl Supervisor {
                 quarantined.push(failure);
             } else if let Err(error) = node.start() {
                 let text = format!("cannot start node {id}: {error}");
-                return Err(Failure::new(Exit::Refused, text));
+                return Err(Failure::refused(text));
             }
         }
         if quarantined.len() > (count - 1) / 2 {

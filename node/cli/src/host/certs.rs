@@ -115,7 +115,7 @@ pub(crate) fn run(args: CertsArgs, context: Context<'_>) -> Result<Exit, Failure
         CertsCommand::Issue(mut args) => {
             args.take_old_names()?;
             issue(&args, &rng()?).map_err(|error| refused(&error))?;
-            say_issued(&args.out);
+            terminal::message(format!("wrote the bundle to {}", args.out.display()));
             Ok(Exit::Done)
         }
     }
@@ -132,11 +132,8 @@ fn init(args: &InitArgs) -> Result<Exit, Failure> {
         }
         Some(path) => {
             let (cluster, previous) = read_previous(path, args.cluster.as_deref())?;
-            (
-                cluster,
-                previous,
-                format!("next: kelp certs trust {dir}/ca.crt"),
-            )
+            let next = format!("next: kelp certs trust {dir}/ca.crt");
+            (cluster, previous, next)
         }
     };
     Authority::generate_for(cluster, DAY * args.days, &SystemClock::new(), &rng)
@@ -149,26 +146,25 @@ fn init(args: &InitArgs) -> Result<Exit, Failure> {
 
 /// The cluster and the PEM text of the CAs in a file.
 fn read_previous(path: &Path, given: Option<&str>) -> Result<(ClusterId, String), Failure> {
-    let unusable = |reason: String| Failure::usage(format!("{}: {reason}", path.display()));
+    let unusable = |reason: &str| Failure::unusable(path, reason);
     let certificates = cluster::read_certificates(path)?;
     let cluster = given.map(str::parse::<ClusterId>).transpose();
     let mut cluster =
         cluster.map_err(|_| Failure::usage("--cluster: an id has 32 hexadecimal digits"))?;
     for certificate in &certificates {
-        let summary = summarize_der(certificate).map_err(unusable)?;
+        let summary = summarize_der(certificate).map_err(|reason| unusable(&reason))?;
         if !summary.is_ca {
-            return Err(unusable(
-                "it is not a CA; give the ca.crt of a bundle".to_owned(),
-            ));
+            return Err(unusable("it is not a CA; give the ca.crt of a bundle"));
         }
         if let Identity::Authority(named) = summary.identity
             && *cluster.get_or_insert(named) != named
         {
-            return Err(unusable(format!("it has a CA of another cluster, {named}")));
+            return Err(unusable(&format!(
+                "it has a CA of another cluster, {named}"
+            )));
         }
     }
-    let unnamed =
-        || unusable("it names no cluster; give --cluster, as `kelp status` shows it".to_owned());
+    let unnamed = || unusable("it names no cluster; give --cluster, as `kelp status` shows it");
     Ok((cluster.ok_or_else(unnamed)?, pem::encode(&certificates)))
 }
 
@@ -178,7 +174,7 @@ impl IssueArgs {
         let Some(path) = &self.like else {
             return Ok(());
         };
-        let unusable = |reason: &str| Failure::usage(format!("{}: {reason}", path.display()));
+        let unusable = |reason: &str| Failure::unusable(path, reason);
         let old = describe(&layout::certificate_in(path));
         let old = old.map_err(|error| Failure::caused(Exit::Usage, &error))?;
         match old.identity {
@@ -224,10 +220,6 @@ fn issue(args: &IssueArgs, rng: &dyn Rng) -> Result<(), CertsError> {
 
 fn rng() -> Result<OsRng, Failure> {
     OsRng::open().map_err(|error| Failure::file(Exit::Refused, Path::new("/dev/urandom"), &error))
-}
-
-fn say_issued(out: &Path) {
-    terminal::message(format!("wrote the bundle to {}", out.display()));
 }
 
 fn refused(error: &CertsError) -> Failure {

@@ -77,7 +77,7 @@ fn member(
             target.endpoints.join(","),
             report.cluster_id
         );
-        return Err(Failure::new(Exit::Refused, text));
+        return Err(Failure::refused(text));
     }
     let mut members = answers.into_iter().map(|answer| answer.member);
     let known = members.find(|member| member.id == rebuild.node.get());
@@ -91,7 +91,7 @@ fn member(
     }
     let Some(peer) = peer else {
         let text = format!("node {} is no member of the cluster", rebuild.node);
-        return Err(Failure::new(Exit::Refused, text)
+        return Err(Failure::refused(text)
             .hint("say with --peer where the others reach it, and it is taken back"));
     };
     let parsed = MemberSettings::of_join(rebuild.node.get(), peer).map_err(Failure::usage)?;

@@ -5,7 +5,6 @@ mod directory;
 use std::path::PathBuf;
 
 use clap::Args;
-use directory::Restoring;
 use kelp_command::{Exit, Failure, terminal};
 
 #[derive(Debug, Args)]
@@ -42,13 +41,7 @@ pub(crate) struct RestoreArgs {
 }
 
 pub(crate) fn run(args: &RestoreArgs) -> Result<Exit, Failure> {
-    let restored = directory::run(&Restoring {
-        backup: &args.backup,
-        directory: &args.dir,
-        certs: &args.certs,
-        name: args.name.as_deref(),
-        has_users: !args.without_users,
-    })?;
+    let restored = directory::run(args)?;
     let text = format!(
         "node {} of the new cluster {} goes on after revision {}; start it with `kelp start --dir {} \
          --certs {}`; --client, --peer and --http say where others reach it\n",

@@ -64,15 +64,12 @@ impl OptionArgs {
         });
         if let Some(path) = path {
             let mut text = String::from_utf8(text::read(&path, CONFIG_BYTES_MAX)?)
-                .map_err(|_| Failure::usage(format!("{}: not UTF-8", path.display())))?;
+                .map_err(|_| Failure::unusable(&path, "not UTF-8"))?;
             if !text.contains('\n') {
                 text = text.replace('\r', "\n");
             }
-            let faults: Vec<String> = layers
-                .add_file(&path, &text)
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            let faults = layers.add_file(&path, &text);
+            let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
             if !faults.is_empty() {
                 return Err(Failure::usage(faults.join("; ")));
             }
@@ -164,9 +161,6 @@ pub(crate) fn run(args: &StartArgs, environment: Environment<'_>) -> Result<Exit
 /// host does not have, `Refused` for a data directory that is not this node's, in use or not writable,
 /// `Failed` for a node or a disk that failed and may work after a new start.
 pub fn run_node(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure> {
-    process::run(
-        &process::default_settings(settings),
-        parent,
-        kelp_console::open,
-    )
+    let settings = process::default_settings(settings);
+    process::run(&settings, parent, kelp_console::open)
 }

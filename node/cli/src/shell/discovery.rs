@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kelp_client::ClientError;
+use kelp_command::Failure;
 use kelp_command::refusal::is_denial;
-use kelp_command::{Exit, Failure};
 use kelp_raft::ClusterId;
 use kelp_server::observe::status_report::StatusReport;
 
@@ -27,7 +27,7 @@ pub(super) async fn connect(target: &Target, adds_members: bool) -> Result<Targe
     if !adds_members {
         return Ok(target);
     }
-    let not_understood = || Failure::new(Exit::Refused, "a node sent what is not understood");
+    let not_understood = || Failure::refused("a node sent what is not understood");
     let report = StatusReport::decode(json.as_bytes()).map_err(|_| not_understood())?;
     let cluster = u128::from_str_radix(&report.cluster_id, 16).map_err(|_| not_understood())?;
     // The user has not named these addresses, so another cluster must never answer there.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use kelp_command::{Exit, Failure, terminal};
+use kelp_command::{Failure, terminal};
 use rustyline::error::ReadlineError;
 use rustyline::history::MemHistory;
 use rustyline::{Behavior, CompletionType, Config, Editor};
@@ -120,5 +120,5 @@ fn report_unsaved(failure: Failure) {
 }
 
 fn unusable(error: &ReadlineError) -> Failure {
-    Failure::new(Exit::Refused, format!("cannot use the terminal: {error}"))
+    Failure::refused(format!("cannot use the terminal: {error}"))
 }

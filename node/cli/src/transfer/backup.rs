@@ -140,7 +140,7 @@ async fn take_from_any(
                     return Err(failure);
                 }
                 let needs = "it needs the role backup, or the roles operate and read on all keys";
-                return Err(Failure::new(Exit::Refused, message).hint(needs));
+                return Err(Failure::refused(message).hint(needs));
             }
             Err(TakeError::Client(error @ ClientError::Unavailable { reached: true, .. }))
                 if options.stale.is_none() =>
@@ -185,8 +185,7 @@ pub(crate) fn backup_failure(error: &BackupError) -> Failure {
 
 impl BackupSummary {
     fn of(backup: &Backup) -> Result<Self, Failure> {
-        let files = backup.files();
-        let files = files.map_err(|fault| Failure::new(Exit::Refused, fault))?;
+        let files = backup.files().map_err(Failure::refused)?;
         Ok(Self {
             cluster_id: ClusterId::new(backup.owner).to_string(),
             taken_ms: backup.taken.get(),

@@ -56,7 +56,7 @@ impl From<&ClientError> for Failure {
                 } else {
                     unreached_hint(reason)
                 };
-                Self::new(Exit::Unavailable, error.to_string()).hint(hint)
+                Self::unavailable(error.to_string()).hint(hint)
             }
             ClientError::OutcomeUnknown { .. } => Self::new(
                 Exit::Unknown,
@@ -67,7 +67,7 @@ impl From<&ClientError> for Failure {
                     return failure;
                 }
                 if let Some(hint) = refusal::hint(message).filter(|_| *status == Status::Refused) {
-                    return Self::new(Exit::Refused, message).hint(hint);
+                    return Self::refused(message).hint(hint);
                 }
                 let exit = match status {
                     Status::BadRequest | Status::Unsupported => Exit::Usage,

@@ -98,8 +98,7 @@ impl<'a> Load<'a> {
                 Exit::Unknown,
                 "--load: a write has an unknown outcome; start again",
             )),
-            Some(_) => Err(Failure::new(
-                Exit::Unavailable,
+            Some(_) => Err(Failure::unavailable(
                 "--load: a write was refused; see `kelp status`",
             )),
         }

@@ -100,7 +100,7 @@ pub(crate) async fn ask_members_for(
     // A missing right is no fault of a node.
     let mut reported = answers.iter().flat_map(|answer| &answer.reported);
     match reported.find_map(|result| result.as_ref().err().filter(|text| is_denial(text))) {
-        Some(denial) => Err(Failure::new(Exit::Refused, denial)),
+        Some(denial) => Err(Failure::refused(denial)),
         None => Ok((best.status.report.clone(), answers)),
     }
 }
@@ -154,7 +154,7 @@ async fn ask_member(
         let status = ask(target, &member.client, deadline).await?;
         if !is_it(&status.report) {
             let text = format!("another node answers at {}", member.client);
-            return Err(Failure::new(Exit::Refused, text));
+            return Err(Failure::refused(text));
         }
         Ok((status, Route::Direct(member.client.clone())))
     });
@@ -214,10 +214,7 @@ impl Route {
         let endpoint = match self {
             Self::Direct(endpoint) | Self::Through { endpoint, .. } => endpoint,
         };
-        let late = || {
-            let text = format!("{endpoint} does not answer in time");
-            Failure::new(Exit::Unavailable, text)
-        };
+        let late = || Failure::unavailable(format!("{endpoint} does not answer in time"));
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Err(late());
@@ -243,9 +240,7 @@ impl Route {
         match timeout_at(deadline, asked).await {
             Ok(answer) => answer.map_err(|error| match error {
                 // No hint here: the right advice depends on the caller.
-                ClientError::Unavailable { .. } => {
-                    Failure::new(Exit::Unavailable, error.to_string())
-                }
+                ClientError::Unavailable { .. } => Failure::unavailable(error.to_string()),
                 _ => Failure::from(&error),
             }),
             Err(_) => Err(late()),
@@ -262,29 +257,21 @@ async fn ask(target: &Target, endpoint: &str, deadline: Instant) -> Result<FullS
 
 fn decode(json: &str, endpoint: &str) -> Result<FullStatus, Failure> {
     serde_json::from_str(json).map_err(|error| {
-        Failure::new(
-            Exit::Refused,
-            format!("{endpoint} sent a status that is not understood: {error}"),
-        )
+        Failure::refused(format!(
+            "{endpoint} sent a status that is not understood: {error}"
+        ))
     })
 }
 
 /// Picks the error to report when no node answered, preferring a refusal to a connection error.
-fn no_answer(failures: Vec<Failure>, endpoints: &[String]) -> Failure {
-    let refusal = failures
-        .iter()
-        .position(|failure| failure.exit != Exit::Unavailable);
-    let mut failures = failures.into_iter();
-    match refusal {
-        Some(position) => failures.nth(position),
-        None => failures.next_back(),
-    }
-    .unwrap_or_else(|| {
-        Failure::new(
-            Exit::Unavailable,
-            format!("no node answers at {}", endpoints.join(", ")),
-        )
-    })
+fn no_answer(mut failures: Vec<Failure>, endpoints: &[String]) -> Failure {
+    let is_refusal = |failure: &Failure| failure.exit != Exit::Unavailable;
+    let chosen = match failures.iter().position(is_refusal) {
+        Some(position) => Some(failures.swap_remove(position)),
+        None => failures.pop(),
+    };
+    let silence = || Failure::unavailable(format!("no node answers at {}", endpoints.join(", ")));
+    chosen.unwrap_or_else(silence)
 }
 
 /// The member entry for a node that does not know the membership yet.

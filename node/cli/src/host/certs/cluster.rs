@@ -101,10 +101,7 @@ pub(super) fn run(command: ClusterCommand, context: Context<'_>) -> Result<Exit,
         CertsRequest::Renew { .. } => {
             list()?;
             if info.members.iter().any(|member| member.error.is_some()) {
-                return Err(Failure::new(
-                    Exit::Refused,
-                    "not all certificates were renewed",
-                ));
+                return Err(Failure::refused("not all certificates were renewed"));
             }
         }
         CertsRequest::Trust { .. } => terminal::message(
@@ -169,17 +166,13 @@ fn is_file(which: &str) -> bool {
 
 pub(super) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let text = read_public(path).map_err(|error| Failure::caused(Exit::Usage, &error))?;
-    pem::certificates(&text).map_err(|reason| unusable(path, &reason))
+    pem::certificates(&text).map_err(|reason| Failure::unusable(path, reason))
 }
 
 fn read_summaries(path: &Path) -> Result<Vec<CertificateSummary>, Failure> {
     let certificates = read_certificates(path)?;
     let summaries: Result<_, _> = certificates.iter().map(summarize_der).collect();
-    summaries.map_err(|reason| unusable(path, &reason))
-}
-
-fn unusable(path: &Path, reason: &str) -> Failure {
-    Failure::usage(format!("{}: {reason}", path.display()))
+    summaries.map_err(|reason| Failure::unusable(path, reason))
 }
 
 #[cfg(test)]

@@ -51,10 +51,7 @@ pub(crate) async fn ask(settings: &NodeSettings) -> Result<Health, Failure> {
 async fn ask_with(settings: &NodeSettings, tls: Option<OwnTls>) -> Result<Health, Failure> {
     let address = reachable(settings.http);
     let no_answer = |what: &dyn std::fmt::Display| {
-        Failure::new(
-            Exit::Unavailable,
-            format!("no answer from {address}: {what}"),
-        )
+        Failure::unavailable(format!("no answer from {address}: {what}"))
     };
     let asked = async {
         let stream = TokioTransport.connect(&address.to_string()).await;
@@ -84,10 +81,8 @@ fn own_tls(settings: &NodeSettings) -> Result<OwnTls, Failure> {
     let material = TlsMaterial::load(&settings.certs, Arc::new(SystemClock::new()));
     let material = material.map_err(|error| Failure::caused(Exit::Usage, &error))?;
     let Identity::Node(cluster, node) = material.summary().identity else {
-        let certs = settings.certs.display();
-        return Err(Failure::usage(format!(
-            "{certs}: not the certificate of a node"
-        )));
+        let problem = "not the certificate of a node";
+        return Err(Failure::unusable(&settings.certs, problem));
     };
     let tls = OwnTls::new(&material, cluster, node, b"http/1.1");
     tls.map_err(|error| Failure::caused(Exit::Usage, &error))

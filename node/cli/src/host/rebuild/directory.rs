@@ -21,10 +21,10 @@ pub(crate) struct Rebuild {
 impl Rebuild {
     /// Locks and inspects the directory without changing it.
     pub(crate) fn prepare(directory: &Path) -> Result<Self, Failure> {
-        let refused = |text: String| Failure::new(Exit::Refused, text);
         let shown = directory.display();
         if !kelp_command::files::exists(&directory.join(IDENTITY_FILE)) {
-            return Err(refused(format!("{shown} is not the data of a node")));
+            let text = format!("{shown} is not the data of a node");
+            return Err(Failure::refused(text));
         }
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let renewal = Renewal::prepare(directory, seams(clock)?).map_err(|error| {
@@ -41,8 +41,8 @@ impl Rebuild {
                 _ => failure,
             }
         })?;
-        let owner = renewal.owner();
-        let owner = owner.ok_or_else(|| refused(format!("{shown} was never that of a node")))?;
+        let unowned = || Failure::refused(format!("{shown} was never that of a node"));
+        let owner = renewal.owner().ok_or_else(unowned)?;
         let (node, cluster) =
             owner_of(owner).map_err(|error| Failure::caused(Exit::Refused, &error))?;
         Ok(Self {

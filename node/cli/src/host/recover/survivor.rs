@@ -18,7 +18,7 @@ pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> 
     let vfs = RealFs;
     if !vfs.exists(&directory.join(IDENTITY_FILE)).unwrap_or(false) {
         let text = format!("{} is not the data of a node", directory.display());
-        return Err(Failure::new(Exit::Refused, text));
+        return Err(Failure::refused(text));
     }
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let now = clock.wall();

@@ -12,19 +12,11 @@ use kelp_server::process::{IDENTITY_FILE, identity, seams};
 use kelp_server::replica::features::readable_by_all;
 use kelp_storage::{BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
 
+use super::RestoreArgs;
 use crate::transfer::backup::{backup_failure, with_progress};
 
 /// The staging folder. It is inside the data directory because a mount point cannot be renamed.
 const UNFINISHED: &str = "restoring";
-
-/// The parameters of a restore.
-pub(crate) struct Restoring<'a> {
-    pub(crate) backup: &'a Path,
-    pub(crate) directory: &'a Path,
-    pub(crate) certs: &'a Path,
-    pub(crate) name: Option<&'a str>,
-    pub(crate) has_users: bool,
-}
 
 /// The first node of the new cluster.
 pub(crate) struct Restored {
@@ -34,15 +26,15 @@ pub(crate) struct Restored {
 }
 
 /// Creates the data directory, which becomes usable only once it is complete.
-pub(crate) fn run(restoring: &Restoring<'_>) -> Result<Restored, Failure> {
+pub(crate) fn run(args: &RestoreArgs) -> Result<Restored, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    let (_, node, cluster) = identity(restoring.certs, Arc::clone(&clock))?;
+    let (_, node, cluster) = identity(&args.certs, Arc::clone(&clock))?;
     let vfs: Arc<dyn Vfs> = Arc::new(RealFs);
     // Strip any trailing slash.
-    let directory: PathBuf = restoring.directory.components().collect();
+    let directory: PathBuf = args.dir.components().collect();
     let directory = &*directory;
     check_empty(&*vfs, directory)?;
-    let folder = BackupFolder::new(Arc::clone(&vfs), restoring.backup);
+    let folder = BackupFolder::new(Arc::clone(&vfs), &args.backup);
     // Read the backup before writing anything: a wrong path is the most common mistake.
     let backup = folder.read().map_err(|error| backup_failure(&error))?;
     if backup.owner == cluster.get() {
@@ -55,19 +47,17 @@ pub(crate) fn run(restoring: &Restoring<'_>) -> Result<Restored, Failure> {
         group: GROUP,
         node,
         member: Member {
-            name: restoring
-                .name
-                .map_or_else(|| format!("n{node}"), str::to_owned),
+            name: args.name.clone().unwrap_or_else(|| format!("n{node}")),
             ..Member::default()
         },
     };
     let options = readable_by_all(&DatabaseOptions::default());
     let database = Database::open(&unfinished, options, seams(clock)?);
     let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let restored = if restoring.has_users {
-        kelp_raft::restore(&database, &folder, &new)
-    } else {
+    let restored = if args.without_users {
         kelp_raft::restore_without_users(&database, &folder, &new)
+    } else {
+        kelp_raft::restore(&database, &folder, &new)
     };
     database.close();
     drop(database);
@@ -94,7 +84,7 @@ fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
         None => "is not empty: a backup is restored into a new directory only",
     };
     let text = format!("{} {text}", directory.display());
-    Err(Failure::new(Exit::Refused, text))
+    Err(Failure::refused(text))
 }
 
 /// Moves a closed database from `unfinished` to `directory`. The identity file moves last, because

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::select_ok;
 use kelp_client::{Client, RequestOptions, ScanOptions, ScanRange};
-use kelp_command::{Exit, Failure, block_on};
+use kelp_command::{Failure, block_on};
 use kelp_wire::key_after_prefix;
 use tokio::time::timeout;
 
@@ -53,7 +53,7 @@ pub(super) fn find(target: &Target, prefix: &[u8]) -> Result<Found, Failure> {
     block_on(async {
         let Ok(answer) = timeout(TIME_MAX, select_ok(asked)).await else {
             let text = format!("no answer within {TIME_MAX:?}");
-            return Err(Failure::new(Exit::Unavailable, text));
+            return Err(Failure::unavailable(text));
         };
         answer.map(|(found, _)| found)
     })
@@ -77,7 +77,7 @@ async fn read(
     let mut keys = Vec::new();
     while let Some(page) = scan.next_typed_page().await.map_err(|error| {
         // Without the advice, which is about command lines.
-        Failure::new(Exit::Unavailable, error.to_string())
+        Failure::unavailable(error.to_string())
     })? {
         keys.extend(page.into_iter().map(|(record, _)| record.key));
     }

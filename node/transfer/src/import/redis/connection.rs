@@ -9,8 +9,8 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use kelp_command::Failure;
 use kelp_command::failure::plain;
-use kelp_command::{Exit, Failure};
 use kelp_redis::Reply;
 use kelp_wire::RespVersion;
 
@@ -44,10 +44,10 @@ impl<'a> Connection<'a> {
         if !address.login.is_empty() {
             // An error reply can repeat the arguments, so it is not shown.
             if connection.ask([command!["AUTH"], address.login.clone()].concat())? != Reply::ok() {
-                return Err(Failure::new(
-                    Exit::Refused,
-                    format!("{} refused the user name or password", address.endpoint),
-                ));
+                return Err(Failure::refused(format!(
+                    "{} refused the user name or password",
+                    address.endpoint
+                )));
             }
         }
         Ok(connection)
@@ -173,10 +173,7 @@ pub(super) fn encode(commands: &[Command]) -> Bytes {
 }
 
 pub(super) fn lost(address: &Address, error: &io::Error) -> Failure {
-    Failure::new(
-        Exit::Unavailable,
-        format!("the source {}: {}", address.endpoint, plain(error)),
-    )
+    Failure::unavailable(format!("the source {}: {}", address.endpoint, plain(error)))
 }
 
 fn is_timeout(error: &io::Error) -> bool {

@@ -31,11 +31,8 @@ impl Files {
         let mut names = files::list(directory).unwrap_or_default();
         names.retain(|name| name.ends_with(".manifest") && !name.starts_with("temp-"));
         if names.len() > 1 {
-            return Err(Failure::usage(format!(
-                "{}: name one of its manifests: {}",
-                directory.display(),
-                names.join(", ")
-            )));
+            let problem = format!("name one of its manifests: {}", names.join(", "));
+            return Err(Failure::unusable(directory, problem));
         }
         Ok(names.pop().map(|name| directory.join(name)))
     }
@@ -64,7 +61,7 @@ impl Files {
         let listed: Option<Vec<_>> = manifest_lines(&text).collect();
         let mut listed = listed
             .filter(|_| text.len() <= MANIFEST_BYTES_MAX)
-            .ok_or_else(|| Failure::usage(format!("{}: invalid manifest", file.path.display())))?;
+            .ok_or_else(|| Failure::unusable(&file.path, "invalid manifest"))?;
         // The base sorts before the increments. History files are no longer needed.
         listed.sort();
         let needed = listed.iter().filter(|(kind, ..)| *kind != 'h');
@@ -83,14 +80,8 @@ impl Files {
             importer.position.set(0);
             importer.begin(format!("reading {}", file.path.display()), file.bytes);
             import_file(importer, &mut file, index + 1 == count).map_err(|failure| {
-                Failure::new(
-                    failure.exit,
-                    format!(
-                        "{}: byte {}: {failure}",
-                        file.path.display(),
-                        importer.position.get()
-                    ),
-                )
+                let (path, position) = (file.path.display(), importer.position.get());
+                Failure::new(failure.exit, format!("{path}: byte {position}: {failure}"))
             })?;
         }
         importer

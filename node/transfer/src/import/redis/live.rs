@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use kelp_command::{Exit, Failure};
+use kelp_command::Failure;
 use kelp_redis::Reply;
 use kelp_redis::rdb::unseal;
 
@@ -45,10 +45,9 @@ pub(super) fn import(
         match Replica::open(address)? {
             Ok(replica) => return replicate(importer, &mut source, replica, options, is_following),
             Err(refusal) if options.follow => {
-                return Err(Failure::new(
-                    Exit::Refused,
-                    format!("--follow needs PSYNC, which was refused: {refusal}"),
-                ));
+                return Err(Failure::refused(format!(
+                    "--follow needs PSYNC, which was refused: {refusal}"
+                )));
             }
             Err(refusal) => importer.notify(format!("PSYNC was refused: {refusal}")),
         }

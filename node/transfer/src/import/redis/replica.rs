@@ -4,7 +4,7 @@ use std::io::Read;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use kelp_command::{Exit, Failure};
+use kelp_command::Failure;
 use kelp_redis::arguments::shown;
 
 use super::connection::{Connection, encode, lost};
@@ -61,10 +61,10 @@ impl<'a> Replica<'a> {
             head.strip_prefix(b"$").and_then(number),
         );
         if mark.is_none() && length.is_none() {
-            return Err(Failure::new(
-                Exit::Refused,
-                format!("the source sent no snapshot: {}", shown(&head)),
-            ));
+            return Err(Failure::refused(format!(
+                "the source sent no snapshot: {}",
+                shown(&head)
+            )));
         }
         importer.begin("reading the snapshot", length);
         importer.hold_expiry()?;
@@ -75,7 +75,7 @@ impl<'a> Replica<'a> {
         });
         self.replay.database = match loaded {
             Err(failure) if self.connection.input.get_ref().is_broken => {
-                return Err(Failure::new(Exit::Unavailable, failure.message).hint(BUFFER_HINT));
+                return Err(Failure::unavailable(failure.message).hint(BUFFER_HINT));
             }
             loaded => loaded?,
         };
@@ -99,10 +99,7 @@ impl<'a> Replica<'a> {
             .get("master_repl_offset")
             .and_then(|offset| offset.parse().ok());
         let end: u64 = end.filter(|end| *end >= start).ok_or_else(|| {
-            Failure::new(
-                Exit::Unavailable,
-                "the source has lost its replication offset, as after a restart",
-            )
+            Failure::unavailable("the source has lost its replication offset, as after a restart")
         })?;
         while self.offset < end {
             self.apply_next(importer)?;

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use bytes::Bytes;
-use kelp_command::{Exit, Failure};
+use kelp_command::Failure;
 use kelp_redis::Reply;
 use kelp_redis::arguments::shown;
 
@@ -73,13 +73,10 @@ pub(super) fn weight(arguments: &[Bytes]) -> usize {
 }
 
 pub(super) fn unexpected(what: &str, reply: &Reply) -> Failure {
-    Failure::new(
-        Exit::Refused,
-        match reply {
-            Reply::Error(text) => format!("{what} was refused: {}", shown(text)),
-            _ => format!("{what} had an unexpected reply"),
-        },
-    )
+    Failure::refused(match reply {
+        Reply::Error(text) => format!("{what} was refused: {}", shown(text)),
+        _ => format!("{what} had an unexpected reply"),
+    })
 }
 
 pub(super) fn number<T: FromStr>(text: &[u8]) -> Option<T> {

@@ -2,6 +2,7 @@
 
 use kelp_client::Expiry;
 use kelp_command::json_bytes::JsonBytes;
+use kelp_transfer::record::bytes_of;
 use serde::Deserialize;
 
 use super::{Expected, LineError, Script, Step, Test};
@@ -43,21 +44,16 @@ pub(super) fn parse(text: &[u8]) -> Result<Script, String> {
     let script: JsonScript =
         serde_json::from_slice(text).map_err(|error| format!("not a transaction: {error}"))?;
     let steps = |steps: Vec<JsonStep>| steps.into_iter().map(step).collect::<Result<_, _>>();
+    let tests = script.tests.into_iter().map(test);
     Ok(Script {
-        tests: script
-            .tests
-            .into_iter()
-            .map(test)
-            .collect::<Result<_, _>>()?,
+        tests: tests.collect::<Result<_, _>>()?,
         then: steps(script.then).map_err(|error: LineError| error.to_string())?,
         otherwise: steps(script.otherwise).map_err(|error| error.to_string())?,
     })
 }
 
 fn test(test: JsonTest) -> Result<Test, String> {
-    let bytes = |bytes: JsonBytes| {
-        kelp_transfer::record::bytes_of(bytes).map_err(|error| error.to_string())
-    };
+    let bytes = |bytes| bytes_of(bytes).map_err(|error| error.to_string());
     let expected = match (test.value, test.revision, test.exists) {
         (Some(value), None, None) => Expected::Value(bytes(value)?),
         (None, Some(revision), None) => Expected::Revision(revision),
@@ -72,26 +68,26 @@ fn test(test: JsonTest) -> Result<Test, String> {
 fn step(step: JsonStep) -> Result<Step, LineError> {
     Ok(match step {
         JsonStep::Put(key, value) => Step::Put {
-            key: kelp_transfer::record::bytes_of(key)?,
-            value: kelp_transfer::record::bytes_of(value)?,
+            key: bytes_of(key)?,
+            value: bytes_of(value)?,
         },
         JsonStep::Get(key) => Step::Get {
-            key: kelp_transfer::record::bytes_of(key)?,
+            key: bytes_of(key)?,
         },
         JsonStep::Del(key) => Step::Delete {
-            key: kelp_transfer::record::bytes_of(key)?,
+            key: bytes_of(key)?,
         },
         JsonStep::Expire(key, duration) => Step::Expire {
-            key: kelp_transfer::record::bytes_of(key)?,
+            key: bytes_of(key)?,
             expiry: Expiry::After(parse_ttl(&duration)?),
         },
         JsonStep::Persist(key) => Step::Expire {
-            key: kelp_transfer::record::bytes_of(key)?,
+            key: bytes_of(key)?,
             expiry: Expiry::Never,
         },
         JsonStep::DelRange(start, end) => Step::DeleteRange {
-            start: kelp_transfer::record::bytes_of(start)?,
-            end: kelp_transfer::record::bytes_of(end)?,
+            start: bytes_of(start)?,
+            end: bytes_of(end)?,
         },
     })
 }
