@@ -1,11 +1,12 @@
-//! Redis commands that must all succeed, for the collections of an export or import.
+//! Redis commands for the collections of an export or import, and their replies.
 
 use bytes::Bytes;
 use kelp_client::{Client, ClientError, Executed, Status};
 use kelp_redis::Reply;
 
-/// Returns the reply of the last command. The error of one command is `BadRequest`. An error of the
-/// entire request, which is over a work or memory limit, is `TooLarge`.
+/// Runs commands that must all succeed, and returns the reply of the last. The error of one command
+/// is `BadRequest`. An error of the entire request, which is over a work or memory limit, is
+/// `TooLarge`.
 pub(super) async fn call(client: &Client, commands: &[Vec<Bytes>]) -> Result<Reply, ClientError> {
     let checked = |reply, status| match reply {
         Reply::Error(text) => Err(ClientError::Refused {
@@ -21,6 +22,19 @@ pub(super) async fn call(client: &Client, commands: &[Vec<Bytes>]) -> Result<Rep
     replies
         .into_iter()
         .try_fold(Reply::Null, |_, reply| checked(reply, Status::BadRequest))
+}
+
+/// Whether an error says that the collection or one of its groups was removed or replaced.
+pub(super) fn is_gone(error: &[u8]) -> bool {
+    let codes = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
+    codes.iter().any(|code| error.starts_with(code.as_bytes()))
+}
+
+pub(super) fn items(reply: &Reply) -> Option<&[Reply]> {
+    match reply {
+        Reply::Array(items) => Some(items),
+        _ => None,
+    }
 }
 
 pub(super) const MALFORMED: ClientError = ClientError::UnexpectedReply {

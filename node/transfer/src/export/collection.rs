@@ -7,7 +7,7 @@ use kelp_client::{Client, ClientError, CollectionType, RequestOptions, ScanRecor
 use kelp_redis::Reply;
 
 use crate::record::collection::{Element, Part, command};
-use crate::redis_call::{MALFORMED, call};
+use crate::redis_call::{MALFORMED, call, is_gone, items};
 
 /// A part is imported as one write, which at this size delays others by milliseconds. A larger
 /// element is a part of its own.
@@ -118,7 +118,7 @@ impl<'a> CollectionReader<'a> {
                     self.page_count = 1;
                     self.steps.push_front(step);
                 }
-                Err(ClientError::Refused { message, .. }) if is_gone(&message) => {
+                Err(ClientError::Refused { message, .. }) if is_gone(message.as_bytes()) => {
                     self.has_changed = true;
                 }
                 // These commands only read, so no outcome is in doubt.
@@ -149,10 +149,8 @@ impl<'a> CollectionReader<'a> {
         for step in next.into_iter().rev() {
             self.steps.push_front(step);
         }
-        let bytes: usize = elements
-            .iter()
-            .map(|element| weight(&self.record.key, element))
-            .sum();
+        let key = &self.record.key;
+        let bytes: usize = elements.iter().map(|element| weight(key, element)).sum();
         if elements.len() >= self.page_count && bytes < PART_BYTES_MAX / 2 {
             self.page_count *= 2;
         }
@@ -166,12 +164,10 @@ impl<'a> CollectionReader<'a> {
         let decimal = |number: usize| number.to_string().into_bytes();
         let (key, count) = (&self.record.key, &decimal(self.page_count));
         match step {
-            Step::List(first) => command(&[
-                b"LRANGE",
-                key,
-                &decimal(*first),
-                &decimal(first + self.page_count - 1),
-            ]),
+            Step::List(first) => {
+                let last = first + self.page_count - 1;
+                command(&[b"LRANGE", key, &decimal(*first), &decimal(last)])
+            }
             Step::Scan(name, _, cursor) => {
                 command(&[name.as_bytes(), key, cursor, b"COUNT", count])
             }
@@ -188,20 +184,14 @@ impl<'a> CollectionReader<'a> {
         if fields.is_empty() {
             return Ok(());
         }
-        let count = fields.len().to_string();
-        let mut ask = command(&[
-            b"HPEXPIRETIME",
-            &self.record.key,
-            b"FIELDS",
-            count.as_bytes(),
-        ]);
-        ask.extend(fields.iter().map(|field| field[0].clone()));
-        let times =
-            texts(&call(self.client, &[ask]).await?).filter(|times| times.len() == fields.len());
-        for (mut field, time) in std::mem::take(fields)
-            .into_iter()
-            .zip(times.ok_or(MALFORMED)?)
-        {
+        let (key, count) = (&self.record.key, fields.len().to_string());
+        let mut query = command(&[b"HPEXPIRETIME", key, b"FIELDS", count.as_bytes()]);
+        query.extend(fields.iter().map(|field| field[0].clone()));
+        let times = texts(&call(self.client, &[query]).await?);
+        let times = times
+            .filter(|times| times.len() == fields.len())
+            .ok_or(MALFORMED)?;
+        for (mut field, time) in std::mem::take(fields).into_iter().zip(times) {
             match &time[..] {
                 b"-2" => continue,
                 b"-1" => {}
@@ -277,20 +267,6 @@ fn weight(key: &[u8], element: &Element) -> usize {
     element
         .iter()
         .fold(key.len(), |sum, text| sum + STRING_BYTES + text.len())
-}
-
-/// Whether an error says that the collection or one of its groups was removed or replaced.
-fn is_gone(error: &str) -> bool {
-    ["WRONGTYPE", "NOGROUP", "ERR no such key"]
-        .iter()
-        .any(|start| error.starts_with(start))
-}
-
-fn items(reply: &Reply) -> Option<&[Reply]> {
-    let Reply::Array(items) = reply else {
-        return None;
-    };
-    Some(items)
 }
 
 /// A string, or the digits of an integer.

@@ -53,13 +53,10 @@ impl Address {
             user => vec![percent_decode(user)?, password],
         };
         let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_database = |number: &u8| *number < DATABASE_COUNT;
         let database = match database {
             "" => None,
-            text => Some(
-                text.parse()
-                    .ok()
-                    .filter(|number| *number < DATABASE_COUNT)?,
-            ),
+            text => Some(text.parse().ok().filter(is_database)?),
         };
         let (host, port) = match server.rsplit_once(':') {
             Some((host, port)) if !server.ends_with(']') => (host, port.parse().ok()?),
@@ -70,10 +67,8 @@ impl Address {
         } else {
             "-._"
         };
-        let is_valid = !host.is_empty()
-            && host
-                .chars()
-                .all(|letter| letter.is_alphanumeric() || signs.contains(letter));
+        let is_allowed = |letter: char| letter.is_alphanumeric() || signs.contains(letter);
+        let is_valid = !host.is_empty() && host.chars().all(is_allowed);
         is_valid.then(|| Self {
             endpoint: format!("{host}:{port}"),
             login,

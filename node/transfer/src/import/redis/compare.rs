@@ -44,10 +44,8 @@ impl Comparison {
                 counts.compare(importer, database, &keys, &expected, &mut |_| Ok(()))?;
             }
         }
-        counts.summarize(
-            importer,
-            "written by commands, for which the file has no value to compare",
-        );
+        let cause = "written by commands, for which the file has no value to compare";
+        counts.summarize(importer, cause);
         Ok(counts)
     }
 
@@ -83,13 +81,8 @@ impl Comparison {
         expected: &[Fingerprint],
         catch_up: CatchUp<'_>,
     ) -> Result<()> {
-        let found = fingerprints(
-            importer.cluster,
-            database,
-            keys,
-            importer.hold,
-            (importer.unix_millis)(),
-        )?;
+        let now = (importer.unix_millis)();
+        let found = fingerprints(importer.cluster, database, keys, importer.hold, now)?;
         let soon = (importer.unix_millis)() + CLOCK_SKEW_MILLIS;
         let differences = &mut importer.database(database).differences;
         for ((key, expected), found) in keys.iter().zip(expected).zip(found) {

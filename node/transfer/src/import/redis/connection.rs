@@ -54,11 +54,8 @@ impl<'a> Connection<'a> {
     }
 
     pub(super) fn send(&mut self, commands: &[Command]) -> Result<()> {
-        self.input
-            .get_mut()
-            .stream
-            .write_all(&encode(commands))
-            .map_err(|error| lost(self.address, &error))
+        let written = self.input.get_mut().stream.write_all(&encode(commands));
+        written.map_err(|error| lost(self.address, &error))
     }
 
     /// Runs one command, without a retry.
@@ -74,13 +71,8 @@ impl<'a> Connection<'a> {
 
     /// Waits until a heartbeat is due. Returns true as soon as a read would not block.
     pub(super) fn wait(&mut self) -> bool {
-        !self.input.buffer().is_empty()
-            || !self
-                .input
-                .get_ref()
-                .stream
-                .peek(&mut [0])
-                .is_err_and(|error| is_timeout(&error))
+        let peek = || self.input.get_ref().stream.peek(&mut [0]);
+        !self.input.buffer().is_empty() || !peek().is_err_and(|error| is_timeout(&error))
     }
 
     fn receive(&mut self) -> Result<Reply> {
@@ -95,11 +87,8 @@ impl<'a> Connection<'a> {
             }
         }
         self.send(commands)?;
-        commands
-            .iter()
-            .map(|_| self.receive())
-            .collect::<Result<_>>()
-            .map(Reply::Array)
+        let replies = commands.iter().map(|_| self.receive());
+        replies.collect::<Result<_>>().map(Reply::Array)
     }
 }
 

@@ -5,8 +5,8 @@
 //! late, and are corrected at the end. Until then the source's own DEL removes expired keys.
 
 use bytes::Bytes;
-use kelp_redis::DATABASE_COUNT;
 use kelp_redis::arguments::keyword;
+use kelp_redis::{DATABASE_COUNT, Reply};
 
 use super::Result;
 use super::importer::Importer;
@@ -97,13 +97,8 @@ impl Importer<'_> {
                 let start = match name {
                     "setex" | "psetex" => {
                         let unit = if name == "setex" { "EX" } else { "PX" };
-                        *command = command![
-                            "SET",
-                            command[1].clone(),
-                            command[3].clone(),
-                            unit,
-                            command[2].clone()
-                        ];
+                        let [key, ttl, value] = [1, 2, 3].map(|at| command[at].clone());
+                        *command = command!["SET", key, value, unit, ttl];
                         3
                     }
                     "set" => 3,
@@ -131,55 +126,50 @@ impl Importer<'_> {
     fn move_expiry(&mut self, hold: Hold, moved: fn(Hold, u64) -> u64) -> Result<()> {
         for database in 0..DATABASE_COUNT {
             for keys in self.keys(database).chunks(KEYS_PER_ROUND) {
-                let ask = |name: &'static str| {
-                    keys.iter()
-                        .map(|key| command![name, key.clone()])
-                        .collect::<Vec<_>>()
-                };
-                let kinds = if hold.has_fields {
-                    self.cluster.run(database, &ask("TYPE"))?
-                } else {
-                    Vec::new()
-                };
-                let hashes = keys
-                    .iter()
-                    .zip(kinds)
-                    .filter(|(_, kind)| string(kind).is_some_and(|kind| kind == "hash"));
-                let hashes: Vec<_> = hashes.map(|(key, _)| key.clone()).collect();
-                for (key, fields) in
-                    hashes
-                        .iter()
-                        .zip(field_expiries(self.cluster, database, &hashes)?)
-                {
-                    for (field, time) in fields {
-                        self.write(
-                            database,
-                            command![
-                                "HPEXPIREAT",
-                                key.clone(),
-                                moved(hold, time).to_string(),
-                                "FIELDS",
-                                "1",
-                                field
-                            ],
-                        )?;
-                    }
+                if hold.has_fields {
+                    self.move_field_expiry(database, keys, |time| moved(hold, time))?;
                 }
-                for (key, reply) in keys
-                    .iter()
-                    .zip(self.cluster.run(database, &ask("PEXPIRETIME"))?)
-                {
+                let times = self.cluster.run(database, &for_each("PEXPIRETIME", keys))?;
+                for (key, reply) in keys.iter().zip(times) {
                     if let Some(time) = unsigned(&reply) {
-                        self.write(
-                            database,
-                            command!["PEXPIREAT", key.clone(), moved(hold, time).to_string()],
-                        )?;
+                        let time = moved(hold, time).to_string();
+                        self.write(database, command!["PEXPIREAT", key.clone(), time])?;
                     }
                 }
             }
         }
         self.flush()
     }
+
+    fn move_field_expiry(
+        &mut self,
+        database: u8,
+        keys: &[Bytes],
+        moved: impl Fn(u64) -> u64,
+    ) -> Result<()> {
+        let kinds = self.cluster.run(database, &for_each("TYPE", keys))?;
+        let is_hash = |kind: &Reply| string(kind).is_some_and(|kind| kind == "hash");
+        let hashes = keys.iter().zip(kinds).filter(|(_, kind)| is_hash(kind));
+        let hashes: Vec<_> = hashes.map(|(key, _)| key.clone()).collect();
+        let expiries = field_expiries(self.cluster, database, &hashes)?;
+        for (key, fields) in hashes.iter().zip(expiries) {
+            for (field, time) in fields {
+                let time = moved(time).to_string();
+                self.write(database, expire_field(key, time.into(), field))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The command that sets the expiry time of one field.
+pub(super) fn expire_field(key: &Bytes, time: Bytes, field: Bytes) -> Command {
+    command!["HPEXPIREAT", key.clone(), time, "FIELDS", "1", field]
+}
+
+/// One command of this name for each key.
+fn for_each(name: &'static str, keys: &[Bytes]) -> Vec<Command> {
+    keys.iter().map(|key| command![name, key.clone()]).collect()
 }
 
 /// The position of EX, PX, EXAT or PXAT among the options from `at` on.

@@ -2,7 +2,6 @@
 
 use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use kelp_command::{Exit, Failure, files};
 use kelp_redis::rdb::RdbFile;
@@ -11,7 +10,7 @@ use kelp_wire::{RespLimits, RespParser, RespStep};
 use super::compare::Comparison;
 use super::importer::Importer;
 use super::replay::Replay;
-use super::resp::{Counted, read_command, read_line};
+use super::resp::{read_command, read_line};
 use super::server::number;
 use super::{RedisOptions, Result};
 use crate::import::Opened;
@@ -52,11 +51,8 @@ impl Files {
             return Ok(Self(vec![file]));
         }
         let mut text = Vec::new();
-        let read = file
-            .contents
-            .input
-            .take(MANIFEST_BYTES_MAX as u64 + 1)
-            .read_to_end(&mut text);
+        let mut input = file.contents.input.take(MANIFEST_BYTES_MAX as u64 + 1);
+        let read = input.read_to_end(&mut text);
         read.map_err(|error| Failure::file(Exit::Usage, &file.path, &error))?;
         let listed: Option<Vec<_>> = manifest_lines(&text).collect();
         let mut listed = listed
@@ -96,10 +92,7 @@ impl Files {
 
 fn import_file(importer: &mut Importer<'_>, file: &mut Opened, is_last: bool) -> Result<()> {
     let broken = |error: io::Error| Failure::caused(Exit::Usage, &error);
-    let mut input = Counted {
-        input: &mut file.contents.input,
-        position: Rc::clone(&importer.position),
-    };
+    let mut input = importer.counting(&mut file.contents.input);
     if is_snapshot(&file.contents.head) {
         importer.load_snapshot(&mut input)?;
         skip_mark(&mut input).map_err(broken)?;

@@ -6,6 +6,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::io::BufRead;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use kelp_wire::KEY_BYTES_MAX;
 use super::Result;
 use super::expiry::Hold;
 use super::fingerprint::Fingerprint;
+use super::resp::Counted;
 use super::server::{BATCH_BYTES, Command, LOST, Server, command, unexpected, weight};
 use crate::import::progress::counted;
 
@@ -155,11 +157,8 @@ impl<'a> Importer<'a> {
             return Ok(false);
         }
         if !is_valid(key) {
-            self.skip(
-                database,
-                key,
-                &format!("a key has 1 to {KEY_BYTES_MAX} bytes"),
-            )?;
+            let cause = format!("a key has 1 to {KEY_BYTES_MAX} bytes");
+            self.skip(database, key, &cause)?;
             return Ok(false);
         }
         if state.keys.insert(key.clone(), KeyState::Changed).is_none() && state.had_keys {
@@ -218,6 +217,12 @@ impl<'a> Importer<'a> {
         }
         self.show_progress(self.key_count + self.command_count);
         Ok(())
+    }
+
+    /// An input whose bytes advance the position.
+    pub(super) fn counting<'i>(&self, input: &'i mut dyn BufRead) -> Counted<'i> {
+        let position = Rc::clone(&self.position);
+        Counted { input, position }
     }
 
     /// Announces a step that reads `bytes` of input.

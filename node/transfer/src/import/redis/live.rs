@@ -30,18 +30,17 @@ pub(super) fn import(
     is_following: &AtomicBool,
 ) -> Result<()> {
     importer.only_database = address.database;
+    let endpoint = &address.endpoint;
     let mut source = Connection::open(address)?;
-    if info(&mut source, "cluster")?
+    let cluster = info(&mut source, "cluster")?;
+    if cluster
         .get("cluster_enabled")
         .is_some_and(|flag| flag == "1")
     {
         importer.notify("the source is one shard of a Redis Cluster: import each of its primaries");
     }
     if !options.scan {
-        importer.notify(format!(
-            "asking {} for a snapshot, as a replica",
-            address.endpoint
-        ));
+        importer.notify(format!("asking {endpoint} for a snapshot, as a replica"));
         match Replica::open(address)? {
             Ok(replica) => return replicate(importer, &mut source, replica, options, is_following),
             Err(refusal) if options.follow => {
@@ -52,13 +51,8 @@ pub(super) fn import(
             Err(refusal) => importer.notify(format!("PSYNC was refused: {refusal}")),
         }
     }
-    importer.begin(
-        format!(
-            "copying {} by SCAN and DUMP; writes during the copy may be missed",
-            address.endpoint
-        ),
-        None,
-    );
+    let step = format!("copying {endpoint} by SCAN and DUMP; writes during the copy may be missed");
+    importer.begin(step, None);
     match source.call(0, command!["FUNCTION", "DUMP"])? {
         Reply::Bulk(payload) if unseal(&payload).is_some_and(|(body, _)| body.is_empty()) => {}
         Reply::Bulk(payload) => {
@@ -140,10 +134,8 @@ pub(super) fn scan_keys(
         };
         let mut next = Some(Bytes::from("0"));
         while let Some(cursor) = next {
-            let reply = source.call(
-                database,
-                command!["SCAN", cursor, "COUNT", KEYS_PER_ROUND.to_string()],
-            )?;
+            let scan = command!["SCAN", cursor, "COUNT", KEYS_PER_ROUND.to_string()];
+            let reply = source.call(database, scan)?;
             let (cursor, mut keys) = labelled(&reply).ok_or_else(|| unexpected("SCAN", &reply))?;
             keys.retain(|key| !importer.database(database).keys.contains_key(key));
             visit(importer, source, database, &keys)?;
@@ -174,14 +166,8 @@ fn copy_keys(
                 importer
                     .position
                     .update(|position| position + payload.len() as u64);
-                importer.load_payload(
-                    Destination {
-                        database,
-                        key: key.clone(),
-                        expires_at,
-                    },
-                    payload,
-                )?;
+                let to = Destination::new(database, key.clone(), expires_at);
+                importer.load_payload(to, payload)?;
             }
             [Reply::Bulk(_), _, other] => return Err(unexpected("PTTL", other)),
             [other, _, _] => return Err(unexpected("DUMP", other)),
@@ -196,11 +182,9 @@ pub(super) fn info(
     section: &'static str,
 ) -> Result<BTreeMap<String, String>> {
     let reply = source.call(0, command!["INFO", section])?;
-    let text = String::from_utf8_lossy(
-        string(&reply).ok_or_else(|| unexpected("INFO on the source", &reply))?,
-    );
+    let text = string(&reply).ok_or_else(|| unexpected("INFO on the source", &reply))?;
+    let text = String::from_utf8_lossy(text);
     let fields = text.lines().filter_map(|line| line.split_once(':'));
-    Ok(fields
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect())
+    let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    Ok(fields.collect())
 }

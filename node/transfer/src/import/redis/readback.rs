@@ -11,9 +11,10 @@ use super::Result;
 use super::expiry::Hold;
 use super::fingerprint::{Fingerprint, hash};
 use super::server::{
-    BATCH_BYTES, Command, Server, command, is_unknown_command, items, labelled, number, string,
-    strings, unexpected, unsigned,
+    BATCH_BYTES, Command, Server, command, is_unknown_command, labelled, number, string, strings,
+    unexpected, unsigned,
 };
+use crate::redis_call::{is_gone, items};
 
 /// Keys that are read together. Memory holds one page of each.
 pub(super) const KEYS_PER_ROUND: usize = 512;
@@ -31,22 +32,17 @@ pub(super) fn fingerprints(
     now: u64,
 ) -> Result<Vec<Fingerprint>> {
     let original = |time| hold.map_or(time, |hold| hold.original(time));
-    let finish = |Reader {
-                      mut found,
-                      field_expiries,
-                      ..
-                  }| {
+    let finish = |reader: Reader| {
+        let mut found = reader.found;
         let base = if found.is_expiry_estimated { now } else { 0 };
         found.expires_at = found.expires_at.map(|time| original(base + time));
-        for (name, time) in field_expiries {
+        for (name, time) in reader.field_expiries {
             found.add_field_expiry(&name, original(time));
         }
         found
     };
-    Ok(read(server, database, keys)?
-        .into_iter()
-        .map(finish)
-        .collect())
+    let readers = read(server, database, keys)?.into_iter();
+    Ok(readers.map(finish).collect())
 }
 
 /// For each hash, the fields that have an expiry time.
@@ -55,10 +51,8 @@ pub(super) fn field_expiries(
     database: u8,
     keys: &[Bytes],
 ) -> Result<Vec<Vec<(Bytes, u64)>>> {
-    Ok(read(server, database, keys)?
-        .into_iter()
-        .map(|reader| reader.field_expiries)
-        .collect())
+    let readers = read(server, database, keys)?.into_iter();
+    Ok(readers.map(|reader| reader.field_expiries).collect())
 }
 
 fn read(server: &mut dyn Server, database: u8, keys: &[Bytes]) -> Result<Vec<Reader>> {
@@ -90,13 +84,7 @@ fn read(server: &mut dyn Server, database: u8, keys: &[Bytes]) -> Result<Vec<Rea
             );
             match &reply {
                 // The key was changed on the source, so its fingerprint does not matter.
-                Reply::Error(text)
-                    if ["WRONGTYPE", "NOGROUP", "ERR no such key"]
-                        .iter()
-                        .any(|code| text.starts_with(code.as_bytes())) =>
-                {
-                    reader.steps.clear();
-                }
+                Reply::Error(text) if is_gone(text) => reader.steps.clear(),
                 // The page may be too large for one reply.
                 Reply::Error(_) if is_page && reader.page_count > 1 => {
                     reader.page_count = 1;
@@ -146,22 +134,16 @@ struct Reader {
 
 impl Reader {
     fn command(&self, step: &Step) -> Command {
-        let (key, count, index) = (
-            self.key.clone(),
-            self.page_count.to_string(),
-            self.found.count,
-        );
+        let (key, count) = (self.key.clone(), self.page_count.to_string());
         match step {
             Step::ExpiryTime => command!["PEXPIRETIME", key],
             Step::Ttl => command!["PTTL", key],
             Step::Type => command!["TYPE", key],
             Step::String => command!["GET", key],
-            Step::List => command![
-                "LRANGE",
-                key,
-                index.to_string(),
-                (index + self.page_count - 1).to_string()
-            ],
+            Step::List => {
+                let (first, last) = (self.found.count, self.found.count + self.page_count - 1);
+                command!["LRANGE", key, first.to_string(), last.to_string()]
+            }
             Step::Scan(name, cursor) => command![*name, key, cursor.clone(), "COUNT", count],
             Step::FieldExpiries(names) => [
                 command!["HPEXPIRETIME", key, "FIELDS", names.len().to_string()],
@@ -180,6 +162,7 @@ impl Reader {
     /// Takes the reply of a step; `None` if it has the wrong form.
     fn accept(&mut self, step: Step, reply: &Reply) -> Option<()> {
         let is_full = items(reply).is_some_and(|page| page.len() as u64 == self.page_count);
+        let next_id = || id_after(reply).filter(|_| is_full);
         match step {
             Step::ExpiryTime if is_unknown_command(reply) => {
                 self.found.is_expiry_estimated = true;
@@ -215,8 +198,7 @@ impl Reader {
                     let (id, fields) = labelled(entry)?;
                     self.found.add(&id, &fields);
                 }
-                self.steps
-                    .extend(id_after(reply).filter(|_| is_full).map(Step::Entries));
+                self.steps.extend(next_id().map(Step::Entries));
             }
             Step::LastId => self
                 .found
@@ -224,10 +206,8 @@ impl Reader {
             Step::Groups => {
                 for group in items(reply)? {
                     let name = field(group, "name")?;
-                    self.found.add_position(
-                        field(group, "last-delivered-id")?,
-                        std::slice::from_ref(name),
-                    );
+                    let last = field(group, "last-delivered-id")?;
+                    self.found.add_position(last, std::slice::from_ref(name));
                     self.steps.push(Step::Pending(name.clone(), "-".into()));
                 }
             }
@@ -237,11 +217,8 @@ impl Reader {
                     self.found
                         .add_position(string(id)?, &[group.clone(), string(consumer)?.clone()]);
                 }
-                self.steps.extend(
-                    id_after(reply)
-                        .filter(|_| is_full)
-                        .map(|id| Step::Pending(group, id)),
-                );
+                let next = next_id().map(|id| Step::Pending(group, id));
+                self.steps.extend(next);
             }
         }
         Some(())

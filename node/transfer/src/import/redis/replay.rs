@@ -131,14 +131,7 @@ impl Importer<'_> {
                     (self.unix_millis)()
                 };
                 let expires_at = (ttl > 0).then(|| base.saturating_add(ttl));
-                self.load_payload(
-                    Destination {
-                        database,
-                        key: key.clone(),
-                        expires_at,
-                    },
-                    payload,
-                )
+                self.load_payload(Destination::new(database, key.clone(), expires_at), payload)
             }
             (b"xadd" | b"xtrim", _) => without_settled_options(command)
                 .map_or(Ok(()), |command| self.forward(database, command)),
@@ -179,15 +172,10 @@ impl Importer<'_> {
         }
         self.delay_command(spec.name, &mut command);
         for piece in pieces(spec.name, command) {
-            if weight(&piece) > COMMAND_BYTES_MAX
-                || piece
-                    .iter()
-                    .any(|argument| argument.len() > VALUE_BYTES_MAX)
-            {
-                let cause = format!(
-                    "{} has more than {VALUE_BYTES_MAX} bytes",
-                    spec.name.to_uppercase()
-                );
+            let is_too_large = |argument: &Bytes| argument.len() > VALUE_BYTES_MAX;
+            if weight(&piece) > COMMAND_BYTES_MAX || piece.iter().any(is_too_large) {
+                let name = spec.name.to_uppercase();
+                let cause = format!("{name} has more than {VALUE_BYTES_MAX} bytes");
                 let key = keys.first().ok_or_else(|| Failure::usage(&cause))?;
                 return self.skip(database, key, &cause);
             }
@@ -238,17 +226,15 @@ impl Importer<'_> {
             match from {
                 Some(from) if self.claim(from, key)? => {
                     if self.claim(to, new_key)? {
-                        self.write(
-                            from,
-                            command!["COPY", key.clone(), new_key.clone(), "DB", to.to_string()],
-                        )?;
+                        let copy =
+                            command!["COPY", key.clone(), new_key.clone(), "DB", to.to_string()];
+                        self.write(from, copy)?;
                     }
                 }
-                _ => self.skip(
-                    to,
-                    new_key,
-                    "its value comes from a key that is not imported",
-                )?,
+                _ => {
+                    let cause = "its value comes from a key that is not imported";
+                    self.skip(to, new_key, cause)?;
+                }
             }
         }
         from.filter(|_| is_move)
@@ -296,13 +282,10 @@ fn pieces(name: &str, command: Command) -> Vec<Command> {
         "rpush" | "lpush" | "rpushx" | "lpushx" | "sadd" | "srem" | "hdel" | "zrem" | "pfadd"
         | "xdel" => (2, 1),
         "hset" | "hmset" => (2, 2),
-        "zadd" => (
-            2 + command[2..]
-                .iter()
-                .take_while(|word| number::<f64>(word).is_none())
-                .count(),
-            2,
-        ),
+        "zadd" => {
+            let is_option = |word: &&Bytes| number::<f64>(word).is_none();
+            (2 + command[2..].iter().take_while(is_option).count(), 2)
+        }
         _ => return vec![command],
     };
     let (head, elements) = command.split_at(start);

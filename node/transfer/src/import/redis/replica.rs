@@ -1,7 +1,6 @@
 //! The replica's side of Redis' replication: PSYNC, a snapshot, and then a stream of commands.
 
 use std::io::Read;
-use std::rc::Rc;
 
 use bytes::Bytes;
 use kelp_command::Failure;
@@ -11,7 +10,7 @@ use super::connection::{Connection, encode, lost};
 use super::importer::Importer;
 use super::live::info;
 use super::replay::Replay;
-use super::resp::{Counted, read_command, read_line};
+use super::resp::{read_command, read_line};
 use super::server::{command, number};
 use super::{Address, Result};
 
@@ -56,10 +55,8 @@ impl<'a> Replica<'a> {
     pub(super) fn load(&mut self, importer: &mut Importer<'_>) -> Result<()> {
         let address = self.connection.address;
         let head = next_line(&mut self.connection)?;
-        let (mark, length) = (
-            head.strip_prefix(b"$EOF:"),
-            head.strip_prefix(b"$").and_then(number),
-        );
+        let mark = head.strip_prefix(b"$EOF:");
+        let length = head.strip_prefix(b"$").and_then(number);
         if mark.is_none() && length.is_none() {
             return Err(Failure::refused(format!(
                 "the source sent no snapshot: {}",
@@ -69,10 +66,7 @@ impl<'a> Replica<'a> {
         importer.begin("reading the snapshot", length);
         importer.hold_expiry()?;
         self.connection.set_heartbeat("\n".into());
-        let loaded = importer.load_snapshot(&mut Counted {
-            input: &mut self.connection.input,
-            position: Rc::clone(&importer.position),
-        });
+        let loaded = importer.load_snapshot(&mut importer.counting(&mut self.connection.input));
         self.replay.database = match loaded {
             Err(failure) if self.connection.input.get_ref().is_broken => {
                 return Err(Failure::unavailable(failure.message).hint(BUFFER_HINT));
@@ -118,10 +112,7 @@ impl<'a> Replica<'a> {
     /// Takes one command, or replaces a broken connection.
     fn apply_next(&mut self, importer: &mut Importer<'_>) -> Result<()> {
         let before = importer.position.get();
-        match read_command(&mut Counted {
-            input: &mut self.connection.input,
-            position: Rc::clone(&importer.position),
-        }) {
+        match read_command(&mut importer.counting(&mut self.connection.input)) {
             Ok(command) => {
                 self.offset += importer.position.get() - before;
                 self.reconnect_count = 0;
@@ -136,11 +127,8 @@ impl<'a> Replica<'a> {
         if self.reconnect_count > RECONNECTS_MAX {
             return Err(cause);
         }
-        let (connection, reply) = synchronize(
-            self.connection.address,
-            self.history.clone(),
-            (self.offset + 1).to_string(),
-        )?;
+        let (history, next) = (self.history.clone(), (self.offset + 1).to_string());
+        let (connection, reply) = synchronize(self.connection.address, history, next)?;
         if !reply.starts_with(b"+CONTINUE") {
             return Err(cause.hint(BUFFER_HINT));
         }

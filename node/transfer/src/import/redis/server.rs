@@ -8,6 +8,7 @@ use kelp_redis::Reply;
 use kelp_redis::arguments::shown;
 
 use super::Result;
+use crate::redis_call::items;
 
 /// A request is sent at this size. It then delays other clients for some milliseconds only.
 pub(super) const BATCH_BYTES: usize = 1 << 20;
@@ -35,13 +36,8 @@ pub(super) trait Server {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
-        if commands.len() == 1
-            || commands
-                .iter()
-                .map(|command| weight(command))
-                .sum::<usize>()
-                <= BATCH_BYTES
-        {
+        let bytes: usize = commands.iter().map(|command| weight(command)).sum();
+        if commands.len() == 1 || bytes <= BATCH_BYTES {
             match self.execute(database, commands)? {
                 Reply::Array(replies) if replies.len() == commands.len() => return Ok(replies),
                 // Other codes, such as OOM, do not depend on the commands.
@@ -66,10 +62,7 @@ pub(super) trait Server {
 
 /// What arguments count towards [`BATCH_BYTES`].
 pub(super) fn weight(arguments: &[Bytes]) -> usize {
-    arguments
-        .iter()
-        .map(|argument| ARGUMENT_BYTES + argument.len())
-        .sum()
+    ARGUMENT_BYTES * arguments.len() + arguments.iter().map(Bytes::len).sum::<usize>()
 }
 
 pub(super) fn unexpected(what: &str, reply: &Reply) -> Failure {
@@ -98,18 +91,9 @@ pub(super) fn string(reply: &Reply) -> Option<&Bytes> {
     }
 }
 
-pub(super) fn items(reply: &Reply) -> Option<&[Reply]> {
-    match reply {
-        Reply::Array(items) => Some(items),
-        _ => None,
-    }
-}
-
 pub(super) fn strings(reply: &Reply) -> Option<Vec<Bytes>> {
-    items(reply)?
-        .iter()
-        .map(|item| string(item).cloned())
-        .collect()
+    let items = items(reply)?.iter();
+    items.map(|item| string(item).cloned()).collect()
 }
 
 /// The string and the array of a SCAN page or a stream entry.

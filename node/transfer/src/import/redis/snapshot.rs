@@ -10,6 +10,7 @@ use kelp_redis::{Kind, PendingImage};
 use kelp_wire::VALUE_BYTES_MAX;
 
 use super::Result;
+use super::expiry::expire_field;
 use super::fingerprint::Fingerprint;
 use super::importer::{Importer, KeyState};
 use super::server::{BATCH_BYTES, Command, command, number};
@@ -19,9 +20,19 @@ pub(super) const COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + (256 << 10);
 
 /// Where a value is written.
 pub(super) struct Destination {
-    pub(super) database: u8,
-    pub(super) key: Bytes,
-    pub(super) expires_at: Option<u64>,
+    database: u8,
+    key: Bytes,
+    expires_at: Option<u64>,
+}
+
+impl Destination {
+    pub(super) fn new(database: u8, key: Bytes, expires_at: Option<u64>) -> Self {
+        Self {
+            database,
+            key,
+            expires_at,
+        }
+    }
 }
 
 impl Importer<'_> {
@@ -36,15 +47,10 @@ impl Importer<'_> {
                     expires_at,
                     format,
                 } => match self.select(file.database()) {
-                    Some(database) => self.load_value(
-                        Destination {
-                            database,
-                            key,
-                            expires_at,
-                        },
-                        file.decoder(),
-                        format,
-                    )?,
+                    Some(database) => {
+                        let to = Destination::new(database, key, expires_at);
+                        self.load_value(to, file.decoder(), format)?;
+                    }
                     None => skip_value(file.decoder(), format)?,
                 },
                 Section::Function(source) => {
@@ -79,11 +85,8 @@ impl Importer<'_> {
     /// Imports the result of DUMP.
     pub(super) fn load_payload(&mut self, to: Destination, payload: &[u8]) -> Result<()> {
         let Some((body, version)) = unseal(payload) else {
-            return self.skip(
-                to.database,
-                &to.key,
-                "its payload has an unknown RDB version or a wrong checksum",
-            );
+            let cause = "its payload has an unknown RDB version or a wrong checksum";
+            return self.skip(to.database, &to.key, cause);
         };
         let mut decoder = Decoder::new(body, u64::MAX);
         match decoder.format(version) {
@@ -109,7 +112,7 @@ impl Importer<'_> {
         self.key_count += 1;
         let mut fingerprint = Fingerprint::default();
         let mut writer = ValueWriter {
-            to,
+            to: &to,
             kind: format.kind,
             piece: Vec::new(),
             piece_bytes: 0,
@@ -133,26 +136,17 @@ impl Importer<'_> {
         })?;
         if is_too_large {
             self.key_count -= 1;
-            return self.skip(
-                writer.to.database,
-                &writer.to.key,
-                &format!("a string or element has more than {VALUE_BYTES_MAX} bytes"),
-            );
+            let cause = format!("a string or element has more than {VALUE_BYTES_MAX} bytes");
+            return self.skip(to.database, &to.key, &cause);
         }
         writer.finish(self)?;
-        let Destination {
-            database,
-            key,
-            expires_at,
-        } = writer.to;
-        if let Some(time) = expires_at {
+        if let Some(time) = to.expires_at {
             let stored = self.stored_expiry(time, false);
-            self.write(database, command!["PEXPIREAT", key.clone(), stored])?;
+            self.write(to.database, command!["PEXPIREAT", to.key.clone(), stored])?;
         }
-        fingerprint.expires_at = expires_at;
-        self.database(database)
-            .keys
-            .insert(key, KeyState::Copied(fingerprint));
+        fingerprint.expires_at = to.expires_at;
+        let keys = &mut self.database(to.database).keys;
+        keys.insert(to.key, KeyState::Copied(fingerprint));
         Ok(())
     }
 }
@@ -162,8 +156,8 @@ fn skip_value(decoder: &mut Decoder<impl Read>, format: Format) -> Result<()> {
 }
 
 /// Turns the elements of one value into commands, a piece at a time.
-struct ValueWriter {
-    to: Destination,
+struct ValueWriter<'a> {
+    to: &'a Destination,
     kind: Kind,
     piece: Vec<Element>,
     piece_bytes: usize,
@@ -173,7 +167,7 @@ struct ValueWriter {
     consumer: Bytes,
 }
 
-impl ValueWriter {
+impl ValueWriter<'_> {
     fn push(&mut self, importer: &mut Importer<'_>, element: Element) -> Result<()> {
         let bytes_max = if self.kind == Kind::Stream {
             VALUE_BYTES_MAX
@@ -196,10 +190,8 @@ impl ValueWriter {
         }
         // Only RESTORE can set the times of consumers, and pending entries that were deleted.
         let payload = encode_payload(self.kind, &self.piece);
-        importer.write(
-            self.to.database,
-            command!["RESTORE", self.to.key.clone(), "0", payload, "REPLACE"],
-        )
+        let restore = command!["RESTORE", self.to.key.clone(), "0", payload, "REPLACE"];
+        importer.write(self.to.database, restore)
     }
 
     fn write_piece(&mut self, importer: &mut Importer<'_>) -> Result<()> {
@@ -211,24 +203,16 @@ impl ValueWriter {
             Kind::SortedSet => "ZADD",
             Kind::Stream => "XADD",
         };
-        let own_key = self.to.key.clone();
-        let key = || own_key.clone();
+        let to = self.to;
+        let key = || to.key.clone();
         let (mut add, mut others) = (command![name, key()], Vec::new());
         for element in std::mem::take(&mut self.piece) {
             match element {
                 Element::Plain(text) => add.push(text),
                 Element::Scored(member, score) => add.extend([format!("{score:e}").into(), member]),
                 Element::Field(field, value, expiry) => {
-                    others.extend(expiry.map(|time| {
-                        command![
-                            "HPEXPIREAT",
-                            key(),
-                            importer.stored_expiry(time, true),
-                            "FIELDS",
-                            "1",
-                            field.clone()
-                        ]
-                    }));
+                    let stored = expiry.map(|time| importer.stored_expiry(time, true));
+                    others.extend(stored.map(|time| expire_field(&to.key, time, field.clone())));
                     add.extend([field, value]);
                 }
                 Element::Entry(id, fields) => {
@@ -271,15 +255,8 @@ impl ValueWriter {
             } => {
                 self.group = name.clone();
                 let read = entries_read.map_or(-1, u64::cast_signed).to_string();
-                command![
-                    "XGROUP",
-                    "CREATE",
-                    key,
-                    name,
-                    last_id.to_string(),
-                    "ENTRIESREAD",
-                    read
-                ]
+                let last_id = last_id.to_string();
+                command!["XGROUP", "CREATE", key, name, last_id, "ENTRIESREAD", read]
             }
             Element::Consumer { name, .. } => {
                 self.consumer = name.clone();
