@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
 use kelp_client::{
-    Client, CollectionType, RequestOptions, Scan, ScanOptions, ScanRange, ScanRecord, Typed,
+    Client, CollectionType, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed,
 };
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::{Measure, Progress};
@@ -25,7 +25,7 @@ mod collection;
 mod deadlines;
 
 use collection::CollectionReader;
-use deadlines::Deadlines;
+use deadlines::with_deadlines;
 
 /// What to export, and where to.
 #[derive(Debug)]
@@ -102,13 +102,15 @@ pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
         }
     })?;
     let export = Export {
+        client,
+        request: options.request,
         range: range(options.prefix, after.as_deref()),
         format,
         has_deadlines: options.deadlines,
         destination: Arc::new(destination),
         pool: BlockingPool::default(),
     };
-    block_on(export.run(client, options.request))
+    block_on(export.run())
 }
 
 /// A warning if the file extension suggests a format that the export does not write.
@@ -185,7 +187,9 @@ fn last_key(part: &Path, format: Format) -> Result<Option<Vec<u8>>, Failure> {
 }
 
 /// The parameters of an export.
-struct Export {
+struct Export<'a> {
+    client: &'a Client,
+    request: RequestOptions,
     range: ScanRange,
     format: Format,
     has_deadlines: bool,
@@ -221,17 +225,8 @@ impl Output<'_> {
     }
 }
 
-impl Export {
-    async fn run(self, client: &Client, request: RequestOptions) -> Result<Exit, Failure> {
-        let scan = client.scan(ScanOptions {
-            range: self.range.clone(),
-            page_bytes_max: Some(PAGE_BYTES),
-            request,
-            ..ScanOptions::default()
-        });
-        let deadlines = self
-            .has_deadlines
-            .then(|| Deadlines::new(client.clone(), request));
+impl Export<'_> {
+    async fn run(self) -> Result<Exit, Failure> {
         let progress = match *self.destination {
             // A bar would be drawn between the records.
             Destination::StandardOutput if io::stdout().is_terminal() => Progress::hidden(),
@@ -246,7 +241,7 @@ impl Export {
             progress: &progress,
         };
         let ended = tokio::select! {
-            ended = self.pages(client, scan, deadlines, &mut output) => ended,
+            ended = self.pages(&mut output) => ended,
             failure = interruption.next() => Err(failure),
         };
         progress.finish();
@@ -282,40 +277,32 @@ impl Export {
     }
 
     /// Writes all pages.
-    async fn pages(
-        &self,
-        client: &Client,
-        mut scan: Scan,
-        deadlines: Option<Deadlines>,
-        output: &mut Output<'_>,
-    ) -> Result<(), Failure> {
+    async fn pages(&self, output: &mut Output<'_>) -> Result<(), Failure> {
+        let mut scan = self.client.scan(ScanOptions {
+            range: self.range.clone(),
+            page_bytes_max: Some(PAGE_BYTES),
+            request: self.request,
+            ..ScanOptions::default()
+        });
         while let Some(page) = scan.next_typed_page().await? {
-            let found = match &deadlines {
-                Some(deadlines) => deadlines.of(page).await?,
-                None => page.into_iter().map(|record| (record, None)).collect(),
+            let found = if self.has_deadlines {
+                with_deadlines(self.client, &self.request, page).await?
+            } else {
+                page.into_iter().map(|record| (record, None)).collect()
             };
             for found in found.chunks(READERS_MAX) {
-                self.records(client, found, output).await?;
+                self.records(found, output).await?;
             }
             self.flush(output).await?;
         }
         Ok(())
     }
 
-    async fn records(
-        &self,
-        client: &Client,
-        found: &[Found],
-        output: &mut Output<'_>,
-    ) -> Result<(), Failure> {
+    async fn records(&self, found: &[Found], output: &mut Output<'_>) -> Result<(), Failure> {
         let readers = found.iter().filter_map(|((record, kind), _)| {
             let kind = kind.filter(|_| self.format == Format::Jsonl)?;
-            Some(CollectionReader::open(
-                client,
-                record,
-                kind,
-                self.has_deadlines,
-            ))
+            let reader = CollectionReader::open(self.client, record, kind, self.has_deadlines);
+            Some(reader)
         });
         let mut readers = try_join_all(readers).await?.into_iter();
         for ((record, kind), expires_ms) in found {

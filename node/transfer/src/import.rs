@@ -146,11 +146,8 @@ async fn write_part(
 impl Sink for Clients {
     fn put(&self, record: Record) -> BoxFuture<'static, Result<Certainty, ClientError>> {
         if let Some(part) = record.part {
-            return Box::pin(write_part(
-                self.exactly_once.clone(),
-                record.key,
-                part.commands,
-            ));
+            let client = self.exactly_once.clone();
+            return Box::pin(write_part(client, record.key, part.commands));
         }
         let client = self.values.clone();
         Box::pin(async move {
@@ -189,10 +186,8 @@ impl Opened {
         } else {
             let file = files::open(path).map_err(broken)?;
             let bytes = files::length(path).map_err(broken)?;
-            (
-                Box::new(BufReader::with_capacity(1 << 16, file)),
-                Some(bytes),
-            )
+            let input = BufReader::with_capacity(1 << 16, file);
+            (Box::new(input), Some(bytes))
         };
         let contents = Unpacked::open(input).map_err(broken)?;
         Ok(Self {
@@ -366,7 +361,10 @@ fn conclude(
                 failure
             }
         }
-        Stop::Refused { record, error } => refused(record, &error),
+        Stop::Refused { record, error } => {
+            let exit = Failure::from(&error).exit;
+            Failure::new(exit, format!("record {record}: {error}"))
+        }
         Stop::Doubtful { record } => Failure::new(
             Exit::Unknown,
             format!(
@@ -381,11 +379,6 @@ fn conclude(
         outcome.offset,
         outcome.offset,
     )))
-}
-
-fn refused(record: u64, error: &ClientError) -> Failure {
-    let failure = Failure::from(error);
-    Failure::new(failure.exit, format!("record {record}: {error}"))
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub(super) struct Outcome {
     pub(super) offset: u64,
 }
 
-/// Why an import ended.
+/// Why an import ended. A `record` is counted from 1 where this import began.
 #[derive(Debug)]
 pub(super) enum Stop {
     /// All records are acknowledged.
@@ -72,16 +72,9 @@ pub(super) enum Stop {
     /// The input could not be read further.
     Input(ReadError),
     /// An earlier write to this record's key may still be applied and overwrite it.
-    Doubtful {
-        /// The record, counted from 1 where this import began.
-        record: u64,
-    },
+    Doubtful { record: u64 },
     /// A write failed.
-    Refused {
-        /// The record, counted from 1 where this import began.
-        record: u64,
-        error: ClientError,
-    },
+    Refused { record: u64, error: ClientError },
 }
 
 /// Whether an acknowledged record might be applied again later.
@@ -119,11 +112,6 @@ struct Written {
     /// `None` within a collection: an import resumes at its first part, which replaces the key.
     offset: Option<u64>,
     result: Result<Certainty, ClientError>,
-}
-
-enum Event {
-    Written(Option<Written>),
-    Batch(Option<Result<Batch, ReadError>>),
 }
 
 impl<'a> Pipeline<'a> {
@@ -171,23 +159,18 @@ impl<'a> Pipeline<'a> {
             if self.in_flight.is_empty() && !wants_more {
                 return end.unwrap_or(Stop::End);
             }
-            let event = tokio::select! {
+            tokio::select! {
                 biased;
-                written = self.in_flight.next(), if !self.in_flight.is_empty() => {
-                    Event::Written(written)
-                }
-                batch = batches.recv(), if wants_more => Event::Batch(batch),
-            };
-            match event {
-                Event::Written(Some(written)) => {
+                Some(written) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     if let Err(stop) = self.finish(written) {
                         return stop;
                     }
                 }
-                Event::Written(None) => {}
-                Event::Batch(Some(Ok(batch))) => waiting = batch.records.into(),
-                Event::Batch(Some(Err(fault))) => end = Some(Stop::Input(fault)),
-                Event::Batch(None) => end = Some(Stop::End),
+                batch = batches.recv(), if wants_more => match batch {
+                    Some(Ok(batch)) => waiting = batch.records.into(),
+                    Some(Err(fault)) => end = Some(Stop::Input(fault)),
+                    None => end = Some(Stop::End),
+                },
             }
         }
     }

@@ -25,7 +25,8 @@ use table::Table;
 /// The longest text of a record within the limits: JSON needs up to six characters for a byte.
 pub(crate) const LINE_BYTES_MAX: usize = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 64;
 
-/// Why reading stopped. Lines are counted from 1, from the start of the input.
+/// Why reading stopped. Lines are counted from 1, from the start of the input. A record of several
+/// lines is named by its first.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     /// The input could not be read.
@@ -33,17 +34,10 @@ pub(crate) enum ReadError {
     Input { line: u64, error: io::Error },
     /// A line is not a valid record.
     #[error("line {line}: {error}")]
-    Line {
-        /// The record's first line.
-        line: u64,
-        error: RecordError,
-    },
+    Line { line: u64, error: RecordError },
     /// A line is longer than any record within the limits.
     #[error("line {line}: longer than {LINE_BYTES_MAX} bytes")]
-    TooLong {
-        /// The record's first line.
-        line: u64,
-    },
+    TooLong { line: u64 },
     /// The resume offset is not at the start of a line.
     #[error(
         "byte {0} is not the start of a line: resume from a number that an earlier import printed"
