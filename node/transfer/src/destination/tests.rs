@@ -51,16 +51,7 @@ fn links_lead_to_the_file_and_stay() {
         write(&path.join("second"), text.as_bytes());
         assert_eq!(fs::read_to_string(path.join("data/x")).unwrap(), text);
     }
-    assert!(
-        fs::symlink_metadata(path.join("second"))
-            .unwrap()
-            .is_symlink()
-    );
-    assert!(
-        fs::symlink_metadata(path.join("first"))
-            .unwrap()
-            .is_symlink()
-    );
+    assert!(path.join("first").is_symlink() && path.join("second").is_symlink());
     symlink("a", path.join("b")).unwrap();
     symlink("b", path.join("a")).unwrap();
     assert!(Place::of(&path.join("a")).is_err(), "a circle has no end");

@@ -34,24 +34,17 @@ fn every_early_end_says_where_to_continue() {
         line: 9,
         error: RecordError::NoTab,
     });
+    let signal = Stop::Interrupted(Failure::new(Exit::Terminated, "ended by SIGTERM"));
+    let ends = "7 records and 250 bytes are surely written; continue with --resume-from 250";
     for (stop, code, begins) in [
         (unknown, 4, "record 8: outcome unknown: lost"),
         (wrong, 2, "line 9: no tab between key and value"),
-        (
-            Stop::Interrupted(Failure::new(Exit::Terminated, "ended by SIGTERM")),
-            143,
-            "ended by SIGTERM",
-        ),
+        (signal, 143, "ended by SIGTERM"),
     ] {
         let failure = failure(stop);
         assert_eq!(failure.exit.code(), code);
         assert!(failure.message.starts_with(begins), "{failure}");
-        assert!(
-            failure.message.ends_with(
-                "7 records and 250 bytes are surely written; continue with --resume-from 250"
-            ),
-            "{failure}"
-        );
+        assert!(failure.message.ends_with(ends), "{failure}");
     }
 }
 

@@ -38,39 +38,24 @@ fn a_first_key_that_begins_like_a_byte_order_mark_comes_back() {
 
 #[test]
 fn wrong_lines_are_named() {
-    let check = |format, text: &str, expected: &str| {
-        assert_eq!(
-            decode(format, text.as_bytes()).unwrap_err().to_string(),
-            expected
-        );
-    };
-    check(Format::Tsv, "key", "no tab between key and value");
-    check(Format::Tsv, "k\ta\tb", "a bare tab: write it as an escape");
-    check(
-        Format::Tsv,
-        "k\tv\r",
-        "a bare carriage return: write it as an escape",
-    );
-    for (text, name) in [
-        ("k\t\\q", "\\q"),
-        ("k\t\\x1", "\\x1"),
-        ("k\t\\", "\\"),
-        ("k\t\\x+1", "\\x+1"),
+    let error = |format, text: &str| decode(format, text.as_bytes()).unwrap_err();
+    for (text, expected) in [
+        ("key", "no tab between key and value"),
+        ("k\ta\tb", "a bare tab: write it as an escape"),
+        ("k\tv\r", "a bare carriage return: write it as an escape"),
     ] {
-        check(
-            Format::Tsv,
-            text,
-            &format!("unknown escape '{name}': \\t, \\n, \\r, \\\\ and \\xHH are known"),
+        assert_eq!(error(Format::Tsv, text).to_string(), expected);
+    }
+    for name in ["\\q", "\\x1", "\\", "\\x+1"] {
+        assert_eq!(
+            error(Format::Tsv, &format!("k\t{name}")).to_string(),
+            format!("unknown escape '{name}': \\t, \\n, \\r, \\\\ and \\xHH are known"),
         );
     }
-    assert!(matches!(
-        decode(Format::Jsonl, b"{\"key\":\"k\"}"),
-        Err(RecordError::Json(_))
-    ));
-    assert!(matches!(
-        decode(Format::Jsonl, b"{\"key\":\"k\",\"value\":{\"b64\":\"*\"}}"),
-        Err(RecordError::Base64(_))
-    ));
+    let no_value = error(Format::Jsonl, r#"{"key":"k"}"#);
+    assert!(matches!(no_value, RecordError::Json(_)));
+    let no_base64 = error(Format::Jsonl, r#"{"key":"k","value":{"b64":"*"}}"#);
+    assert!(matches!(no_base64, RecordError::Base64(_)));
 }
 
 #[test]

@@ -87,8 +87,7 @@ fn what_is_no_text_is_refused_with_the_cause() {
     let mut torn = gzip(TEXT.as_bytes());
     torn.truncate(torn.len() - 3);
     let mut damaged = zstd(&[b'a'; 1000]);
-    let last = damaged.len() - 1;
-    damaged.truncate(last);
+    damaged.pop();
     for (bytes, cause) in [
         (&b"PK\x03\x04\x14\0"[..], "zip archive"),
         (b"\xfd7zXZ\0\0", "xzcat"),
@@ -108,12 +107,8 @@ fn a_whole_text_has_a_limit_and_no_mark() {
     let path = folder.path().join("x.txt");
     files::write_atomically(&path, b"\xef\xbb\xbfput a b\r\n").unwrap();
     assert_eq!(read(&path, 100).unwrap(), b"put a b\r\n");
-    assert!(
-        read(&path, 5)
-            .unwrap_err()
-            .message
-            .contains("larger than 5 bytes")
-    );
+    let failure = read(&path, 5).unwrap_err();
+    assert!(failure.message.contains("larger than 5 bytes"), "{failure}");
     files::write_atomically(&path, &gzip(&vec![b'a'; 1 << 20])).unwrap();
     assert!(read(&path, 5).is_err(), "the limit is that of the text");
 }

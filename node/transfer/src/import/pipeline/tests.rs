@@ -1,7 +1,7 @@
 //! Order, bounds and the acknowledged prefix, against a sink whose answers the test decides.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 use tokio::sync::oneshot;
 
@@ -11,10 +11,9 @@ use crate::record::Layout;
 type Answer = oneshot::Sender<Result<Certainty, ClientError>>;
 
 /// Keeps every write open until the test answers it.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Held {
-    open: Arc<Mutex<BTreeMap<String, Answer>>>,
-    most: Arc<Mutex<usize>>,
+    open: Mutex<BTreeMap<String, Answer>>,
 }
 
 impl Held {
@@ -33,10 +32,7 @@ impl Sink for Held {
         let (sender, receiver) = oneshot::channel();
         let key = String::from_utf8_lossy(&record.key);
         let name = format!("{key}={}", String::from_utf8_lossy(&record.value));
-        let mut open = self.open.lock().unwrap();
-        open.insert(name, sender);
-        let mut most = self.most.lock().unwrap();
-        *most = (*most).max(open.len());
+        self.open.lock().unwrap().insert(name, sender);
         Box::pin(async move { receiver.await.unwrap() })
     }
 }
@@ -98,13 +94,8 @@ async fn all_records_are_counted_to_the_last_byte() {
     let text = thousand_records();
     let mut pipeline = Pipeline::new(&InstantSink, 0, &|_| {});
     assert!(matches!(pipeline.run(source(&text)).await, Stop::End));
-    assert_eq!(
-        pipeline.outcome(),
-        Outcome {
-            records: 1000,
-            offset: text.len() as u64
-        }
-    );
+    let Outcome { records, offset } = pipeline.outcome();
+    assert_eq!((records, offset), (1000, text.len() as u64));
 }
 
 #[tokio::test]
@@ -122,13 +113,8 @@ async fn only_the_unbroken_run_of_acknowledged_records_counts() {
         sink.answer("b=2", Err(unknown()));
         assert!(matches!(run.await, Stop::Refused { record: 2, .. }));
     }
-    assert_eq!(
-        pipeline.outcome(),
-        Outcome {
-            records: 1,
-            offset: 4
-        }
-    );
+    let Outcome { records, offset } = pipeline.outcome();
+    assert_eq!((records, offset), (1, 4));
 }
 
 #[tokio::test]
@@ -154,7 +140,7 @@ async fn writes_in_flight_are_bounded() {
     let run = pipeline.run(source(&text));
     tokio::pin!(run);
     settle!(run);
-    assert_eq!(*sink.most.lock().unwrap(), REQUESTS_MAX);
+    assert_eq!(sink.names().len(), REQUESTS_MAX);
 }
 
 #[tokio::test]

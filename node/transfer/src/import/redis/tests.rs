@@ -60,13 +60,18 @@ impl Memory {
     fn import(&mut self, file: &[u8]) -> (Result<Exit>, Vec<String>) {
         let contents = Unpacked::open(Box::new(Cursor::new(file.to_vec()))).unwrap();
         assert!(Files::recognise(&contents.head));
-        let files = Files::open(Opened {
+        let file = Opened {
             path: "file".into(),
             contents,
             bytes: None,
-        })
-        .unwrap();
+        };
+        let files = Files::open(file).unwrap();
         self.with(|importer| files.import(importer, RedisOptions::default()))
+    }
+
+    /// The failure of importing `file`.
+    fn failure(&mut self, file: &[u8]) -> Failure {
+        self.import(file).0.unwrap_err()
     }
 
     /// Returns the result and the problems.
@@ -81,14 +86,10 @@ impl Memory {
 
     /// Runs commands, and returns their replies without the lines that hold lengths.
     fn ask(&mut self, database: u8, script: &str) -> String {
-        let replies = self
-            .execute(database, &commands(script))
-            .unwrap()
-            .encode(RespVersion::V2);
-        let lines = str::from_utf8(&replies)
-            .unwrap()
-            .lines()
-            .filter(|line| !line.starts_with(['*', '$']));
+        let replies = self.execute(database, &commands(script)).unwrap();
+        let replies = replies.encode(RespVersion::V2);
+        let lines = str::from_utf8(&replies).unwrap().lines();
+        let lines = lines.filter(|line| !line.starts_with(['*', '$']));
         lines.collect::<Vec<_>>().join(" ")
     }
 

@@ -33,14 +33,8 @@ fn read(layout: Layout, text: &str) -> (Vec<String>, Option<String>) {
 #[track_caller]
 fn check(layout: Layout, text: &str, expected: &[&str]) {
     let (records, fault) = read(layout, text);
-    assert_eq!(
-        (&records[..], fault),
-        (
-            &expected.iter().map(ToString::to_string).collect::<Vec<_>>()[..],
-            None
-        ),
-        "{text:?}"
-    );
+    assert_eq!(fault, None, "{text:?}");
+    assert_eq!(records, expected, "{text:?}");
 }
 
 #[track_caller]
@@ -72,15 +66,11 @@ fn lines_end_in_every_way_and_may_be_blank() {
     }
     // CR counts as the line end only if the first buffer has no LF.
     let mut reader = RecordReader::new(&b"a\t1\rb\t2\r"[..], Layout::Lines).unwrap();
-    let mut next = || {
-        reader
-            .next()
-            .unwrap()
-            .map(|(record, place)| (record.key, place))
-    };
-    assert_eq!(next(), Some((b"a".to_vec(), 4)));
-    assert_eq!(next(), Some((b"b".to_vec(), 8)));
-    assert_eq!(next(), None);
+    for (key, end) in [(b"a", 4), (b"b", 8)] {
+        let (record, offset) = reader.next().unwrap().unwrap();
+        assert_eq!((record.key, offset), (key.to_vec(), end));
+    }
+    assert!(reader.next().unwrap().is_none());
     check_refused(
         Layout::Lines,
         "a\t1\nb\t2\r3\n",
@@ -90,18 +80,12 @@ fn lines_end_in_every_way_and_may_be_blank() {
 
 #[test]
 fn deadlines_come_back() {
-    check(
-        Layout::Lines,
-        "a\t1\texpires_ms=5\nb\t2\n",
-        &["a=1@5", "b=2"],
-    );
+    let text = "a\t1\texpires_ms=5\nb\t2\n";
+    check(Layout::Lines, text, &["a=1@5", "b=2"]);
     let text = "{\"key\":\"a\",\"value\":\"1\",\"expires_ms\":5}";
     check(Layout::json(None), text, &["a=1@5"]);
-    check(
-        Layout::csv(None),
-        "key,expires_ms,value\na,5,1\nb,,2\n",
-        &["a=1@5", "b=2"],
-    );
+    let text = "key,expires_ms,value\na,5,1\nb,,2\n";
+    check(Layout::csv(None), text, &["a=1@5", "b=2"]);
     check_refused(
         Layout::Lines,
         "a\t1\texpires_ms=soon",
@@ -223,23 +207,12 @@ fn tables_are_read_whatever_separates_their_columns() {
     ] {
         check(Layout::csv(None), text, &["a=1,\n\"x\"", "b=2"]);
     }
-    check(Layout::csv(None), "key,value\ra,1\rb,2\r", &["a=1", "b=2"]);
-    check(
-        Layout::csv(None),
-        "key, value ,\na,1,\nb,2,\n",
-        &["a=1", "b=2"],
-    );
-    let columns = named("id", "name");
-    check(
-        Layout::csv(Some(columns.clone())),
-        "name,age,id\nann,3,7\n",
-        &["7=ann"],
-    );
-    check(
-        Layout::tsv(Some(columns)),
-        "id\tname\n7\tann;x\n",
-        &["7=ann;x"],
-    );
+    for text in ["key,value\ra,1\rb,2\r", "key, value ,\na,1,\nb,2,\n"] {
+        check(Layout::csv(None), text, &["a=1", "b=2"]);
+    }
+    let columns = || Some(named("id", "name"));
+    check(Layout::csv(columns()), "name,age,id\nann,3,7\n", &["7=ann"]);
+    check(Layout::tsv(columns()), "id\tname\n7\tann;x\n", &["7=ann;x"]);
 }
 
 #[test]
@@ -329,28 +302,16 @@ fn a_name_and_the_first_line_say_the_layout() {
         "x.NDJSON.gz",
         "dir/x.Json.zst",
     ] {
-        assert_eq!(
-            layout(name, "\u{feff}{\"key\""),
-            Layout::json(None),
-            "{name}"
-        );
+        let found = layout(name, "\u{feff}{\"key\"");
+        assert_eq!(found, Layout::json(None), "{name}");
     }
-    assert_eq!(
-        layout("X.JSON", "a\t1"),
-        Layout::Lines,
-        "as an export names it"
-    );
     assert_eq!(layout("x.csv", "key,value"), Layout::csv(None));
     assert_eq!(layout("x.CSV.gz", "key;value"), Layout::csv(None));
-    assert_eq!(
-        layout("x.csv", "a\t1"),
-        Layout::Lines,
-        "as an export names it"
-    );
     assert!(Layout::is_like_header(b"\xef\xbb\xbfKey\tvalue\r\na\t1"));
     assert!(!Layout::is_like_header(b"key\tvalues"));
-    for name in ["x.tsv", "x.txt", "-", "x"] {
-        assert_eq!(layout(name, "a\t1"), Layout::Lines);
+    // An export writes tsv also under the last two names.
+    for name in ["x.tsv", "x.txt", "-", "x", "X.JSON", "x.csv"] {
+        assert_eq!(layout(name, "a\t1"), Layout::Lines, "{name}");
     }
 }
 

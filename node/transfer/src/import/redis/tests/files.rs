@@ -32,18 +32,10 @@ fn the_snapshot_and_the_log_of_a_server_give_the_same_data() {
 
 #[test]
 fn commands_follow_a_preamble() {
-    let mut copy = Memory::of(
-        &[
-            SNAPSHOT,
-            b"#TS:1\r\n",
-            &log("incr integer; select 3; set a b"),
-        ]
-        .concat(),
-    );
-    assert_eq!(
-        copy.ask(0, "get integer; pexpiretime compressed"),
-        "-69999 :4000000000000"
-    );
+    let commands = log("incr integer; select 3; set a b");
+    let mut copy = Memory::of(&[SNAPSHOT, b"#TS:1\r\n", &commands].concat());
+    let found = copy.ask(0, "get integer; pexpiretime compressed");
+    assert_eq!(found, "-69999 :4000000000000");
     assert_eq!(copy.ask(3, "get a"), "b");
 }
 
@@ -53,8 +45,7 @@ fn the_end_mark_of_a_streamed_snapshot_is_skipped() {
     let mut copy = Memory::of(&[SNAPSHOT, mark].concat());
     assert_eq!(copy.ask(0, "get integer"), "-70000");
     for rest in [&mark[1..], &[&mark[..], &log("set a b")].concat()] {
-        let failure = copy.import(&[SNAPSHOT, rest].concat()).0.unwrap_err();
-        assert_eq!(failure.exit, Exit::Usage);
+        assert_eq!(copy.failure(&[SNAPSHOT, rest].concat()).exit, Exit::Usage);
     }
 }
 
@@ -161,20 +152,13 @@ fn a_repeated_import_replaces_its_keys_and_keeps_all_others() {
             "set gone v; flushall; incr count; rpush list a; move list 1; xadd s maxlen = 5 limit 9 1-1 limit 2",
         );
         assert_eq!(copy.import(&file).0, Ok(Exit::Done));
-        assert_eq!(
-            copy.ask(0, "pttl other; get count; exists gone list; xrange s - +"),
-            ":9999999999 1 :0 1-1 limit 2"
-        );
+        let found = copy.ask(0, "pttl other; get count; exists gone list; xrange s - +");
+        assert_eq!(found, ":9999999999 1 :0 1-1 limit 2");
         assert_eq!(copy.ask(1, "llen list"), ":1");
     }
-    assert_eq!(
-        copy.import(&log("swapdb 0 1")).0.unwrap_err().exit,
-        Exit::Usage
-    );
-    assert_eq!(
-        Memory::of(&log("set k v px 5; swapdb 0 1")).ask(1, "pttl k"),
-        ":5"
-    );
+    assert_eq!(copy.failure(&log("swapdb 0 1")).exit, Exit::Usage);
+    let mut swapped = Memory::of(&log("set k v px 5; swapdb 0 1"));
+    assert_eq!(swapped.ask(1, "pttl k"), ":5");
 }
 
 #[test]
@@ -182,10 +166,8 @@ fn a_cut_off_transaction_is_left_out_completely() {
     let tail = log("multi; incr k; incr k; exec");
     for length in 0..=tail.len() {
         let mut copy = Memory::of(&[&log("set k 1"), &tail[..length]].concat());
-        assert_eq!(
-            copy.ask(0, "get k"),
-            if length == tail.len() { "3" } else { "1" }
-        );
+        let expected = if length == tail.len() { "3" } else { "1" };
+        assert_eq!(copy.ask(0, "get k"), expected, "{length}");
     }
 }
 
@@ -207,11 +189,9 @@ fn damage_is_an_error_with_its_position() {
         ),
         (&packed[..packed.len() - 4], "file: byte"),
     ] {
-        let failure = Memory::default().import(file).0.unwrap_err();
-        assert!(
-            failure.exit == Exit::Usage && failure.message.starts_with(text),
-            "{failure}"
-        );
+        let failure = Memory::default().failure(file);
+        assert_eq!(failure.exit, Exit::Usage, "{failure}");
+        assert!(failure.message.starts_with(text), "{failure}");
     }
 }
 
@@ -220,10 +200,8 @@ fn changed_bytes_of_a_log_never_look_like_a_failure_of_the_cluster() {
     for at in (20..LOG.len()).step_by(13) {
         let mut file = LOG.to_vec();
         file[at] ^= 1 << (at % 8);
-        let exit = Memory::default()
-            .import(&file)
-            .0
-            .unwrap_or_else(|failure| failure.exit);
+        let (result, _) = Memory::default().import(&file);
+        let exit = result.unwrap_or_else(|failure| failure.exit);
         assert!(exit <= Exit::Usage, "{at}");
     }
 }
@@ -261,56 +239,35 @@ fn large_values_and_commands_are_written_in_pieces() {
         })
     });
     let fields = (0..12_000).map(|index| {
-        Element::Field(
-            index.to_string().into(),
-            "v".into(),
-            (index % 999 == 1).then_some(NOW + 9_000),
-        )
+        let expiry = (index % 999 == 1).then_some(NOW + 9_000);
+        Element::Field(index.to_string().into(), "v".into(), expiry)
     });
+    let stream = entries.chain(rest).chain(pending).collect();
     let mut copy = Memory::of(&snapshot(&[
-        (
-            "s",
-            Kind::Stream,
-            entries.chain(rest).chain(pending).collect(),
-        ),
+        ("s", Kind::Stream, stream),
         ("h", Kind::Hash, fields.collect()),
     ]));
-    assert_eq!(
-        copy.ask(0, "xlen s; hlen h; xpending s g 49 + 9"),
-        format!(":100 :12000 {} c :4 :3", id(49))
-    );
-    let push = ["lpush".into(), "l".into()]
-        .into_iter()
-        .chain((0..100).map(text))
-        .collect();
-    assert!(
-        Memory::of(&encode(&[push]))
-            .ask(0, "llen l; lindex l 0")
-            .starts_with(":100 99x")
-    );
+    let found = copy.ask(0, "xlen s; hlen h; xpending s g 49 + 9");
+    assert_eq!(found, format!(":100 :12000 {} c :4 :3", id(49)));
+    let mut push = commands("lpush l");
+    push[0].extend((0..100).map(text));
+    let found = Memory::of(&encode(&push)).ask(0, "llen l; lindex l 0");
+    assert!(found.starts_with(":100 99x"));
 }
 
 #[test]
 fn what_kelp_cannot_hold_is_reported_and_the_rest_is_imported() {
     let plain = |bytes| Element::Plain(vec![b'x'; bytes].into());
+    let big = vec![plain(1 << 20), plain(1), plain(VALUE_BYTES_MAX + 1)];
     let file = snapshot(&[
         ("", Kind::String, vec![plain(1)]),
         (&"k".repeat(KEY_BYTES_MAX + 1), Kind::String, vec![plain(1)]),
-        (
-            "big",
-            Kind::List,
-            vec![plain(1 << 20), plain(1), plain(VALUE_BYTES_MAX + 1)],
-        ),
+        ("big", Kind::List, big),
         ("good", Kind::String, vec![plain(1)]),
     ]);
     let mut copy = Memory::default();
-    let (result, problems) = copy.import(
-        &[
-            &file[..],
-            &log("rpush big a; json.set j . 1; incr good; select 16; set a b"),
-        ]
-        .concat(),
-    );
+    let commands = log("rpush big a; json.set j . 1; incr good; select 16; set a b");
+    let (result, problems) = copy.import(&[&file[..], &commands].concat());
     assert_eq!(result.unwrap_err().exit, Exit::Negative);
     let expected = [
         "\"\": skipped",
@@ -337,22 +294,16 @@ fn a_manifest_orders_its_files_and_only_the_last_may_be_cut_off() {
     write("o ne", &log("append integer 1; select 2"));
     write("two", &log("append integer 2; multi"));
     let open = || {
-        Files::open(Opened::open(
-            &Files::manifest_in(directory.path())?.unwrap(),
-        )?)
+        let manifest = Files::manifest_in(directory.path())?.unwrap();
+        Files::open(Opened::open(&manifest)?)
     };
     let import = |importer: &mut Importer<'_>| open()?.import(importer, RedisOptions::default());
     let mut copy = Memory::default();
     assert_eq!(copy.with(import).0, Ok(Exit::Done));
     assert_eq!(copy.ask(0, "get integer"), "-7000012");
     write("o ne", b"*2\r\n");
-    assert!(
-        copy.with(import)
-            .0
-            .unwrap_err()
-            .message
-            .contains("not the last")
-    );
+    let failure = copy.with(import).0.unwrap_err();
+    assert!(failure.message.contains("not the last"), "{failure}");
     write(
         "a.manifest",
         b"file base seq 1 type b\nfile ../x seq 1 type i\n",

@@ -76,29 +76,22 @@ impl Script {
     fn import(&self, address: &str, options: RedisOptions) -> (Result<Exit>, Memory) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (endpoint, is_done) = (listener.local_addr().unwrap(), AtomicBool::new(false));
-        let address = parse(&address.replace("HOST", &endpoint.to_string()))
-            .unwrap()
-            .unwrap();
+        let address = address.replace("HOST", &endpoint.to_string());
+        let address = parse(&address).unwrap().unwrap();
         std::thread::scope(|scope| {
             let importing = scope.spawn(|| {
                 let result = std::panic::catch_unwind(|| {
-                    let mut copy = Memory::default();
-                    (
-                        copy.with(|importer| {
-                            live::import(importer, &address, options, &AtomicBool::new(false))
-                        })
-                        .0,
-                        copy,
-                    )
+                    let (mut copy, is_following) = (Memory::default(), AtomicBool::new(false));
+                    let (result, _) = copy
+                        .with(|importer| live::import(importer, &address, options, &is_following));
+                    (result, copy)
                 });
                 is_done.store(true, Ordering::SeqCst);
                 TcpStream::connect(endpoint).unwrap();
                 result.unwrap()
             });
-            for socket in listener
-                .incoming()
-                .take_while(|_| !is_done.load(Ordering::SeqCst))
-            {
+            let sockets = listener.incoming();
+            for socket in sockets.take_while(|_| !is_done.load(Ordering::SeqCst)) {
                 scope.spawn(|| self.serve(&socket?));
             }
             importing.join().unwrap()
@@ -111,10 +104,8 @@ impl Script {
         assert_eq!(copy.differences_from(&mut self.data), [""; 0]);
         let (result, mut copy) = self.import("redis://HOST/1", RedisOptions::default());
         assert_eq!(result, Ok(Exit::Done));
-        assert_eq!(
-            [copy.ask(0, "keys *"), copy.ask(1, "pttl k")],
-            ["", ":9000"]
-        );
+        assert_eq!(copy.ask(0, "keys *"), "");
+        assert_eq!(copy.ask(1, "pttl k"), ":9000");
     }
 }
 
@@ -137,10 +128,8 @@ fn a_lost_stream_is_a_failure_that_leaves_true_ttls() {
     };
     let (result, mut copy) = script.import("redis://HOST", RedisOptions::default());
     assert_eq!(result.unwrap_err().exit, Exit::Unavailable);
-    assert_eq!(
-        copy.ask(0, "pexpiretime compressed; get integer"),
-        ":4000000000000 -70000"
-    );
+    let found = copy.ask(0, "pexpiretime compressed; get integer");
+    assert_eq!(found, ":4000000000000 -70000");
 }
 
 #[test]
@@ -154,18 +143,13 @@ fn a_refused_psync_leads_to_a_scan_unless_the_import_must_follow() {
         follow: true,
         ..RedisOptions::default()
     };
-    assert_eq!(
-        script.import("redis://HOST", follow).0.unwrap_err().exit,
-        Exit::Refused
-    );
+    let (result, _) = script.import("redis://HOST", follow);
+    assert_eq!(result.unwrap_err().exit, Exit::Refused);
 }
 
 #[test]
 fn no_message_has_the_password() {
-    let refused = Script::new("", "")
-        .import("redis://:secret@HOST", RedisOptions::default())
-        .0
-        .unwrap_err();
+    let (refused, _) = Script::new("", "").import("redis://:secret@HOST", RedisOptions::default());
     let invalid = [
         "redis://u:secret",
         "redis://u:secret:1",
@@ -175,11 +159,8 @@ fn no_message_has_the_password() {
         "rdis://:secret@h",
         "redis://h?password=secret",
     ];
-    for failure in invalid
-        .map(|text| parse(text).err().unwrap())
-        .into_iter()
-        .chain([refused])
-    {
+    let invalid = invalid.map(|text| parse(text).err().unwrap());
+    for failure in invalid.into_iter().chain([refused.unwrap_err()]) {
         assert!(!failure.message.contains("secret"), "{failure}");
     }
 }
@@ -194,16 +175,10 @@ fn addresses_have_defaults_and_take_the_password_from_the_environment() {
         ),
         ("redis://a/b@c@[::1]:7/15", r#"[::1]:7 [b"a/b@c"] Some(15)"#),
     ] {
-        let address = Address::parse(text, &|_| Some("variable".into()))
-            .unwrap()
-            .unwrap();
-        assert_eq!(
-            format!(
-                "{} {:?} {:?}",
-                address.endpoint, address.login, address.database
-            ),
-            expected
-        );
+        let address = Address::parse(text, &|_| Some("variable".into()));
+        let address = address.unwrap().unwrap();
+        let (endpoint, login, database) = (address.endpoint, address.login, address.database);
+        assert_eq!(format!("{endpoint} {login:?} {database:?}"), expected);
     }
     assert!(parse("redis/dump.rdb").unwrap().is_none());
 }
