@@ -17,9 +17,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_seams::Rng;
 use kelp_wire::{
-    Executed, Expiry, ExtendedRequest, ReadOptions, Request, Revision, SessionToken, Status,
-    WriteOptions,
+    Expiry, ExtendedRequest, ReadOptions, Request, Revision, SessionToken, Status, WriteOptions,
 };
 
 use crate::connection::Reply;
@@ -41,6 +41,7 @@ pub struct Client {
 
 struct Inner {
     settings: Settings,
+    rng: Arc<dyn Rng>,
     lanes: Vec<Arc<Lane>>,
     next_lane: AtomicUsize,
     /// The highest log position in any reply so far.
@@ -314,10 +315,7 @@ impl Client {
             deadline: None,
         };
         let reply = self.call(request, &RequestOptions::default()).await?;
-        match reply.status {
-            Status::Ok => Ok(reply.value),
-            _ => Err(unexpected(&reply, "status of a step of a backup")),
-        }
+        value_of(reply, "status of a step of a backup")
     }
 
     async fn text(&self, request: Request<'_>) -> Result<String, ClientError> {
@@ -333,10 +331,7 @@ impl Client {
             value: value.as_ref(),
         };
         let reply = self.call(request, &RequestOptions::default()).await?;
-        match reply.status {
-            Status::Ok => Ok(reply.value),
-            _ => Err(unexpected(&reply, "status of an echo")),
-        }
+        value_of(reply, "status of an echo")
     }
 
     /// Sends any request with the usual retries and error handling, and sets its deadline option. A
@@ -390,7 +385,7 @@ impl Client {
 
     /// Opens one connection, if none is open, to learn whether the cluster can be reached.
     async fn reach(&self) -> Result<(), ClientError> {
-        attempts::reach(&self.inner.settings, self.next_lane()).await
+        attempts::reach(&self.inner, self.next_lane()).await
     }
 
     fn next_lane(&self) -> &Arc<Lane> {
@@ -431,6 +426,14 @@ impl Inner {
     }
 }
 
+/// The value of a reply whose status must be `Ok`.
+fn value_of(reply: Reply, problem: &'static str) -> Result<Bytes, ClientError> {
+    match reply.status {
+        Status::Ok => Ok(reply.value),
+        _ => Err(unexpected(&reply, problem)),
+    }
+}
+
 fn text_of(reply: &Reply) -> Result<String, ClientError> {
     if reply.status != Status::Ok {
         return Err(unexpected(reply, "status of a request for text"));
@@ -440,11 +443,6 @@ fn text_of(reply: &Reply) -> Result<String, ClientError> {
 }
 
 fn unexpected(reply: &Reply, problem: &'static str) -> ClientError {
-    ClientError::UnexpectedReply {
-        problem,
-        executed: match reply.status.executed() {
-            Executed::No => Executed::No,
-            executed => executed,
-        },
-    }
+    let executed = reply.status.executed();
+    ClientError::UnexpectedReply { problem, executed }
 }

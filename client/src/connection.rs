@@ -37,7 +37,7 @@ use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
 
 use crate::transport::Transport;
-use shared::{Entry, Shared};
+use shared::Shared;
 
 pub use reply::{LeaderAddress, Reply};
 
@@ -204,13 +204,11 @@ impl Handle {
         request: &ExtendedRequest<'_>,
         deadline: Instant,
     ) -> Result<Option<PendingReply>, CallError> {
-        Ok(match self.shared.enter(request, deadline)? {
-            Entry::Full => None,
-            Entry::Entered(slot) => Some(PendingReply {
-                handle: Arc::clone(self),
-                slot: Some(slot),
-            }),
-        })
+        let slot = self.shared.enter(request, deadline)?;
+        Ok(slot.map(|slot| PendingReply {
+            handle: Arc::clone(self),
+            slot: Some(slot),
+        }))
     }
 }
 

@@ -58,6 +58,12 @@ pub enum ClientError {
     },
 }
 
+/// The error for an invalid reply to a call that changes nothing.
+pub(crate) fn unexpected(problem: &'static str) -> ClientError {
+    let executed = Executed::No;
+    ClientError::UnexpectedReply { problem, executed }
+}
+
 impl ClientError {
     /// The type of the key, if the call was refused because it needs a plain value.
     pub fn wrong_type(&self) -> Option<CollectionType> {

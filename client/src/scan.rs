@@ -9,13 +9,13 @@
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
 use kelp_wire::{
-    Executed, ExtendedRequest, ReadOptions, Request, Revision, Scan as WireScan, ScanBound,
-    ScanEntries, Status, Typed,
+    ExtendedRequest, ReadOptions, Request, Revision, Scan as WireScan, ScanBound, ScanEntries,
+    Status, Typed,
 };
 
 use crate::client::{Client, PrivateLane};
 use crate::connection::Reply;
-use crate::error::ClientError;
+use crate::error::{ClientError, unexpected};
 use crate::options::{ScanOptions, ScanRange};
 
 /// One record of a scan.
@@ -199,12 +199,5 @@ impl Scan {
             return Err(unexpected("scan page is longer than asked for"));
         }
         Ok(records)
-    }
-}
-
-fn unexpected(problem: &'static str) -> ClientError {
-    ClientError::UnexpectedReply {
-        problem,
-        executed: Executed::No,
     }
 }

@@ -9,13 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
-use kelp_wire::{
-    Executed, ExtendedRequest, Revision, Status, Typed, Watch as WireWatch, WatchChanges,
-};
+use kelp_wire::{ExtendedRequest, Revision, Status, Typed, Watch as WireWatch, WatchChanges};
 use tokio::time::sleep;
 
 use crate::client::Client;
-use crate::error::ClientError;
+use crate::error::{ClientError, unexpected};
 use crate::options::{RequestOptions, WatchOptions, WatchedKeys};
 
 /// A change to one key.
@@ -147,12 +145,5 @@ impl Watch {
             let watch = next.is_ok().then_some(watch);
             Some((next, watch))
         })
-    }
-}
-
-fn unexpected(problem: &'static str) -> ClientError {
-    ClientError::UnexpectedReply {
-        problem,
-        executed: Executed::No,
     }
 }

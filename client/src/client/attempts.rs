@@ -12,11 +12,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::Instrument;
 
 use super::Inner;
-use super::builder::Settings;
 use super::lane::Lane;
 use super::session::{Next, Numbered};
 use crate::connection::{CallError, ConnectError, Reply};
-use crate::error::ClientError;
+use crate::error::{ClientError, unexpected};
 
 /// First wait once every endpoint has been tried; a refused connection costs almost nothing.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -53,7 +52,7 @@ async fn decide(
     timeout: Duration,
 ) -> Result<Reply, ClientError> {
     let settings = &inner.settings;
-    let mut retries = Retries::new(settings, timeout);
+    let mut retries = Retries::new(inner, timeout);
     let is_numbered = settings.exactly_once && request.takes_session();
     let opens_session = matches!(request, ExtendedRequest::Plain(Request::Session { .. }));
     let mut number = None;
@@ -65,7 +64,7 @@ async fn decide(
             Some(number) => request.in_session(number.option()),
             None => request,
         };
-        let failure = match attempt(settings, lane, request, &retries, is_numbered).await {
+        let failure = match attempt(lane, request, &retries, is_numbered).await {
             Verdict::Decided(result) => return retries.decide(result),
             Verdict::Retry(failure) => failure,
             Verdict::Expired(failure) => {
@@ -118,27 +117,17 @@ fn open_session(inner: Arc<Inner>, lane: Arc<Lane>) -> BoxFuture<'static, ()> {
             action: SessionAction::Open,
             deadline: None,
         };
-        let reply = run(
-            &inner,
-            &lane,
-            ExtendedRequest::Plain(open),
-            inner.settings.timeout,
-        )
-        .await;
-        let name = reply.and_then(|reply| {
-            reply.revision.ok_or(ClientError::UnexpectedReply {
-                problem: "session without id",
-                executed: Executed::No,
-            })
-        });
-        let session = name.map(|name| SessionId::new(name.get()));
-        lane.session.opened(session);
+        let open = ExtendedRequest::Plain(open);
+        let reply = run(&inner, &lane, open, inner.settings.timeout).await;
+        let id = reply.and_then(|reply| reply.revision.ok_or(unexpected("session without id")));
+        lane.session.opened(id.map(|id| SessionId::new(id.get())));
     })
 }
 
 /// Opens a connection on the lane, trying the endpoints as a call does.
-pub(super) async fn reach(settings: &Settings, lane: &Lane) -> Result<(), ClientError> {
-    let mut retries = Retries::new(settings, settings.timeout);
+pub(super) async fn reach(inner: &Inner, lane: &Lane) -> Result<(), ClientError> {
+    let settings = &inner.settings;
+    let mut retries = Retries::new(inner, settings.timeout);
     loop {
         match lane.connection(settings, retries.last_start).await {
             Ok(_) => return Ok(()),
@@ -155,6 +144,7 @@ enum Verdict {
 }
 
 /// A failed attempt that is safe to retry: it had no effect, or the cluster deduplicates it.
+#[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Failure {
     reason: String,
@@ -173,13 +163,14 @@ struct Failure {
 }
 
 /// The choice of node and connection after a failed attempt.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 enum NextNode {
     /// Retry on the same node.
     Same,
     /// Try another node and keep this connection.
     Other,
     /// Try another node and drop this connection.
+    #[default]
     OtherAfterClose,
 }
 
@@ -204,13 +195,7 @@ impl Failure {
     fn unreached(reason: String) -> Self {
         Self {
             reason,
-            in_doubt: false,
-            reached: false,
-            by_node: false,
-            permanent: None,
-            is_wrong_port: false,
-            retry_after: None,
-            next_node: NextNode::OtherAfterClose,
+            ..Self::default()
         }
     }
 
@@ -221,25 +206,21 @@ impl Failure {
             .retry_after
             .filter(|_| reply.status == Status::Overloaded);
         Self {
-            reason,
-            in_doubt: false,
-            reached: true,
             by_node: true,
-            permanent: None,
-            is_wrong_port: false,
             retry_after,
             next_node: retry_after.map_or(NextNode::Other, |_| NextNode::Same),
+            ..Self::lost(reason)
         }
     }
 }
 
 async fn attempt(
-    settings: &Settings,
     lane: &Lane,
     request: ExtendedRequest<'_>,
     retries: &Retries<'_>,
     is_numbered: bool,
 ) -> Verdict {
+    let settings = &retries.client.settings;
     let connection = match lane.connection(settings, retries.last_start).await {
         Ok(connection) => connection,
         Err(error) => {
@@ -366,7 +347,7 @@ fn connect_failure(error: Option<ConnectError>) -> Result<Failure, ClientError> 
 
 /// The retry state of one call.
 struct Retries<'a> {
-    settings: &'a Settings,
+    client: &'a Inner,
     deadline: Instant,
     /// Time reserved for the node's final reply.
     answer_time: Duration,
@@ -385,11 +366,11 @@ struct Retries<'a> {
 }
 
 impl<'a> Retries<'a> {
-    fn new(settings: &'a Settings, timeout: Duration) -> Self {
+    fn new(client: &'a Inner, timeout: Duration) -> Self {
         let answer_time = answer_time(timeout);
         let deadline = Instant::now() + timeout;
         Self {
-            settings,
+            client,
             deadline,
             answer_time,
             last_start: deadline - 2 * answer_time,
@@ -426,7 +407,8 @@ impl<'a> Retries<'a> {
     /// backoff with jitter, so that the clients of a failed node do not all retry at once.
     async fn wait(&mut self, failure: Failure) -> Result<(), ClientError> {
         self.attempts += 1;
-        let endpoints = u32::try_from(self.settings.endpoints.len()).unwrap_or(u32::MAX);
+        let settings = &self.client.settings;
+        let endpoints = u32::try_from(settings.endpoints.len()).unwrap_or(u32::MAX);
         let wait = match failure.retry_after {
             Some(asked) => self.jittered(asked.min(RETRY_AFTER_MAX)),
             None if self.attempts < endpoints => Duration::ZERO,
@@ -461,7 +443,7 @@ impl<'a> Retries<'a> {
         let next = Instant::now() + wait;
         // Waiting helps while a node is down, but not if each endpoint is a wrong port.
         self.wrong_ports += u32::from(failure.is_wrong_port);
-        let is_patient = self.settings.patient && self.wrong_ports < self.attempts;
+        let is_patient = settings.patient && self.wrong_ports < self.attempts;
         let fails_fast = !is_patient && self.attempts >= endpoints && !self.reached;
         if next > self.last_start || fails_fast {
             if let Some(reason) = self.doubt.take() {
@@ -481,7 +463,7 @@ impl<'a> Retries<'a> {
 
     /// A random time between half of `wait` and `wait`.
     fn jittered(&self, wait: Duration) -> Duration {
-        let per_mille = 500 + u32::try_from(self.settings.rng.next_u64() % 501).unwrap_or(500);
+        let per_mille = 500 + u32::try_from(self.client.rng.next_u64() % 501).unwrap_or(500);
         wait * per_mille / 1_000
     }
 }

@@ -27,36 +27,30 @@ pub(super) struct Settings {
     pub(super) connect_timeout: Duration,
     pub(super) connection: ConnectionOptions,
     pub(super) transport: Arc<dyn Transport>,
-    pub(super) rng: Arc<dyn Rng>,
 }
 
 /// Configures a [`Client`].
 #[must_use = "a builder does nothing until it builds"]
 pub struct ClientBuilder {
-    endpoints: Vec<String>,
+    settings: Settings,
     connections: usize,
-    timeout: Duration,
-    attempt_timeout: Duration,
-    exactly_once: bool,
-    patient: bool,
-    connect_timeout: Duration,
-    connection: ConnectionOptions,
-    transport: Arc<dyn Transport>,
     rng: Option<Arc<dyn Rng>>,
 }
 
 impl Default for ClientBuilder {
     fn default() -> Self {
         Self {
-            endpoints: Vec::new(),
+            settings: Settings {
+                endpoints: Vec::new(),
+                timeout: Duration::from_secs(5),
+                attempt_timeout: Duration::from_secs(2),
+                exactly_once: true,
+                patient: true,
+                connect_timeout: Duration::from_secs(1),
+                connection: ConnectionOptions::default(),
+                transport: Arc::new(TokioTransport),
+            },
             connections: 1,
-            timeout: Duration::from_secs(5),
-            attempt_timeout: Duration::from_secs(2),
-            exactly_once: true,
-            patient: true,
-            connect_timeout: Duration::from_secs(1),
-            connection: ConnectionOptions::default(),
-            transport: Arc::new(TokioTransport),
             rng: None,
         }
     }
@@ -66,39 +60,39 @@ impl ClientBuilder {
     /// The nodes to use, as "host:port"; at least one. Any node serves any request. If a name has
     /// several addresses, all are tried, with a short delay between them.
     pub fn endpoints<T: Into<String>>(mut self, endpoints: impl IntoIterator<Item = T>) -> Self {
-        self.endpoints = endpoints.into_iter().map(Into::into).collect();
+        self.settings.endpoints = endpoints.into_iter().map(Into::into).collect();
         self
     }
 
     /// Enables TLS; plaintext by default.
     pub fn tls(mut self, tls: Tls) -> Self {
-        self.connection.tls = Some(tls);
+        self.settings.connection.tls = Some(tls);
         self
     }
 
     /// Logs in with a name and password; no login by default. Needs [TLS](Self::tls), except on
     /// loopback. A refused login is not retried.
     pub fn login(mut self, login: Login) -> Self {
-        self.connection.login = Some(login);
+        self.settings.connection.login = Some(login);
         self
     }
 
     /// Refuses nodes of any other cluster; any cluster by default.
     pub fn cluster(mut self, cluster: ClusterId) -> Self {
-        self.connection.cluster = Some(cluster);
+        self.settings.connection.cluster = Some(cluster);
         self
     }
 
     /// How long a call may take, all attempts together; 5 s by default.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        self.settings.timeout = timeout;
         self
     }
 
     /// How long one attempt may take before another node is tried; 2 s by default. Writes that are
     /// not made [exactly once](Self::exactly_once) have all the time of the call.
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
-        self.attempt_timeout = timeout;
+        self.settings.attempt_timeout = timeout;
         self
     }
 
@@ -107,21 +101,21 @@ impl ClientBuilder {
     /// then keeps each write's reply for a while. If false, a write whose reply is lost fails with
     /// `OutcomeUnknown` immediately.
     pub fn exactly_once(mut self, exactly_once: bool) -> Self {
-        self.exactly_once = exactly_once;
+        self.settings.exactly_once = exactly_once;
         self
     }
 
     /// Whether a call retries until its timeout while no node accepts a connection; true by
     /// default. If false, it fails after one attempt per endpoint, which suits health checks.
     pub fn patient(mut self, patient: bool) -> Self {
-        self.patient = patient;
+        self.settings.patient = patient;
         self
     }
 
     /// How long opening a connection may take before another node is tried; 1 s by default. The
     /// check of a password may take 2 s more.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
-        self.connect_timeout = timeout;
+        self.settings.connect_timeout = timeout;
         self
     }
 
@@ -134,13 +128,13 @@ impl ClientBuilder {
 
     /// Options for each connection. Overwrites any TLS, login and cluster settings made earlier.
     pub fn connection_options(mut self, options: ConnectionOptions) -> Self {
-        self.connection = options;
+        self.settings.connection = options;
         self
     }
 
     /// The network; the real one by default.
     pub fn transport(mut self, transport: Arc<dyn Transport>) -> Self {
-        self.transport = transport;
+        self.settings.transport = transport;
         self
     }
 
@@ -158,10 +152,11 @@ impl ClientBuilder {
         let problem = |problem: &str| ClientError::Configuration {
             problem: problem.to_owned(),
         };
-        if self.endpoints.is_empty() {
+        let given = &self.settings.endpoints;
+        if given.is_empty() {
             return Err(problem("no endpoints"));
         }
-        let parsed = self.endpoints.iter().map(|text| endpoint::parse(text));
+        let parsed = given.iter().map(|text| endpoint::parse(text));
         let endpoints = parsed.collect::<Result<Vec<_>, _>>();
         let endpoints = endpoints.map_err(|text| problem(&text))?;
         if !(1..=CONNECTIONS_MAX).contains(&self.connections) {
@@ -178,20 +173,13 @@ impl ClientBuilder {
             .map(|lane| Lane::new(endpoints.len(), (first + lane) % endpoints.len()))
             .map(Arc::new)
             .collect();
-        let settings = Settings {
-            endpoints,
-            timeout: self.timeout,
-            attempt_timeout: self.attempt_timeout,
-            patient: self.patient,
-            exactly_once: self.exactly_once,
-            connect_timeout: self.connect_timeout,
-            connection: self.connection,
-            transport: self.transport,
-            rng,
-        };
         Ok(Client {
             inner: Arc::new(Inner {
-                settings,
+                settings: Settings {
+                    endpoints,
+                    ..self.settings
+                },
+                rng,
                 lanes,
                 next_lane: AtomicUsize::new(0),
                 seen: Mutex::default(),

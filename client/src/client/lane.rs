@@ -156,12 +156,7 @@ impl Lane {
             return;
         }
         for cached in &mut state.cache {
-            if cached
-                .as_ref()
-                .is_some_and(|cached| cached.connection.is_same(connection))
-            {
-                *cached = None;
-            }
+            cached.take_if(|cached| cached.connection.is_same(connection));
         }
     }
 }

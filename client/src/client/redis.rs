@@ -1,9 +1,9 @@
 //! Redis commands over the binary protocol.
 
 use bytes::Bytes;
-use kelp_wire::{ExtendedRequest, RedisCommands, Status, WriteOptions};
+use kelp_wire::{ExtendedRequest, RedisCommands, WriteOptions};
 
-use super::{Client, unexpected};
+use super::{Client, value_of};
 use crate::error::ClientError;
 use crate::options::RequestOptions;
 
@@ -23,12 +23,8 @@ impl Client {
             commands: RedisCommands::new(&encoded).map_err(ClientError::Invalid)?,
             options: WriteOptions::default(),
         };
-        let reply = self
-            .call_extended(request, &RequestOptions::default())
-            .await?;
-        match reply.status {
-            Status::Ok => Ok(reply.value),
-            _ => Err(unexpected(&reply, "status of Redis commands")),
-        }
+        let options = RequestOptions::default();
+        let reply = self.call_extended(request, &options).await?;
+        value_of(reply, "status of Redis commands")
     }
 }

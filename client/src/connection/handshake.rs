@@ -64,6 +64,11 @@ async fn open_at(
     let timed_out = || ConnectError::TimedOut {
         address: address.to_owned(),
     };
+    let refused = |(status, message)| ConnectError::Refused {
+        address: address.to_owned(),
+        status,
+        message,
+    };
     let dialled = dial(transport, target, address, options);
     let stream = timeout_at(deadlines.dial, dialled)
         .await
@@ -77,18 +82,9 @@ async fn open_at(
         .map_err(|error| match error {
             CallError::TimedOut { .. } => timed_out(),
             CallError::Lost { reason, .. } => lost(address, reason),
-            CallError::Invalid(fault) => ConnectError::Refused {
-                address: address.to_owned(),
-                status: fault.status(),
-                message: fault.to_string(),
-            },
+            CallError::Invalid(fault) => refused((fault.status(), fault.to_string())),
         })?;
-    let hello =
-        check_hello(&reply, options).map_err(|(status, message)| ConnectError::Refused {
-            address: address.to_owned(),
-            status,
-            message,
-        })?;
+    let hello = check_hello(&reply, options).map_err(refused)?;
     let node_info = Arc::new(NodeInfo {
         hello,
         address: address.to_owned(),
@@ -99,26 +95,20 @@ async fn open_at(
 /// The error for a connection that has ended during the hello.
 fn lost(address: &str, reason: CloseReason) -> ConnectError {
     let address = address.to_owned();
+    let other_port = |kind: &str| format!("this is {kind} port, {NOT_THE_CLIENT_PORT}");
     let message = match &reason {
         // The first byte of an error in RESP, or of a response in HTTP.
         CloseReason::BadFrame(error) => match error.fault {
-            FrameFault::BadMagic { got: b'-' } => {
-                Some(format!("this is a Redis port, {NOT_THE_CLIENT_PORT}"))
-            }
-            FrameFault::BadMagic { got: b'H' } => {
-                Some(format!("this is an HTTP port, {NOT_THE_CLIENT_PORT}"))
-            }
-            _ => None,
+            FrameFault::BadMagic { got: b'-' } => other_port("a Redis"),
+            FrameFault::BadMagic { got: b'H' } => other_port("an HTTP"),
+            _ => return ConnectError::Lost { address, reason },
         },
         CloseReason::GivenUpByNode { message } if message.contains(NOT_THE_CLIENT_PORT) => {
-            Some(message.clone())
+            message.clone()
         }
-        _ => None,
+        _ => return ConnectError::Lost { address, reason },
     };
-    match message {
-        Some(message) => ConnectError::WrongPort { address, message },
-        None => ConnectError::Lost { address, reason },
-    }
+    ConnectError::WrongPort { address, message }
 }
 
 async fn exchange_hello(
@@ -126,14 +116,12 @@ async fn exchange_hello(
     options: &ConnectionOptions,
     deadline: Instant,
 ) -> Result<Reply, CallError> {
+    let login = options.login.as_ref();
     let hello = Hello {
         features: FEATURE_REDIS | FEATURE_STOP_NOTICE,
         cluster: options.cluster,
-        user: options.login.as_ref().map_or("", |login| &login.user),
-        password: options
-            .login
-            .as_ref()
-            .map_or(&[], |login| login.password.as_bytes()),
+        user: login.map_or("", |login| &login.user),
+        password: login.map_or(&[], |login| login.password.as_bytes()),
         ..Hello::default()
     };
     handle

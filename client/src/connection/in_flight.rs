@@ -16,11 +16,11 @@ mod tests;
 
 use std::task::{Context, Poll, Waker};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kelp_wire::{Executed, Opcode, REPLY_BYTES_MAX, RequestId, Response};
 use tokio::time::Instant;
 
-use super::reply::{Parts, Reply};
+use super::reply::Reply;
 use super::{CallError, CloseReason};
 
 /// More slots would waste memory: the node's own window is far smaller.
@@ -77,7 +77,8 @@ enum Caller {
 struct Slot {
     pending: Option<PendingRequest>,
     caller: Caller,
-    parts: Option<Box<Parts>>,
+    /// The values of the frames of one reply, joined while more frames follow.
+    parts: Option<Box<BytesMut>>,
 }
 
 /// All slots of a connection.
@@ -197,15 +198,18 @@ impl InFlight {
         }
         if response.more {
             let parts = slot.parts.get_or_insert_default();
-            parts.push(response.value);
-            return if parts.bytes() > REPLY_BYTES_MAX {
+            parts.extend_from_slice(response.value);
+            return if parts.len() > REPLY_BYTES_MAX {
                 Err(CloseReason::UnexpectedReply)
             } else {
                 Ok(())
             };
         }
         let value = match slot.parts.take() {
-            Some(parts) => parts.join(response.value),
+            Some(mut parts) => {
+                parts.extend_from_slice(response.value);
+                parts.freeze()
+            }
             None => own(response.value),
         };
         self.settle(index, Ok(Reply::new(response, value)), wakers);
@@ -238,11 +242,8 @@ impl InFlight {
             if pending.deadline <= now {
                 expiry.unsent |= pending.frame_end > handed;
                 let executed = pending.executed(handed);
-                give(
-                    &mut slot.caller,
-                    Err(CallError::TimedOut { executed }),
-                    wakers,
-                );
+                let timed_out = CallError::TimedOut { executed };
+                give(&mut slot.caller, Err(timed_out), wakers);
             } else {
                 let next = expiry.next.get_or_insert(pending.deadline);
                 *next = pending.deadline.min(*next);

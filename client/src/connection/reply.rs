@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kelp_wire::{NodeId, Response, Revision, SessionToken, Status};
 
 /// Values up to this length are copied out of the read buffer; longer ones share it. A short value
@@ -62,25 +62,4 @@ pub struct LeaderAddress {
     pub node: NodeId,
     /// Its client address.
     pub address: Box<str>,
-}
-
-/// The values of the frames of one reply, put together while more frames follow.
-#[derive(Debug, Default)]
-pub(super) struct Parts {
-    joined: BytesMut,
-}
-
-impl Parts {
-    pub(super) fn bytes(&self) -> usize {
-        self.joined.len()
-    }
-
-    pub(super) fn push(&mut self, value: &[u8]) {
-        self.joined.extend_from_slice(value);
-    }
-
-    pub(super) fn join(mut self, last: &[u8]) -> Bytes {
-        self.push(last);
-        self.joined.freeze()
-    }
 }

@@ -6,23 +6,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
-use kelp_wire::{ExtendedRequest, Request, RequestId, Response, encode_extended, encode_request};
+use kelp_wire::{
+    Executed, ExtendedRequest, Request, RequestId, Response, encode_extended, encode_request,
+};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::in_flight::{InFlight, PendingRequest, SlotIndex};
 use super::reply::Reply;
 use super::{CallError, CloseReason, ConnectionOptions};
-use kelp_wire::Executed;
 
 /// Id of pings. No slot has it: slots are at most 65,536.
 pub(super) const PING_ID: RequestId = RequestId::new(u32::MAX);
-
-/// Whether a request was admitted.
-pub(super) enum Entry {
-    Entered(SlotIndex),
-    Full,
-}
 
 pub(super) struct Shared {
     state: Mutex<State>,
@@ -84,7 +79,7 @@ impl Shared {
         &self,
         request: &ExtendedRequest<'_>,
         deadline: Instant,
-    ) -> Result<Entry, CallError> {
+    ) -> Result<Option<SlotIndex>, CallError> {
         let mut guard = self.lock();
         let state = &mut *guard;
         if let Some(reason) = &state.closed {
@@ -94,7 +89,7 @@ impl Shared {
             });
         }
         if !state.in_flight.has_capacity() {
-            return Ok(Entry::Full);
+            return Ok(None);
         }
         let id = state.in_flight.next().request_id();
         let before = state.outgoing.len();
@@ -118,7 +113,7 @@ impl Shared {
         if let Some(driver) = driver {
             driver.wake();
         }
-        Ok(Entry::Entered(slot))
+        Ok(Some(slot))
     }
 
     pub(super) fn poll_reply(

@@ -4,6 +4,8 @@
 //! segment of a batch must not wait for an ACK. Keepalive detects a dead peer on an idle
 //! connection.
 
+#![expect(clippy::disallowed_methods, reason = "this is the transport seam")]
+
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -36,7 +38,6 @@ pub struct TokioTransport;
 impl Transport for TokioTransport {
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         async move {
-            #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
             let listener = TcpListener::bind(address).await?;
             SockRef::from(&listener).listen(LISTEN_BACKLOG)?;
             Ok(Box::new(listener) as Box<dyn Listener>)
@@ -65,7 +66,6 @@ impl Transport for TokioTransport {
 
     fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
         async move {
-            #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
             let socket = UdpSocket::bind(address).await?;
             // Until tokio has seen the socket writable once, `try_send_to` would refuse.
             socket.writable().await?;
@@ -81,7 +81,6 @@ impl Transport for TokioTransport {
                 let host = host.strip_prefix('[').filter(|host| host.contains('%'))?;
                 Some((host, port.parse::<u16>().ok()?))
             });
-            #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
             let addresses: Vec<_> = match bare {
                 Some(bare) => lookup_host(bare).await?.collect(),
                 None => lookup_host(address).await?.collect(),
@@ -99,14 +98,9 @@ impl Transport for TokioTransport {
 }
 
 async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<BoxStream> {
-    let stream = first_of(addresses, dial).await?;
+    let stream = first_of(addresses, TcpStream::connect).await?;
     prepare(&stream)?;
     Ok(Box::new(stream))
-}
-
-async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
-    #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
-    TcpStream::connect(address).await
 }
 
 /// Sets the socket options of a dialled or accepted stream.
@@ -157,10 +151,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_prepared_stream_is_probed_when_it_has_been_idle() {
-        #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
         let stream = TcpStream::connect(address).await.unwrap();
         prepare(&stream).unwrap();
         let socket = SockRef::from(&stream);
