@@ -5,104 +5,75 @@ use std::time::Duration;
 use kelp_client::{Client, ClientError, Consistency, Executed, RequestOptions};
 use kelp_wire::{Opcode, Response, ResponseFields, Revision, SessionToken, Status};
 
-use crate::network::{Asked, Network, Peer, builder, one_node};
+use crate::network::{Asked, Network, builder, one_node};
 
 const TOKEN: SessionToken = SessionToken { index: 9, epoch: 1 };
 
-/// Runs one call against a node that answers it as `script` says.
-async fn call<T>(
+/// Runs one call that the node answers with this status and value. Also returns its request.
+async fn answered<T>(
+    status: Status,
+    value: &[u8],
     call: impl AsyncFnOnce(Client) -> T,
-    script: impl AsyncFnOnce(&mut Peer, Asked),
-) -> T {
+) -> (T, Asked) {
     let (client, mut node) = one_node();
     let node = async {
         let mut peer = node.accept().await;
         let asked = peer.next().await;
-        script(&mut peer, asked).await;
-        peer
-    };
-    let (result, _peer) = tokio::join!(call(client), node);
-    result
-}
-
-async fn respond(peer: &mut Peer, asked: &Asked, status: Status, value: &[u8]) {
-    let response = Response {
-        fields: ResponseFields {
+        let fields = ResponseFields {
             revision: Some(Revision::new(70_000)),
             token: Some(TOKEN),
             ..ResponseFields::default()
-        },
-        value,
-        ..Response::new(asked.id, asked.opcode, status)
+        };
+        let response = asked.response(status, value);
+        peer.send(&Response { fields, ..response }).await;
+        (asked, peer)
     };
-    peer.send(&response).await;
+    let (result, (asked, _peer)) = tokio::join!(call(client), node);
+    (result, asked)
 }
 
-/// Runs one call that the node answers with this status and value.
-async fn answered<T>(status: Status, value: &[u8], run: impl AsyncFnOnce(Client) -> T) -> T {
-    call(run, async |peer, asked| {
-        respond(peer, &asked, status, value).await;
-    })
-    .await
+/// The error of a put that the node refuses with this status.
+async fn refused_put(status: Status) -> ClientError {
+    let (client, mut node) = one_node();
+    let (written, _peer) = tokio::join!(client.put("k", "v"), node.refuse_first(status));
+    written.expect_err("it was refused")
 }
 
 #[tokio::test(start_paused = true)]
 async fn put_returns_its_revision() {
-    let written = call(
-        async |client| client.put("colour", "green").await,
-        async |peer, asked| {
-            assert_eq!(asked.opcode, Opcode::Put);
-            assert_eq!(asked.key, b"colour");
-            assert_eq!(
-                asked.deadline,
-                Some(Duration::from_millis(4_900)),
-                "the node gives up first"
-            );
-            respond(peer, &asked, Status::Ok, b"").await;
-        },
-    )
-    .await
-    .unwrap();
+    let put = async |client: Client| client.put("colour", "green").await.unwrap();
+    let (written, asked) = answered(Status::Ok, b"", put).await;
+    assert_eq!(asked.opcode, Opcode::Put);
+    assert_eq!(asked.key, b"colour");
+    let deadline = Some(Duration::from_millis(4_900));
+    assert_eq!(asked.deadline, deadline, "the node gives up first");
     assert_eq!(written.revision, Revision::new(70_000));
     assert_eq!(written.token, Some(TOKEN));
 }
 
 #[tokio::test(start_paused = true)]
-async fn get_returns_value_and_revision() {
-    let record = answered(Status::Ok, b"green", async |client| {
-        client.get("colour").await
-    })
-    .await
-    .unwrap()
-    .unwrap();
+async fn get_returns_value_and_revision_or_none() {
+    let get = async |client: Client| client.get("colour").await.unwrap();
+    let record = answered(Status::Ok, b"green", get).await.0.unwrap();
     assert_eq!(record.value, "green");
     assert_eq!(record.revision, Revision::new(70_000));
-}
-
-#[tokio::test(start_paused = true)]
-async fn get_of_an_absent_key_is_none() {
-    let record = answered(Status::NotFound, b"", async |client| {
-        client.get("colour").await
-    })
-    .await;
-    assert_eq!(record, Ok(None));
+    assert_eq!(answered(Status::NotFound, b"", get).await.0, None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn delete_says_whether_the_key_existed() {
     for (status, existed) in [(Status::Ok, true), (Status::NotFound, false)] {
-        let deleted = answered(status, b"", async |client| client.delete("colour").await)
-            .await
-            .unwrap();
-        assert_eq!(deleted.existed, existed);
+        let (deleted, _) =
+            answered(status, b"", async |client| client.delete("colour").await).await;
+        assert_eq!(deleted.unwrap().existed, existed);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn echo_and_status_return_the_value() {
-    let echoed = answered(Status::Ok, b"hi", async |client| client.echo("hi").await).await;
+    let (echoed, _) = answered(Status::Ok, b"hi", async |client| client.echo("hi").await).await;
     assert_eq!(echoed.unwrap(), "hi");
-    let status = answered(Status::Ok, b"{}", async |client| client.status().await).await;
+    let (status, _) = answered(Status::Ok, b"{}", async |client| client.status().await).await;
     assert_eq!(status.unwrap(), "{}");
 }
 
@@ -117,36 +88,18 @@ async fn options_travel_with_the_request() {
         token: Some(TOKEN),
         expiry: kelp_client::Expiry::Never,
     };
-    call(
-        async |client| client.get_with("k", &options).await,
-        async |peer, asked| {
-            assert_eq!(
-                asked.deadline,
-                Some(Duration::from_millis(630)),
-                "the node gives up first"
-            );
-            for part in ["database: 4", "max_age: 30ms", "epoch: 1"] {
-                assert!(asked.text.contains(part), "{part} in {}", asked.text);
-            }
-            respond(peer, &asked, Status::NotFound, b"").await;
-        },
-    )
-    .await
-    .unwrap();
+    let get = async |client: Client| client.get_with("k", &options).await.unwrap();
+    let (_, asked) = answered(Status::NotFound, b"", get).await;
+    let deadline = Some(Duration::from_millis(630));
+    assert_eq!(asked.deadline, deadline, "the node gives up first");
+    asked.assert_has(&["database: 4", "max_age: 30ms", "epoch: 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn permanent_refusals_are_not_retried() {
-    for status in Status::ALL
-        .into_iter()
-        .filter(|status| status.to_byte() >= 48)
-    {
-        let error = call(
-            async |client| client.put("k", "v").await,
-            async |peer, asked| peer.refuse(&asked, status).await,
-        )
-        .await
-        .unwrap_err();
+    let statuses = Status::ALL.into_iter();
+    for status in statuses.filter(|status| status.to_byte() >= 48) {
+        let error = refused_put(status).await;
         let message = "as scripted".to_owned();
         assert_eq!(error, ClientError::Refused { status, message });
         assert_eq!(error.executed(), Executed::No);
@@ -155,27 +108,21 @@ async fn permanent_refusals_are_not_retried() {
 
 #[tokio::test(start_paused = true)]
 async fn unknown_outcome_of_a_write_is_reported() {
-    let error = call(
-        async |client| client.put("k", "v").await,
-        async |peer, asked| peer.refuse(&asked, Status::OutcomeUnknown).await,
-    )
-    .await
-    .unwrap_err();
+    let error = refused_put(Status::OutcomeUnknown).await;
     assert_eq!(error.executed(), Executed::Unknown);
 }
 
 #[tokio::test(start_paused = true)]
 async fn reply_that_does_not_fit_says_what_was_executed() {
-    let error = call(
-        async |client| client.put("k", "v").await,
-        async |peer, asked| {
-            peer.send(&Response::new(asked.id, asked.opcode, Status::Ok))
-                .await;
-        },
-    )
-    .await
-    .unwrap_err();
-    assert_eq!(error.executed(), Executed::Yes);
+    let (client, mut node) = one_node();
+    let without_revision = async {
+        let mut peer = node.accept().await;
+        let asked = peer.next().await;
+        peer.send(&asked.response(Status::Ok, b"")).await;
+        peer
+    };
+    let (written, _peer) = tokio::join!(client.put("k", "v"), without_revision);
+    assert_eq!(written.unwrap_err().executed(), Executed::Yes);
 }
 
 #[tokio::test(start_paused = true)]

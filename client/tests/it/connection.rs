@@ -74,7 +74,7 @@ async fn requests_of_ready_tasks_share_one_write() {
         for one in asked {
             let response = Response {
                 fields: kelp_wire::ResponseFields::with_revision(kelp_wire::Revision::new(1)),
-                ..Response::new(one.id, one.opcode, Status::Ok)
+                ..one.response(Status::Ok, b"")
             };
             kelp_wire::encode_response(&mut all, &response);
         }
@@ -183,12 +183,8 @@ async fn frames_of_one_reply_are_joined() {
     let node = async {
         let asked = peer.next().await;
         for (value, more) in [(&b"one "[..], true), (b"two ", true), (b"three", false)] {
-            let response = Response {
-                more,
-                value,
-                ..Response::new(asked.id, asked.opcode, Status::Ok)
-            };
-            peer.send(&response).await;
+            let response = asked.response(Status::Ok, value);
+            peer.send(&Response { more, ..response }).await;
         }
     };
     let request = get(b"k");
@@ -198,26 +194,13 @@ async fn frames_of_one_reply_are_joined() {
 
 #[tokio::test(start_paused = true)]
 async fn large_values_come_back_whole() {
-    let (connection, peer, _network) = connected(&ConnectionOptions::default()).await;
-    let node = tokio::spawn(async move {
-        let mut peer = peer;
-        let asked = peer.next().await;
-        let value: Vec<u8> = (0..3_000_000_u32).map(|n| n.to_le_bytes()[0]).collect();
-        peer.answer(&asked, &value).await;
-        peer.answer_next(b"small").await;
-    });
-    let reply = connection.call(&get(b"k"), soon()).await.unwrap();
-    assert_eq!(reply.value.len(), 3_000_000);
-    assert!(
-        reply
-            .value
-            .iter()
-            .zip(0_u32..)
-            .all(|(byte, n)| *byte == n.to_le_bytes()[0])
-    );
-    let reply = connection.call(&get(b"k"), soon()).await.unwrap();
-    assert_eq!(reply.value, &b"small"[..]);
-    node.await.unwrap();
+    let (connection, mut peer, _network) = connected(&ConnectionOptions::default()).await;
+    let large: Vec<u8> = (0..3_000_000_u32).map(|n| n.to_le_bytes()[0]).collect();
+    let request = get(b"k");
+    for value in [&large[..], b"small"] {
+        let (reply, ()) = tokio::join!(connection.call(&request, soon()), peer.answer_next(value));
+        assert!(reply.unwrap().value == value, "{} bytes", value.len());
+    }
 }
 
 /// Sends `bytes` instead of a reply, and expects the end of the connection for that reason.
@@ -284,8 +267,7 @@ async fn endless_reply_ends_the_connection() {
         for _ in 0..5 {
             let response = Response {
                 more: true,
-                value: &value,
-                ..Response::new(asked.id, asked.opcode, Status::Ok)
+                ..asked.response(Status::Ok, &value)
             };
             peer.send(&response).await;
         }

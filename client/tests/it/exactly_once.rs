@@ -3,7 +3,7 @@
 use kelp_client::{Client, ClientError};
 use kelp_wire::{Opcode, Status};
 
-use crate::network::{Asked, Network, Node, Peer, builder};
+use crate::network::{Asked, Network, Node, Peer, builder, served};
 
 /// A client with sessions, and its two nodes.
 fn with_sessions() -> (Client, Node, Node) {
@@ -39,11 +39,7 @@ async fn a_write_without_answer_goes_to_the_next_node_under_its_number() {
         assert_eq!(number(&asked), number(&unanswered));
         second.answer(&asked, b"").await;
         let asked = second.next().await;
-        assert!(
-            number(&asked).contains("sequence: 2, floor: 2"),
-            "{}",
-            asked.text
-        );
+        asked.assert_has(&["sequence: 2, floor: 2"]);
         second.answer(&asked, b"").await;
         second
     };
@@ -69,11 +65,7 @@ async fn outcome_stays_unknown_until_a_node_reports_it() {
                 second.refuse(&asked, last_word).await;
             }
         };
-        let written = tokio::select! {
-            written = client.put("k", "v") => written,
-            () = nodes => panic!("the client left"),
-        };
-        let error = written.unwrap_err();
+        let error = served(client.put("k", "v"), nodes).await.unwrap_err();
         assert!(
             matches!(error, ClientError::OutcomeUnknown { .. }),
             "{last_word}: {error}"

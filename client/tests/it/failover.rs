@@ -7,7 +7,7 @@ use kelp_client::{ClientError, Executed};
 use kelp_wire::{Opcode, RequestId, ResponseFields, Status, encode_error};
 use tokio::time::Instant;
 
-use crate::network::{Network, builder, client, one_node, two_nodes};
+use crate::network::{Network, builder, client, one_node, one_node_with, served, two_nodes};
 
 #[tokio::test(start_paused = true)]
 async fn unreachable_endpoint_is_passed_over() {
@@ -15,10 +15,8 @@ async fn unreachable_endpoint_is_passed_over() {
     let mut b = network.node("b:1");
     let client = client(&network, &["a:1", "b:1"]);
     let node = async { b.accept().await.answer_with_keys().await };
-    tokio::select! {
-        record = client.get("k") => assert_eq!(record.unwrap().unwrap().value, "k"),
-        () = node => panic!("the client left"),
-    }
+    let record = served(client.get("k"), node).await;
+    assert_eq!(record.unwrap().unwrap().value, "k");
 }
 
 #[tokio::test(start_paused = true)]
@@ -33,17 +31,16 @@ async fn surely_unexecuted_write_goes_to_the_next_node() {
         };
         let (written, _peers) = tokio::join!(client.put("k", "v"), nodes);
         written.unwrap();
-        assert_eq!(
-            start.elapsed(),
-            Duration::ZERO,
-            "the first round does not wait"
-        );
+        assert!(start.elapsed().is_zero(), "the first round does not wait");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_a_stop_notice_sends_an_unanswered_write_to_the_next_node() {
-    for status in [Status::Unavailable, Status::BadRequest] {
+    for (status, expected) in [
+        (Status::Unavailable, None),
+        (Status::BadRequest, Some(Executed::Unknown)),
+    ] {
         let (client, mut a, mut b) = two_nodes();
         let nodes = async {
             let mut first = a.ignore_first().await;
@@ -53,17 +50,8 @@ async fn only_a_stop_notice_sends_an_unanswered_write_to_the_next_node() {
             first.send_bytes(&last).await;
             b.accept().await.answer_with_keys().await;
         };
-        let written = tokio::select! {
-            written = client.put("k", "v") => written,
-            () = nodes => panic!("the client left"),
-        };
-        match written {
-            Ok(_) => assert_eq!(status, Status::Unavailable),
-            Err(error) => assert_eq!(
-                (status, error.executed()),
-                (Status::BadRequest, Executed::Unknown)
-            ),
-        }
+        let error = served(client.put("k", "v"), nodes).await.err();
+        assert_eq!(error.map(|error| error.executed()), expected, "{status}");
     }
 }
 
@@ -89,9 +77,7 @@ async fn overloaded_node_is_asked_again_when_it_said() {
 #[tokio::test(start_paused = true)]
 async fn write_whose_outcome_is_unknown_is_never_repeated() {
     let (client, mut a, mut b) = two_nodes();
-    let node = async {
-        drop(a.ignore_first().await);
-    };
+    let node = async { drop(a.ignore_first().await) };
     let (written, ()) = tokio::join!(client.put("k", "v"), node);
     let error = written.unwrap_err();
     assert!(
@@ -239,12 +225,9 @@ async fn many_callers_share_one_dial() {
         async move { client.get([key]).await.unwrap().unwrap().value }
     }));
     let (values, ()) = tokio::join!(calls, node);
-    assert!(
-        values
-            .iter()
-            .zip(0..)
-            .all(|(value, key)| value == &[key][..])
-    );
+    for (value, key) in values.iter().zip(0_u8..) {
+        assert_eq!(value, &[key][..]);
+    }
     assert!(a.is_idle(), "one connection for all");
 }
 
@@ -278,10 +261,7 @@ async fn refusal_is_reported_rather_than_a_connect_error() {
             peer.refuse_next(Status::NoLeader).await;
         }
     };
-    let error = tokio::select! {
-        written = client.put("k", "v") => written.unwrap_err(),
-        () = refuse_all => unreachable!("it refuses for ever"),
-    };
+    let error = served(client.put("k", "v"), refuse_all).await.unwrap_err();
     let ClientError::Unavailable { reason, .. } = &error else {
         panic!("{error}")
     };
@@ -293,10 +273,7 @@ async fn refusal_is_reported_rather_than_a_connect_error() {
 #[tokio::test(start_paused = true)]
 async fn a_refused_write_is_not_tried_again_when_there_is_no_time_for_an_answer() {
     for timeout in (3_000..3_200).step_by(7).map(Duration::from_millis) {
-        let network = Network::new();
-        let mut a = network.node("a:1");
-        let built = builder(&network, &["a:1"]).timeout(timeout).build();
-        let client = built.unwrap();
+        let (client, mut a) = one_node_with(|builder| builder.timeout(timeout));
         let node = async {
             let mut peer = a.accept().await;
             loop {
@@ -307,10 +284,7 @@ async fn a_refused_write_is_not_tried_again_when_there_is_no_time_for_an_answer(
                 peer.refuse(&asked, Status::NoLeader).await;
             }
         };
-        let error = tokio::select! {
-            written = client.put("k", "v") => written.unwrap_err(),
-            () = node => unreachable!("it refuses for ever"),
-        };
+        let error = served(client.put("k", "v"), node).await.unwrap_err();
         assert_eq!(error.executed(), Executed::No, "{timeout:?}: {error}");
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kelp_client::{CloseReason, ConnectError, Connection, ConnectionOptions, Login};
-use kelp_wire::{ClusterId, NodeId, Opcode, Response, Status};
+use kelp_wire::{ClusterId, NodeId, Opcode, Status};
 
 use crate::network::{Asked, CLUSTER, Network, Peer, soon, within};
 
@@ -39,9 +39,8 @@ async fn hello_carries_cluster_and_login() {
     };
     let opened = open_to(&options, async |peer, hello| {
         assert_eq!(hello.opcode, Opcode::Hello);
-        assert!(hello.text.contains("ann"), "{}", hello.text);
-        assert!(hello.text.contains("cececece"), "{}", hello.text);
-        peer.accept_hello(&hello, CLUSTER).await;
+        hello.assert_has(&["ann", "cececece"]);
+        peer.accept_hello(&hello).await;
     });
     let connection = opened.await.unwrap();
     assert_eq!(connection.hello().node, NodeId::new(1));
@@ -60,14 +59,14 @@ async fn refusal_carries_the_message_of_the_node() {
 
 #[tokio::test(start_paused = true)]
 async fn node_of_another_cluster_is_refused_by_the_client_too() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
     let options = ConnectionOptions {
         cluster: Some(ClusterId::new([1; 16])),
         ..ConnectionOptions::default()
     };
-    let (connection, _peer) = tokio::join!(open(&network, &options), node.accept());
-    let error = connection.unwrap_err();
+    let opened = open_to(&options, async |peer, hello| {
+        peer.accept_hello(&hello).await;
+    });
+    let error = opened.await.unwrap_err();
     let ConnectError::Refused { status, .. } = error else {
         panic!("{error}")
     };
@@ -78,11 +77,7 @@ async fn node_of_another_cluster_is_refused_by_the_client_too() {
 async fn unknown_version_is_refused() {
     let options = ConnectionOptions::default();
     let opened = open_to(&options, async |peer, hello| {
-        let response = Response {
-            value: &[9; 23],
-            ..Response::new(hello.id, Opcode::Hello, Status::Ok)
-        };
-        peer.send(&response).await;
+        peer.send(&hello.response(Status::Ok, &[9; 23])).await;
     });
     let error = opened.await.unwrap_err().to_string();
     assert!(error.contains("version 9"), "{error}");

@@ -80,12 +80,8 @@ async fn waiting_for_capacity_ends_with_the_connection() {
 async fn abandoned_request_keeps_its_place_until_answered() {
     let (connection, mut peer, _network) = connected(&at_most(1)).await;
     drop(connection.try_start(&get(b"gone"), soon()).unwrap());
-    assert!(
-        connection
-            .try_start(&get(b"next"), soon())
-            .unwrap()
-            .is_none()
-    );
+    let started = connection.try_start(&get(b"next"), soon()).unwrap();
+    assert!(started.is_none());
     let asked = peer.next().await;
     let node = async {
         peer.answer(&asked, b"too late").await;
@@ -99,17 +95,14 @@ async fn abandoned_request_keeps_its_place_until_answered() {
 #[tokio::test(start_paused = true)]
 async fn dropped_waiter_passes_its_turn_on() {
     let (connection, mut peer, _network) = connected(&at_most(1)).await;
-    let held = connection
-        .try_start(&get(b"first"), soon())
-        .unwrap()
-        .unwrap();
+    let held = connection.try_start(&get(b"first"), soon()).unwrap();
     let (second, third) = (get(b"second"), get(b"third"));
     let mut impatient = Box::pin(connection.call(&second, soon()));
     let mut patient = Box::pin(connection.call(&third, soon()));
     assert!(futures_util::poll!(&mut impatient).is_pending());
     assert!(futures_util::poll!(&mut patient).is_pending());
     peer.answer_next(b"").await;
-    held.await.unwrap();
+    held.unwrap().await.unwrap();
     drop(impatient);
     let node = async {
         let asked = peer.next().await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kelp_client::{Client, ClientError, Executed, Login, TokioTransport, Transport};
 use kelp_wire::Status;
 
-use crate::network::{CLUSTER, Network, Node, builder};
+use crate::network::{Node, one_node_with, served};
 
 fn login() -> Login {
     Login {
@@ -15,12 +15,7 @@ fn login() -> Login {
 }
 
 fn client_and_node() -> (Client, Node) {
-    let network = Network::new();
-    let node = network.node("a:1");
-    let builder = builder(&network, &["a:1"])
-        .exactly_once(true)
-        .login(login());
-    (builder.build().expect("the endpoint is valid"), node)
+    one_node_with(|builder| builder.exactly_once(true).login(login()))
 }
 
 async fn refuse_login(node: &mut Node) {
@@ -64,13 +59,10 @@ async fn a_login_may_take_longer_than_connecting() {
         let mut peer = node.accept_raw().await;
         let hello = peer.next().await;
         tokio::time::sleep(Duration::from_millis(1_500)).await;
-        peer.accept_hello(&hello, CLUSTER).await;
+        peer.accept_hello(&hello).await;
         peer.answer_with_keys().await;
     };
-    tokio::select! {
-        read = client.get("k") => drop(read.unwrap()),
-        () = script => panic!("the client left"),
-    }
+    served(client.get("k"), script).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::network::{Network, client};
+use crate::network::{Network, client, served};
 
 #[tokio::test(start_paused = true)]
 async fn a_host_that_never_answers_delays_a_call_by_a_quarter_of_a_second() {
@@ -18,13 +18,8 @@ async fn a_host_that_never_answers_delays_a_call_by_a_quarter_of_a_second() {
         let _silent = hung.accept_raw().await;
         sound.accept().await.answer_with_keys().await;
     };
-    tokio::select! {
-        record = client.get("k") => assert_eq!(record.unwrap().unwrap().value, "k"),
-        () = nodes => panic!("the client left"),
-    }
-    assert!(
-        begun.elapsed() <= Duration::from_millis(250),
-        "{:?}",
-        begun.elapsed()
-    );
+    let record = served(client.get("k"), nodes).await;
+    assert_eq!(record.unwrap().unwrap().value, "k");
+    let elapsed = begun.elapsed();
+    assert!(elapsed <= Duration::from_millis(250), "{elapsed:?}");
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use kelp_client::{
     BoxStream, Client, ClientBuilder, Connection, ConnectionOptions, Datagrams, Listener, Transport,
 };
@@ -21,9 +21,7 @@ use kelp_wire::{
     Request, RequestId, Response, ResponseFields, Revision, Status, WriteOptions, decode_request,
     encode_error, encode_response,
 };
-use tokio::io::{
-    AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, duplex,
-};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, WriteHalf, duplex};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -73,10 +71,8 @@ impl Network {
             arrivals: sender,
             stream_bytes,
         };
-        self.nodes
-            .lock()
-            .expect("no test panics inside")
-            .insert(address.to_owned(), listener);
+        let mut nodes = self.nodes.lock().expect("no test panics inside");
+        nodes.insert(address.to_owned(), listener);
         Node { arrivals }
     }
 
@@ -91,10 +87,12 @@ impl Network {
         let listener = nodes.get(address).ok_or_else(refused)?;
         let (near, far) = duplex(listener.stream_bytes);
         listener.arrivals.send(far).map_err(|_| refused())?;
-        Ok(Box::new(CountedStream {
-            stream: near,
-            writes: Arc::clone(&self.writes),
-        }))
+        let (reading, stream) = tokio::io::split(near);
+        let writes = Arc::clone(&self.writes);
+        Ok(Box::new(tokio::io::join(
+            reading,
+            CountedWrites { stream, writes },
+        )))
     }
 }
 
@@ -118,22 +116,12 @@ impl Transport for Network {
     }
 }
 
-struct CountedStream {
-    stream: DuplexStream,
+struct CountedWrites {
+    stream: WriteHalf<DuplexStream>,
     writes: Arc<AtomicUsize>,
 }
 
-impl AsyncRead for CountedStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for CountedStream {
+impl AsyncWrite for CountedWrites {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -175,19 +163,16 @@ impl Node {
         let mut peer = self.accept_raw().await;
         let hello = peer.next().await;
         assert_eq!(hello.opcode, Opcode::Hello);
-        peer.accept_hello(&hello, CLUSTER).await;
+        peer.accept_hello(&hello).await;
         peer
     }
 
     /// The next connection, after a TLS handshake and an accepted hello.
     pub(crate) async fn accept_tls(&mut self, acceptor: &TlsAcceptor) -> io::Result<Peer> {
-        let raw = self.accept_raw().await;
-        let mut peer = Peer {
-            stream: Box::new(acceptor.accept(raw.stream).await?),
-            buffer: BytesMut::new(),
-        };
+        let mut peer = self.accept_raw().await;
+        peer.stream = Box::new(acceptor.accept(peer.stream).await?);
         let hello = peer.next().await;
-        peer.accept_hello(&hello, CLUSTER).await;
+        peer.accept_hello(&hello).await;
         Ok(peer)
     }
 
@@ -259,6 +244,22 @@ impl Asked {
             text: format!("{request:?}"),
         }
     }
+
+    /// A response to it without fields.
+    pub(crate) fn response<'a>(&self, status: Status, value: &'a [u8]) -> Response<'a> {
+        Response {
+            value,
+            ..Response::new(self.id, self.opcode, status)
+        }
+    }
+
+    /// Asserts that its debug text has all of `parts`.
+    #[track_caller]
+    pub(crate) fn assert_has(&self, parts: &[&str]) {
+        for part in parts {
+            assert!(self.text.contains(part), "{part} in {}", self.text);
+        }
+    }
 }
 
 /// The node's end of one connection.
@@ -316,12 +317,9 @@ impl Peer {
 
     pub(crate) async fn send_bytes(&mut self, bytes: &[u8]) {
         // Some tests close the client on purpose.
-        let _sent = self.write_and_flush(bytes).await;
-    }
-
-    async fn write_and_flush(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.stream.write_all(bytes).await?;
-        self.stream.flush().await
+        if self.stream.write_all(bytes).await.is_ok() {
+            let _flushed = self.stream.flush().await;
+        }
     }
 
     pub(crate) async fn send(&mut self, response: &Response<'_>) {
@@ -330,26 +328,22 @@ impl Peer {
         self.send_bytes(&out).await;
     }
 
-    pub(crate) async fn accept_hello(&mut self, hello: &Asked, cluster: ClusterId) {
+    pub(crate) async fn accept_hello(&mut self, hello: &Asked) {
         let reply = HelloReply {
             version: HELLO_VERSION,
             features: 0,
-            cluster,
+            cluster: CLUSTER,
             node: NodeId::new(1),
         };
-        let response = Response {
-            value: &reply.encode(),
-            ..Response::new(hello.id, Opcode::Hello, Status::Ok)
-        };
-        self.send(&response).await;
+        self.send(&hello.response(Status::Ok, &reply.encode()))
+            .await;
     }
 
     /// Answers `ok` with a revision and a value.
     pub(crate) async fn answer(&mut self, asked: &Asked, value: &[u8]) {
         let response = Response {
             fields: ResponseFields::with_revision(Revision::new(65_536)),
-            value,
-            ..Response::new(asked.id, asked.opcode, Status::Ok)
+            ..asked.response(Status::Ok, value)
         };
         self.send(&response).await;
     }
@@ -380,15 +374,8 @@ impl Peer {
             retry_after,
             ..ResponseFields::default()
         };
-        let mut out = BytesMut::new();
-        encode_error(
-            &mut out,
-            asked.id,
-            asked.opcode.to_byte(),
-            status,
-            &fields,
-            "as scripted",
-        );
+        let (mut out, opcode) = (BytesMut::new(), asked.opcode.to_byte());
+        encode_error(&mut out, asked.id, opcode, status, &fields, "as scripted");
         self.send_bytes(&out).await;
     }
 
@@ -398,6 +385,19 @@ impl Peer {
             self.answer(&asked, &asked.key.clone()).await;
         }
     }
+}
+
+/// The result of `call` while `nodes` serve it, which they do until the client leaves.
+pub(crate) fn served<'a, T>(
+    call: impl Future<Output = T> + 'a,
+    nodes: impl Future<Output = ()> + 'a,
+) -> LocalBoxFuture<'a, T> {
+    Box::pin(async move {
+        tokio::select! {
+            result = call => result,
+            () = nodes => panic!("the client left"),
+        }
+    })
 }
 
 pub(crate) fn put<'a>(key: &'a [u8], value: &'a [u8]) -> Request<'a> {
@@ -461,8 +461,16 @@ pub(crate) fn client(network: &Arc<Network>, endpoints: &[&str]) -> Client {
 
 /// A client, and its only node.
 pub(crate) fn one_node() -> (Client, Node) {
+    one_node_with(|builder| builder)
+}
+
+/// Like `one_node`, with further options of the client.
+pub(crate) fn one_node_with(
+    options: impl FnOnce(ClientBuilder) -> ClientBuilder,
+) -> (Client, Node) {
     let network = Network::new();
-    (client(&network, &["a:1"]), network.node("a:1"))
+    let client = options(builder(&network, &["a:1"])).build();
+    (client.expect("endpoints are sound"), network.node("a:1"))
 }
 
 /// A client, and its two nodes in the order in which it tries them.

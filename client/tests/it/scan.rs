@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use futures_util::TryStreamExt;
-use kelp_client::{ClientError, ScanOptions, ScanRange};
+use kelp_client::{ClientError, Scan, ScanOptions, ScanRange};
 use kelp_wire::{Response, Revision, ScanEntry, Status};
 
 use crate::network::{Asked, Network, Peer, client, one_node, two_nodes};
@@ -20,18 +20,23 @@ fn page(keys: &[&str]) -> BytesMut {
     page
 }
 
-async fn send_page(peer: &mut Peer, asked: &Asked, keys: &[&str], cursor: &str) {
-    let response = Response {
-        key: cursor.as_bytes(),
-        value: &page(keys),
-        ..Response::new(asked.id, asked.opcode, Status::Ok)
-    };
-    peer.send(&response).await;
+/// Answers the next request with a page and a cursor, and returns that request.
+async fn send_page(peer: &mut Peer, page: &[u8], cursor: &str) -> Asked {
+    let asked = peer.next().await;
+    let (key, response) = (cursor.as_bytes(), asked.response(Status::Ok, page));
+    peer.send(&Response { key, ..response }).await;
+    asked
 }
 
-fn names(pages: &[kelp_client::ScanPage]) -> Vec<&[u8]> {
-    let records = pages.iter().flat_map(|page| &page.records);
-    records.map(|record| record.key.as_ref()).collect()
+/// The keys of all pages, while `script` answers.
+async fn keys(scan: Scan, script: impl Future<Output = Peer>) -> Vec<Bytes> {
+    let pages = scan.into_stream().try_collect::<Vec<_>>();
+    let (pages, _peer) = tokio::join!(pages, script);
+    let pages = pages.expect("the pages are sound").into_iter();
+    pages
+        .flat_map(|page| page.records)
+        .map(|record| record.key)
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -46,22 +51,16 @@ async fn pages_follow_the_cursor_to_the_end() {
     });
     let script = async {
         let mut peer = node.accept().await;
-        let asked = peer.next().await;
+        let asked = send_page(&mut peer, &page(&["a", "b"]), "one").await;
         assert_eq!(asked.key, b"a");
-        assert!(asked.text.contains("Before([122])"), "{}", asked.text);
-        send_page(&mut peer, &asked, &["a", "b"], "one").await;
-        let asked = peer.next().await;
+        asked.assert_has(&["Before([122])"]);
+        let asked = send_page(&mut peer, &page(&[]), "two").await;
         assert_eq!(asked.key, b"one");
-        assert!(asked.text.contains("Before([122])"), "{}", asked.text);
-        send_page(&mut peer, &asked, &[], "two").await;
-        let asked = peer.next().await;
-        assert_eq!(asked.key, b"two");
-        send_page(&mut peer, &asked, &["c"], "").await;
+        asked.assert_has(&["Before([122])"]);
+        assert_eq!(send_page(&mut peer, &page(&["c"]), "").await.key, b"two");
         peer
     };
-    let pages = scan.into_stream().try_collect::<Vec<_>>();
-    let (pages, _peer) = tokio::join!(pages, script);
-    assert_eq!(names(&pages.unwrap()), [b"a", b"b", b"c"]);
+    assert_eq!(keys(scan, script).await, ["a", "b", "c"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,30 +76,18 @@ async fn limit_counts_over_all_pages() {
     });
     let script = async {
         let mut peer = node.accept().await;
-        let asked = peer.next().await;
-        for part in [
-            "Prefix([112])",
-            "limit: Some(2)",
-            "reverse: true",
-            "keys_only: true",
-        ] {
-            assert!(asked.text.contains(part), "{part} in {}", asked.text);
-        }
-        send_page(&mut peer, &asked, &["p3", "p2"], "one").await;
-        let asked = peer.next().await;
-        for part in [
+        let asked = send_page(&mut peer, &page(&["p3", "p2"]), "one").await;
+        asked.assert_has(&["Prefix([112])", "limit: Some(2)"]);
+        asked.assert_has(&["reverse: true", "keys_only: true"]);
+        let asked = send_page(&mut peer, &page(&["p1"]), "two").await;
+        asked.assert_has(&[
             "Unbounded",
             "limit: Some(1)",
             "cursor: Some([111, 110, 101])",
-        ] {
-            assert!(asked.text.contains(part), "{part} in {}", asked.text);
-        }
-        send_page(&mut peer, &asked, &["p1"], "two").await;
+        ]);
         peer
     };
-    let pages = scan.into_stream().try_collect::<Vec<_>>();
-    let (pages, _peer) = tokio::join!(pages, script);
-    assert_eq!(names(&pages.unwrap()), [b"p3", b"p2", b"p1"]);
+    assert_eq!(keys(scan, script).await, ["p3", "p2", "p1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -119,19 +106,14 @@ async fn lost_page_is_read_from_another_node() {
     let scan = client.scan(ScanOptions::default());
     let script = async {
         let mut peer = a.accept().await;
-        let asked = peer.next().await;
-        send_page(&mut peer, &asked, &["a"], "one").await;
+        send_page(&mut peer, &page(&["a"]), "one").await;
         peer.next().await;
         drop(peer);
         let mut peer = b.accept().await;
-        let asked = peer.next().await;
-        assert_eq!(asked.key, b"one");
-        send_page(&mut peer, &asked, &["b"], "").await;
+        assert_eq!(send_page(&mut peer, &page(&["b"]), "").await.key, b"one");
         peer
     };
-    let pages = scan.into_stream().try_collect::<Vec<_>>();
-    let (pages, _peer) = tokio::join!(pages, script);
-    assert_eq!(names(&pages.unwrap()), [b"a", b"b"]);
+    assert_eq!(keys(scan, script).await, ["a", "b"]);
 }
 
 /// Answers the second page with `second`, and expects the scan to refuse it.
@@ -143,15 +125,8 @@ async fn check_refused(second: &[u8], cursor: &str, expected: &str) {
     });
     let script = async {
         let mut peer = node.accept().await;
-        let asked = peer.next().await;
-        send_page(&mut peer, &asked, &["a"], "one").await;
-        let asked = peer.next().await;
-        let response = Response {
-            key: cursor.as_bytes(),
-            value: second,
-            ..Response::new(asked.id, asked.opcode, Status::Ok)
-        };
-        peer.send(&response).await;
+        send_page(&mut peer, &page(&["a"]), "one").await;
+        send_page(&mut peer, second, cursor).await;
         peer
     };
     let pages = async {

@@ -1,9 +1,10 @@
 //! TLS under a connection, over the in-memory network.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_client::{ClientError, ConnectError, Connection, ConnectionOptions, Status, Tls};
+use kelp_client::{Client, ClientError, ConnectError, Connection, ConnectionOptions, Status, Tls};
 use rcgen::generate_simple_self_signed;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -11,7 +12,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-use crate::network::{Network, Node, builder, get, soon};
+use crate::network::{Network, Node, Peer, builder, get, served, soon};
 
 const NAME: &str = "n1.kelp.internal";
 
@@ -70,14 +71,26 @@ fn fixture_with(expected_name: Option<&'static str>, wants_certificate: bool) ->
     }
 }
 
+/// Connects the client of one fixture to the node of another.
+async fn open(
+    client: &Fixture,
+    node: &Fixture,
+) -> (Result<Connection, ConnectError>, io::Result<Peer>) {
+    let network = Network::new();
+    let mut listener = network.node("a:1");
+    let opening = Connection::open(network.as_ref(), "a:1", &client.options, soon());
+    tokio::join!(opening, listener.accept_tls(&node.acceptor))
+}
+
+fn client_of_two(network: &Arc<Network>, options: ConnectionOptions) -> Client {
+    let builder = builder(network, &["a:1", "b:1"]).connection_options(options);
+    builder.build().expect("endpoints are sound")
+}
+
 #[tokio::test(start_paused = true)]
 async fn requests_travel_over_tls() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
     let fixture = fixture(Some(NAME));
-    let opening = Connection::open(network.as_ref(), "a:1", &fixture.options, soon());
-    let accepting = node.accept_tls(&fixture.acceptor);
-    let (connection, peer) = tokio::join!(opening, accepting);
+    let (connection, peer) = open(&fixture, &fixture).await;
     let connection = connection.unwrap();
     tokio::spawn(peer.unwrap().answer_with_keys());
     for key in [b"a", b"b"] {
@@ -89,26 +102,17 @@ async fn requests_travel_over_tls() {
 #[tokio::test(start_paused = true)]
 async fn node_of_another_name_is_refused() {
     for expected in [Some("n2.kelp.internal"), None] {
-        let network = Network::new();
-        let mut node = network.node("a:1");
         let fixture = fixture(expected);
-        let opening = Connection::open(network.as_ref(), "a:1", &fixture.options, soon());
-        let accepting = node.accept_tls(&fixture.acceptor);
-        let (connection, _peer) = tokio::join!(opening, accepting);
-        let error = connection.unwrap_err();
+        let error = open(&fixture, &fixture).await.0.unwrap_err();
         assert!(matches!(error, ConnectError::Tls { .. }), "{error}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_lacks_the_ca_of_the_node_gets_the_cause() {
-    let network = Network::new();
-    let mut node = network.node("a:1");
     // They have one name and different keys, as the old and the new CA of a cluster.
     let (old, new) = (fixture(Some(NAME)), fixture(Some(NAME)));
-    let opening = Connection::open(network.as_ref(), "a:1", &old.options, soon());
-    let (connection, _peer) = tokio::join!(opening, node.accept_tls(&new.acceptor));
-    let error = connection.unwrap_err();
+    let error = open(&old, &new).await.0.unwrap_err();
     assert_eq!(error.refusal(), Some(Status::Refused));
     let text = error.to_string();
     assert!(text.contains("no CA that this client trusts"), "{text}");
@@ -130,10 +134,7 @@ async fn certificates_that_do_not_fit_end_a_call_after_one_round() {
         for name in ["a:1", "b:1"] {
             tokio::spawn(refuse_all(network.node(name), fixture.acceptor.clone()));
         }
-        let client = builder(&network, &["a:1", "b:1"])
-            .connection_options(fixture.options)
-            .build()
-            .unwrap();
+        let client = client_of_two(&network, fixture.options);
         let start = Instant::now();
         let error = client.put("k", "v").await.unwrap_err();
         let ClientError::Refused { status, message } = &error else {
@@ -152,19 +153,11 @@ async fn one_node_with_another_certificate_does_not_end_a_call() {
     tokio::spawn(refuse_all(network.node("a:1"), other.acceptor.clone()));
     let mut b = network.node("b:1");
     let fixture = fixture(Some(NAME));
-    let client = builder(&network, &["a:1", "b:1"])
-        .connection_options(fixture.options)
-        .build()
-        .unwrap();
+    let client = client_of_two(&network, fixture.options);
     let serve = async {
-        b.accept_tls(&fixture.acceptor)
-            .await
-            .unwrap()
-            .answer_with_keys()
-            .await;
+        let peer = b.accept_tls(&fixture.acceptor).await.unwrap();
+        peer.answer_with_keys().await;
     };
-    tokio::select! {
-        record = client.get("k") => assert_eq!(record.unwrap().unwrap().value, "k"),
-        () = serve => unreachable!("it serves for ever"),
-    }
+    let record = served(client.get("k"), serve).await;
+    assert_eq!(record.unwrap().unwrap().value, "k");
 }

@@ -19,11 +19,8 @@ async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
     drop((peer, node));
 
     let begun = Instant::now();
-    let outcome = watch.try_next().await;
-    assert!(
-        matches!(outcome, Err(ClientError::Unavailable { .. })),
-        "{outcome:?}"
-    );
+    let error = watch.try_next().await.unwrap_err();
+    assert!(matches!(error, ClientError::Unavailable { .. }), "{error}");
     let back = async {
         sleep(OUTAGE).await;
         network.node("a:1").answer_first(b"").await
@@ -37,9 +34,6 @@ async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
 async fn a_watch_that_never_began_says_that_no_node_answers() {
     let network = Network::new();
     let mut watch = client(&network, &["a:1"]).watch(WatchOptions::key("k"));
-    let outcome = watch.next().await;
-    assert!(
-        matches!(outcome, Err(ClientError::Unavailable { .. })),
-        "{outcome:?}"
-    );
+    let error = watch.next().await.unwrap_err();
+    assert!(matches!(error, ClientError::Unavailable { .. }), "{error}");
 }
