@@ -49,7 +49,7 @@ fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     let (same, others): (Vec<SocketAddr>, Vec<SocketAddr>) = addresses
         .iter()
         .partition(|address| address.is_ipv4() == first.is_ipv4());
-    let pairs = (0..addresses.len()).flat_map(|place| [same.get(place), others.get(place)]);
+    let pairs = (0..addresses.len()).flat_map(|index| [same.get(index), others.get(index)]);
     pairs.flatten().copied().collect()
 }
 

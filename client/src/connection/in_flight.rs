@@ -228,7 +228,7 @@ impl InFlight {
         self.pending_count -= 1;
         self.pending_bytes -= pending.frame_bytes;
         slot.parts = None;
-        give(&mut slot.caller, result, wakers);
+        set_result(&mut slot.caller, result, wakers);
         self.release_if_done(index);
     }
 
@@ -243,7 +243,7 @@ impl InFlight {
                 expiry.unsent |= pending.frame_end > handed;
                 let executed = pending.executed(handed);
                 let timed_out = CallError::TimedOut { executed };
-                give(&mut slot.caller, Err(timed_out), wakers);
+                set_result(&mut slot.caller, Err(timed_out), wakers);
             } else {
                 let next = expiry.next.get_or_insert(pending.deadline);
                 *next = pending.deadline.min(*next);
@@ -280,7 +280,7 @@ pub(super) struct Expiry {
     pub(super) unsent: bool,
 }
 
-fn give(caller: &mut Caller, result: Result<Reply, CallError>, wakers: &mut Vec<Waker>) {
+fn set_result(caller: &mut Caller, result: Result<Reply, CallError>, wakers: &mut Vec<Waker>) {
     if let Caller::Awaits(waker) = caller {
         wakers.extend(waker.take());
         *caller = Caller::HasResult(result);

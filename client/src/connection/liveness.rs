@@ -14,8 +14,8 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(super) struct Liveness {
     alive_at: Instant,
-    has_asked: bool,
-    ask_after: Duration,
+    has_pinged: bool,
+    ping_after: Duration,
     dead_after: Duration,
 }
 
@@ -31,26 +31,26 @@ pub(super) enum NodeHealth {
 }
 
 impl Liveness {
-    pub(super) fn new(now: Instant, ask_after: Duration, dead_after: Duration) -> Self {
+    pub(super) fn new(now: Instant, ping_after: Duration, dead_after: Duration) -> Self {
         Self {
             alive_at: now,
-            has_asked: false,
-            ask_after,
-            dead_after: dead_after.max(ask_after),
+            has_pinged: false,
+            ping_after,
+            dead_after: dead_after.max(ping_after),
         }
     }
 
     pub(super) fn note_activity(&mut self, now: Instant) {
         self.alive_at = now;
-        self.has_asked = false;
+        self.has_pinged = false;
     }
 
     /// The time of the next check, if replies have been pending since `pending_since`.
     pub(super) fn next_check(&self, pending_since: Instant) -> Instant {
-        let timeout = if self.has_asked {
+        let timeout = if self.has_pinged {
             self.dead_after
         } else {
-            self.ask_after
+            self.ping_after
         };
         self.alive_at.max(pending_since) + timeout
     }
@@ -59,10 +59,10 @@ impl Liveness {
         if now < self.next_check(pending_since) {
             return NodeHealth::Healthy;
         }
-        if self.has_asked {
+        if self.has_pinged {
             return NodeHealth::Dead;
         }
-        self.has_asked = true;
+        self.has_pinged = true;
         NodeHealth::Suspect
     }
 }

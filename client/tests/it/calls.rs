@@ -5,7 +5,7 @@ use std::time::Duration;
 use kelp_client::{Client, ClientError, Consistency, Executed, RequestOptions};
 use kelp_wire::{Opcode, Response, ResponseFields, Revision, SessionToken, Status};
 
-use crate::network::{Asked, Network, builder, one_node};
+use crate::network::{Network, Received, builder, one_node};
 
 const TOKEN: SessionToken = SessionToken { index: 9, epoch: 1 };
 
@@ -14,22 +14,22 @@ async fn answered<T>(
     status: Status,
     value: &[u8],
     call: impl AsyncFnOnce(Client) -> T,
-) -> (T, Asked) {
+) -> (T, Received) {
     let (client, mut node) = one_node();
     let node = async {
         let mut peer = node.accept().await;
-        let asked = peer.next().await;
+        let received = peer.next().await;
         let fields = ResponseFields {
             revision: Some(Revision::new(70_000)),
             token: Some(TOKEN),
             ..ResponseFields::default()
         };
-        let response = asked.response(status, value);
+        let response = received.response(status, value);
         peer.send(&Response { fields, ..response }).await;
-        (asked, peer)
+        (received, peer)
     };
-    let (result, (asked, _peer)) = tokio::join!(call(client), node);
-    (result, asked)
+    let (result, (received, _peer)) = tokio::join!(call(client), node);
+    (result, received)
 }
 
 /// The error of a put that the node refuses with this status.
@@ -42,11 +42,11 @@ async fn refused_put(status: Status) -> ClientError {
 #[tokio::test(start_paused = true)]
 async fn put_returns_its_revision() {
     let put = async |client: Client| client.put("colour", "green").await.unwrap();
-    let (written, asked) = answered(Status::Ok, b"", put).await;
-    assert_eq!(asked.opcode, Opcode::Put);
-    assert_eq!(asked.key, b"colour");
+    let (written, received) = answered(Status::Ok, b"", put).await;
+    assert_eq!(received.opcode, Opcode::Put);
+    assert_eq!(received.key, b"colour");
     let deadline = Some(Duration::from_millis(4_900));
-    assert_eq!(asked.deadline, deadline, "the node gives up first");
+    assert_eq!(received.deadline, deadline, "the node gives up first");
     assert_eq!(written.revision, Revision::new(70_000));
     assert_eq!(written.token, Some(TOKEN));
 }
@@ -89,10 +89,10 @@ async fn options_travel_with_the_request() {
         expiry: kelp_client::Expiry::Never,
     };
     let get = async |client: Client| client.get_with("k", &options).await.unwrap();
-    let (_, asked) = answered(Status::NotFound, b"", get).await;
+    let (_, received) = answered(Status::NotFound, b"", get).await;
     let deadline = Some(Duration::from_millis(630));
-    assert_eq!(asked.deadline, deadline, "the node gives up first");
-    asked.assert_has(&["database: 4", "max_age: 30ms", "epoch: 1"]);
+    assert_eq!(received.deadline, deadline, "the node gives up first");
+    received.assert_has(&["database: 4", "max_age: 30ms", "epoch: 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,8 +117,8 @@ async fn reply_that_does_not_fit_says_what_was_executed() {
     let (client, mut node) = one_node();
     let without_revision = async {
         let mut peer = node.accept().await;
-        let asked = peer.next().await;
-        peer.send(&asked.response(Status::Ok, b"")).await;
+        let received = peer.next().await;
+        peer.send(&received.response(Status::Ok, b"")).await;
         peer
     };
     let (written, _peer) = tokio::join!(client.put("k", "v"), without_revision);

@@ -24,9 +24,9 @@ async fn replies_out_of_order_reach_their_callers() {
             .map(|key| async { connection.call(&get(key.as_bytes()), soon()).await }),
     );
     let node = async {
-        let mut asked = peer.next_many(keys.len()).await;
-        asked.reverse();
-        for one in asked {
+        let mut received = peer.next_many(keys.len()).await;
+        received.reverse();
+        for one in received {
             peer.answer(&one, &one.key).await;
         }
     };
@@ -43,10 +43,10 @@ async fn requests_leave_in_the_order_they_were_started() {
     for key in [b"a", b"b", b"c"] {
         pending.extend(connection.try_start(&put(key, b""), soon()).unwrap());
     }
-    let asked = peer.next_many(3).await;
-    let keys: Vec<_> = asked.iter().map(|one| one.key.as_slice()).collect();
+    let received = peer.next_many(3).await;
+    let keys: Vec<_> = received.iter().map(|one| one.key.as_slice()).collect();
     assert_eq!(keys, [b"a", b"b", b"c"]);
-    for one in &asked {
+    for one in &received {
         peer.answer(one, b"").await;
     }
     for reply in pending {
@@ -69,9 +69,9 @@ async fn requests_of_ready_tasks_share_one_write() {
         .collect();
     let before = network.writes();
     for _ in 0..10 {
-        let asked = peer.next_many(32).await;
+        let received = peer.next_many(32).await;
         let mut all = bytes::BytesMut::new();
-        for one in asked {
+        for one in received {
             let response = Response {
                 fields: kelp_wire::ResponseFields::with_revision(kelp_wire::Revision::new(1)),
                 ..one.response(Status::Ok, b"")
@@ -181,9 +181,9 @@ async fn last_handle_closes_the_connection() {
 async fn frames_of_one_reply_are_joined() {
     let (connection, mut peer, _network) = connected(&ConnectionOptions::default()).await;
     let node = async {
-        let asked = peer.next().await;
+        let received = peer.next().await;
         for (value, more) in [(&b"one "[..], true), (b"two ", true), (b"three", false)] {
-            let response = asked.response(Status::Ok, value);
+            let response = received.response(Status::Ok, value);
             peer.send(&Response { more, ..response }).await;
         }
     };
@@ -263,11 +263,11 @@ async fn endless_reply_ends_the_connection() {
     let (connection, mut peer, _network) = connected(&ConnectionOptions::default()).await;
     let value = vec![0; 8 * 1024 * 1024];
     let node = async {
-        let asked = peer.next().await;
+        let received = peer.next().await;
         for _ in 0..5 {
             let response = Response {
                 more: true,
-                ..asked.response(Status::Ok, &value)
+                ..received.response(Status::Ok, &value)
             };
             peer.send(&response).await;
         }

@@ -3,7 +3,7 @@
 use kelp_client::{Client, ClientError};
 use kelp_wire::{Opcode, Status};
 
-use crate::network::{Asked, Network, Node, Peer, builder, served};
+use crate::network::{Network, Node, Peer, Received, builder, served};
 
 /// A client with sessions, and its two nodes.
 fn with_sessions() -> (Client, Node, Node) {
@@ -14,16 +14,19 @@ fn with_sessions() -> (Client, Node, Node) {
 }
 
 async fn open_session(peer: &mut Peer) {
-    let asked = peer.next().await;
-    assert_eq!(asked.opcode, Opcode::Session);
-    peer.answer(&asked, b"").await;
+    let received = peer.next().await;
+    assert_eq!(received.opcode, Opcode::Session);
+    peer.answer(&received, b"").await;
 }
 
 /// The session option of a write.
-fn number(asked: &Asked) -> &str {
-    let start = asked.text.find("Some(Session ").expect("it has a number");
-    let end = asked.text[start..].find(" }").expect("it ends");
-    &asked.text[start..start + end]
+fn number(received: &Received) -> &str {
+    let start = received
+        .text
+        .find("Some(Session ")
+        .expect("it has a number");
+    let end = received.text[start..].find(" }").expect("it ends");
+    &received.text[start..start + end]
 }
 
 #[tokio::test(start_paused = true)]
@@ -35,12 +38,12 @@ async fn a_write_without_answer_goes_to_the_next_node_under_its_number() {
         let unanswered = first.next().await;
         drop(first);
         let mut second = b.accept().await;
-        let asked = second.next().await;
-        assert_eq!(number(&asked), number(&unanswered));
-        second.answer(&asked, b"").await;
-        let asked = second.next().await;
-        asked.assert_has(&["sequence: 2, floor: 2"]);
-        second.answer(&asked, b"").await;
+        let received = second.next().await;
+        assert_eq!(number(&received), number(&unanswered));
+        second.answer(&received, b"").await;
+        let received = second.next().await;
+        received.assert_has(&["sequence: 2, floor: 2"]);
+        second.answer(&received, b"").await;
         second
     };
     let puts = async {
@@ -61,8 +64,8 @@ async fn outcome_stays_unknown_until_a_node_reports_it() {
             first.next().await;
             drop(first);
             let mut second = b.accept().await;
-            while let Some(asked) = second.next_or_end().await {
-                second.refuse(&asked, last_word).await;
+            while let Some(received) = second.next_or_end().await {
+                second.refuse(&received, last_word).await;
             }
         };
         let error = served(client.put("k", "v"), nodes).await.unwrap_err();

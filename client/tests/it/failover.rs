@@ -61,9 +61,9 @@ async fn overloaded_node_is_asked_again_when_it_said() {
     let start = Instant::now();
     let node = async {
         let mut peer = a.accept().await;
-        let asked = peer.next().await;
+        let received = peer.next().await;
         let pause = Some(Duration::from_millis(100));
-        peer.refuse_for(&asked, Status::Overloaded, pause).await;
+        peer.refuse_for(&received, Status::Overloaded, pause).await;
         peer.answer_next(b"").await;
         peer
     };
@@ -277,11 +277,11 @@ async fn a_refused_write_is_not_tried_again_when_there_is_no_time_for_an_answer(
         let node = async {
             let mut peer = a.accept().await;
             loop {
-                let asked = peer.next().await;
-                let deadline = asked.deadline.expect("the client sends one");
+                let received = peer.next().await;
+                let deadline = received.deadline.expect("the client sends one");
                 tokio::time::sleep(deadline.min(Duration::from_millis(50))).await;
                 tokio::time::sleep(Duration::from_millis(20)).await;
-                peer.refuse(&asked, Status::NoLeader).await;
+                peer.refuse(&received, Status::NoLeader).await;
             }
         };
         let error = served(client.put("k", "v"), node).await.unwrap_err();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kelp_client::{CloseReason, ConnectError, Connection, ConnectionOptions, Login};
 use kelp_wire::{ClusterId, NodeId, Opcode, Status};
 
-use crate::network::{Asked, CLUSTER, Network, Peer, soon, within};
+use crate::network::{CLUSTER, Network, Peer, Received, soon, within};
 
 async fn open(network: &Network, options: &ConnectionOptions) -> Result<Connection, ConnectError> {
     Connection::open(network, "a:1", options, soon()).await
@@ -14,7 +14,7 @@ async fn open(network: &Network, options: &ConnectionOptions) -> Result<Connecti
 /// Opens a connection to a node that answers the hello as `script` says.
 async fn open_to(
     options: &ConnectionOptions,
-    script: impl AsyncFnOnce(&mut Peer, Asked),
+    script: impl AsyncFnOnce(&mut Peer, Received),
 ) -> Result<Connection, ConnectError> {
     let network = Network::new();
     let mut node = network.node("a:1");

@@ -45,8 +45,8 @@ async fn callers_beyond_the_limit_take_turns() {
     }));
     let node = async {
         for _ in 0..keys.len() {
-            let asked = peer.next().await;
-            peer.answer(&asked, &asked.key).await;
+            let received = peer.next().await;
+            peer.answer(&received, &received.key).await;
         }
     };
     let (replies, ()) = tokio::join!(calls, node);
@@ -82,9 +82,9 @@ async fn abandoned_request_keeps_its_place_until_answered() {
     drop(connection.try_start(&get(b"gone"), soon()).unwrap());
     let started = connection.try_start(&get(b"next"), soon()).unwrap();
     assert!(started.is_none());
-    let asked = peer.next().await;
+    let received = peer.next().await;
     let node = async {
-        peer.answer(&asked, b"too late").await;
+        peer.answer(&received, b"too late").await;
         peer.answer_next(b"in time").await;
     };
     let request = get(b"next");
@@ -105,9 +105,9 @@ async fn dropped_waiter_passes_its_turn_on() {
     held.unwrap().await.unwrap();
     drop(impatient);
     let node = async {
-        let asked = peer.next().await;
-        assert_eq!(asked.key, b"third");
-        peer.answer(&asked, b"").await;
+        let received = peer.next().await;
+        assert_eq!(received.key, b"third");
+        peer.answer(&received, b"").await;
     };
     let (reply, ()) = tokio::join!(patient, node);
     reply.unwrap();

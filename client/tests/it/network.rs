@@ -205,7 +205,7 @@ impl Node {
 
 /// A request as a node saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct Received {
     pub(crate) id: RequestId,
     pub(crate) opcode: Opcode,
     pub(crate) key: Vec<u8>,
@@ -213,7 +213,7 @@ pub(crate) struct Asked {
     pub(crate) text: String,
 }
 
-impl Asked {
+impl Received {
     fn new(id: RequestId, request: &Request<'_>) -> Self {
         let (key, deadline) = match request {
             Request::Put { key, options, .. }
@@ -269,12 +269,12 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) async fn next(&mut self) -> Asked {
+    pub(crate) async fn next(&mut self) -> Received {
         self.next_or_end().await.expect("the client is still there")
     }
 
     /// The next request; `None` when the client closed the connection.
-    pub(crate) async fn next_or_end(&mut self) -> Option<Asked> {
+    pub(crate) async fn next_or_end(&mut self) -> Option<Received> {
         loop {
             match decode_request(&self.buffer, &FrameLimits::FULL).expect("clients send frames") {
                 Decode::Frame {
@@ -283,9 +283,10 @@ impl Peer {
                     request,
                     ..
                 } => {
-                    let asked = Asked::new(id, &request.expect("clients send sound requests"));
+                    let received =
+                        Received::new(id, &request.expect("clients send sound requests"));
                     self.buffer.advance(consumed);
-                    return Some(asked);
+                    return Some(received);
                 }
                 Decode::Incomplete { .. } => {
                     let read = timeout(TIMEOUT, self.stream.read_buf(&mut self.buffer))
@@ -300,7 +301,7 @@ impl Peer {
         }
     }
 
-    pub(crate) async fn next_many(&mut self, count: usize) -> Vec<Asked> {
+    pub(crate) async fn next_many(&mut self, count: usize) -> Vec<Received> {
         let mut all = Vec::new();
         for _ in 0..count {
             all.push(self.next().await);
@@ -328,7 +329,7 @@ impl Peer {
         self.send_bytes(&out).await;
     }
 
-    pub(crate) async fn accept_hello(&mut self, hello: &Asked) {
+    pub(crate) async fn accept_hello(&mut self, hello: &Received) {
         let reply = HelloReply {
             version: HELLO_VERSION,
             features: 0,
@@ -340,33 +341,33 @@ impl Peer {
     }
 
     /// Answers `ok` with a revision and a value.
-    pub(crate) async fn answer(&mut self, asked: &Asked, value: &[u8]) {
+    pub(crate) async fn answer(&mut self, received: &Received, value: &[u8]) {
         let response = Response {
             fields: ResponseFields::with_revision(Revision::new(65_536)),
-            ..asked.response(Status::Ok, value)
+            ..received.response(Status::Ok, value)
         };
         self.send(&response).await;
     }
 
     /// Answers the next request with `ok` and a value.
     pub(crate) async fn answer_next(&mut self, value: &[u8]) {
-        let asked = self.next().await;
-        self.answer(&asked, value).await;
+        let received = self.next().await;
+        self.answer(&received, value).await;
     }
 
     /// Refuses the next request.
     pub(crate) async fn refuse_next(&mut self, status: Status) {
-        let asked = self.next().await;
-        self.refuse(&asked, status).await;
+        let received = self.next().await;
+        self.refuse(&received, status).await;
     }
 
-    pub(crate) async fn refuse(&mut self, asked: &Asked, status: Status) {
-        self.refuse_for(asked, status, None).await;
+    pub(crate) async fn refuse(&mut self, received: &Received, status: Status) {
+        self.refuse_for(received, status, None).await;
     }
 
     pub(crate) async fn refuse_for(
         &mut self,
-        asked: &Asked,
+        received: &Received,
         status: Status,
         retry_after: Option<Duration>,
     ) {
@@ -374,15 +375,22 @@ impl Peer {
             retry_after,
             ..ResponseFields::default()
         };
-        let (mut out, opcode) = (BytesMut::new(), asked.opcode.to_byte());
-        encode_error(&mut out, asked.id, opcode, status, &fields, "as scripted");
+        let (mut out, opcode) = (BytesMut::new(), received.opcode.to_byte());
+        encode_error(
+            &mut out,
+            received.id,
+            opcode,
+            status,
+            &fields,
+            "as scripted",
+        );
         self.send_bytes(&out).await;
     }
 
     /// Answers every request with its key until the client goes.
     pub(crate) async fn answer_with_keys(mut self) {
-        while let Some(asked) = self.next_or_end().await {
-            self.answer(&asked, &asked.key.clone()).await;
+        while let Some(received) = self.next_or_end().await {
+            self.answer(&received, &received.key.clone()).await;
         }
     }
 }

@@ -5,7 +5,7 @@ use futures_util::TryStreamExt;
 use kelp_client::{ClientError, Scan, ScanOptions, ScanRange};
 use kelp_wire::{Response, Revision, ScanEntry, Status};
 
-use crate::network::{Asked, Network, Peer, client, one_node, two_nodes};
+use crate::network::{Network, Peer, Received, client, one_node, two_nodes};
 
 fn page(keys: &[&str]) -> BytesMut {
     let mut page = BytesMut::new();
@@ -21,11 +21,11 @@ fn page(keys: &[&str]) -> BytesMut {
 }
 
 /// Answers the next request with a page and a cursor, and returns that request.
-async fn send_page(peer: &mut Peer, page: &[u8], cursor: &str) -> Asked {
-    let asked = peer.next().await;
-    let (key, response) = (cursor.as_bytes(), asked.response(Status::Ok, page));
+async fn send_page(peer: &mut Peer, page: &[u8], cursor: &str) -> Received {
+    let received = peer.next().await;
+    let (key, response) = (cursor.as_bytes(), received.response(Status::Ok, page));
     peer.send(&Response { key, ..response }).await;
-    asked
+    received
 }
 
 /// The keys of all pages, while `script` answers.
@@ -51,12 +51,12 @@ async fn pages_follow_the_cursor_to_the_end() {
     });
     let script = async {
         let mut peer = node.accept().await;
-        let asked = send_page(&mut peer, &page(&["a", "b"]), "one").await;
-        assert_eq!(asked.key, b"a");
-        asked.assert_has(&["Before([122])"]);
-        let asked = send_page(&mut peer, &page(&[]), "two").await;
-        assert_eq!(asked.key, b"one");
-        asked.assert_has(&["Before([122])"]);
+        let received = send_page(&mut peer, &page(&["a", "b"]), "one").await;
+        assert_eq!(received.key, b"a");
+        received.assert_has(&["Before([122])"]);
+        let received = send_page(&mut peer, &page(&[]), "two").await;
+        assert_eq!(received.key, b"one");
+        received.assert_has(&["Before([122])"]);
         assert_eq!(send_page(&mut peer, &page(&["c"]), "").await.key, b"two");
         peer
     };
@@ -76,11 +76,11 @@ async fn limit_counts_over_all_pages() {
     });
     let script = async {
         let mut peer = node.accept().await;
-        let asked = send_page(&mut peer, &page(&["p3", "p2"]), "one").await;
-        asked.assert_has(&["Prefix([112])", "limit: Some(2)"]);
-        asked.assert_has(&["reverse: true", "keys_only: true"]);
-        let asked = send_page(&mut peer, &page(&["p1"]), "two").await;
-        asked.assert_has(&[
+        let received = send_page(&mut peer, &page(&["p3", "p2"]), "one").await;
+        received.assert_has(&["Prefix([112])", "limit: Some(2)"]);
+        received.assert_has(&["reverse: true", "keys_only: true"]);
+        let received = send_page(&mut peer, &page(&["p1"]), "two").await;
+        received.assert_has(&[
             "Unbounded",
             "limit: Some(1)",
             "cursor: Some([111, 110, 101])",

@@ -31,13 +31,13 @@ async fn node_that_answers_no_ping_is_given_up() {
 async fn slow_node_that_answers_pings_is_waited_for() {
     let (connection, mut peer, _network) = connected(&ConnectionOptions::default()).await;
     let node = async {
-        let asked = peer.next().await;
+        let received = peer.next().await;
         for _ in 0..20 {
             let ping = peer.next().await;
             assert_eq!(ping.opcode, Opcode::Echo);
             peer.answer(&ping, b"").await;
         }
-        peer.answer(&asked, b"at last").await;
+        peer.answer(&received, b"at last").await;
     };
     let request = get(b"k");
     let start = Instant::now();

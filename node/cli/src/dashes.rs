@@ -78,18 +78,18 @@ pub(super) fn parse(grammar: &Command, arguments: &[OsString]) -> Result<ArgMatc
 fn taking_dashes(grammar: &Command, as_text: bool) -> Command {
     COMMANDS.iter().fold(grammar.clone(), |grammar, name| {
         grammar.mut_subcommand(name, |command| {
-            let places = command
+            let declared = command
                 .get_positionals()
-                .map(|place| place.get_id().clone());
-            let places: Vec<_> = places.collect();
+                .map(|positional| positional.get_id().clone());
+            let declared: Vec<_> = declared.collect();
             let command = command.disable_help_flag(true).disable_version_flag(true);
-            places.into_iter().fold(command, |command, place| {
-                command.mut_arg(place, |place| {
-                    let place = place.allow_hyphen_values(true);
+            declared.into_iter().fold(command, |command, positional| {
+                command.mut_arg(positional, |positional| {
+                    let positional = positional.allow_hyphen_values(true);
                     if as_text {
-                        place.value_parser(OsStringValueParser::new())
+                        positional.value_parser(OsStringValueParser::new())
                     } else {
-                        place
+                        positional
                     }
                 })
             })
@@ -103,12 +103,12 @@ fn positionals(grammar: &Command, matches: &ArgMatches) -> Vec<OsString> {
         return Vec::new();
     };
     let command = grammar.find_subcommand(name);
-    let places = command.into_iter().flat_map(Command::get_positionals);
-    let given = places.filter(|place| {
-        matches.value_source(place.get_id().as_str())
+    let declared = command.into_iter().flat_map(Command::get_positionals);
+    let given = declared.filter(|positional| {
+        matches.value_source(positional.get_id().as_str())
             == Some(clap::parser::ValueSource::CommandLine)
     });
-    let values = given.filter_map(|place| matches.get_raw(place.get_id().as_str()));
+    let values = given.filter_map(|positional| matches.get_raw(positional.get_id().as_str()));
     values.flatten().map(OsStr::to_owned).collect()
 }
 

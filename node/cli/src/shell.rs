@@ -17,7 +17,7 @@ use std::path::Path;
 
 use clap::{Args, FromArgMatches};
 use history::History;
-use input::{Input, Line, Place, Script};
+use input::{Input, Line, LineKind, Script};
 use kelp_command::mode::Mode;
 use kelp_command::{Environment, Exit, Failure, block_on, interruption, progress, terminal, words};
 use prompt::Prompt;
@@ -111,7 +111,7 @@ impl Shell<'_> {
     fn run_all(&mut self, input: &mut dyn Input, stops_on_error: bool) -> Result<Exit, Failure> {
         let mut highest = Exit::Done;
         loop {
-            let line = match input.read(Place::Command, &self.target)? {
+            let line = match input.read(LineKind::Command, &self.target)? {
                 Line::Text(line) => line,
                 Line::Cancelled => continue,
                 Line::End => return Ok(highest),

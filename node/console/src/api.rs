@@ -133,7 +133,7 @@ impl Api {
             client.note_plaintext();
             return closing(refusal(ApiError::forbidden("tls_required", TLS_ONLY)));
         }
-        if !self.slots.take(slot).await {
+        if !self.slots.acquire(slot).await {
             let message = "too many connections use the console; try again";
             return closing(refusal(ApiError::busy(message)));
         }

@@ -21,7 +21,7 @@ const LINKS_MAX: usize = 40;
 
 /// The target of a path, after following links.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum OutputPath {
     /// Standard output, by whatever name.
     StandardOutput,
     /// A pipe, a device or another open descriptor.
@@ -30,7 +30,7 @@ pub(crate) enum Place {
     File(PathBuf),
 }
 
-impl Place {
+impl OutputPath {
     /// Follows the links of `path`, also one to a file that is not there yet.
     pub(crate) fn of(path: &Path) -> io::Result<Self> {
         let mut path = path.to_owned();
@@ -74,18 +74,18 @@ pub(crate) enum Destination {
 }
 
 impl Destination {
-    /// Opens `place`. With `resumes`, appends to the staged file of an earlier attempt. Opening a
-    /// pipe blocks until it has a reader.
-    pub(crate) fn open(place: Place, resumes: bool) -> io::Result<Self> {
-        match place {
-            Place::StandardOutput => Ok(Self::StandardOutput),
-            Place::Stream(path) => {
+    /// With `resumes`, appends to the staged file of an earlier attempt. Opening a pipe blocks until
+    /// it has a reader.
+    pub(crate) fn open(resolved: OutputPath, resumes: bool) -> io::Result<Self> {
+        match resolved {
+            OutputPath::StandardOutput => Ok(Self::StandardOutput),
+            OutputPath::Stream(path) => {
                 // Append to a file behind a descriptor, which may already have output.
                 let is_file = fs::metadata(&path)?.is_file();
                 let output = OpenOptions::new().write(true).append(is_file).open(&path)?;
                 Ok(Self::Stream { path, output })
             }
-            Place::File(path) => StagedFile::open(path, resumes).map(Self::File),
+            OutputPath::File(path) => StagedFile::open(path, resumes).map(Self::File),
         }
     }
 

@@ -17,7 +17,7 @@ use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_wire::key_after_prefix;
 use tokio::time::Instant;
 
-use crate::destination::{Destination, Place, StagedFile};
+use crate::destination::{Destination, OutputPath, StagedFile};
 use crate::import::progress::count;
 use crate::record::{Format, decode, encode, escape, unescape};
 
@@ -56,7 +56,7 @@ const READERS_MAX: usize = 32;
 const NAMED_MAX: u64 = 20;
 
 /// A scanned key with its expiry time, if that is exported.
-type Found = (Typed<ScanRecord>, Option<u64>);
+type ExportedKey = (Typed<ScanRecord>, Option<u64>);
 
 /// Exports to the end, or until a signal or an error stops it.
 pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
@@ -67,10 +67,10 @@ pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
     let name = file.map(Path::to_string_lossy).unwrap_or_default();
     let format = options.format.unwrap_or_else(|| Format::of_name(&name));
     let broken = |error: io::Error| Failure::file(Exit::Usage, Path::new(&*name), &error);
-    let place = file.map_or(Ok(Place::StandardOutput), Place::of);
-    let place = place.map_err(broken)?;
-    let after = match (&options.resume_after, &place) {
-        (Some(_), Place::File(_)) => {
+    let resolved = file.map_or(Ok(OutputPath::StandardOutput), OutputPath::of);
+    let resolved = resolved.map_err(broken)?;
+    let after = match (&options.resume_after, &resolved) {
+        (Some(_), OutputPath::File(_)) => {
             let text =
                 "--resume-after is for pipes and standard output: a file goes on with --resume";
             return Err(Failure::usage(text));
@@ -79,7 +79,7 @@ pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
             unescape(text.as_bytes())
                 .map_err(|error| Failure::usage(format!("--resume-after: {error}")))?,
         ),
-        (None, Place::File(file)) if options.resume => {
+        (None, OutputPath::File(file)) if options.resume => {
             last_key(&StagedFile::part_of(file), format)?
         }
         (None, _) if options.resume => {
@@ -88,12 +88,12 @@ pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
         }
         (None, _) => None,
     };
-    if let Place::File(_) = place
+    if let OutputPath::File(_) = resolved
         && let Some(name_warning) = name_warning(&name, options.format.is_some())
     {
         terminal::message(name_warning);
     }
-    let destination = Destination::open(place, after.is_some()).map_err(|error| {
+    let destination = Destination::open(resolved, after.is_some()).map_err(|error| {
         let failure = broken(error);
         if files::exists(Path::new(&*name)) {
             failure.hint("kelp export > FILE writes in place, not atomically")
@@ -298,7 +298,7 @@ impl Export<'_> {
         Ok(())
     }
 
-    async fn records(&self, found: &[Found], output: &mut Output<'_>) -> Result<(), Failure> {
+    async fn records(&self, found: &[ExportedKey], output: &mut Output<'_>) -> Result<(), Failure> {
         let readers = found.iter().filter_map(|((record, kind), _)| {
             let kind = kind.filter(|_| self.format == Format::Jsonl)?;
             let reader = CollectionReader::open(self.client, record, kind, self.has_deadlines);

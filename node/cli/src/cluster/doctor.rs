@@ -8,7 +8,7 @@ use kelp_seams::{Clock as _, SystemClock};
 use kelp_server::observe::cluster_view::{Answer, ClusterView};
 use kelp_server::observe::reports::ReportKind;
 
-use super::status::ask_members_for;
+use super::status::query_members_for;
 use crate::base::{ClientArgs, Context};
 
 const VERSION: &str = concat!("kelp ", env!("CARGO_PKG_VERSION"), "\n");
@@ -42,7 +42,7 @@ pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failur
         PathBuf::from(format!("kelp-doctor-{seconds}"))
     });
     let reports = [ReportKind::Status, ReportKind::Metrics];
-    let (first, answers) = block_on(ask_members_for(&target, &reports))?;
+    let (first, answers) = block_on(query_members_for(&target, &reports))?;
     let view = ClusterView::new(first.cluster_id, &answers);
     files::create_empty_directory(&out).map_err(|error| {
         Failure::file(Exit::Refused, &out, &error).hint("name a new or empty directory with --out")
@@ -71,8 +71,8 @@ pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failur
 fn of_node(answer: &Answer) -> impl Iterator<Item = (String, String)> {
     let node = answer.member.id;
     let kinds = ["json", "metrics"].into_iter().enumerate();
-    kinds.map(move |(place, kind)| {
-        let text = match answer.reported(place) {
+    kinds.map(move |(index, kind)| {
+        let text = match answer.reported(index) {
             Ok(text) => text.to_owned(),
             Err(reason) => format!("no answer: {reason}\n"),
         };

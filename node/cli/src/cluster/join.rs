@@ -7,7 +7,7 @@ use kelp_command::{Exit, Failure};
 use kelp_server::process::catch_up::{CHECK_INTERVAL, Stage};
 use tokio::time::{Instant, sleep};
 
-use super::status::ask_members;
+use super::status::query_members;
 use crate::base::connection::Target;
 
 /// A node that has been added.
@@ -29,7 +29,7 @@ impl Join {
         let progress = Progress::start(&format!("waiting for {name}"), Measure::Time);
         let (mut heard, mut committed_before) = (Instant::now(), u64::MAX);
         loop {
-            let stage = match ask_members(target).await {
+            let stage = match query_members(target).await {
                 Ok((_, answers)) => Stage::of(self.node, &answers),
                 Err(failure) if failure.exit == Exit::Unavailable => Stage::Waiting,
                 Err(failure) => return Err(failure),

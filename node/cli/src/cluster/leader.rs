@@ -6,7 +6,7 @@ use kelp_server::ports::members::RequestedChange;
 use serde_json::json;
 
 use super::member::request_change;
-use super::status::ask_members;
+use super::status::query_members;
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context, OutputFormat};
 
@@ -49,7 +49,7 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
     match args.command {
         LeaderCommand::Show(args) => {
             let target = args.client.resolve(context)?;
-            let (report, _) = block_on(ask_members(&target))?;
+            let (report, _) = block_on(query_members(&target))?;
             let message = "no node leads now: `kelp status` shows who is missing";
             let leader = report.leader.ok_or_else(|| Failure::unavailable(message))?;
             print(&target, leader)

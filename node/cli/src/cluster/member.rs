@@ -14,7 +14,7 @@ use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, Re
 use serde::Serialize;
 
 use super::join::Join;
-use super::status::ask_members;
+use super::status::query_members;
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
@@ -219,7 +219,7 @@ fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
     let host = peer
         .rsplit_once(':')
         .map_or(peer.as_str(), |(host, _)| host);
-    let members = block_on(ask_members(target));
+    let members = block_on(query_members(target));
     let others = members.map(|(_, members)| {
         let others = members.into_iter().filter(|answer| answer.member.id != id);
         let others = others.map(|answer| answer.member.peer);
@@ -280,7 +280,7 @@ pub(super) fn not_understood(error: impl std::fmt::Display) -> Failure {
 }
 
 fn list(target: &Target) -> Result<Exit, Failure> {
-    let (report, answers) = block_on(ask_members(target))?;
+    let (report, answers) = block_on(query_members(target))?;
     let states = states(&answers).into_iter();
     let members = answers
         .iter()

@@ -7,7 +7,7 @@ use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
 use super::member::not_understood;
-use super::status::ask_members_for;
+use super::status::query_members_for;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
 
@@ -27,7 +27,7 @@ pub(crate) struct SlowlogArgs {
 
 pub(crate) fn run(args: SlowlogArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let (_, answers) = block_on(ask_members_for(&target, &[ReportKind::SlowLog]))?;
+    let (_, answers) = block_on(query_members_for(&target, &[ReportKind::SlowLog]))?;
     let mut requests = Vec::new();
     for answer in &answers {
         let node = answer.member.id;

@@ -11,9 +11,9 @@ use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
 
-mod ask;
+mod members;
 
-pub(crate) use ask::{ask_members, ask_members_for};
+pub(crate) use members::{query_members, query_members_for};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -70,7 +70,7 @@ async fn query(target: &Target) -> Result<ClusterView, Failure> {
 }
 
 async fn query_once(target: &Target) -> Result<ClusterView, Failure> {
-    let (first, answers) = ask_members(target).await?;
+    let (first, answers) = query_members(target).await?;
     Ok(ClusterView::new(first.cluster_id, &answers))
 }
 

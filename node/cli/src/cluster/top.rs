@@ -20,7 +20,7 @@ use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::samples::{Samples, label};
-use super::status::ask_members_for;
+use super::status::query_members_for;
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context, OutputFormat};
@@ -113,7 +113,7 @@ type Scraped = BTreeMap<u16, (Answer, Samples)>;
 
 /// Fetches the metrics of all nodes that answer.
 async fn query(target: &Target) -> Result<Scraped, Failure> {
-    let (_, answers) = ask_members_for(target, &[ReportKind::Metrics]).await?;
+    let (_, answers) = query_members_for(target, &[ReportKind::Metrics]).await?;
     let scraped = answers.into_iter().filter_map(|answer| {
         let samples = Samples::parse(answer.reported(0).ok()?);
         Some((answer.member.id, (answer, samples)))

@@ -145,7 +145,7 @@ impl NodeProcess {
     }
 
     /// Asks the process to stop gracefully, for which a halted one must run again.
-    pub(crate) fn ask_to_stop(&mut self) -> io::Result<()> {
+    pub(crate) fn request_stop(&mut self) -> io::Result<()> {
         self.state = ProcessState::Stopping;
         self.signal(Signal::TERM)?;
         self.signal(Signal::CONT)

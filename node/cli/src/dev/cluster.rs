@@ -68,7 +68,7 @@ pub(crate) async fn run_with_cluster_port(
     options: &DevOptions,
     cluster_port: Option<u16>,
 ) -> Result<Exit, Failure> {
-    let mut signals = Signals::new().map_err(|error| broken(Path::new("/"), &error))?;
+    let mut signals = Signals::new().map_err(|error| io_failure(Path::new("/"), &error))?;
     let cluster_dir = ClusterDir::open(options)?;
     let outcome = run_in(&cluster_dir.layout, options, cluster_port, &mut signals).await;
     // After a failure the logs are worth reading; before the first start there are none.
@@ -84,13 +84,13 @@ async fn run_in(
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
     let root = layout.root();
-    let lock = files::lock(&layout.lock()).map_err(|error| broken(&layout.lock(), &error))?;
+    let lock = files::lock(&layout.lock()).map_err(|error| io_failure(&layout.lock(), &error))?;
     let _lock = lock.ok_or_else(|| {
         let root = root.display();
         let text = format!("another `kelp dev` runs in {root}: stop it or choose another --dir");
         Failure::refused(text)
     })?;
-    let existing = ClusterFile::read(root).map_err(|error| broken(root, &error))?;
+    let existing = ClusterFile::read(root).map_err(|error| io_failure(root, &error))?;
     let has_any_ports = existing.is_none() && ports::are_any(options.base_port, options.resp_port);
     let mut attempts_left = if has_any_ports { FREE_PORT_ATTEMPTS } else { 1 };
     let mut cluster = match existing {
@@ -101,7 +101,7 @@ async fn run_in(
         let count = cluster.nodes.len();
         attempts_left -= 1;
         let supervisor = Supervisor::new(cluster, layout, options.restart, cluster_port);
-        let supervisor = supervisor.map_err(|error| broken(root, &error))?;
+        let supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
         if let Some(exit) = supervise(supervisor, signals, attempts_left > 0).await? {
             return Ok(exit);
         }
@@ -115,9 +115,10 @@ async fn run_in(
 fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {
     for id in (1..).take(count) {
         let path = layout.node(id);
-        files::remove_directory(&path).map_err(|error| broken(&path, &error))?;
+        files::remove_directory(&path).map_err(|error| io_failure(&path, &error))?;
     }
-    files::remove(&layout.root().join(CLUSTER_FILE)).map_err(|error| broken(layout.root(), &error))
+    files::remove(&layout.root().join(CLUSTER_FILE))
+        .map_err(|error| io_failure(layout.root(), &error))
 }
 
 /// Starts the nodes, announces readiness, supervises them until a signal, then stops them. With
@@ -134,7 +135,7 @@ async fn supervise(
         Ok(Started::PortTaken(failure)) | Err(failure) => Err(failure),
     };
     let stopped = supervisor.stop_all(signals).await;
-    stopped.map_err(|error| supervisor.broken(&error))?;
+    stopped.map_err(|error| supervisor.io_failure(&error))?;
     outcome
 }
 
@@ -170,11 +171,11 @@ impl ClusterDir {
         } else {
             let name = format!("kelp-dev-{:016x}", rng()?.next_u64());
             let path = files::temporary_on_disk().join(name);
-            files::create_new_directory(&path).map_err(|error| broken(&path, &error))?;
+            files::create_new_directory(&path).map_err(|error| io_failure(&path, &error))?;
             path
         };
         claim(&Layout::new(&path))?;
-        let path = files::absolute(&path).map_err(|error| broken(&path, &error))?;
+        let path = files::absolute(&path).map_err(|error| io_failure(&path, &error))?;
         if path.to_str().is_none() {
             let problem = "the path must be UTF-8, because cluster.json names it";
             return Err(Failure::unusable(&path, problem));
@@ -209,7 +210,7 @@ fn claim(layout: &Layout) -> Result<(), Failure> {
     if files::exists(&layout.marker()) || files::exists(&root.join(CLUSTER_FILE)) {
         return Ok(());
     }
-    let names = files::list(root).map_err(|error| broken(root, &error))?;
+    let names = files::list(root).map_err(|error| io_failure(root, &error))?;
     if let Some(name) = names.first() {
         return Err(Failure::refused(format!(
             "{} holds {name} and no development cluster: give an empty or absent directory \
@@ -232,7 +233,7 @@ fn resume(
         node.data_dir = layout.data(node.id);
         node.log = layout.log(node.id);
         // The nodes were copied together, so none is older than another.
-        origin::forget(&node.data_dir).map_err(|error| broken(&node.data_dir, &error))?;
+        origin::forget(&node.data_dir).map_err(|error| io_failure(&node.data_dir, &error))?;
     }
     cluster
         .nodes
@@ -308,15 +309,15 @@ fn create(layout: &Layout, options: &DevOptions) -> Result<ClusterFile, Failure>
     };
     cluster
         .write(layout.root())
-        .map_err(|error| broken(layout.root(), &error))?;
+        .map_err(|error| io_failure(layout.root(), &error))?;
     Ok(cluster)
 }
 
 /// Creates a node's directory, or accepts an empty one from an interrupted start. Refuses one with
 /// data, whose `cluster.json` must have been lost.
 fn create_empty(path: &Path) -> Result<(), Failure> {
-    files::create_directory(path).map_err(|error| broken(path, &error))?;
-    let names = files::list(path).map_err(|error| broken(path, &error))?;
+    files::create_directory(path).map_err(|error| io_failure(path, &error))?;
+    let names = files::list(path).map_err(|error| io_failure(path, &error))?;
     if names.is_empty() {
         return Ok(());
     }
@@ -389,10 +390,10 @@ pub(crate) fn arguments(
 }
 
 pub(crate) fn rng() -> Result<OsRng, Failure> {
-    OsRng::open().map_err(|error| broken(Path::new("/dev/urandom"), &error))
+    OsRng::open().map_err(|error| io_failure(Path::new("/dev/urandom"), &error))
 }
 
-pub(crate) fn broken(path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn io_failure(path: &Path, error: &io::Error) -> Failure {
     Failure::file(Exit::Refused, path, error)
 }
 

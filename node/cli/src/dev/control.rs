@@ -126,7 +126,7 @@ pub(crate) async fn send(directory: &Path, order: Order, node: u16) -> Result<()
             nodes.join(", ")
         )));
     }
-    ask(directory, order, node).await
+    deliver(directory, order, node).await
 }
 
 /// The cluster in `directory`, if a supervisor runs there.
@@ -149,7 +149,7 @@ fn described_cluster(directory: &Path) -> Result<ClusterFile, Failure> {
 }
 
 /// Hands a request to the supervisor and waits for its reply.
-pub(crate) async fn ask(directory: &Path, order: Order, node: u16) -> Result<(), Failure> {
+pub(crate) async fn deliver(directory: &Path, order: Order, node: u16) -> Result<(), Failure> {
     let layout = Layout::new(directory);
     let supervisor = read_supervisor(&layout).ok_or_else(|| not_running(directory))?;
     let own = ProcessIdentity::own().map_err(|error| internal(&error))?;
@@ -231,7 +231,7 @@ impl ControlInbox {
     }
 
     /// Takes all pending requests.
-    pub(crate) fn take(&self) -> io::Result<Vec<ControlRequest>> {
+    pub(crate) fn take_requests(&self) -> io::Result<Vec<ControlRequest>> {
         let mut requests = Vec::new();
         for file in files::list(&self.layout.control())? {
             let Some(name) = file.strip_suffix(REQUEST) else {

@@ -12,7 +12,7 @@ use kelp_seams::SystemClock;
 use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 use kelp_server::security::certs::{Authority, NodeRequest};
 
-use super::cluster::{NODES_MAX, broken, rng};
+use super::cluster::{NODES_MAX, io_failure, rng};
 use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::Order;
 use super::layout::Layout;
@@ -36,7 +36,7 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     let cluster = control::running_cluster(directory)?;
     // The supervisor may have another working directory.
     let layout =
-        Layout::new(&files::absolute(directory).map_err(|error| broken(directory, &error))?);
+        Layout::new(&files::absolute(directory).map_err(|error| io_failure(directory, &error))?);
     if cluster.nodes.len() >= usize::from(NODES_MAX) {
         let message = format!("the cluster has {NODES_MAX} nodes, the most on one machine");
         return Err(Failure::refused(message));
@@ -56,11 +56,11 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
         .map_err(|error| Failure::caused(Exit::Refused, &error))?;
     let node = ClusterNode::new(id, ports, &layout);
     let path = layout.node(id);
-    files::create_directory(&path).map_err(|error| broken(&path, &error))?;
+    files::create_directory(&path).map_err(|error| io_failure(&path, &error))?;
     let description = serde_json::to_vec(&node).expect("names, numbers and paths always encode");
     files::write_atomically(&layout.description(id), &description)
-        .map_err(|error| broken(&path, &error))?;
-    control::ask(directory, Order::Adopt, id).await?;
+        .map_err(|error| io_failure(&path, &error))?;
+    control::deliver(directory, Order::Adopt, id).await?;
     Ok(node)
 }
 

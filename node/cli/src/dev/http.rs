@@ -39,7 +39,7 @@ use super::control::Order;
 use super::growth::add_node;
 use super::layout::Layout;
 use super::overview::Overview;
-use super::supervisor::Ordered;
+use super::supervisor::ConsoleOrder;
 use super::test_writes::{TestWrites, conflict};
 
 /// A browser opens six.
@@ -65,7 +65,7 @@ pub(crate) struct ConsolePort {
 struct Server {
     layout: Layout,
     overview: Arc<Overview>,
-    orders: mpsc::Sender<Ordered>,
+    orders: mpsc::Sender<ConsoleOrder>,
     nodes: Arc<Forwarder>,
     callers: Callers,
     test_writes: Arc<TestWrites>,
@@ -89,7 +89,7 @@ impl ConsolePort {
         wanted: Option<u16>,
         layout: &Layout,
         overview: &Arc<Overview>,
-    ) -> Result<(Self, mpsc::Receiver<Ordered>), Failure> {
+    ) -> Result<(Self, mpsc::Receiver<ConsoleOrder>), Failure> {
         let (listener, address) = listen(wanted.unwrap_or(0)).await.map_err(|error| {
             let message = format!("cannot open a port for the console: {}", plain(&error));
             Failure::unavailable(message)
@@ -113,7 +113,7 @@ impl ConsolePort {
             let accepting = AcceptLoop::new(listener, "console");
             let serving = connections::serve(accepting, CONNECTIONS_MAX, enter, stop);
             // A page that is first opened when all nodes are down can then start them.
-            tokio::join!(serving, server.callers.ask_about_anonymous());
+            tokio::join!(serving, server.callers.query_anonymous());
             drop(server.test_writes.stop().await);
         });
         let port = Self {
@@ -192,13 +192,13 @@ impl Server {
                 fields.insert("dev".to_owned(), self.state());
             }
         };
-        match self.callers.ask(request, identity).await {
+        match self.callers.query(request, identity).await {
             Ok((mut fields, _)) => {
                 add_state(&mut fields);
                 Ok(json_response(&fields))
             }
             Err(mut error) => {
-                if self.callers.had(&error, identity, Right::Status) {
+                if self.callers.stays_allowed(&error, identity, Right::Status) {
                     add_state(&mut error.beside);
                 }
                 Err(error)
@@ -227,7 +227,7 @@ impl Server {
 
     async fn order(&self, order: Order, node: u16) -> Result<(), ApiError> {
         let (outcome, done) = oneshot::channel();
-        let ordered = Ordered {
+        let ordered = ConsoleOrder {
             order,
             node,
             outcome,

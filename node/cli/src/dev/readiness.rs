@@ -27,7 +27,7 @@ pub(crate) fn client(endpoint: &str, certs: &Path) -> Result<Client, Failure> {
 /// Waits until the nodes of all `clients` follow one leader, and returns its id.
 pub(crate) async fn wait(clients: Vec<Client>) -> u16 {
     loop {
-        let reports = join_all(clients.iter().map(ask)).await;
+        let reports = join_all(clients.iter().map(status)).await;
         if let Some(leader) = common_leader(&reports) {
             return leader;
         }
@@ -35,7 +35,7 @@ pub(crate) async fn wait(clients: Vec<Client>) -> u16 {
     }
 }
 
-async fn ask(client: &Client) -> Option<StatusReport> {
+async fn status(client: &Client) -> Option<StatusReport> {
     let json = client.status().await.ok()?;
     StatusReport::decode(json.as_bytes()).ok()
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kelp_command::{Exit, Failure, files, terminal};
 use kelp_server::process::{fenced, removal};
-pub(crate) use orders::Ordered;
+pub(crate) use orders::ConsoleOrder;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
@@ -91,7 +91,7 @@ impl Supervisor {
     /// Adds the address of the console to `cluster.json`.
     pub(crate) fn publish_console(&mut self, url: &str) -> Result<(), Failure> {
         self.console = Some(url.to_owned());
-        self.publish().map_err(|error| self.broken(&error))
+        self.publish().map_err(|error| self.io_failure(&error))
     }
 
     /// Starts all nodes that are not quarantined, and waits until they all follow one leader.
@@ -105,7 +105,7 @@ impl Supervisor {
         deadline: Duration,
     ) -> Result<Started, Failure> {
         self.start_intact()?;
-        self.publish().map_err(|error| self.broken(&error))?;
+        self.publish().map_err(|error| self.io_failure(&error))?;
         let deadline_at = Instant::now() + deadline;
         let ready = readiness::wait(self.started_clients()?);
         tokio::pin!(ready);
@@ -117,7 +117,7 @@ impl Supervisor {
                     Event::Child => match self.first_refusal() {
                         // A node that was removed while it was down has learned that and exited.
                         _ if self.forget_removed() => {
-                            self.publish().map_err(|error| self.broken(&error))?;
+                            self.publish().map_err(|error| self.io_failure(&error))?;
                             ready.set(readiness::wait(self.started_clients()?));
                         }
                         None => {}
@@ -171,7 +171,7 @@ impl Supervisor {
     pub(crate) async fn run(
         &mut self,
         signals: &mut Signals,
-        mut orders: mpsc::Receiver<Ordered>,
+        mut orders: mpsc::Receiver<ConsoleOrder>,
     ) -> Result<Exit, Failure> {
         let mut poll = interval(CONTROL_POLL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -193,8 +193,10 @@ impl Supervisor {
                 Some(ordered) = orders.recv() => self.serve_console(ordered).await?,
                 () = restart => {}
             }
-            self.notice_exits().map_err(|error| self.broken(&error))?;
-            self.restart_due().map_err(|error| self.broken(&error))?;
+            self.notice_exits()
+                .map_err(|error| self.io_failure(&error))?;
+            self.restart_due()
+                .map_err(|error| self.io_failure(&error))?;
         }
     }
 
@@ -326,7 +328,7 @@ impl Supervisor {
         self.nodes.len() < count
     }
 
-    pub(super) fn broken(&self, error: &io::Error) -> Failure {
+    pub(super) fn io_failure(&self, error: &io::Error) -> Failure {
         Failure::file(Exit::Refused, self.layout.root(), error)
     }
 }

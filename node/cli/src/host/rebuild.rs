@@ -14,7 +14,7 @@ use kelp_server::ports::members::{RequestedChange, RequestedMember};
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};
 use crate::cluster::member::request_change;
-use crate::cluster::status::ask_members;
+use crate::cluster::status::query_members;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -69,7 +69,7 @@ fn member(
     rebuild: &Rebuild,
     peer: Option<&str>,
 ) -> Result<RequestedMember, Failure> {
-    let (report, answers) = block_on(ask_members(target))?;
+    let (report, answers) = block_on(query_members(target))?;
     if report.cluster_id != rebuild.cluster.to_string() {
         let text = format!(
             "the data is of cluster {}, and {} is one of cluster {}",

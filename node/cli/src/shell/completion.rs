@@ -5,12 +5,12 @@ mod keys;
 use clap::{Arg, Command};
 use kelp_command::words;
 use kelp_command::words::Word;
-use keys::Found;
+use keys::KeyMatches;
 use rustyline::Context;
 use rustyline::completion::{Completer, Pair};
 
 use super::commands;
-use super::input::Place;
+use super::input::LineKind;
 use crate::base::connection::Target;
 use crate::dashes;
 use crate::data::scan::table::cut;
@@ -24,7 +24,7 @@ const LISTED_COLUMNS_MAX: usize = 76;
 pub(super) struct Completion {
     grammar: Command,
     target: Target,
-    place: Place,
+    kind: LineKind,
 }
 
 /// What may stand at the cursor.
@@ -47,13 +47,13 @@ impl Completion {
         Self {
             grammar,
             target,
-            place: Place::Command,
+            kind: LineKind::Command,
         }
     }
 
     /// Called before each line.
-    pub(super) fn prepare(&mut self, place: Place, database: u8) {
-        self.place = place;
+    pub(super) fn prepare(&mut self, kind: LineKind, database: u8) {
+        self.kind = kind;
         self.target.database = database;
     }
 
@@ -74,10 +74,10 @@ impl Completion {
             })]
         };
         match keys::find(&self.target, &last.bytes) {
-            Ok(Found::Nothing) => Vec::new(),
-            Ok(Found::One(key)) => insert(&key, words::quote(&key) + " "),
-            Ok(Found::Longer(start)) => insert(&start, words::quote_unfinished(&start)),
-            Ok(Found::Several { names, has_more }) => {
+            Ok(KeyMatches::Nothing) => Vec::new(),
+            Ok(KeyMatches::One(key)) => insert(&key, words::quote(&key) + " "),
+            Ok(KeyMatches::Longer(start)) => insert(&start, words::quote_unfinished(&start)),
+            Ok(KeyMatches::Several { names, has_more }) => {
                 let names = names.iter().map(|name| words::quote(name));
                 let names = names.map(|name| cut(&name, LISTED_COLUMNS_MAX));
                 list(names.chain(has_more.then(|| "(more)".into())), typed)
@@ -105,7 +105,7 @@ impl Completer for Completion {
         let start = line.rfind('\n').map_or(0, |at| at + 1);
         let line = &line[start..];
         Ok(match words::split_unfinished(line.as_bytes()) {
-            Ok((before, last)) if self.place == Place::Command => {
+            Ok((before, last)) if self.kind == LineKind::Command => {
                 let typed = line.get(last.start..).unwrap_or_default();
                 (start + last.start, self.offer(&before, &last, typed))
             }

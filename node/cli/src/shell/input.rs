@@ -15,7 +15,7 @@ const TEXT_BYTES_MAX: usize = 64 << 20;
 /// A source of lines.
 pub(super) trait Input {
     /// The next line, without its line ending. `target` has the database and serves completion.
-    fn read(&mut self, place: Place, target: &Target) -> Result<Line, Failure>;
+    fn read(&mut self, kind: LineKind, target: &Target) -> Result<Line, Failure>;
 
     /// Offers a line to the history.
     fn remember(&mut self, _line: &[u8], _is_valid: bool) {}
@@ -26,7 +26,7 @@ pub(super) trait Input {
 
 /// What a line is read for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum LineKind {
     Command,
     /// The lines of `batch` or `txn`.
     Block,
@@ -43,7 +43,7 @@ pub(super) enum Line {
 pub(super) fn read_block(input: &mut dyn Input, target: &Target) -> Result<Vec<u8>, Failure> {
     let mut block = Vec::new();
     loop {
-        let failure = match input.read(Place::Block, target) {
+        let failure = match input.read(LineKind::Block, target) {
             Ok(Line::Text(line)) if line.trim_ascii() == b"end" => return Ok(block),
             Ok(Line::Text(line)) if block.len() + line.len() < TEXT_BYTES_MAX => {
                 block.extend(line);
@@ -108,11 +108,11 @@ impl Script {
 }
 
 impl Input for Script {
-    fn read(&mut self, place: Place, _: &Target) -> Result<Line, Failure> {
+    fn read(&mut self, kind: LineKind, _: &Target) -> Result<Line, Failure> {
         if self.is_skipped {
             return Ok(Line::End);
         }
-        if place == Place::Command {
+        if kind == LineKind::Command {
             terminal::name_line(self.number + 1);
         }
         self.next()

@@ -11,7 +11,7 @@ use rustyline::{Behavior, CompletionType, Config, Editor};
 
 use super::completion::Completion;
 use super::history::{self, History, Retention};
-use super::input::{Input, Line, Place};
+use super::input::{Input, Line, LineKind};
 use crate::base::connection::Target;
 
 pub(super) struct Prompt {
@@ -62,15 +62,15 @@ impl Prompt {
 }
 
 impl Input for Prompt {
-    fn read(&mut self, place: Place, target: &Target) -> Result<Line, Failure> {
+    fn read(&mut self, kind: LineKind, target: &Target) -> Result<Line, Failure> {
         if self.pasted.is_empty() {
             if let Some(completion) = self.editor.helper_mut() {
-                completion.prepare(place, target.database);
+                completion.prepare(kind, target.database);
             }
-            let prompt = match (place, target.database) {
-                (Place::Block, _) => "(until end)> ".to_owned(),
-                (Place::Command, 0) => "kelp> ".to_owned(),
-                (Place::Command, database) => format!("kelp[{database}]> "),
+            let prompt = match (kind, target.database) {
+                (LineKind::Block, _) => "(until end)> ".to_owned(),
+                (LineKind::Command, 0) => "kelp> ".to_owned(),
+                (LineKind::Command, database) => format!("kelp[{database}]> "),
             };
             match self.editor.readline(&prompt) {
                 Ok(text) => self.pasted.extend(text.lines().map(str::to_owned)),

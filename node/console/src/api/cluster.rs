@@ -114,7 +114,7 @@ async fn renew(api: &Api, collected: &mut Collected) {
         async move {
             let heard = match own_report {
                 Some(report) => MemberAnswer::Recent(report),
-                None => ask(api, &member, seconds).await,
+                None => query_member(api, &member, seconds).await,
             };
             (member, heard, clock.wall().get())
         }
@@ -125,9 +125,9 @@ async fn renew(api: &Api, collected: &mut Collected) {
 }
 
 /// A member of an older version has only its status.
-async fn ask(api: &Api, member: &ReportedMember, recent_seconds: u32) -> MemberAnswer {
+async fn query_member(api: &Api, member: &ReportedMember, recent_seconds: u32) -> MemberAnswer {
     let heard = match api
-        .ask(member.id, RecentRequest { recent_seconds }.encode())
+        .request_report(member.id, RecentRequest { recent_seconds }.encode())
         .await
     {
         Ok(json) => serde_json::from_str(&json).map(MemberAnswer::Recent),

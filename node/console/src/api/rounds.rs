@@ -67,7 +67,11 @@ pub(super) enum Unanswered {
 
 impl Api {
     /// Asks another member for a report. One whose heartbeats have stopped costs 50 ms at most.
-    pub(super) async fn ask(&self, node: u16, request: String) -> Result<String, Unanswered> {
+    pub(super) async fn request_report(
+        &self,
+        node: u16,
+        request: String,
+    ) -> Result<String, Unanswered> {
         let (node, members) = (NodeId::new(node), &self.parts.node.members);
         let heartbeats = || {
             let mut peers = self.parts.heartbeats.peers().into_iter();

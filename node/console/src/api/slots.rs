@@ -41,7 +41,7 @@ impl Slots {
     }
 
     /// Returns whether the connection has a slot now.
-    pub(super) async fn take(&self, slot: &ConnectionSlot) -> bool {
+    pub(super) async fn acquire(&self, slot: &ConnectionSlot) -> bool {
         if slot.permit.get().is_none()
             && let Ok(Ok(permit)) = timeout(WAIT_MAX, Arc::clone(&self.0).acquire_owned()).await
         {
@@ -67,12 +67,12 @@ mod tests {
         let slots = Slots::new();
         let mut open: Vec<_> = (0..17).map(|_| ConnectionSlot::new()).collect();
         for (before, slot) in open.iter().enumerate() {
-            assert_eq!(slots.take(slot).await, before < 16);
+            assert_eq!(slots.acquire(slot).await, before < 16);
             assert_eq!(slots.may_keep(slot), before < 8);
         }
-        assert!(slots.take(&open[0]).await, "it has its slot");
+        assert!(slots.acquire(&open[0]).await, "it has its slot");
         open.drain(..15);
-        assert!(slots.take(&open[1]).await && slots.may_keep(&open[1]));
+        assert!(slots.acquire(&open[1]).await && slots.may_keep(&open[1]));
         tokio::time::sleep(CONNECTION_TIME_MAX / 2).await;
         assert!(!slots.may_keep(&open[1]));
     }

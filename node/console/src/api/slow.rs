@@ -33,7 +33,9 @@ async fn collect(api: &Api) -> SlowRequests {
     let others = members.keys().map(|id| id.get()).filter(|id| *id != own);
     let logs = join_all(others.map(|node| async move {
         let report = ReportKind::SlowLog;
-        let log = api.ask(node, ReportRequest { report, node }.encode()).await;
+        let log = api
+            .request_report(node, ReportRequest { report, node }.encode())
+            .await;
         (node, log.ok())
     }));
     let mut logs = logs.await;

@@ -14,7 +14,7 @@ fn folder() -> (tempfile::TempDir, PathBuf) {
 }
 
 fn write(path: &Path, text: &[u8]) {
-    let destination = Destination::open(Place::of(path).unwrap(), false).unwrap();
+    let destination = Destination::open(OutputPath::of(path).unwrap(), false).unwrap();
     destination.writer().write_all(text).unwrap();
     if let Destination::File(staged) = &destination {
         staged.complete().unwrap();
@@ -27,7 +27,7 @@ fn a_file_is_replaced_when_all_of_it_is_there_and_keeps_its_mode() {
     let file = path.join("x.tsv");
     fs::write(&file, "old").unwrap();
     fs::set_permissions(&file, PermissionsExt::from_mode(0o640)).unwrap();
-    let destination = Destination::open(Place::of(&file).unwrap(), false).unwrap();
+    let destination = Destination::open(OutputPath::of(&file).unwrap(), false).unwrap();
     destination.writer().write_all(b"new").unwrap();
     assert_eq!(fs::read(&file).unwrap(), b"old");
     let Destination::File(staged) = destination else {
@@ -54,7 +54,10 @@ fn links_lead_to_the_file_and_stay() {
     assert!(path.join("first").is_symlink() && path.join("second").is_symlink());
     symlink("a", path.join("b")).unwrap();
     symlink("b", path.join("a")).unwrap();
-    assert!(Place::of(&path.join("a")).is_err(), "a circle has no end");
+    assert!(
+        OutputPath::of(&path.join("a")).is_err(),
+        "a circle has no end"
+    );
 }
 
 #[test]
@@ -98,7 +101,10 @@ fn a_named_pipe_stays_one_and_its_reader_gets_everything() {
 #[test]
 fn descriptors_are_found_by_their_names() {
     for name in ["/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"] {
-        assert_eq!(Place::of(Path::new(name)).unwrap(), Place::StandardOutput);
+        assert_eq!(
+            OutputPath::of(Path::new(name)).unwrap(),
+            OutputPath::StandardOutput
+        );
     }
     let (_folder, path) = folder();
     let file = File::create(path.join("x")).unwrap();
@@ -112,7 +118,7 @@ fn descriptors_are_found_by_their_names() {
 fn a_directory_is_refused() {
     let (_folder, path) = folder();
     for path in [path.as_path(), Path::new("/"), Path::new("..")] {
-        let error = Place::of(path).unwrap_err();
+        let error = OutputPath::of(path).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::IsADirectory);
     }
 }

@@ -4,7 +4,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kelp_client::{Client, ClientError, RequestOptions, ScanRecord, Typed};
 use kelp_seams::{Clock as _, SystemClock};
 
-use super::Found;
+use super::ExportedKey;
 
 /// Concurrent lookups: enough to saturate a connection.
 const REQUESTS_MAX: usize = 256;
@@ -15,7 +15,7 @@ pub(super) async fn with_deadlines(
     client: &Client,
     request: &RequestOptions,
     records: Vec<Typed<ScanRecord>>,
-) -> Result<Vec<Found>, ClientError> {
+) -> Result<Vec<ExportedKey>, ClientError> {
     let lookups = records
         .into_iter()
         .map(|record| with_deadline(client, request, record));
@@ -28,7 +28,7 @@ async fn with_deadline(
     client: &Client,
     request: &RequestOptions,
     (mut record, mut collection): Typed<ScanRecord>,
-) -> Result<Option<Found>, ClientError> {
+) -> Result<Option<ExportedKey>, ClientError> {
     let Some(mut found) = client.head(&record.key, request).await? else {
         return Ok(None);
     };

@@ -146,7 +146,7 @@ impl<'a> Pipeline<'a> {
         let mut end = None;
         loop {
             while let Some((record, offset)) =
-                waiting.pop_front_if(|(record, _)| self.takes(record))
+                waiting.pop_front_if(|(record, _)| self.can_start(record))
             {
                 self.start(record, offset);
             }
@@ -176,7 +176,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Whether a record may start now.
-    fn takes(&self, record: &Record) -> bool {
+    fn can_start(&self, record: &Record) -> bool {
         let fits = self.in_flight.len() < REQUESTS_MAX
             && self.bytes.saturating_add(weight(record)) <= BYTES_MAX;
         let is_free = !self.keys.contains(&record.key) && !self.doubtful.contains(&record.key);

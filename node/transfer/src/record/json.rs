@@ -35,8 +35,8 @@ pub(super) fn decode(text: &[u8], columns: &Columns) -> Result<Record, RecordErr
 /// The error text, with a position relative to the start of the object.
 pub(super) fn described(error: &serde_json::Error) -> String {
     let text = error.to_string();
-    let place = format!(" at line {} column {}", error.line(), error.column());
-    let Some(problem) = text.strip_suffix(&place) else {
+    let position = format!(" at line {} column {}", error.line(), error.column());
+    let Some(problem) = text.strip_suffix(&position) else {
         return text;
     };
     match error.line() {

@@ -19,7 +19,7 @@ fn a_request_is_taken_once_and_answered() {
     let layout = Layout::new(directory.path());
     let inbox = ControlInbox::open(&layout).unwrap();
     files::write_atomically(&layout.control().join("7-1.request"), b"kill 2").unwrap();
-    let requests = inbox.take().unwrap();
+    let requests = inbox.take_requests().unwrap();
     assert_eq!(requests.len(), 1);
     assert_eq!(requests[0].command, Some((Order::Kill, 2)));
     inbox
@@ -29,7 +29,7 @@ fn a_request_is_taken_once_and_answered() {
         files::read(&layout.control().join("7-1.reply"), 100).unwrap(),
         b"node 2 is down already"
     );
-    assert!(inbox.take().unwrap().is_empty());
+    assert!(inbox.take_requests().unwrap().is_empty());
 }
 
 #[test]

@@ -100,7 +100,7 @@ impl Callers {
             authorization: Some(basic.clone()),
             session: None,
         };
-        let (mut fields, mut caller) = self.ask(&identity.request(), &identity).await?;
+        let (mut fields, mut caller) = self.query(&identity.request(), &identity).await?;
         // An open cluster ignores Basic credentials that name no user.
         if caller["user"] != *user {
             return Err(ApiError::refused(&AccessRefusal::WrongLogin, ""));
@@ -129,10 +129,10 @@ impl Callers {
         is_harmless: bool,
     ) -> Result<(), ApiError> {
         let request = identity.request();
-        let asked = self.ask(&request, identity);
-        let asked = if is_harmless && self.last_had(identity, right) {
+        let asked = self.query(&request, identity);
+        let asked = if is_harmless && self.was_allowed(identity, right) {
             match timeout(CONFIRMATION_TIME_MAX, asked).await {
-                Ok(Err(error)) if self.had(&error, identity, right) => return Ok(()),
+                Ok(Err(error)) if self.stays_allowed(&error, identity, right) => return Ok(()),
                 Ok(asked) => asked,
                 Err(_) => return Ok(()),
             }
@@ -149,18 +149,23 @@ impl Callers {
     }
 
     /// Whether no node could decide, and the last one that did confirmed this right.
-    pub(super) fn had(&self, error: &ApiError, identity: &Identity, right: Right) -> bool {
-        error.status == StatusCode::SERVICE_UNAVAILABLE && self.last_had(identity, right)
+    pub(super) fn stays_allowed(
+        &self,
+        error: &ApiError,
+        identity: &Identity,
+        right: Right,
+    ) -> bool {
+        error.status == StatusCode::SERVICE_UNAVAILABLE && self.was_allowed(identity, right)
     }
 
     /// Learns whether the cluster is open.
-    pub(super) async fn ask_about_anonymous(&self) {
+    pub(super) async fn query_anonymous(&self) {
         let identity = Identity::default();
-        drop(self.ask(&identity.request(), &identity).await);
+        drop(self.query(&identity.request(), &identity).await);
     }
 
     /// Forwards a request whose answer has the field `caller`. Returns the answer and that field.
-    pub(super) async fn ask(
+    pub(super) async fn query(
         &self,
         request: &NodeRequest,
         identity: &Identity,
@@ -191,7 +196,7 @@ impl Callers {
         Ok(answer)
     }
 
-    fn last_had(&self, identity: &Identity, right: Right) -> bool {
+    fn was_allowed(&self, identity: &Identity, right: Right) -> bool {
         let known = lock(&self.known);
         let mut own = known.iter().filter(|(of, _)| *of == identity.authorization);
         own.any(|(_, caller)| right.is_in(caller))

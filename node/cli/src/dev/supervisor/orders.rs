@@ -12,7 +12,7 @@ use crate::dev::control::Order;
 use crate::dev::{cluster, growth};
 
 /// An order from the console.
-pub(crate) struct Ordered {
+pub(crate) struct ConsoleOrder {
     pub(crate) order: Order,
     pub(crate) node: u16,
     /// Receives `Ok`, or one line that says what went wrong.
@@ -21,7 +21,10 @@ pub(crate) struct Ordered {
 
 impl Supervisor {
     pub(super) async fn serve_control(&mut self) -> Result<(), Failure> {
-        let requests = self.inbox.take().map_err(|error| self.broken(&error))?;
+        let requests = self
+            .inbox
+            .take_requests()
+            .map_err(|error| self.io_failure(&error))?;
         for request in requests {
             let outcome = match request.command {
                 Some((order, id)) => self.execute(order, id).await,
@@ -29,14 +32,14 @@ impl Supervisor {
             };
             self.publish()
                 .and_then(|()| self.inbox.answer(&request, &outcome))
-                .map_err(|error| self.broken(&error))?;
+                .map_err(|error| self.io_failure(&error))?;
         }
         Ok(())
     }
 
-    pub(super) async fn serve_console(&mut self, ordered: Ordered) -> Result<(), Failure> {
+    pub(super) async fn serve_console(&mut self, ordered: ConsoleOrder) -> Result<(), Failure> {
         let outcome = self.execute(ordered.order, ordered.node).await;
-        self.publish().map_err(|error| self.broken(&error))?;
+        self.publish().map_err(|error| self.io_failure(&error))?;
         // The browser may have gone.
         drop(ordered.outcome.send(outcome));
         Ok(())
@@ -76,7 +79,7 @@ impl Supervisor {
     /// Returns the text of the event.
     async fn apply(&mut self, order: Order, index: usize) -> io::Result<&'static str> {
         if matches!(order, Order::Stop | Order::Restart) {
-            self.nodes[index].process.ask_to_stop()?;
+            self.nodes[index].process.request_stop()?;
             self.show();
             let deadline = Instant::now() + STOP_GRACE;
             self.nodes[index].process.wait_or_kill(deadline).await?;

@@ -37,18 +37,18 @@ pub(crate) struct Health {
 ///
 /// # Errors
 /// `Unavailable` when nothing answers there in time.
-pub(crate) async fn ask(settings: &NodeSettings) -> Result<Health, Failure> {
+pub(crate) async fn query(settings: &NodeSettings) -> Result<Health, Failure> {
     if settings.allows_plaintext(settings.http) {
-        let health = ask_with(settings, None).await?;
+        let health = query_with(settings, None).await?;
         // Once authentication is on, a client without a credential gets only the last line.
         if health.text.lines().count() > 1 {
             return Ok(health);
         }
     }
-    ask_with(settings, Some(own_tls(settings)?)).await
+    query_with(settings, Some(own_tls(settings)?)).await
 }
 
-async fn ask_with(settings: &NodeSettings, tls: Option<OwnTls>) -> Result<Health, Failure> {
+async fn query_with(settings: &NodeSettings, tls: Option<OwnTls>) -> Result<Health, Failure> {
     let address = reachable(settings.http);
     let no_answer = |what: &dyn std::fmt::Display| {
         Failure::unavailable(format!("no answer from {address}: {what}"))

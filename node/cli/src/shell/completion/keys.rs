@@ -25,7 +25,7 @@ const PAGES_MAX: usize = 12;
 const SEPARATORS: &[u8] = b":/";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum KeyMatches {
     Nothing,
     /// The only key.
     One(Bytes),
@@ -39,7 +39,7 @@ pub(super) enum Found {
 }
 
 /// Asks all endpoints at once and takes the first answer, so that a hung node costs no time.
-pub(super) fn find(target: &Target, prefix: &[u8]) -> Result<Found, Failure> {
+pub(super) fn find(target: &Target, prefix: &[u8]) -> Result<KeyMatches, Failure> {
     let asked = target.endpoints.iter().map(|endpoint| {
         Box::pin(async move {
             let client = target.client_if_up(endpoint)?;
@@ -87,21 +87,21 @@ async fn read(
 async fn search(
     prefix: &[u8],
     read: impl AsyncFn(ScanRange, bool) -> Result<Vec<Bytes>, Failure>,
-) -> Result<Found, Failure> {
+) -> Result<KeyMatches, Failure> {
     let all = || ScanRange::Prefix(Bytes::copy_from_slice(prefix));
     let mut page = read(all(), false).await?;
     let (Some(first), Some(mut last)) = (page.first().cloned(), page.last().cloned()) else {
-        return Ok(Found::Nothing);
+        return Ok(KeyMatches::Nothing);
     };
     if page.len() == 1 {
-        return Ok(Found::One(first));
+        return Ok(KeyMatches::One(first));
     }
     if page.len() == KEYS_MAX {
         last = read(all(), true).await?.pop().unwrap_or(last);
     }
     let common = common_bytes(&first, &last);
     if common > prefix.len() {
-        return Ok(Found::Longer(first.slice(..common)));
+        return Ok(KeyMatches::Longer(first.slice(..common)));
     }
     let mut names: Vec<Bytes> = Vec::new();
     for _ in 0..PAGES_MAX {
@@ -111,7 +111,7 @@ async fn search(
         let Some(start) = next.filter(|start| *start <= last) else {
             let has_more = names.len() > KEYS_MAX;
             names.truncate(KEYS_MAX);
-            return Ok(Found::Several { names, has_more });
+            return Ok(KeyMatches::Several { names, has_more });
         };
         if names.len() >= KEYS_MAX {
             break;
@@ -121,7 +121,7 @@ async fn search(
     }
     names.truncate(KEYS_MAX);
     let has_more = true;
-    Ok(Found::Several { names, has_more })
+    Ok(KeyMatches::Several { names, has_more })
 }
 
 /// The length of the common start, which does not end within a character.
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     /// Searches a set of keys. Fails on a read outside the prefix, or on too many reads.
-    fn search_in(keys: impl IntoIterator<Item = String>, prefix: &str) -> Found {
+    fn search_in(keys: impl IntoIterator<Item = String>, prefix: &str) -> KeyMatches {
         let keys: BTreeSet<Bytes> = keys.into_iter().map(Bytes::from).collect();
         let reads = Cell::new(0);
         let read = async |range, reverse| {
@@ -197,11 +197,14 @@ mod tests {
     #[test]
     fn the_common_start_is_that_of_all_keys_not_of_the_first_page() {
         let found = search_in(numbered("user:", 500), "u");
-        assert_eq!(found, Found::Longer("user:0".into()));
+        assert_eq!(found, KeyMatches::Longer("user:0".into()));
         let found = search_in(["café".into(), "cafè".into()], "c");
-        assert_eq!(found, Found::Longer("caf".into()));
-        assert_eq!(search_in(numbered("a", 1), ""), Found::One("a0000".into()));
-        assert_eq!(search_in(numbered("a", 1), "b"), Found::Nothing);
+        assert_eq!(found, KeyMatches::Longer("caf".into()));
+        assert_eq!(
+            search_in(numbered("a", 1), ""),
+            KeyMatches::One("a0000".into())
+        );
+        assert_eq!(search_in(numbered("a", 1), "b"), KeyMatches::Nothing);
     }
 
     #[test]
@@ -210,13 +213,16 @@ mod tests {
         let keys = keys.chain(["k:", "k:c", "l"].map(String::from));
         let names = ["k:", "k:a:", "k:b/", "k:c"].map(Bytes::from).to_vec();
         let has_more = false;
-        assert_eq!(search_in(keys, "k:"), Found::Several { names, has_more });
+        assert_eq!(
+            search_in(keys, "k:"),
+            KeyMatches::Several { names, has_more }
+        );
     }
 
     #[test]
     fn a_list_is_bounded_in_names_and_in_requests() {
         let count = |found| match found {
-            Found::Several { names, has_more } => (names.len(), has_more),
+            KeyMatches::Several { names, has_more } => (names.len(), has_more),
             other => panic!("{other:?}"),
         };
         assert_eq!(count(search_in(numbered("", 2_000), "")), (KEYS_MAX, true));

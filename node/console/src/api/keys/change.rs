@@ -14,7 +14,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
-use super::database::{Found, command, malformed};
+use super::database::{StoredKey, command, malformed};
 use super::rows::{self, Position};
 use super::{ApiError, Database, JsonBytes, read};
 use crate::guard::BODY_BYTES_MAX;
@@ -145,7 +145,11 @@ impl Deletion {
 
 impl Undo {
     /// Text that fits a body only without JSON's escapes is sent in base64.
-    fn of(found: &Found, content: fn(JsonBytes) -> Content, bytes: &[u8]) -> Result<Self, String> {
+    fn of(
+        found: &StoredKey,
+        content: fn(JsonBytes) -> Content,
+        bytes: &[u8],
+    ) -> Result<Self, String> {
         let forms: [fn(&[u8]) -> JsonBytes; 2] = [JsonBytes::of, JsonBytes::binary];
         let forms = forms.into_iter().filter(|_| bytes.len() < BODY_BYTES_MAX);
         let mut undos = forms.map(|form| Self {

@@ -15,7 +15,7 @@ pub(super) struct Database {
 }
 
 /// A key that exists. The record of a collection has no value.
-pub(super) struct Found {
+pub(super) struct StoredKey {
     pub(super) record: Record,
     pub(super) collection: Option<CollectionType>,
 }
@@ -30,14 +30,14 @@ impl Database {
     }
 
     /// Reads a key of any type. A collection takes two reads, between which its type can change.
-    pub(super) async fn find(&self, key: &[u8]) -> Result<Option<Found>, ClientError> {
+    pub(super) async fn find(&self, key: &[u8]) -> Result<Option<StoredKey>, ClientError> {
         let got = self.client.get_with(key, &self.options).await;
         let collection = got.as_ref().err().and_then(ClientError::wrong_type);
         let record = match collection {
             Some(_) => self.client.head(key, &self.options).await?,
             None => got?,
         };
-        Ok(record.map(|record| Found { record, collection }))
+        Ok(record.map(|record| StoredKey { record, collection }))
     }
 
     /// Runs Redis commands atomically. A refusal of them all is the reply of each.
@@ -70,7 +70,7 @@ impl Database {
     }
 }
 
-impl Found {
+impl StoredKey {
     /// At least 1, because a write takes no time to live of 0.
     pub(super) fn ttl_ms(&self) -> Option<u64> {
         let millis = self.record.time_left?.as_millis();

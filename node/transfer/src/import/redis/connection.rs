@@ -43,7 +43,8 @@ impl<'a> Connection<'a> {
         };
         if !address.login.is_empty() {
             // An error reply can repeat the arguments, so it is not shown.
-            if connection.ask([command!["AUTH"], address.login.clone()].concat())? != Reply::ok() {
+            let login = [command!["AUTH"], address.login.clone()].concat();
+            if connection.call_once(login)? != Reply::ok() {
                 return Err(Failure::refused(format!(
                     "{} refused the user name or password",
                     address.endpoint
@@ -59,7 +60,7 @@ impl<'a> Connection<'a> {
     }
 
     /// Runs one command, without a retry.
-    pub(super) fn ask(&mut self, command: Command) -> Result<Reply> {
+    pub(super) fn call_once(&mut self, command: Command) -> Result<Reply> {
         self.send(&[command])?;
         self.receive()
     }
@@ -81,7 +82,7 @@ impl<'a> Connection<'a> {
 
     fn execute_once(&mut self, database: u8, commands: &[Command]) -> Result<Reply> {
         if database != self.database {
-            match self.ask(command!["SELECT", database.to_string()])? {
+            match self.call_once(command!["SELECT", database.to_string()])? {
                 Reply::Simple(_) => self.database = database,
                 other => return Err(unexpected("SELECT", &other)),
             }

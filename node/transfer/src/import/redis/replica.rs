@@ -157,8 +157,8 @@ fn synchronize(
 ) -> Result<(Connection<'_>, Bytes)> {
     let mut connection = Connection::open(address)?;
     // Both are optional. The first allows a snapshot without a file, the second Valkey's own format.
-    connection.ask(command!["REPLCONF", "capa", "eof"])?;
-    connection.ask(command!["REPLCONF", "version", "9.0.0"])?;
+    connection.call_once(command!["REPLCONF", "capa", "eof"])?;
+    connection.call_once(command!["REPLCONF", "version", "9.0.0"])?;
     connection.send(&[command!["PSYNC", history, offset]])?;
     next_line(&mut connection).map(|reply| (connection, reply))
 }

@@ -85,7 +85,7 @@ impl Memory {
     }
 
     /// Runs commands, and returns their replies without the lines that hold lengths.
-    fn ask(&mut self, database: u8, script: &str) -> String {
+    fn query(&mut self, database: u8, script: &str) -> String {
         let replies = self.execute(database, &commands(script)).unwrap();
         let replies = replies.encode(RespVersion::V2);
         let lines = str::from_utf8(&replies).unwrap().lines();
@@ -134,7 +134,7 @@ fn the_comparison_finds_each_kind_of_difference() {
         ("xgroup setid stream idle 0", "pending entries differ"),
     ] {
         let mut copy = source.clone();
-        copy.ask(0, change);
+        copy.query(0, change);
         let problems = copy.differences_from(&mut source);
         assert!(
             matches!(&problems[..], [only] if only.ends_with(cause)),
@@ -147,9 +147,9 @@ fn the_comparison_finds_each_kind_of_difference() {
 fn a_hyperloglog_is_compared_by_its_registers() {
     let mut source = Memory::of(&log("pfadd k a b"));
     let mut copy = source.clone();
-    assert_eq!(copy.ask(0, "pfdebug todense k"), ":1");
+    assert_eq!(copy.query(0, "pfdebug todense k"), ":1");
     assert_eq!(copy.differences_from(&mut source), [""; 0]);
-    copy.ask(0, "pfadd k c");
+    copy.query(0, "pfadd k c");
     assert_eq!(copy.differences_from(&mut source).len(), 1);
 }
 

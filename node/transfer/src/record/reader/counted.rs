@@ -32,7 +32,7 @@ impl<R: BufRead> Counted<R> {
         if whole.contains(&b'\r') && !head.contains(&b'\n') {
             text.line_end = b'\r';
         }
-        text.take(mark)?;
+        text.consume(mark)?;
         text.last = b'\n';
         Ok(text)
     }
@@ -75,7 +75,7 @@ impl<R: BufRead> Counted<R> {
     }
 
     /// Consumes `count` buffered bytes.
-    pub(super) fn take(&mut self, count: usize) -> Result<(), ReadError> {
+    pub(super) fn consume(&mut self, count: usize) -> Result<(), ReadError> {
         let (mut line, mut last) = (self.line, self.last);
         for byte in self.available()?.iter().take(count) {
             if *byte == b'\r' || (*byte == b'\n' && last != b'\r') {
@@ -97,7 +97,7 @@ impl<R: BufRead> Counted<R> {
             if count == 0 {
                 return Ok(false);
             }
-            self.take(count)?;
+            self.consume(count)?;
         }
         Ok(self.offset == offset)
     }
@@ -114,9 +114,9 @@ impl<R: BufRead> Counted<R> {
                 return Ok(is_line);
             }
             let found = available.iter().position(|byte| *byte == end);
-            let count = found.map_or(available.len(), |place| place + 1);
+            let count = found.map_or(available.len(), |index| index + 1);
             line.extend_from_slice(available.get(..count).unwrap_or_default());
-            self.take(count)?;
+            self.consume(count)?;
             if found.is_some() {
                 line.pop();
                 line.pop_if(|byte| *byte == b'\r');
@@ -131,14 +131,14 @@ impl<R: BufRead> Counted<R> {
     /// Skips white space, including line ends.
     pub(super) fn skip_blanks(&mut self) -> Result<(), ReadError> {
         while self.peek()?.is_some_and(|byte| byte.is_ascii_whitespace()) {
-            self.take(1)?;
+            self.consume(1)?;
         }
         Ok(())
     }
 
     pub(super) fn skip_line_ends(&mut self) -> Result<(), ReadError> {
         while matches!(self.peek()?, Some(b'\r' | b'\n')) {
-            self.take(1)?;
+            self.consume(1)?;
         }
         Ok(())
     }
@@ -146,14 +146,14 @@ impl<R: BufRead> Counted<R> {
     /// Skips trailing blanks and the line end.
     pub(super) fn end_line(&mut self) -> Result<(), ReadError> {
         while matches!(self.peek()?, Some(b' ' | b'\t')) {
-            self.take(1)?;
+            self.consume(1)?;
         }
         match self.peek()? {
             Some(b'\r') => {
-                self.take(1)?;
+                self.consume(1)?;
                 self.end_pair()
             }
-            Some(b'\n') => self.take(1),
+            Some(b'\n') => self.consume(1),
             Some(_) | None => Ok(()),
         }
     }
@@ -161,7 +161,7 @@ impl<R: BufRead> Counted<R> {
     /// Skips the LF of a CRLF.
     pub(super) fn end_pair(&mut self) -> Result<(), ReadError> {
         if self.last == b'\r' && self.peek()? == Some(b'\n') {
-            self.take(1)?;
+            self.consume(1)?;
         }
         Ok(())
     }

@@ -8,12 +8,12 @@ use crate::record::json;
 
 pub(super) struct Objects {
     columns: Columns,
-    place: Place,
+    state: ArrayState,
     object: Vec<u8>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum ArrayState {
     /// There is no array.
     Outside,
     /// After the opening bracket.
@@ -28,22 +28,22 @@ impl Objects {
         columns: Columns,
     ) -> Result<Self, ReadError> {
         text.skip_blanks()?;
-        let mut place = Place::Outside;
+        let mut state = ArrayState::Outside;
         if text.peek()? == Some(b'[') {
-            text.take(1)?;
-            place = Place::First;
+            text.consume(1)?;
+            state = ArrayState::First;
         }
         Ok(Self {
             columns,
-            place,
+            state,
             object: Vec::new(),
         })
     }
 
     /// Text up to the end of a record was skipped.
     pub(super) fn skipped(&mut self) {
-        if self.place == Place::First {
-            self.place = Place::AfterRecord;
+        if self.state == ArrayState::First {
+            self.state = ArrayState::AfterRecord;
         }
     }
 
@@ -56,35 +56,35 @@ impl Objects {
             line: text.line(),
             error: RecordError::Json(problem.to_owned()),
         };
-        match (self.place, text.peek()?) {
-            (Place::Outside, None) => return Ok(None),
-            (Place::First | Place::AfterRecord, None) => {
+        match (self.state, text.peek()?) {
+            (ArrayState::Outside, None) => return Ok(None),
+            (ArrayState::First | ArrayState::AfterRecord, None) => {
                 return Err(fault(text, "the array has no end: is the file cut short?"));
             }
-            (Place::First | Place::AfterRecord, Some(b']')) => {
-                text.take(1)?;
+            (ArrayState::First | ArrayState::AfterRecord, Some(b']')) => {
+                text.consume(1)?;
                 text.skip_blanks()?;
-                self.place = Place::Outside;
+                self.state = ArrayState::Outside;
                 return match text.peek()? {
                     None => Ok(None),
                     Some(_) => Err(fault(text, "something stands behind the end of the array")),
                 };
             }
-            (Place::AfterRecord, Some(b',')) => {
-                text.take(1)?;
+            (ArrayState::AfterRecord, Some(b',')) => {
+                text.consume(1)?;
                 text.skip_blanks()?;
             }
-            (Place::AfterRecord, Some(_)) => {
+            (ArrayState::AfterRecord, Some(_)) => {
                 return Err(fault(text, "no comma between two records"));
             }
-            (Place::Outside | Place::First, Some(_)) => {}
+            (ArrayState::Outside | ArrayState::First, Some(_)) => {}
         }
         let line = text.line();
         self.read_object(text)?;
         let record = json::decode(&self.object, &self.columns);
         let record = record.map_err(|error| ReadError::Line { line, error })?;
-        if self.place == Place::First {
-            self.place = Place::AfterRecord;
+        if self.state == ArrayState::First {
+            self.state = ArrayState::AfterRecord;
         }
         text.end_line()?;
         Ok(Some(record))
@@ -102,10 +102,10 @@ impl Objects {
         loop {
             let available = text.available()?;
             let end = available.iter().position(|byte| depth.ends_with(*byte));
-            let count = end.map_or(available.len(), |place| place + 1);
+            let count = end.map_or(available.len(), |index| index + 1);
             self.object
                 .extend_from_slice(available.get(..count).unwrap_or_default());
-            text.take(count)?;
+            text.consume(count)?;
             if end.is_some() || count == 0 {
                 return Ok(());
             }

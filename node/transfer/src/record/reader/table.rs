@@ -63,7 +63,7 @@ impl Table {
             // Excel's `sep=` line names the delimiter.
             if let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', _] = line[..] {
                 let declared = delimiters.iter().position(|one| line.last() == Some(one));
-                delimiters = declared.map_or(delimiters, |place| &delimiters[place..=place]);
+                delimiters = declared.map_or(delimiters, |index| &delimiters[index..=index]);
                 continue;
             }
             if has_line && is_blank(&line) {
@@ -158,8 +158,8 @@ impl Table {
             return wrong("the key is empty".to_owned());
         }
         let mut unnamed = self.header.unnamed.iter();
-        if let Some(place) = unnamed.find(|place| !self.row.field(**place).is_empty()) {
-            return wrong(format!("column {} has no name and is not empty", place + 1));
+        if let Some(index) = unnamed.find(|index| !self.row.field(**index).is_empty()) {
+            return wrong(format!("column {} has no name and is not empty", index + 1));
         }
         if str::from_utf8(key).is_err() || str::from_utf8(value).is_err() {
             return wrong("not UTF-8: name the encoding, as in --encoding windows-1252".to_owned());
@@ -193,7 +193,7 @@ impl Table {
             let (result, read, written) = self.reader.read_field(available, output);
             let taken = available.get(..read).unwrap_or_default();
             quotes += taken.split(|byte| *byte == b'"').count() - 1;
-            text.take(read)?;
+            text.consume(read)?;
             length += written;
             let is_last = match result {
                 _ if length > LINE_BYTES_MAX => return Err(ReadError::TooLong { line }),
@@ -214,7 +214,7 @@ impl Table {
                 return wrong(format!("more columns than the {columns} of the header"));
             }
             while self.header.has_blanks && text.peek()? == Some(b' ') {
-                text.take(1)?;
+                text.consume(1)?;
             }
         }
     }
@@ -223,9 +223,9 @@ impl Table {
 impl Header {
     /// Finds the columns by exact name, or else ignoring case and surrounding blanks.
     fn of(names: &[String], has_blanks: bool, columns: &Columns) -> Result<Self, String> {
-        let key = place_of(names, &columns.key)?;
-        let value = place_of(names, &columns.value)?;
-        let expires = place_of(names, Columns::EXPIRES)?;
+        let key = index_of(names, &columns.key)?;
+        let value = index_of(names, &columns.value)?;
+        let expires = index_of(names, Columns::EXPIRES)?;
         let listed = names.join("', '");
         let missing = |name: &str| {
             format!(
@@ -238,7 +238,7 @@ impl Header {
         let left = names
             .iter()
             .enumerate()
-            .filter(|(place, _)| !columns.are_named && !taken.contains(&Some(*place)));
+            .filter(|(index, _)| !columns.are_named && !taken.contains(&Some(*index)));
         let (unnamed, lost): (Vec<_>, Vec<_>) = left.partition(|(_, name)| name.trim().is_empty());
         if let Some((_, name)) = lost.first() {
             return Err(format!(
@@ -250,16 +250,16 @@ impl Header {
             key,
             value,
             expires,
-            unnamed: unnamed.into_iter().map(|(place, _)| place).collect(),
+            unnamed: unnamed.into_iter().map(|(index, _)| index).collect(),
             has_blanks,
         })
     }
 }
 
-fn place_of(names: &[String], wanted: &str) -> Result<Option<usize>, String> {
+fn index_of(names: &[String], wanted: &str) -> Result<Option<usize>, String> {
     let find = |fits: &dyn Fn(&str) -> bool| {
-        let places = names.iter().enumerate().filter(|(_, name)| fits(name));
-        places.map(|(place, _)| place).collect::<Vec<_>>()
+        let matching = names.iter().enumerate().filter(|(_, name)| fits(name));
+        matching.map(|(index, _)| index).collect::<Vec<_>>()
     };
     let mut found = find(&|name| name == wanted);
     if found.is_empty() {
@@ -268,7 +268,7 @@ fn place_of(names: &[String], wanted: &str) -> Result<Option<usize>, String> {
     }
     match found[..] {
         [] => Ok(None),
-        [place] => Ok(Some(place)),
+        [index] => Ok(Some(index)),
         [..] => Err(format!("two columns are named '{wanted}'")),
     }
 }

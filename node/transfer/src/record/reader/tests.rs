@@ -278,16 +278,16 @@ fn every_layout_resumes_after_any_record() {
     ] {
         let open = || RecordReader::new(text.as_bytes(), layout.clone()).unwrap();
         let mut reader = open();
-        let mut places = Vec::new();
-        while let Some((record, place)) = reader.next().unwrap() {
-            places.push((record.key, place));
+        let mut offsets = Vec::new();
+        while let Some((record, offset)) = reader.next().unwrap() {
+            offsets.push((record.key, offset));
         }
-        assert_eq!(places.len(), 3, "{text}");
-        for pair in places.windows(2) {
+        assert_eq!(offsets.len(), 3, "{text}");
+        for pair in offsets.windows(2) {
             let mut resumed = open();
             resumed.skip(pair[0].1).unwrap();
-            let (record, place) = resumed.next().unwrap().unwrap();
-            assert_eq!((record.key, place), pair[1], "{text}");
+            let (record, offset) = resumed.next().unwrap().unwrap();
+            assert_eq!((record.key, offset), pair[1], "{text}");
         }
     }
 }

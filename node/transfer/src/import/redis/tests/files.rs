@@ -26,7 +26,7 @@ fn snapshot(values: &[(&str, Kind, Vec<Element>)]) -> Vec<u8> {
 #[test]
 fn the_snapshot_and_the_log_of_a_server_give_the_same_data() {
     let mut copy = Memory::of(SNAPSHOT);
-    assert_eq!(copy.ask(0, "get integer; pexpiretime large-hash; hpexpiretime small-ttls fields 2 a b; xpending stream readers"), "-70000 :4000000000001 :-1 :4000000000002 :3 1-5 3-0 alice 1 bob 2");
+    assert_eq!(copy.query(0, "get integer; pexpiretime large-hash; hpexpiretime small-ttls fields 2 a b; xpending stream readers"), "-70000 :4000000000001 :-1 :4000000000002 :3 1-5 3-0 alice 1 bob 2");
     assert_eq!(copy.differences_from(&mut Memory::of(LOG)), [""; 0]);
 }
 
@@ -34,16 +34,16 @@ fn the_snapshot_and_the_log_of_a_server_give_the_same_data() {
 fn commands_follow_a_preamble() {
     let commands = log("incr integer; select 3; set a b");
     let mut copy = Memory::of(&[SNAPSHOT, b"#TS:1\r\n", &commands].concat());
-    let found = copy.ask(0, "get integer; pexpiretime compressed");
+    let found = copy.query(0, "get integer; pexpiretime compressed");
     assert_eq!(found, "-69999 :4000000000000");
-    assert_eq!(copy.ask(3, "get a"), "b");
+    assert_eq!(copy.query(3, "get a"), "b");
 }
 
 #[test]
 fn the_end_mark_of_a_streamed_snapshot_is_skipped() {
     let mark = b"0123456789abcdef0123456789abcdef01234567";
     let mut copy = Memory::of(&[SNAPSHOT, mark].concat());
-    assert_eq!(copy.ask(0, "get integer"), "-70000");
+    assert_eq!(copy.query(0, "get integer"), "-70000");
     for rest in [&mark[1..], &[&mark[..], &log("set a b")].concat()] {
         assert_eq!(copy.failure(&[SNAPSHOT, rest].concat()).exit, Exit::Usage);
     }
@@ -54,7 +54,7 @@ fn an_expired_key_of_a_snapshot_replaces_the_old_value_too() {
     let mut copy = Memory::of(&log("mset k old other old"));
     let file = b"REDIS0004\xFE\0\xFC\x05\0\0\0\0\0\0\0\0\x01k\x03new\xFF";
     assert_eq!(copy.import(file).0, Ok(Exit::Done));
-    assert_eq!(copy.ask(0, "keys *"), "other");
+    assert_eq!(copy.query(0, "keys *"), "other");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn the_pieces_of_a_collection_with_a_long_key_stay_within_the_work_budget() {
         snapshot(&[(&key, Kind::List, elements.collect())]),
         log(&format!("rpush {key} {}", items.join(" "))).to_vec(),
     ] {
-        assert_eq!(Memory::of(&file).ask(0, &format!("llen {key}")), ":4200");
+        assert_eq!(Memory::of(&file).query(0, &format!("llen {key}")), ":4200");
     }
 }
 
@@ -77,7 +77,7 @@ fn a_retry_that_the_source_recognised_adds_no_entry() {
          xadd s delref maxlen ~ 0 limit 5 idmp p 1 * f a; xadd s idmpauto p 6-0 f b; \
          xadd s nomkstream idmpauto p * f b; xidmprecord s p 1 5-0; xadd s acked idmp p 2 7-0 idmp x",
     ));
-    assert_eq!(copy.ask(0, "xrange s - +"), "5-0 f a 6-0 f b 7-0 idmp x");
+    assert_eq!(copy.query(0, "xrange s - +"), "5-0 f a 6-0 f b 7-0 idmp x");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn the_commands_of_redis_8_8_are_replayed() {
          xackdel s g acked ids 1 3; xnack s g fatal ids 1 4; xadd s delref maxlen = 2 limit 9 5 f v; \
          set a 7; set b 1; bitop diff c a b",
     ));
-    let found = copy.ask(0, "xlen s; xpending s g - + 9; get c");
+    let found = copy.query(0, "xlen s; xpending s g - + 9; get c");
     assert_eq!(found, format!(":2 4-0  :-1 :{} \x06", i64::MAX));
 }
 
@@ -102,7 +102,7 @@ fn an_array_is_named_once_and_skipped() {
     let problem =
         |key| format!("database 0, key \"{key}\": skipped: the type array is not supported");
     assert_eq!(problems, ["a", "b"].map(problem));
-    assert_eq!(copy.ask(0, "keys *"), "k l");
+    assert_eq!(copy.query(0, "keys *"), "k l");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn function_libraries_are_loaded() {
         b"#!lua name=l\nredis.register_function('f', function() return 7 end)",
     );
     file.extend(b"\xFF\0\0\0\0\0\0\0\0");
-    assert_eq!(Memory::of(&file).ask(0, "fcall f 0"), ":7");
+    assert_eq!(Memory::of(&file).query(0, "fcall f 0"), ":7");
 }
 
 #[test]
@@ -140,7 +140,11 @@ fn nothing_expires_before_the_last_command() {
             ":-2 :8",
         ),
     ] {
-        assert_eq!(Memory::of(&log(script)).ask(0, query), expected, "{script}");
+        assert_eq!(
+            Memory::of(&log(script)).query(0, query),
+            expected,
+            "{script}"
+        );
     }
 }
 
@@ -152,13 +156,13 @@ fn a_repeated_import_replaces_its_keys_and_keeps_all_others() {
             "set gone v; flushall; incr count; rpush list a; move list 1; xadd s maxlen = 5 limit 9 1-1 limit 2",
         );
         assert_eq!(copy.import(&file).0, Ok(Exit::Done));
-        let found = copy.ask(0, "pttl other; get count; exists gone list; xrange s - +");
+        let found = copy.query(0, "pttl other; get count; exists gone list; xrange s - +");
         assert_eq!(found, ":9999999999 1 :0 1-1 limit 2");
-        assert_eq!(copy.ask(1, "llen list"), ":1");
+        assert_eq!(copy.query(1, "llen list"), ":1");
     }
     assert_eq!(copy.failure(&log("swapdb 0 1")).exit, Exit::Usage);
     let mut swapped = Memory::of(&log("set k v px 5; swapdb 0 1"));
-    assert_eq!(swapped.ask(1, "pttl k"), ":5");
+    assert_eq!(swapped.query(1, "pttl k"), ":5");
 }
 
 #[test]
@@ -167,7 +171,7 @@ fn a_cut_off_transaction_is_left_out_completely() {
     for length in 0..=tail.len() {
         let mut copy = Memory::of(&[&log("set k 1"), &tail[..length]].concat());
         let expected = if length == tail.len() { "3" } else { "1" };
-        assert_eq!(copy.ask(0, "get k"), expected, "{length}");
+        assert_eq!(copy.query(0, "get k"), expected, "{length}");
     }
 }
 
@@ -176,7 +180,7 @@ fn damage_is_an_error_with_its_position() {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     encoder.write_all(LOG).unwrap();
     let packed = encoder.finish().unwrap();
-    assert_eq!(Memory::of(&packed).ask(0, "xlen stream"), ":3");
+    assert_eq!(Memory::of(&packed).query(0, "xlen stream"), ":3");
     for (file, text) in [
         (&SNAPSHOT[..500], "file: byte 500: the data is cut off"),
         (
@@ -247,11 +251,11 @@ fn large_values_and_commands_are_written_in_pieces() {
         ("s", Kind::Stream, stream),
         ("h", Kind::Hash, fields.collect()),
     ]));
-    let found = copy.ask(0, "xlen s; hlen h; xpending s g 49 + 9");
+    let found = copy.query(0, "xlen s; hlen h; xpending s g 49 + 9");
     assert_eq!(found, format!(":100 :12000 {} c :4 :3", id(49)));
     let mut push = commands("lpush l");
     push[0].extend((0..100).map(text));
-    let found = Memory::of(&encode(&push)).ask(0, "llen l; lindex l 0");
+    let found = Memory::of(&encode(&push)).query(0, "llen l; lindex l 0");
     assert!(found.starts_with(":100 99x"));
 }
 
@@ -281,7 +285,7 @@ fn what_kelp_cannot_hold_is_reported_and_the_rest_is_imported() {
     for (problem, part) in problems.iter().zip(expected) {
         assert!(problem.contains(part), "{problem}");
     }
-    assert_eq!(copy.ask(0, "keys *"), "good");
+    assert_eq!(copy.query(0, "keys *"), "good");
 }
 
 #[test]
@@ -300,7 +304,7 @@ fn a_manifest_orders_its_files_and_only_the_last_may_be_cut_off() {
     let import = |importer: &mut Importer<'_>| open()?.import(importer, RedisOptions::default());
     let mut copy = Memory::default();
     assert_eq!(copy.with(import).0, Ok(Exit::Done));
-    assert_eq!(copy.ask(0, "get integer"), "-7000012");
+    assert_eq!(copy.query(0, "get integer"), "-7000012");
     write("o ne", b"*2\r\n");
     let failure = copy.with(import).0.unwrap_err();
     assert!(failure.message.contains("not the last"), "{failure}");

@@ -104,8 +104,8 @@ impl Script {
         assert_eq!(copy.differences_from(&mut self.data), [""; 0]);
         let (result, mut copy) = self.import("redis://HOST/1", RedisOptions::default());
         assert_eq!(result, Ok(Exit::Done));
-        assert_eq!(copy.ask(0, "keys *"), "");
-        assert_eq!(copy.ask(1, "pttl k"), ":9000");
+        assert_eq!(copy.query(0, "keys *"), "");
+        assert_eq!(copy.query(1, "pttl k"), ":9000");
     }
 }
 
@@ -128,7 +128,7 @@ fn a_lost_stream_is_a_failure_that_leaves_true_ttls() {
     };
     let (result, mut copy) = script.import("redis://HOST", RedisOptions::default());
     assert_eq!(result.unwrap_err().exit, Exit::Unavailable);
-    let found = copy.ask(0, "pexpiretime compressed; get integer");
+    let found = copy.query(0, "pexpiretime compressed; get integer");
     assert_eq!(found, ":4000000000000 -70000");
 }
 

@@ -28,12 +28,12 @@ const HEAD_START: Duration = Duration::from_millis(100);
 
 /// The command's deadline and the per-node timeout.
 #[derive(Clone, Copy)]
-struct Times {
+struct Timeouts {
     end: Instant,
     node: Duration,
 }
 
-impl Times {
+impl Timeouts {
     fn of(target: &Target) -> Self {
         let node = if target.is_timeout_given {
             target.timeout
@@ -53,24 +53,26 @@ impl Times {
 }
 
 /// An endpoint that answered, and its report.
-struct Found {
+struct Contact {
     endpoint: String,
     status: FullStatus,
 }
 
 /// Queries every member. Also returns the report of the most up-to-date endpoint.
-pub(crate) async fn ask_members(target: &Target) -> Result<(StatusReport, Vec<Answer>), Failure> {
-    ask_members_for(target, &[]).await
+pub(crate) async fn query_members(target: &Target) -> Result<(StatusReport, Vec<Answer>), Failure> {
+    query_members_for(target, &[]).await
 }
 
-/// Like `ask_members`, and also fetches `reports` from the members that answer.
-pub(crate) async fn ask_members_for(
+/// Like `query_members`, and also fetches `reports` from the members that answer.
+pub(crate) async fn query_members_for(
     target: &Target,
     reports: &[ReportKind],
 ) -> Result<(StatusReport, Vec<Answer>), Failure> {
-    let times = Times::of(target);
-    let found = find(target, times).await?;
-    let best = found.iter().max_by_key(|found| found.status.report.applied);
+    let timeouts = Timeouts::of(target);
+    let contacts = query_endpoints(target, timeouts).await?;
+    let best = contacts
+        .iter()
+        .max_by_key(|contact| contact.status.report.applied);
     let Some(best) = best else {
         return Err(no_answer(Vec::new(), &target.endpoints));
     };
@@ -80,15 +82,15 @@ pub(crate) async fn ask_members_for(
     }
     let cluster = &best.status.report.cluster_id;
     // Each member proceeds independently, so silent ones do not use up the others' time.
-    let found = &found;
+    let contacts = &contacts;
     let answers = join_all(members.into_iter().map(|member| async move {
-        let answer = ask_member(target, times, found, cluster, &member).await;
+        let answer = query_member(target, timeouts, contacts, cluster, &member).await;
         let (status, route) = match answer {
             Ok(answer) => answer,
             Err(failure) => return Answer::silent(member, failure.message),
         };
         let reported = reports.iter().map(|kind| {
-            let reported = route.report(target, *kind, times.deadline());
+            let reported = route.report(target, *kind, timeouts.deadline());
             async move { reported.await.map_err(|failure| failure.message) }
         });
         Answer {
@@ -106,27 +108,27 @@ pub(crate) async fn ask_members_for(
 }
 
 /// Queries the given endpoints. Fails if none answers.
-async fn find(target: &Target, times: Times) -> Result<Vec<Found>, Failure> {
-    let asked = target.endpoints.iter().map(|endpoint| async move {
-        let status = ask(target, endpoint, times.deadline()).await?;
-        Ok::<_, Failure>(Found {
+async fn query_endpoints(target: &Target, timeouts: Timeouts) -> Result<Vec<Contact>, Failure> {
+    let queries = target.endpoints.iter().map(|endpoint| async move {
+        let status = query_status(target, endpoint, timeouts.deadline()).await?;
+        Ok::<_, Failure>(Contact {
             endpoint: endpoint.clone(),
             status,
         })
     });
-    let mut asked: FuturesUnordered<_> = asked.collect();
-    let (mut found, mut failures) = (Vec::new(), Vec::new());
-    let mut until = times.end;
-    while let Ok(Some(answer)) = timeout_at(until, asked.next()).await {
+    let mut queries: FuturesUnordered<_> = queries.collect();
+    let (mut contacts, mut failures) = (Vec::new(), Vec::new());
+    let mut until = timeouts.end;
+    while let Ok(Some(answer)) = timeout_at(until, queries.next()).await {
         match answer {
             Ok(answer) => {
-                found.push(answer);
+                contacts.push(answer);
                 until = until.min(Instant::now() + OTHERS_TIME_MAX);
             }
             Err(failure) => failures.push(failure),
         }
     }
-    if found.is_empty() {
+    if contacts.is_empty() {
         let failure = no_answer(failures, &target.endpoints);
         let hint = unreached_hint(&failure.message);
         return Err(match failure.exit {
@@ -134,25 +136,28 @@ async fn find(target: &Target, times: Times) -> Result<Vec<Found>, Failure> {
             _ => failure,
         });
     }
-    Ok(found)
+    Ok(contacts)
 }
 
-/// Queries one member, both directly and through the `found` nodes.
-async fn ask_member(
+/// Queries one member, both directly and through the `contacts`.
+async fn query_member(
     target: &Target,
-    times: Times,
-    found: &[Found],
+    timeouts: Timeouts,
+    contacts: &[Contact],
     cluster: &str,
     member: &ReportedMember,
 ) -> Result<(FullStatus, Route), Failure> {
-    let is_it = |report: &StatusReport| report.node == member.id && report.cluster_id == *cluster;
-    if let Some(found) = found.iter().find(|found| is_it(&found.status.report)) {
-        return Ok((found.status.clone(), Route::Direct(found.endpoint.clone())));
+    let is_member =
+        |report: &StatusReport| report.node == member.id && report.cluster_id == *cluster;
+    let mut known = contacts.iter();
+    if let Some(contact) = known.find(|contact| is_member(&contact.status.report)) {
+        let route = Route::Direct(contact.endpoint.clone());
+        return Ok((contact.status.clone(), route));
     }
-    let deadline = times.deadline();
+    let deadline = timeouts.deadline();
     let direct = Box::pin(async {
-        let status = ask(target, &member.client, deadline).await?;
-        if !is_it(&status.report) {
+        let status = query_status(target, &member.client, deadline).await?;
+        if !is_member(&status.report) {
             let text = format!("another node answers at {}", member.client);
             return Err(Failure::refused(text));
         }
@@ -160,7 +165,7 @@ async fn ask_member(
     });
     let through = Box::pin(async {
         sleep(HEAD_START).await;
-        ask_through(target, found, member.id, deadline).await
+        query_through(target, contacts, member.id, deadline).await
     });
     match select(direct, through).await {
         Either::Left((Err(failure), through)) => through.await.map_err(|_| failure),
@@ -169,22 +174,22 @@ async fn ask_member(
     }
 }
 
-/// Queries a member through one of the `found` nodes.
-async fn ask_through(
+/// Queries a member through one of the `contacts`.
+async fn query_through(
     target: &Target,
-    found: &[Found],
+    contacts: &[Contact],
     node: u16,
     deadline: Instant,
 ) -> Result<(FullStatus, Route), Failure> {
     let mut failure = no_answer(Vec::new(), &target.endpoints);
-    for found in found {
+    for contact in contacts {
         let route = Route::Through {
-            endpoint: found.endpoint.clone(),
+            endpoint: contact.endpoint.clone(),
             node,
         };
         let report = route.report(target, ReportKind::Status, deadline).await;
-        match report.and_then(|json| decode(&json, &found.endpoint)) {
-            Ok(status) if status.report.cluster_id == found.status.report.cluster_id => {
+        match report.and_then(|json| decode(&json, &contact.endpoint)) {
+            Ok(status) if status.report.cluster_id == contact.status.report.cluster_id => {
                 return Ok((status, route));
             }
             Ok(_) => {}
@@ -220,7 +225,7 @@ impl Route {
             return Err(late());
         }
         let client = target.within(left).client_if_up(endpoint)?;
-        let asked = async {
+        let query = async {
             match self {
                 Self::Direct(_) => match kind {
                     ReportKind::Status => client.status().await,
@@ -237,7 +242,7 @@ impl Route {
                 }
             }
         };
-        match timeout_at(deadline, asked).await {
+        match timeout_at(deadline, query).await {
             Ok(answer) => answer.map_err(|error| match error {
                 // No hint here: the right advice depends on the caller.
                 ClientError::Unavailable { .. } => Failure::unavailable(error.to_string()),
@@ -249,7 +254,11 @@ impl Route {
 }
 
 /// Asks one node how it sees itself and the cluster.
-async fn ask(target: &Target, endpoint: &str, deadline: Instant) -> Result<FullStatus, Failure> {
+async fn query_status(
+    target: &Target,
+    endpoint: &str,
+    deadline: Instant,
+) -> Result<FullStatus, Failure> {
     let route = Route::Direct(endpoint.to_owned());
     let json = route.report(target, ReportKind::Status, deadline).await?;
     decode(&json, endpoint)
