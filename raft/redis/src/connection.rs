@@ -49,7 +49,7 @@ commands! {
         "Ends another connection's blocking command.";
     "client|unpause" 2 [Admin NoScript Loading; AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientUnpause)), "6.2.0"
         "Ends a pause.";
-    "echo" 2 [Loading Fast] NoKey, Stateless => |_, arguments| Ok(Reply::Bulk(arguments[1].clone())), "1.0.0"
+    "echo" 2 [Loading Fast] NoKey, Stateless => (|_, arguments| Ok(Reply::Bulk(arguments[1].clone()))), "1.0.0"
         "Returns its argument.";
     "hello" -1 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Hello)), "6.0.0"
         "Chooses the protocol version.";

@@ -21,11 +21,11 @@ commands! {
         "Copies a value to another key.";
     "del" -2 [Write; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
     "exists" -2 [ReadOnly Fast; NeverTouches PassesValues] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
-    "expire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Seconds))) => expiry::expire, "1.0.0"
+    "expire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Seconds))) => expiry::expire(TimeForm::Seconds), "1.0.0"
         "Sets a TTL in seconds.";
-    "expireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixSeconds))) => expiry::expire, "1.2.0"
+    "expireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixSeconds))) => expiry::expire(TimeForm::UnixSeconds), "1.2.0"
         "Sets a deadline in Unix seconds.";
-    "expiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "7.0.0"
+    "expiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::UnixSeconds), "7.0.0"
         "Returns the deadline in Unix seconds.";
     "kelp.reclaim" -2 [Write Internal] NoKey, Log => staging::reclaim, "7.2.0" "Deletes rows that no record names.";
     "kelp.stage" -3 [Write DenyOom Internal] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
@@ -44,13 +44,13 @@ commands! {
         "Returns 1: values are not shared.";
     "persist" 2 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Persist)) => expiry::persist, "2.2.0"
         "Removes the TTL of a key.";
-    "pexpire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Millis))) => expiry::expire, "2.6.0"
+    "pexpire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Millis))) => expiry::expire(TimeForm::Millis), "2.6.0"
         "Sets a TTL in milliseconds.";
-    "pexpireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixMillis))) => expiry::expire, "2.6.0"
+    "pexpireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixMillis))) => expiry::expire(TimeForm::UnixMillis), "2.6.0"
         "Sets a deadline in Unix milliseconds.";
-    "pexpiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "7.0.0"
+    "pexpiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::UnixMillis), "7.0.0"
         "Returns the deadline in Unix milliseconds.";
-    "pttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "2.6.0" "Returns the TTL in milliseconds.";
+    "pttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::Millis), "2.6.0" "Returns the TTL in milliseconds.";
     "randomkey" 1 [ReadOnly; PassesValues] NoKey, View => listing::randomkey, "1.0.0" "Returns a random key.";
     "rename" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
         "Renames a key, replacing the destination.";
@@ -60,7 +60,7 @@ commands! {
         "Returns a page of keys and the next cursor.";
     "touch" -2 [ReadOnly Fast; AlwaysTouches PassesValues] Range(1, -1, 1): Read, View => exists, "3.2.1"
         "Counts keys and marks them as used.";
-    "ttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "1.0.0" "Returns the TTL in seconds.";
+    "ttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::Seconds), "1.0.0" "Returns the TTL in seconds.";
     "type" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => kind, "1.0.0" "Returns the type of a key.";
     "unlink" -2 [Write Fast; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Unlink) => del, "4.0.0" "The same as DEL.";
 }

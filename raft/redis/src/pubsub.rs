@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use crate::arguments::is;
 use crate::route::NodeCommand::{AllNodes, Subscribe, Unsubscribe};
 use crate::route::{AllNodesCommand, DirectCommand};
 use crate::subscribers::Topic;
@@ -17,7 +16,7 @@ commands! {
         "Lists the subcommands.";
     "psubscribe" -2 [PubSub NoScript Loading; AffectsOthers] NoKey, Node(Subscribe(Topic::Pattern)), "2.0.0"
         "Subscribes to channels by pattern.";
-    "publish" 3 [PubSub Fast MayWrite; AffectsOthers] NoKey, Direct(DirectCommand::Publish(Topic::Channel)) => publish, "2.0.0"
+    "publish" 3 [PubSub Fast MayWrite; AffectsOthers] NoKey, Direct(DirectCommand::Publish(Topic::Channel)) => publish(Topic::Channel), "2.0.0"
         "Sends a message to the subscribers on all nodes.";
     "pubsub" -2 [] NoKey, Container, "2.8.0"
         "Describes the subscriptions on all nodes.";
@@ -33,7 +32,7 @@ commands! {
         "Counts the subscribers of shard channels.";
     "punsubscribe" -1 [PubSub NoScript Loading] NoKey, Node(Unsubscribe(Topic::Pattern)), "2.0.0"
         "Ends pattern subscriptions.";
-    "spublish" 3 [PubSub Fast MayWrite; AffectsOthers] OneKey: Channel, Direct(DirectCommand::Publish(Topic::Shard)) => publish, "7.0.0"
+    "spublish" 3 [PubSub Fast MayWrite; AffectsOthers] OneKey: Channel, Direct(DirectCommand::Publish(Topic::Shard)) => publish(Topic::Shard), "7.0.0"
         "Sends a message to a shard channel.";
     "ssubscribe" -2 [PubSub NoScript Loading; AffectsOthers] Range(1, -1, 1): Channel, Node(Subscribe(Topic::Shard)), "7.0.0"
         "Subscribes to shard channels.";
@@ -45,11 +44,11 @@ commands! {
         "Ends channel subscriptions.";
 }
 
-fn publish(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+fn publish(context: &mut Context<'_>, arguments: &[Bytes], topic: Topic) -> Result<Reply> {
     // Copies, so that a queued message does not retain the whole request.
     let [channel, payload] = [1, 2].map(|at| Bytes::copy_from_slice(&arguments[at]));
     context.charge(3 * (channel.len() + payload.len()) as u64)?;
-    let is_sharded = is(&arguments[0], "spublish");
+    let is_sharded = topic == Topic::Shard;
     let count = if context.has_features(RELEASE_0_3_FEATURES) {
         subscribers::receivers(context, &channel, is_sharded)?
     } else {

@@ -22,6 +22,7 @@ use crate::arguments::{integer, is, shown};
 use crate::route::DirectCommand;
 use crate::table::{commands, help};
 use crate::{Context, Error, Reply, Result};
+use api::Access;
 use cache::Digest;
 pub(crate) use cache::RecentPrograms;
 use engine::Invocation;
@@ -32,17 +33,17 @@ use sources::Retention;
 // of them needs write access to all keys.
 commands! {
     Scripting:
-    "eval" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval, "2.6.0"
+    "eval" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval(Access::Full), "2.6.0"
         "Runs a Lua script atomically.";
-    "eval_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval, "7.0.0"
+    "eval_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval(Access::ReadOnly), "7.0.0"
         "Runs a Lua script that may not write.";
-    "evalsha" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval_stored, "2.6.0"
+    "evalsha" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval_stored(Access::Full), "2.6.0"
         "Runs a stored script.";
-    "evalsha_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval_stored, "7.0.0"
+    "evalsha_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval_stored(Access::ReadOnly), "7.0.0"
         "Runs a stored script that may not write.";
-    "fcall" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => functions::call, "7.0.0"
+    "fcall" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => functions::call(Access::Full), "7.0.0"
         "Runs a function atomically.";
-    "fcall_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => functions::call, "7.0.0"
+    "fcall_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => functions::call(Access::ReadOnly), "7.0.0"
         "Runs a function that has the flag no-writes.";
     "function" -2 [] NoKey, Container, "7.0.0"
         "Manages libraries of functions.";
@@ -103,16 +104,16 @@ pub fn declares_no_writes(store: &dyn crate::Store, command: &[Bytes]) -> bool {
     flags().is_some_and(header::Flags::forbids_writes)
 }
 
-fn eval(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let invocation = Invocation::new(arguments, integer(&arguments[2])?)?;
+fn eval(context: &mut Context<'_>, arguments: &[Bytes], access: Access) -> Result<Reply> {
+    let invocation = Invocation::new(arguments, integer(&arguments[2])?, access)?;
     let program = sources::store(context, &arguments[1], Retention::Recent)?;
     engine::run_script(context, &program, &invocation)
 }
 
-fn eval_stored(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+fn eval_stored(context: &mut Context<'_>, arguments: &[Bytes], access: Access) -> Result<Reply> {
     let unknown = || Error::of("NOSCRIPT No matching script. Please use EVAL.");
     let digest = Digest::parse(&arguments[1]).ok_or_else(unknown)?;
-    let invocation = Invocation::new(arguments, integer(&arguments[2])?)?;
+    let invocation = Invocation::new(arguments, integer(&arguments[2])?, access)?;
     let program = sources::find(context, digest)?.ok_or_else(unknown)?;
     engine::run_script(context, &program, &invocation)
 }

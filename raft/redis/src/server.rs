@@ -15,7 +15,7 @@ commands! {
     Server:
     "command" -1 [Loading] NoKey, Container, "2.8.13"
         "Describes all commands.";
-    "command|count" 2 [Loading] NoKey, Stateless => |_, _| Ok(Reply::count(describe::top_level().count())), "2.8.13"
+    "command|count" 2 [Loading] NoKey, Stateless => (|_, _| Ok(Reply::count(describe::top_level().count()))), "2.8.13"
         "Counts the commands.";
     "command|docs" -2 [Loading] NoKey, Stateless => describe::docs, "7.0.0"
         "Returns what commands do.";

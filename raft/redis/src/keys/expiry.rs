@@ -60,16 +60,6 @@ impl TimeForm {
         })
     }
 
-    /// The form of a command of the EXPIRE or TTL family.
-    pub(crate) fn of_command(name: &[u8]) -> Self {
-        match &keyword(name)[..] {
-            b"expire" | b"ttl" => Self::Seconds,
-            b"pexpire" | b"pttl" => Self::Millis,
-            b"expireat" | b"expiretime" => Self::UnixSeconds,
-            _ => Self::UnixMillis,
-        }
-    }
-
     pub(crate) fn unit_millis(self) -> u32 {
         match self {
             Self::Seconds | Self::UnixSeconds => 1_000,
@@ -103,7 +93,11 @@ pub(crate) fn change_deadline(
     Ok(())
 }
 
-pub(super) fn expire(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+pub(super) fn expire(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    form: TimeForm,
+) -> Result<Reply> {
     let [mut if_none, mut if_any, mut if_later, mut if_earlier] = [false; 4];
     for word in &arguments[3..] {
         match &keyword(word)[..] {
@@ -130,8 +124,7 @@ pub(super) fn expire(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         ));
     }
     let (command, key) = (&arguments[0], &arguments[1]);
-    let deadline =
-        TimeForm::of_command(command).deadline(context, command, &arguments[2], i64::MIN)?;
+    let deadline = form.deadline(context, command, &arguments[2], i64::MIN)?;
     let Some(value) = context.lookup(key)? else {
         return Ok(Reply::Integer(0));
     };
@@ -146,21 +139,15 @@ pub(super) fn expire(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     Ok(Reply::count(!is_refused))
 }
 
-pub(super) fn ttl(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(
-        match context.lookup(&arguments[1])?.map(|value| value.deadline) {
-            None => Reply::Integer(-2),
-            Some(None) => Reply::Integer(-1),
-            Some(Some(deadline)) => {
-                let form = TimeForm::of_command(&arguments[0]);
-                let millis = context
-                    .unix_of(deadline)
-                    .saturating_sub(form.origin(context));
-                let unit = u64::from(form.unit_millis());
-                Reply::count(millis.saturating_add(unit / 2) / unit)
-            }
-        },
-    )
+pub(super) fn ttl(context: &mut Context<'_>, arguments: &[Bytes], form: TimeForm) -> Result<Reply> {
+    let deadline = match context.lookup(&arguments[1])?.map(|value| value.deadline) {
+        None => return Ok(Reply::Integer(-2)),
+        Some(None) => return Ok(Reply::Integer(-1)),
+        Some(Some(deadline)) => context.unix_of(deadline),
+    };
+    let millis = deadline.saturating_sub(form.origin(context));
+    let unit = u64::from(form.unit_millis());
+    Ok(Reply::count(millis.saturating_add(unit / 2) / unit))
 }
 
 pub(super) fn persist(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -36,17 +36,17 @@ pub(super) struct Invocation<'a> {
 }
 
 impl<'a> Invocation<'a> {
-    pub(super) fn new(arguments: &'a [Bytes], key_count: i64) -> Result<Self> {
+    /// `access` is the most that the command allows.
+    pub(super) fn new(arguments: &'a [Bytes], key_count: i64, access: Access) -> Result<Self> {
         let key_count = usize::try_from(key_count)
             .map_err(|_| Error::of("ERR Number of keys can't be negative"))?;
         let (keys, values) = arguments[3..].split_at_checked(key_count).ok_or(Error::of(
             "ERR Number of keys can't be greater than number of args",
         ))?;
-        // Of these commands, only the `_RO` forms have an underscore.
         Ok(Self {
             keys,
             values,
-            is_read_only: arguments[0].contains(&b'_'),
+            is_read_only: matches!(access, Access::ReadOnly),
         })
     }
 

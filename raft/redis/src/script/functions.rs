@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::api::Access;
 use super::cache::{COMPILE_WORK, Digest, Program, SourceKind};
 use super::engine::{self, Invocation};
 use super::libraries::{IndexEntry, Library};
@@ -24,12 +25,16 @@ enum Policy {
     Flush,
 }
 
-pub(super) fn call(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+pub(super) fn call(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    access: Access,
+) -> Result<Reply> {
     let entry =
         IndexEntry::find(context, &arguments[1])?.ok_or(Error::of("ERR Function not found"))?;
     let key_count =
         parse_integer(&arguments[2]).ok_or(Error::of("ERR Bad number of keys provided"))?;
-    let invocation = Invocation::new(arguments, key_count)?;
+    let invocation = Invocation::new(arguments, key_count, access)?;
     let program = entry.program(context)?;
     engine::run_function(context, &program, &entry.function, &invocation)
 }

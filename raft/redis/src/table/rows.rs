@@ -5,8 +5,12 @@
 //!
 //! "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Sets fields.";
 //! "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => transfer, "1.0.0" "Moves a key.";
+//! "ttl" 2 [ReadOnly Fast] OneKey: Read, View => ttl(TimeForm::Seconds), "1.0.0" "Returns the TTL.";
 //! "role" 1 [Loading] NoKey, Node(Server(ServerCommand::Role)), "2.8.12" "Reports the role.";
 //! ```
+//!
+//! A handler is a function, or a closure in parentheses. It receives the context and the arguments,
+//! and then the parameters that its row gives it.
 //!
 //! The words are variants of `Flag`, `Property`, `Keys`, `KeyAccess` and `Route`. The access is what
 //! a user needs:
@@ -25,7 +29,8 @@ macro_rules! commands {
     ($group:ident: $(
         $name:literal $arity:literal [$($flag:ident)* $(; $($property:ident)+)?]
         $keys:ident $(($($key:expr),*))? $(: $($access:ident)+)?,
-        $route:ident $(($detail:expr))? $(=> $handler:expr)?,
+        $route:ident $(($detail:expr))?
+        $(=> $($handler:ident)::* $(($($parameter:expr),+))?)?,
         $since:literal $summary:literal;
     )*) => {
         pub(crate) const COMMANDS: &[$crate::command::Command] = &[$($crate::command::Command {
@@ -38,7 +43,7 @@ macro_rules! commands {
                 group: $crate::command::Group::$group.name(),
                 since: $since,
                 summary: $summary,
-                handler: $crate::table::rows::handler!($route $(=> $handler)?),
+                handler: $crate::table::rows::handler!($route $(=> $($handler)::* $(($($parameter),+))?)?),
             },
             group: $crate::command::Group::$group,
             route: $crate::route::Route::$route $(($detail))?,
@@ -55,8 +60,16 @@ macro_rules! handler {
     (Container) => {
         $crate::table::Handler::Container
     };
-    ($route:ident => $handler:expr) => {
-        $crate::table::Handler::Data($handler)
+    ($route:ident => ($closure:expr)) => {
+        $crate::table::Handler::Data($closure)
+    };
+    ($route:ident => $($handler:ident)::+) => {
+        $crate::table::Handler::Data($($handler)::+)
+    };
+    ($route:ident => $($handler:ident)::+ ($($parameter:expr),+)) => {
+        $crate::table::Handler::Data(|context, arguments| {
+            $($handler)::+(context, arguments, $($parameter),+)
+        })
     };
 }
 

@@ -13,6 +13,7 @@ use kelp_wire::RespVersion;
 use super::sorted_set::{AddOptions, SortedSet};
 use crate::table::commands;
 use crate::{Context, Error, Reply, Result};
+use query::Form;
 use sphere::Point;
 
 commands! {
@@ -21,15 +22,15 @@ commands! {
     "geodist" -4 [ReadOnly] OneKey: Read, View => geodist, "3.2.0" "Returns how far two members are apart.";
     "geohash" -2 [ReadOnly] OneKey: Read, View => geohash, "3.2.0" "Returns the standard geohashes of members.";
     "geopos" -2 [ReadOnly] OneKey: Read, View => geopos, "3.2.0" "Returns the coordinates of members.";
-    "georadius" -6 [Write DenyOom; CollectsReads] Found(query::radius_keys): Read Write, LogIfStoring => search::georadius, "3.2.0"
+    "georadius" -6 [Write DenyOom; CollectsReads] Found(query::radius_keys): Read Write, LogIfStoring => search::read_or_store(Form::Radius), "3.2.0"
         "Returns or stores the members near a point.";
-    "georadius_ro" -6 [ReadOnly] OneKey: Read, View => search::georadius_ro, "3.2.10" "Returns the members near a point.";
-    "georadiusbymember" -5 [Write DenyOom; CollectsReads] Found(query::radius_keys): Read Write, LogIfStoring => search::georadiusbymember, "3.2.0"
+    "georadius_ro" -6 [ReadOnly] OneKey: Read, View => search::read(Form::Radius), "3.2.10" "Returns the members near a point.";
+    "georadiusbymember" -5 [Write DenyOom; CollectsReads] Found(query::radius_keys): Read Write, LogIfStoring => search::read_or_store(Form::RadiusByMember), "3.2.0"
         "Returns or stores the members near a member.";
-    "georadiusbymember_ro" -5 [ReadOnly] OneKey: Read, View => search::georadiusbymember_ro, "3.2.10"
+    "georadiusbymember_ro" -5 [ReadOnly] OneKey: Read, View => search::read(Form::RadiusByMember), "3.2.10"
         "Returns the members near a member.";
-    "geosearch" -7 [ReadOnly] OneKey: Read, View => search::geosearch, "6.2.0" "Returns the members in a circle or a box.";
-    "geosearchstore" -8 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Log => search::geosearchstore, "6.2.0"
+    "geosearch" -7 [ReadOnly] OneKey: Read, View => search::read(Form::Search), "6.2.0" "Returns the members in a circle or a box.";
+    "geosearchstore" -8 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Log => search::read_or_store(Form::Search), "6.2.0"
         "Stores the result of GEOSEARCH.";
 }
 

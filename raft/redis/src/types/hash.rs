@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::arguments::{integer, is};
 use crate::collection::{Collection, cursor, sample};
+use crate::keys::expiry::TimeForm;
 use crate::number::long_double::LongDouble;
 use crate::number::parse_integer;
 use crate::table::commands;
@@ -22,9 +23,9 @@ commands! {
     Hash:
     "hdel" -3 [Write Fast] OneKey: Write, Log => hdel, "2.0.0" "Removes fields from a hash.";
     "hexists" 3 [ReadOnly Fast] OneKey: Read, View => hexists, "2.0.0" "Checks whether a hash has a field.";
-    "hexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0" "Gives fields a TTL in seconds.";
-    "hexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0" "Gives fields a deadline in Unix seconds.";
-    "hexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the deadlines of fields in Unix seconds.";
+    "hexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::Seconds), "7.4.0" "Gives fields a TTL in seconds.";
+    "hexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::UnixSeconds), "7.4.0" "Gives fields a deadline in Unix seconds.";
+    "hexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::UnixSeconds), "7.4.0" "Returns the deadlines of fields in Unix seconds.";
     "hget" 3 [ReadOnly Fast] OneKey: Read, View => hget, "2.0.0" "Reads one field.";
     "hgetall" 2 [ReadOnly] OneKey: Read, View => hgetall, "2.0.0" "Lists the fields of a hash with their values.";
     "hgetdel" -5 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => ttl::hgetdel, "8.0.0" "Reads fields and removes them.";
@@ -37,19 +38,19 @@ commands! {
     "hmget" -3 [ReadOnly Fast] OneKey: Read, View => hmget, "2.0.0" "Reads several fields.";
     "hmset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Like HSET, but replies OK.";
     "hpersist" -5 [Write Fast] OneKey: Write, Log => ttl::hpersist, "7.4.0" "Removes the deadlines of fields.";
-    "hpexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0" "Gives fields a TTL in milliseconds.";
-    "hpexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0"
+    "hpexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::Millis), "7.4.0" "Gives fields a TTL in milliseconds.";
+    "hpexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire(TimeForm::UnixMillis), "7.4.0"
         "Gives fields a deadline in Unix milliseconds.";
-    "hpexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0"
+    "hpexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::UnixMillis), "7.4.0"
         "Returns the deadlines of fields in Unix milliseconds.";
-    "hpttl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the milliseconds until fields expire.";
+    "hpttl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::Millis), "7.4.0" "Returns the milliseconds until fields expire.";
     "hrandfield" -2 [ReadOnly] OneKey: Read, View => hrandfield, "6.2.0" "Chooses random fields of a hash.";
     "hscan" -3 [ReadOnly] OneKey: Read, View => hscan, "2.8.0" "Returns a page of the fields of a hash.";
     "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Writes fields.";
     "hsetex" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hsetex, "8.0.0" "Writes fields, with a condition or a deadline.";
     "hsetnx" 4 [Write DenyOom Fast] OneKey: Write, Log => hsetnx, "2.0.0" "Writes a field unless it exists.";
     "hstrlen" 3 [ReadOnly Fast] OneKey: Read, View => hstrlen, "3.2.0" "Counts the bytes of a field's value.";
-    "httl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the seconds until fields expire.";
+    "httl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl(TimeForm::Seconds), "7.4.0" "Returns the seconds until fields expire.";
     "hvals" 2 [ReadOnly] OneKey: Read, View => hvals, "2.0.0" "Lists the values of a hash.";
 }
 

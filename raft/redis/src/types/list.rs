@@ -23,9 +23,9 @@ commands! {
         "Like LMOVE, but waits for an element.";
     "blmpop" -5 [Write Blocking; CollectsReads] Counted(2): ReadWrite, Blocking(Pop::ListEnd) => pop::blmpop, "7.0.0"
         "Like LMPOP, but waits for an element.";
-    "blpop" -3 [Write Blocking] Range(1, -2, 1): ReadWrite, Blocking(Pop::ListHead) => pop::blocking, "2.0.0"
+    "blpop" -3 [Write Blocking] Range(1, -2, 1): ReadWrite, Blocking(Pop::ListHead) => pop::blocking(End::Head), "2.0.0"
         "Takes the first element of one of several lists, or waits for it.";
-    "brpop" -3 [Write Blocking] Range(1, -2, 1): ReadWrite, Blocking(Pop::ListTail) => pop::blocking, "2.0.0"
+    "brpop" -3 [Write Blocking] Range(1, -2, 1): ReadWrite, Blocking(Pop::ListTail) => pop::blocking(End::Tail), "2.0.0"
         "Takes the last element of one of several lists, or waits for it.";
     "brpoplpush" 4 [Write DenyOom Blocking] Range(1, 2, 1): ReadWrite Write, Blocking(Pop::Move) => pop::brpoplpush, "2.2.0"
         "Like RPOPLPUSH, but waits for an element.";
@@ -37,19 +37,19 @@ commands! {
         "Moves an element from an end of one list to an end of another.";
     "lmpop" -4 [Write; CollectsReads] Counted(1): ReadWrite, Pop(Pop::ListEnd) => pop::lmpop, "7.0.0"
         "Takes elements from the first of several lists that exists.";
-    "lpop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ListHead) => pop::plain, "1.0.0" "Takes elements from the head of a list.";
+    "lpop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ListHead) => pop::plain(End::Head), "1.0.0" "Takes elements from the head of a list.";
     "lpos" -3 [ReadOnly; PassesValues] OneKey: Read, View => lpos, "6.0.6" "Finds the indexes at which a value occurs.";
-    "lpush" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "1.0.0" "Adds elements at the head of a list.";
-    "lpushx" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "2.2.0" "Like LPUSH, but does not create the list.";
+    "lpush" -3 [Write DenyOom Fast] OneKey: Write, Log => push(End::Head, IfAbsent::Create), "1.0.0" "Adds elements at the head of a list.";
+    "lpushx" -3 [Write DenyOom Fast] OneKey: Write, Log => push(End::Head, IfAbsent::Skip), "2.2.0" "Like LPUSH, but does not create the list.";
     "lrange" 4 [ReadOnly] OneKey: Read, View => lrange, "1.0.0" "Returns the elements between two indexes.";
     "lrem" 4 [Write] OneKey: ReadWrite, Log => lrem, "1.0.0" "Removes elements that have a given value.";
     "lset" 4 [Write DenyOom] OneKey: Write, Log => lset, "1.0.0" "Replaces the element at an index.";
     "ltrim" 4 [Write] OneKey: Write, Log => ltrim, "1.0.0" "Keeps only the elements between two indexes.";
-    "rpop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ListTail) => pop::plain, "1.0.0" "Takes elements from the tail of a list.";
+    "rpop" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ListTail) => pop::plain(End::Tail), "1.0.0" "Takes elements from the tail of a list.";
     "rpoplpush" 3 [Write DenyOom] Range(1, 2, 1): ReadWrite Write, Pop(Pop::Move) => pop::rpoplpush, "1.2.0"
         "Moves an element from the tail of one list to the head of another.";
-    "rpush" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "1.0.0" "Adds elements at the tail of a list.";
-    "rpushx" -3 [Write DenyOom Fast] OneKey: Write, Log => push, "2.2.0" "Like RPUSH, but does not create the list.";
+    "rpush" -3 [Write DenyOom Fast] OneKey: Write, Log => push(End::Tail, IfAbsent::Create), "1.0.0" "Adds elements at the tail of a list.";
+    "rpushx" -3 [Write DenyOom Fast] OneKey: Write, Log => push(End::Tail, IfAbsent::Skip), "2.2.0" "Like RPUSH, but does not create the list.";
 }
 
 /// The name for OBJECT ENCODING.
@@ -86,11 +86,21 @@ pub(crate) fn require_pushes(context: &Context<'_>, count: usize) -> Result<()> 
     context.require(count as u64, WRITE_WORK)
 }
 
-fn push(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let end = End::of_letter(arguments[0][0]);
-    let must_exist = matches!(arguments[0].last(), Some(b'x' | b'X'));
+/// What a push does with a key that does not exist.
+#[derive(Clone, Copy, PartialEq)]
+enum IfAbsent {
+    Create,
+    Skip,
+}
+
+fn push(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    end: End,
+    if_absent: IfAbsent,
+) -> Result<Reply> {
     let mut list = List::open(context, &arguments[1])?;
-    if must_exist && list.is_empty() {
+    if if_absent == IfAbsent::Skip && list.is_empty() {
         return Ok(Reply::Integer(0));
     }
     list.push(context, end, arguments[2..].iter().cloned())?;

@@ -12,6 +12,8 @@ use crate::collection::{Collection, cursor, sample};
 use crate::route::Pop;
 use crate::table::commands;
 use crate::{Class, Context, Error, Kind, Reply, Result};
+pub(crate) use algebra::Operation;
+use algebra::Operation::{Difference, Intersection, Union};
 use contents::{add, pop, remove, save_after_removal};
 pub(crate) use contents::{add_absent, fill, read_all};
 
@@ -19,13 +21,13 @@ commands! {
     Set:
     "sadd" -3 [Write DenyOom Fast] OneKey: Write, Log => sadd, "1.0.0" "Adds members to a set.";
     "scard" 2 [ReadOnly Fast] OneKey: Read, View => scard, "1.0.0" "Counts the members of a set.";
-    "sdiff" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read, "1.0.0"
+    "sdiff" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read(Difference), "1.0.0"
         "Returns the members that only the first set has.";
-    "sdiffstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
+    "sdiffstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store(Difference, "sdiffstore"), "1.0.0"
         "Writes the result of SDIFF to a key.";
-    "sinter" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read, "1.0.0" "Returns the members that all sets have.";
+    "sinter" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read(Intersection), "1.0.0" "Returns the members that all sets have.";
     "sintercard" -3 [ReadOnly] Counted(1): Read, View => algebra::sintercard, "7.0.0" "Counts the members that all sets have.";
-    "sinterstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
+    "sinterstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store(Intersection, "sinterstore"), "1.0.0"
         "Writes the result of SINTER to a key.";
     "sismember" 3 [ReadOnly Fast] OneKey: Read, View => sismember, "1.0.0" "Checks whether a set has a member.";
     "smembers" 2 [ReadOnly] OneKey: Read, View => smembers, "1.0.0" "Lists the members of a set.";
@@ -36,8 +38,8 @@ commands! {
     "srandmember" -2 [ReadOnly] OneKey: Read, View => srandmember, "1.0.0" "Chooses random members of a set.";
     "srem" -3 [Write Fast] OneKey: Write, Log => srem, "1.0.0" "Removes members from a set.";
     "sscan" -3 [ReadOnly] OneKey: Read, View => sscan, "2.8.0" "Returns a page of the members of a set.";
-    "sunion" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read, "1.0.0" "Returns the members that any of the sets has.";
-    "sunionstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store, "1.0.0"
+    "sunion" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read(Union), "1.0.0" "Returns the members that any of the sets has.";
+    "sunionstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store(Union, "sunionstore"), "1.0.0"
         "Writes the result of SUNION to a key.";
 }
 

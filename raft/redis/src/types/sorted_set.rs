@@ -18,10 +18,14 @@ mod tests;
 
 use bytes::Bytes;
 
+use super::set::Operation::{Difference, Intersection, Union};
+use crate::Direction::{Forward, Reverse};
 use crate::collection::Collection;
 use crate::route::Pop;
 use crate::table::commands;
-use crate::{Class, Context, Direction, Kind, Reply, Result};
+use crate::{Class, Context, Kind, Reply, Result};
+use bounds::By;
+use combine::Output;
 
 pub(super) use add::AddOptions;
 pub(crate) use combine::combined_part;
@@ -34,52 +38,52 @@ commands! {
     SortedSet:
     "bzmpop" -5 [Write Blocking; CollectsReads] Counted(2): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzmpop, "7.0.0"
         "Like ZMPOP, but waits for a member.";
-    "bzpopmax" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzpopmax, "5.0.0"
+    "bzpopmax" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::pop_or_block(Reverse), "5.0.0"
         "Pops the highest member of the first key that exists, or waits for one.";
-    "bzpopmin" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzpopmin, "5.0.0"
+    "bzpopmin" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::pop_or_block(Forward), "5.0.0"
         "Pops the lowest member of the first key that exists, or waits for one.";
     "zadd" -4 [Write DenyOom Fast; ReadsIfIncrementing] OneKey: Write, Log => add::zadd, "1.2.0" "Sets the scores of members.";
     "zcard" 2 [ReadOnly Fast] OneKey: Read, View => lookup::zcard, "1.2.0" "Counts all members.";
-    "zcount" 4 [ReadOnly Fast] OneKey: Read, View => range::zcount, "2.0.0" "Counts the members between two scores.";
-    "zdiff" -3 [ReadOnly] Counted(1): Read, View => combine::zdiff, "6.2.0" "Returns the members that only the first key has.";
-    "zdiffstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::zdiffstore, "6.2.0"
+    "zcount" 4 [ReadOnly Fast] OneKey: Read, View => range::count(By::Score), "2.0.0" "Counts the members between two scores.";
+    "zdiff" -3 [ReadOnly] Counted(1): Read, View => combine::command(Difference, Output::Members), "6.2.0" "Returns the members that only the first key has.";
+    "zdiffstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Difference, Output::Store("zdiffstore")), "6.2.0"
         "Stores the result of ZDIFF.";
     "zincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => add::zincrby, "1.2.0" "Adds a number to a member's score.";
-    "zinter" -3 [ReadOnly] Counted(1): Read, View => combine::zinter, "6.2.0" "Returns the members that all keys have.";
-    "zintercard" -3 [ReadOnly] Counted(1): Read, View => combine::zintercard, "7.0.0" "Counts the members that all keys have.";
-    "zinterstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::zinterstore, "2.0.0"
+    "zinter" -3 [ReadOnly] Counted(1): Read, View => combine::command(Intersection, Output::Members), "6.2.0" "Returns the members that all keys have.";
+    "zintercard" -3 [ReadOnly] Counted(1): Read, View => combine::command(Intersection, Output::Count), "7.0.0" "Counts the members that all keys have.";
+    "zinterstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Intersection, Output::Store("zinterstore")), "2.0.0"
         "Stores the result of ZINTER.";
-    "zlexcount" 4 [ReadOnly Fast] OneKey: Read, View => range::zlexcount, "2.8.9" "Counts the members between two names.";
+    "zlexcount" 4 [ReadOnly Fast] OneKey: Read, View => range::count(By::Name), "2.8.9" "Counts the members between two names.";
     "zmpop" -4 [Write; CollectsReads] Counted(1): ReadWrite, Pop(Pop::ScoredMembers) => remove::zmpop, "7.0.0"
         "Pops members from one end of the first key that exists.";
     "zmscore" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zmscore, "6.2.0" "Returns the scores of several members.";
-    "zpopmax" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmax, "5.0.0"
+    "zpopmax" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::pop_one_key(Reverse), "5.0.0"
         "Removes and returns the highest members.";
-    "zpopmin" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmin, "5.0.0"
+    "zpopmin" -2 [Write Fast; CollectsReads] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::pop_one_key(Forward), "5.0.0"
         "Removes and returns the lowest members.";
     "zrandmember" -2 [ReadOnly] OneKey: Read, View => lookup::zrandmember, "6.2.0" "Returns random members.";
     "zrange" -4 [ReadOnly] OneKey: Read, View => range::zrange, "1.2.0" "Returns the members between two ranks, scores or names.";
-    "zrangebylex" -4 [ReadOnly] OneKey: Read, View => range::zrangebylex, "2.8.9" "Returns the members between two names.";
-    "zrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::zrangebyscore, "1.0.5" "Returns the members between two scores.";
+    "zrangebylex" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Name, Forward), "2.8.9" "Returns the members between two names.";
+    "zrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Score, Forward), "1.0.5" "Returns the members between two scores.";
     "zrangestore" -5 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Staged => range::zrangestore, "6.2.0"
         "Stores the result of ZRANGE.";
-    "zrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zrank, "2.0.0" "Counts the members below a member.";
+    "zrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::rank(Forward), "2.0.0" "Counts the members below a member.";
     "zrem" -3 [Write Fast] OneKey: Write, Log => remove::zrem, "1.2.0" "Removes members by name.";
-    "zremrangebylex" 4 [Write] OneKey: Write, Log => remove::zremrangebylex, "2.8.9" "Removes the members between two names.";
-    "zremrangebyrank" 4 [Write] OneKey: Write, Log => remove::zremrangebyrank, "2.0.0" "Removes the members between two ranks.";
-    "zremrangebyscore" 4 [Write] OneKey: Write, Log => remove::zremrangebyscore, "1.2.0"
+    "zremrangebylex" 4 [Write] OneKey: Write, Log => remove::remove_range(By::Name, "zremrangebylex"), "2.8.9" "Removes the members between two names.";
+    "zremrangebyrank" 4 [Write] OneKey: Write, Log => remove::remove_range(By::Rank, "zremrangebyrank"), "2.0.0" "Removes the members between two ranks.";
+    "zremrangebyscore" 4 [Write] OneKey: Write, Log => remove::remove_range(By::Score, "zremrangebyscore"), "1.2.0"
         "Removes the members between two scores.";
-    "zrevrange" -4 [ReadOnly] OneKey: Read, View => range::zrevrange, "1.2.0"
+    "zrevrange" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Rank, Reverse), "1.2.0"
         "Returns the members between two ranks, highest first.";
-    "zrevrangebylex" -4 [ReadOnly] OneKey: Read, View => range::zrevrangebylex, "2.8.9"
+    "zrevrangebylex" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Name, Reverse), "2.8.9"
         "Returns the members between two names, highest first.";
-    "zrevrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::zrevrangebyscore, "2.2.0"
+    "zrevrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Score, Reverse), "2.2.0"
         "Returns the members between two scores, highest first.";
-    "zrevrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zrevrank, "2.0.0" "Counts the members above a member.";
+    "zrevrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::rank(Reverse), "2.0.0" "Counts the members above a member.";
     "zscan" -3 [ReadOnly] OneKey: Read, View => lookup::zscan, "2.8.0" "Returns a page of members and scores.";
     "zscore" 3 [ReadOnly Fast] OneKey: Read, View => lookup::zscore, "1.2.0" "Returns a member's score.";
-    "zunion" -3 [ReadOnly] Counted(1): Read, View => combine::zunion, "6.2.0" "Returns the members that any of the keys has.";
-    "zunionstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::zunionstore, "2.0.0"
+    "zunion" -3 [ReadOnly] Counted(1): Read, View => combine::command(Union, Output::Members), "6.2.0" "Returns the members that any of the keys has.";
+    "zunionstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Union, Output::Store("zunionstore")), "2.0.0"
         "Stores the result of ZUNION.";
 }
 
@@ -90,7 +94,7 @@ pub(crate) type Item = (Bytes, f64);
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
     let set = SortedSet::new(collection.clone())?;
     set.require_reads(context, u64::MAX)?;
-    set.read(context, position::ALL, Direction::Forward, u64::MAX)
+    set.read(context, position::ALL, Forward, u64::MAX)
 }
 
 /// Replaces a key by a sorted set of distinct members, and replies with their number.

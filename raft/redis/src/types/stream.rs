@@ -27,7 +27,7 @@ use bytes::Bytes;
 use crate::arguments::{integer, shown};
 use crate::collection::Collection;
 use crate::table::{self, commands};
-use crate::{Error, Result};
+use crate::{Direction, Error, Result};
 
 pub(crate) use add::names_policy;
 pub(crate) use group::groups_unchanged_since;
@@ -66,12 +66,12 @@ commands! {
     "xnack" -7 [Write Fast; NewIn0_3] OneKey: Write, Log => release::xnack, "8.8.0"
         "Releases pending entries, so that any consumer can claim them.";
     "xpending" -3 [ReadOnly] OneKey: Read, View => pending::xpending, "5.0.0" "Counts or lists the pending entries of a group.";
-    "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange, "5.0.0" "Returns the entries between two ids.";
+    "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Forward), "5.0.0" "Returns the entries between two ids.";
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"
         "Returns or waits for entries after the given ids.";
     "xreadgroup" -7 [Write Blocking; CollectsReads] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
         "Delivers new or pending entries to a consumer.";
-    "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange, "5.0.0" "Returns the entries between two ids, newest first.";
+    "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Reverse), "5.0.0" "Returns the entries between two ids, newest first.";
     "xsetid" -3 [Write DenyOom Fast] OneKey: Write, Log => add::xsetid, "5.0.0" "Sets the last id and the counters of a stream.";
     "xtrim" -4 [Write] OneKey: Write, Log => trim::xtrim, "5.0.0" "Removes the oldest entries.";
 }

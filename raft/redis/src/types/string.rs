@@ -18,9 +18,9 @@ commands! {
     String:
     "append" 3 [Write DenyOom Fast] OneKey: Write, Opcode(Key(KeyOpcode::Append)) => append, "2.0.0"
         "Adds bytes to the end of a string.";
-    "decr" 2 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => decr, "1.0.0"
+    "decr" 2 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => add(Sign::Minus), "1.0.0"
         "Subtracts one from an integer.";
-    "decrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => decr, "1.0.0"
+    "decrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => add(Sign::Minus), "1.0.0"
         "Subtracts from an integer.";
     "delex" -2 [Write Fast] OneKey: ReadWrite, Log => replace::delex, "8.4.0" "Removes a key if its value meets a condition.";
     "delifeq" 3 [Write Fast; NewIn0_3] OneKey: ReadWrite, Log => replace::delifeq, "9.0.0"
@@ -31,9 +31,9 @@ commands! {
     "getex" -2 [Write Fast] OneKey: ReadWrite, Log => replace::getex, "6.2.0" "Returns a string and changes its TTL.";
     "getrange" 4 [ReadOnly] OneKey: Read, View => getrange, "2.4.0" "Returns a part of a string.";
     "getset" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => replace::getset, "1.0.0" "Stores a string and returns the old one.";
-    "incr" 2 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => incr, "1.0.0"
+    "incr" 2 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => add(Sign::Plus), "1.0.0"
         "Adds one to an integer.";
-    "incrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => incr, "1.0.0"
+    "incrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => add(Sign::Plus), "1.0.0"
         "Adds to an integer.";
     "incrbyfloat" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => incrbyfloat, "2.6.0" "Adds to a floating-point number.";
     "lcs" -3 [ReadOnly] Range(1, 2, 1): Read, View => subsequence::lcs, "7.0.0"
@@ -45,11 +45,11 @@ commands! {
         "Stores several strings, with an optional condition and TTL.";
     "msetnx" -3 [Write DenyOom] Range(1, -1, 2): Write, Log => replace::msetnx, "1.0.1"
         "Stores several strings if all keys are absent.";
-    "psetex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Millis))) => replace::psetex, "2.6.0"
+    "psetex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Millis))) => replace::setex(TimeForm::Millis), "2.6.0"
         "Stores a string with a TTL in milliseconds.";
     "set" -3 [Write DenyOom; ReadsIfComparing] OneKey: Write, Opcode(Key(KeyOpcode::Set)) => replace::set, "1.0.0"
         "Stores a string, with an optional condition and TTL.";
-    "setex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Seconds))) => replace::setex, "2.0.0"
+    "setex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Seconds))) => replace::setex(TimeForm::Seconds), "2.0.0"
         "Stores a string with a TTL in seconds.";
     "setnx" 3 [Write DenyOom Fast] OneKey: Write, Opcode(Key(KeyOpcode::SetIfAbsent)) => replace::msetnx, "1.0.0"
         "Stores a string if the key is absent.";
@@ -139,14 +139,6 @@ impl Sign {
                 .ok_or(Error::of("ERR decrement would overflow")),
         }
     }
-}
-
-fn incr(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    add(context, arguments, Sign::Plus)
-}
-
-fn decr(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    add(context, arguments, Sign::Minus)
 }
 
 fn add(context: &mut Context<'_>, arguments: &[Bytes], sign: Sign) -> Result<Reply> {

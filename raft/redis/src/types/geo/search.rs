@@ -8,31 +8,16 @@ use super::{POINT_WORK, distance_reply, grid, point_reply};
 use crate::types::sorted_set::{SortedSet, before_score, charge_sort, store};
 use crate::{Context, Direction, Reply, Result};
 
-pub(super) fn georadius(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    search(context, arguments, Form::Radius, true)
+pub(super) fn read(context: &mut Context<'_>, arguments: &[Bytes], form: Form) -> Result<Reply> {
+    search(context, arguments, form, false)
 }
 
-pub(super) fn georadius_ro(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    search(context, arguments, Form::Radius, false)
-}
-
-pub(super) fn georadiusbymember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    search(context, arguments, Form::RadiusByMember, true)
-}
-
-pub(super) fn georadiusbymember_ro(
+pub(super) fn read_or_store(
     context: &mut Context<'_>,
     arguments: &[Bytes],
+    form: Form,
 ) -> Result<Reply> {
-    search(context, arguments, Form::RadiusByMember, false)
-}
-
-pub(super) fn geosearch(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    search(context, arguments, Form::Search, false)
-}
-
-pub(super) fn geosearchstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    search(context, arguments, Form::Search, true)
+    search(context, arguments, form, true)
 }
 
 fn search(

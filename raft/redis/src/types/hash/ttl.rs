@@ -18,9 +18,12 @@ const NO_CLAUSE: Error =
     Error::of("ERR Mandatory argument FIELDS is missing or not at the right position");
 const COUNT_NOT_POSITIVE: &str = "ERR Number of fields must be a positive integer";
 
-pub(super) fn hexpire(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+pub(super) fn hexpire(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    form: TimeForm,
+) -> Result<Reply> {
     let mut hash = Hash::open(context, &arguments[1])?;
-    let form = TimeForm::of_command(&arguments[0][1..]);
     let date = parse_date(context, &arguments[0], form, &arguments[2])?;
     let condition = keyword(&arguments[3]);
     let has_condition = matches!(&condition[..], b"nx" | b"xx" | b"gt" | b"lt");
@@ -54,9 +57,12 @@ pub(super) fn hexpire(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
     Ok(reply)
 }
 
-pub(super) fn httl(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+pub(super) fn httl(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    form: TimeForm,
+) -> Result<Reply> {
     let hash = Hash::open(context, &arguments[1])?;
-    let form = TimeForm::of_command(&arguments[0][1..]);
     let (origin, unit) = (form.origin(context), form.unit_millis().into());
     reply_per_field(parse_names(&arguments[2..], COUNT_NOT_POSITIVE)?, |name| {
         Ok(match hash.get(context, name)?.map(|field| field.date) {

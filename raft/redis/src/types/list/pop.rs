@@ -9,8 +9,8 @@ use crate::arguments::{self, at_least, is, timeout};
 use crate::{Blocked, Class, Context, Error, Kind, Reply, Result};
 
 /// LPOP and RPOP.
-pub(super) fn plain(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (end, keys) = (End::of_letter(arguments[0][0]), &arguments[1..2]);
+pub(super) fn plain(context: &mut Context<'_>, arguments: &[Bytes], end: End) -> Result<Reply> {
+    let keys = &arguments[1..2];
     match &arguments[2..] {
         [] => {
             let taken = Pop {
@@ -33,8 +33,8 @@ pub(super) fn plain(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
 }
 
 /// BLPOP and BRPOP.
-pub(super) fn blocking(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (end, last) = (End::of_letter(arguments[0][1]), arguments.len() - 1);
+pub(super) fn blocking(context: &mut Context<'_>, arguments: &[Bytes], end: End) -> Result<Reply> {
+    let last = arguments.len() - 1;
     let (keys, timeout) = (&arguments[1..last], timeout(&arguments[last])?);
     let taken = Pop {
         keys,

@@ -256,15 +256,6 @@ impl End {
         }
     }
 
-    /// The end that the L or R in the name of a command stands for.
-    pub(super) fn of_letter(letter: u8) -> Self {
-        if matches!(letter, b'l' | b'L') {
-            Self::Head
-        } else {
-            Self::Tail
-        }
-    }
-
     /// The end and magnitude of a number that counts from the tail if it is negative.
     pub(super) fn of_sign(number: i64) -> (Self, u64) {
         (

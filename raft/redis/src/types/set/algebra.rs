@@ -6,25 +6,36 @@ use bytes::Bytes;
 
 use super::contents::{add_absent, sort_if_intset};
 use super::{open, read_all, reply_of};
-use crate::arguments::{at_least, is, keyword};
+use crate::arguments::{at_least, is};
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
 use crate::{Class, Context, Error, Kind, Reply, Result};
 
-type Operation = fn(&Context<'_>, Vec<Collection>) -> Result<Vec<Bytes>>;
+/// How sets or sorted sets are combined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
 
-pub(super) fn read(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (operation, _) = operation_of(&arguments[0]);
-    let sets = open_all(context, &arguments[1..])?;
-    let mut names = operation(context, sets)?;
+pub(super) fn read(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    operation: Operation,
+) -> Result<Reply> {
+    let mut names = combine(context, &arguments[1..], operation)?;
     sort_if_intset(&mut names);
     Ok(reply_of(names))
 }
 
-pub(super) fn store(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (operation, event) = operation_of(&arguments[0]);
-    let sets = open_all(context, &arguments[2..])?;
-    let names = operation(context, sets)?;
+pub(super) fn store(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    operation: Operation,
+    event: &'static str,
+) -> Result<Reply> {
+    let names = combine(context, &arguments[2..], operation)?;
     let mut target = Collection::replacing(context, &arguments[1], Kind::Set)?;
     for name in &names {
         add_absent(context, &mut target, name)?;
@@ -54,15 +65,12 @@ pub(super) fn sintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Resu
     Ok(Reply::count(intersection(context, sets, limit)?.len()))
 }
 
-/// The operation of a command, and the notification of its storing form.
-fn operation_of(command: &[u8]) -> (Operation, &'static str) {
-    match &keyword(command)[..] {
-        b"sinter" | b"sinterstore" => (
-            |context, sets| intersection(context, sets, 0),
-            "sinterstore",
-        ),
-        b"sunion" | b"sunionstore" => (union, "sunionstore"),
-        _ => (difference, "sdiffstore"),
+fn combine(context: &mut Context<'_>, keys: &[Bytes], operation: Operation) -> Result<Vec<Bytes>> {
+    let sets = open_all(context, keys)?;
+    match operation {
+        Operation::Union => union(context, sets),
+        Operation::Intersection => intersection(context, sets, 0),
+        Operation::Difference => difference(context, sets),
     }
 }
 

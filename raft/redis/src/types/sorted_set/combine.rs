@@ -13,50 +13,8 @@ use crate::collection::Collection;
 use crate::collection::members::{HASH_END, hash_of};
 use crate::context::ROW_WORK;
 use crate::number::parse_float;
+use crate::types::set::Operation;
 use crate::{Context, Direction, Error, Kind, Reply, Result};
-
-pub(super) fn zunion(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(context, arguments, Operation::Union, Output::Members)
-}
-
-pub(super) fn zunionstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(
-        context,
-        arguments,
-        Operation::Union,
-        Output::Store("zunionstore"),
-    )
-}
-
-pub(super) fn zinter(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(context, arguments, Operation::Intersection, Output::Members)
-}
-
-pub(super) fn zinterstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(
-        context,
-        arguments,
-        Operation::Intersection,
-        Output::Store("zinterstore"),
-    )
-}
-
-pub(super) fn zdiff(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(context, arguments, Operation::Difference, Output::Members)
-}
-
-pub(super) fn zdiffstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(
-        context,
-        arguments,
-        Operation::Difference,
-        Output::Store("zdiffstore"),
-    )
-}
-
-pub(super) fn zintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    combine(context, arguments, Operation::Intersection, Output::Count)
-}
 
 /// The part of a stored union, intersection or difference that starts at the hash `from`.
 /// `kind` is the type of the result, and decides the syntax of the command.
@@ -103,7 +61,7 @@ pub(crate) fn combined_part(
     })
 }
 
-fn combine(
+pub(super) fn command(
     context: &mut Context<'_>,
     arguments: &[Bytes],
     operation: Operation,
@@ -344,14 +302,7 @@ impl Input {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Operation {
-    Union,
-    Intersection,
-    Difference,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Output {
+pub(super) enum Output {
     Members,
     Count,
     /// With the name of the notification.

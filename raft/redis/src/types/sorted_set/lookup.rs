@@ -28,14 +28,6 @@ pub(super) fn zmscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
     scores.collect::<Result<_>>().map(Reply::Array)
 }
 
-pub(super) fn zrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    rank(context, arguments, Direction::Forward)
-}
-
-pub(super) fn zrevrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    rank(context, arguments, Direction::Reverse)
-}
-
 pub(super) fn zscan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let show = |stored: Bytes| Ok(Some(format_float(score_of(&stored)?).into()));
     cursor::scan(context, arguments, Kind::SortedSet, show)
@@ -50,7 +42,11 @@ fn score_reply(context: &Context<'_>, set: &SortedSet, name: &[u8]) -> Result<Re
     Ok(set.score(context, name)?.map_or(Reply::Null, Reply::Double))
 }
 
-fn rank(context: &mut Context<'_>, arguments: &[Bytes], direction: Direction) -> Result<Reply> {
+pub(super) fn rank(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    direction: Direction,
+) -> Result<Reply> {
     let with_score = match &arguments[3..] {
         [] => false,
         [option] if is(option, "withscore") => true,

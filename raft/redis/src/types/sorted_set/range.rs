@@ -14,24 +14,14 @@ pub(super) fn zrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     range(context, arguments, None)
 }
 
-pub(super) fn zrevrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    range(context, arguments, Some((By::Rank, Reverse)))
-}
-
-pub(super) fn zrangebyscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    range(context, arguments, Some((By::Score, Forward)))
-}
-
-pub(super) fn zrevrangebyscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    range(context, arguments, Some((By::Score, Reverse)))
-}
-
-pub(super) fn zrangebylex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    range(context, arguments, Some((By::Name, Forward)))
-}
-
-pub(super) fn zrevrangebylex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    range(context, arguments, Some((By::Name, Reverse)))
+/// The older forms of ZRANGE, whose names choose the bounds and the direction.
+pub(super) fn range_by(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    by: By,
+    direction: Direction,
+) -> Result<Reply> {
+    range(context, arguments, Some((by, direction)))
 }
 
 pub(super) fn zrangestore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -71,14 +61,6 @@ pub(crate) fn range_part(
     Ok(Part { items, next: None })
 }
 
-pub(super) fn zcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    count(context, arguments, By::Score)
-}
-
-pub(super) fn zlexcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    count(context, arguments, By::Name)
-}
-
 fn range(
     context: &mut Context<'_>,
     arguments: &[Bytes],
@@ -90,7 +72,7 @@ fn range(
     Ok(items_reply(context, items, with_scores))
 }
 
-fn count(context: &mut Context<'_>, arguments: &[Bytes], by: By) -> Result<Reply> {
+pub(super) fn count(context: &mut Context<'_>, arguments: &[Bytes], by: By) -> Result<Reply> {
     let bounds = Bounds::parse(by, &arguments[2], &arguments[3])?;
     let set = SortedSet::open(context, &arguments[1])?;
     let (span, _) = bounds.locate(context, &set, Forward)?;

@@ -31,34 +31,6 @@ pub(super) fn zrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
     Ok(Reply::count(changes.len()))
 }
 
-pub(super) fn zremrangebyrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    remove_range(context, arguments, By::Rank, "zremrangebyrank")
-}
-
-pub(super) fn zremrangebyscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    remove_range(context, arguments, By::Score, "zremrangebyscore")
-}
-
-pub(super) fn zremrangebylex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    remove_range(context, arguments, By::Name, "zremrangebylex")
-}
-
-pub(super) fn zpopmin(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    pop_one_key(context, arguments, Forward)
-}
-
-pub(super) fn zpopmax(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    pop_one_key(context, arguments, Reverse)
-}
-
-pub(super) fn bzpopmin(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    pop_or_block(context, arguments, Forward)
-}
-
-pub(super) fn bzpopmax(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    pop_or_block(context, arguments, Reverse)
-}
-
 pub(super) fn zmpop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let popped = Pop::parse(&arguments[1..])?.run(context)?;
     Ok(popped.map_or(Reply::NullArray, nested_reply))
@@ -70,7 +42,7 @@ pub(super) fn bzmpop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     Ok(popped.map_or(Reply::NullArray, nested_reply))
 }
 
-fn remove_range(
+pub(super) fn remove_range(
     context: &mut Context<'_>,
     arguments: &[Bytes],
     by: By,
@@ -100,7 +72,7 @@ fn remove_range(
     Ok(Reply::count(items.len()))
 }
 
-fn pop_one_key(
+pub(super) fn pop_one_key(
     context: &mut Context<'_>,
     arguments: &[Bytes],
     direction: Direction,
@@ -122,7 +94,7 @@ fn pop_one_key(
     })
 }
 
-fn pop_or_block(
+pub(super) fn pop_or_block(
     context: &mut Context<'_>,
     arguments: &[Bytes],
     direction: Direction,

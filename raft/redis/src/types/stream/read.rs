@@ -41,13 +41,15 @@ pub(super) fn xlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
     ))
 }
 
-pub(super) fn xrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (direction, start, end) = if is(&arguments[0], "xrange") {
-        (Direction::Forward, 2, 3)
-    } else {
-        (Direction::Reverse, 3, 2)
-    };
-    let ids = StreamId::parse_range(&arguments[start], &arguments[end])?;
+pub(super) fn xrange(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    direction: Direction,
+) -> Result<Reply> {
+    let ids = match direction {
+        Direction::Forward => StreamId::parse_range(&arguments[2], &arguments[3]),
+        Direction::Reverse => StreamId::parse_range(&arguments[3], &arguments[2]),
+    }?;
     let count = arguments[4..]
         .chunks(2)
         .try_fold(i64::MAX, |_, option| match option {

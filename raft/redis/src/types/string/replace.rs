@@ -15,12 +15,12 @@ pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Repl
     options.store(context, arguments, &arguments[2])
 }
 
-pub(super) fn setex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Options::timed(TimeForm::Seconds, &arguments[2]).store(context, arguments, &arguments[3])
-}
-
-pub(super) fn psetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Options::timed(TimeForm::Millis, &arguments[2]).store(context, arguments, &arguments[3])
+pub(super) fn setex(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    form: TimeForm,
+) -> Result<Reply> {
+    Options::timed(form, &arguments[2]).store(context, arguments, &arguments[3])
 }
 
 pub(super) fn getset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
