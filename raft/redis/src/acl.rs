@@ -45,7 +45,7 @@ commands! {
         "Returns a random password.";
     "acl|getuser" 3 [Admin NoScript] NoKey, Node(Acl(AclCommand::GetUser)), "6.0.0"
         "Describes a user.";
-    "acl|help" 2 [Loading] NoKey, Node(Acl(AclCommand::Help)), "6.0.0"
+    "acl|help" 2 [Loading; DescribesTable] NoKey, Node(Acl(AclCommand::Help)), "6.0.0"
         "Lists the subcommands.";
     "acl|list" 2 [Admin NoScript] NoKey, Node(Acl(AclCommand::List)), "6.0.0"
         "Returns the rules of all users.";
@@ -59,6 +59,6 @@ commands! {
         "Creates or changes a user.";
     "acl|users" 2 [Admin NoScript] NoKey, Node(Acl(AclCommand::Users)), "6.0.0"
         "Lists the names of the users.";
-    "acl|whoami" 2 [NoScript Loading] NoKey, Node(Connection(ConnectionCommand::WhoAmI)), "6.0.0"
+    "acl|whoami" 2 [NoScript Loading; Free] NoKey, Node(Connection(ConnectionCommand::WhoAmI)), "6.0.0"
         "Returns the user of the connection.";
 }

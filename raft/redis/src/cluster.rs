@@ -17,7 +17,7 @@ commands! {
         "Counts the keys in a slot.";
     "cluster|getkeysinslot" 4 [] NoKey: All Read, Node(Cluster(ClusterCommand::GetKeysInSlot)), "3.0.0"
         "Returns keys in a slot.";
-    "cluster|help" 2 [Loading] NoKey, View => help, "5.0.0"
+    "cluster|help" 2 [Loading; DescribesTable] NoKey, View => help, "5.0.0"
         "Lists the subcommands.";
     "cluster|info" 2 [Loading] NoKey, Node(Cluster(ClusterCommand::Info)), "3.0.0"
         "Returns the state of the cluster.";

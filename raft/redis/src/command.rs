@@ -7,9 +7,11 @@ use std::ops::Deref;
 use bytes::Bytes;
 
 use crate::acl::KeyUse;
-use crate::arguments;
+use crate::keys::staging::ResultSource;
+use crate::keys::transfer::Verb;
 use crate::route::{DirectCommand, NodeCommand, Opcode, Pop, Route, TransactionCommand};
 use crate::table::{Flag, Spec};
+use crate::{Context, Reply, Result, arguments};
 
 /// One row of the table. `table::rows` explains how rows are written.
 ///
@@ -23,6 +25,41 @@ pub struct Command {
     pub(crate) key_use: KeyUse,
     /// The sum of the bits of its properties.
     pub(crate) properties: u32,
+    pub(crate) extras: Extras,
+}
+
+/// What only a few rows have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Extras {
+    /// Whether a call has an option that needs [`crate::RELEASE_0_3_FEATURES`].
+    pub(crate) has_option_of_0_3: Option<fn(&[Bytes]) -> bool>,
+    /// What scripts run in the place of a node's command. It is part of the log format.
+    pub(crate) in_script: Option<WithState<Result<Reply>>>,
+    /// Whether a call of a scripting command promises that it changes no key.
+    pub(crate) declares_no_writes: Option<WithState<bool>>,
+    /// The client's command whose right an internal one needs.
+    pub(crate) right_of: Option<&'static str>,
+    /// Categories that forbid it as in Redis, but do not grant it: a stored user must not gain rights.
+    pub(crate) forbidden_with: Option<&'static [&'static str]>,
+    /// How `kelp.stage` takes its value to another key.
+    pub(crate) staged_transfer: Option<Verb>,
+    /// Where `kelp.stage` gets the parts of its result. Exactly the route `Staged` has it.
+    pub(crate) staged_result: Option<ResultSource>,
+}
+
+/// A function of the state and of a command's name and arguments.
+type WithState<T> = fn(&Context<'_>, &[Bytes]) -> T;
+
+impl Extras {
+    pub(crate) const NONE: Self = Self {
+        has_option_of_0_3: None,
+        in_script: None,
+        declares_no_writes: None,
+        right_of: None,
+        forbidden_with: None,
+        staged_transfer: None,
+        staged_result: None,
+    };
 }
 
 /// The group of a command in the manual and in COMMAND DOCS. It is also an ACL category.
@@ -51,9 +88,17 @@ pub enum Group {
 pub enum Property {
     /// Apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
     NewIn0_3,
+    /// Scripts see it only from [`crate::RELEASE_0_3_FEATURES`] on.
+    NewInScriptsIn0_3,
+    /// Its reply shows the table itself, which may differ between the versions of replicas.
+    DescribesTable,
     /// It takes at most one argument more than its arity demands.
     OneOptionalArgument,
 
+    /// Client libraries need it to connect, so a user needs no rule for it.
+    Free,
+    /// Its arguments from 2 on are another command, whose rights it needs.
+    WrapsCommand,
     /// It also needs read access if it has the option GET, or a condition on the value.
     ReadsIfComparing,
     /// It also needs read access if it has the option INCR.

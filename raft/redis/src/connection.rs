@@ -9,7 +9,7 @@ use crate::{Context, Error, Reply, Result, arguments};
 
 commands! {
     Connection:
-    "client|help" 2 [Loading; KeepsCaching] NoKey, Stateless => help, "5.0.0"
+    "client|help" 2 [Loading; KeepsCaching DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
     "auth" -2 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Auth)), "1.0.0"
         "Logs in.";

@@ -5,7 +5,7 @@ pub(crate) mod expiry;
 pub(crate) mod listing;
 mod object;
 pub(crate) mod staging;
-mod transfer;
+pub(crate) mod transfer;
 
 use bytes::Bytes;
 
@@ -14,11 +14,12 @@ use crate::route::Opcode::Key;
 use crate::route::{DirectCommand, Opcode};
 use crate::table::{self, commands};
 use crate::{Class, Context, Reply, Result, Value};
+use transfer::Verb;
 
 commands! {
     Generic:
-    "copy" -3 [Write DenyOom; DatabaseOption CollectsReads] Range(1, 2, 1): Read Write, Log => transfer::transfer, "6.2.0"
-        "Copies a value to another key.";
+    "copy" -3 [Write DenyOom; DatabaseOption CollectsReads] Range(1, 2, 1): Read Write, Log => transfer::transfer(Verb::Copy), "6.2.0"
+        "Copies a value to another key." { staged_transfer: Verb::Copy };
     "del" -2 [Write; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
     "exists" -2 [ReadOnly Fast; NeverTouches PassesValues] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
     "expire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Seconds))) => expiry::expire(TimeForm::Seconds), "1.0.0"
@@ -28,16 +29,17 @@ commands! {
     "expiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::UnixSeconds), "7.0.0"
         "Returns the deadline in Unix seconds.";
     "kelp.reclaim" -2 [Write Internal] NoKey, Log => staging::reclaim, "7.2.0" "Deletes rows that no record names.";
-    "kelp.stage" -3 [Write DenyOom Internal] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
+    "kelp.stage" -3 [Write DenyOom Internal; WrapsCommand] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
     "keys" 2 [ReadOnly Dangerous; PassesValues] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"
         "Lists the keys that match a pattern.";
-    "move" 3 [Write; DatabaseAfterKey CollectsReads] OneKey: ReadWrite, Log => transfer::transfer, "1.0.0" "Takes a key to another database.";
+    "move" 3 [Write; DatabaseAfterKey CollectsReads] OneKey: ReadWrite, Log => transfer::transfer(Verb::Move), "1.0.0"
+        "Takes a key to another database." { staged_transfer: Verb::Move };
     "object" -2 [] NoKey, Container, "2.2.3" "Describes a value.";
     "object|encoding" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::encoding, "2.2.3"
         "Returns the encoding that Redis would use.";
     "object|freq" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, Direct(DirectCommand::ObjectFrequency) => object::access, "4.0.0"
         "Returns how often a key is used, under an LFU policy.";
-    "object|help" 2 [Loading] NoKey, View => table::help, "6.2.0" "Lists the subcommands.";
+    "object|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "6.2.0" "Lists the subcommands.";
     "object|idletime" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::access, "2.2.3"
         "Returns 0: access times are not stored.";
     "object|refcount" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::refcount, "2.2.3"
@@ -52,10 +54,10 @@ commands! {
         "Returns the deadline in Unix milliseconds.";
     "pttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::Millis), "2.6.0" "Returns the TTL in milliseconds.";
     "randomkey" 1 [ReadOnly; PassesValues] NoKey, View => listing::randomkey, "1.0.0" "Returns a random key.";
-    "rename" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
-        "Renames a key, replacing the destination.";
-    "renamenx" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
-        "Renames a key if the destination is absent.";
+    "rename" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer(Verb::Rename), "1.0.0"
+        "Renames a key, replacing the destination." { staged_transfer: Verb::Rename };
+    "renamenx" 3 [Write; CollectsReads] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer(Verb::RenameIfAbsent), "1.0.0"
+        "Renames a key if the destination is absent." { staged_transfer: Verb::RenameIfAbsent };
     "scan" -2 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::Scan) => listing::scan, "2.8.0"
         "Returns a page of keys and the next cursor.";
     "touch" -2 [ReadOnly Fast; AlwaysTouches PassesValues] Range(1, -1, 1): Read, View => exists, "3.2.1"

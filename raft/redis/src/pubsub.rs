@@ -12,7 +12,7 @@ commands! {
     PubSub:
     "kelp.subscribers" -3 [Write Internal] NoKey, Log => subscribers::write, "7.4.0"
         "Writes or removes one node's counts of subscribers.";
-    "pubsub|help" 2 [Loading] NoKey, View => help, "5.0.0"
+    "pubsub|help" 2 [Loading; DescribesTable] NoKey, View => help, "5.0.0"
         "Lists the subcommands.";
     "psubscribe" -2 [PubSub NoScript Loading; AffectsOthers] NoKey, Node(Subscribe(Topic::Pattern)), "2.0.0"
         "Subscribes to channels by pattern.";
@@ -24,12 +24,12 @@ commands! {
         "Lists the channels with subscribers.";
     "pubsub|numpat" 2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::PatternCount)), "2.8.0"
         "Counts the distinct patterns.";
-    "pubsub|numsub" -2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Channel))), "2.8.0"
-        "Counts the subscribers of channels.";
+    "pubsub|numsub" -2 [PubSub Loading; NewInScriptsIn0_3] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Channel))), "2.8.0"
+        "Counts the subscribers of channels." { in_script: subscribers::numsub };
     "pubsub|shardchannels" -2 [PubSub Loading; OneOptionalArgument] NoKey, Node(AllNodes(AllNodesCommand::Channels(Topic::Shard))), "7.0.0"
         "Lists the shard channels with subscribers.";
-    "pubsub|shardnumsub" -2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Shard))), "7.0.0"
-        "Counts the subscribers of shard channels.";
+    "pubsub|shardnumsub" -2 [PubSub Loading; NewInScriptsIn0_3] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Shard))), "7.0.0"
+        "Counts the subscribers of shard channels." { in_script: subscribers::numsub };
     "punsubscribe" -1 [PubSub NoScript Loading] NoKey, Node(Unsubscribe(Topic::Pattern)), "2.0.0"
         "Ends pattern subscriptions.";
     "spublish" 3 [PubSub Fast MayWrite; AffectsOthers] OneKey: Channel, Direct(DirectCommand::Publish(Topic::Shard)) => publish(Topic::Shard), "7.0.0"

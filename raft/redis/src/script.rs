@@ -8,7 +8,7 @@ mod convert;
 mod engine;
 mod functions;
 mod header;
-mod info;
+pub(crate) mod info;
 mod libraries;
 mod register;
 mod sources;
@@ -19,14 +19,16 @@ mod visible;
 use bytes::Bytes;
 
 use crate::arguments::{integer, is, shown};
+use crate::command::Command;
 use crate::route::DirectCommand;
 use crate::table::{commands, help};
-use crate::{Context, Error, Reply, Result};
+use crate::{Context, Environment, Error, Overlay, Reply, Result, Store};
 use api::Access;
 use cache::Digest;
 pub(crate) use cache::RecentPrograms;
 use engine::Invocation;
 pub use functions::reply_if_in_effect;
+use header::Flags;
 use sources::Retention;
 
 // Scripts and functions are shared, and run with the rights of the user who calls them. So a change
@@ -34,15 +36,15 @@ use sources::Retention;
 commands! {
     Scripting:
     "eval" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval(Access::Full), "2.6.0"
-        "Runs a Lua script atomically.";
+        "Runs a Lua script atomically." { declares_no_writes: source_forbids_writes };
     "eval_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval(Access::ReadOnly), "7.0.0"
         "Runs a Lua script that may not write.";
     "evalsha" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval_stored(Access::Full), "2.6.0"
-        "Runs a stored script.";
+        "Runs a stored script." { declares_no_writes: stored_forbids_writes };
     "evalsha_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval_stored(Access::ReadOnly), "7.0.0"
         "Runs a stored script that may not write.";
     "fcall" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => functions::call(Access::Full), "7.0.0"
-        "Runs a function atomically.";
+        "Runs a function atomically." { declares_no_writes: functions::forbids_writes };
     "fcall_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => functions::call(Access::ReadOnly), "7.0.0"
         "Runs a function that has the flag no-writes.";
     "function" -2 [] NoKey, Container, "7.0.0"
@@ -53,7 +55,7 @@ commands! {
         "Returns all libraries as a payload for FUNCTION RESTORE.";
     "function|flush" -2 [Write NoScript] NoKey: All Write, Log => functions::flush, "7.0.0"
         "Removes all libraries.";
-    "function|help" 2 [Loading] NoKey, View => help, "7.0.0"
+    "function|help" 2 [Loading; DescribesTable] NoKey, View => help, "7.0.0"
         "Lists the subcommands.";
     "function|kill" 2 [NoScript] NoKey, View => kill, "7.0.0"
         "Returns NOTBUSY, because the step limit ends a long function.";
@@ -66,14 +68,14 @@ commands! {
     "function|stats" 2 [NoScript] NoKey, View => functions::stats, "7.0.0"
         "Counts libraries and functions.";
     "script" -2 [] NoKey, Container, "2.6.0"
-        "Manages stored scripts.";
+        "Manages stored scripts." { declares_no_writes: |_, _| true };
     "script|debug" 3 [NoScript] NoKey, View => debug, "3.2.0"
         "Accepts only NO, because there is no debugger.";
     "script|exists" -3 [NoScript] NoKey, View => exists, "2.6.0"
         "Returns whether scripts are stored.";
     "script|flush" -2 [NoScript MayWrite] NoKey: All Write, ViewThenLog => flush, "2.6.0"
         "Removes all stored scripts.";
-    "script|help" 2 [Loading] NoKey, View => help, "5.0.0"
+    "script|help" 2 [Loading; DescribesTable] NoKey, View => help, "5.0.0"
         "Lists the subcommands.";
     "script|kill" 2 [NoScript] NoKey, View => kill, "2.6.0"
         "Returns NOTBUSY, because the step limit ends a long script.";
@@ -82,26 +84,23 @@ commands! {
 }
 
 /// Whether the command is SCRIPT, or calls a script or function with the flag `no-writes`.
-pub fn declares_no_writes(store: &dyn crate::Store, command: &[Bytes]) -> bool {
-    let mut overlay = crate::Overlay::default();
-    let context = &mut Context::new(store, &mut overlay, crate::Environment::new(1, 1), 0);
-    let flags = || match &crate::arguments::keyword(command.first()?)[..] {
-        b"script" => header::Flags::default().with(b"no-writes"),
-        b"eval" => header::script_flags(command.get(1)?).ok()?,
-        b"evalsha" => {
-            sources::find(context, Digest::parse(command.get(1)?)?)
-                .ok()??
-                .flags
-        }
-        b"fcall" => Some(
-            libraries::IndexEntry::find(context, command.get(1)?)
-                .ok()??
-                .function
-                .flags,
-        ),
-        _ => None,
-    };
-    flags().is_some_and(header::Flags::forbids_writes)
+pub fn declares_no_writes(store: &dyn Store, command: &[Bytes]) -> bool {
+    let mut overlay = Overlay::default();
+    let context = Context::new(store, &mut overlay, Environment::new(1, 1), 0);
+    let row = command.first().and_then(|name| Command::find(name));
+    let declares = row.and_then(|row| row.extras.declares_no_writes);
+    declares.is_some_and(|declares| declares(&context, command))
+}
+
+fn source_forbids_writes(_: &Context<'_>, arguments: &[Bytes]) -> bool {
+    let flags = || header::script_flags(arguments.get(1)?).ok()?;
+    flags().is_some_and(Flags::forbids_writes)
+}
+
+fn stored_forbids_writes(context: &Context<'_>, arguments: &[Bytes]) -> bool {
+    let digest = arguments.get(1).and_then(|text| Digest::parse(text));
+    let flags = digest.and_then(|digest| sources::find(context, digest).ok()??.flags);
+    flags.is_some_and(Flags::forbids_writes)
 }
 
 fn eval(context: &mut Context<'_>, arguments: &[Bytes], access: Access) -> Result<Reply> {

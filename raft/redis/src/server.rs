@@ -9,40 +9,40 @@ use crate::layout::{Global, join};
 use crate::route::NodeCommand::{Connection, Server, Slow};
 use crate::route::{ConnectionCommand, ServerCommand, SlowCommand};
 use crate::table::{commands, help};
-use crate::{Context, Error, Reply, Result};
+use crate::{Context, Error, Reply, Result, script};
 
 commands! {
     Server:
-    "command" -1 [Loading] NoKey, Container, "2.8.13"
+    "command" -1 [Loading; DescribesTable] NoKey, Container, "2.8.13"
         "Describes all commands.";
-    "command|count" 2 [Loading] NoKey, Stateless => (|_, _| Ok(Reply::count(describe::top_level().count()))), "2.8.13"
+    "command|count" 2 [Loading; DescribesTable] NoKey, Stateless => (|_, _| Ok(Reply::count(describe::top_level().count()))), "2.8.13"
         "Counts the commands.";
-    "command|docs" -2 [Loading] NoKey, Stateless => describe::docs, "7.0.0"
+    "command|docs" -2 [Loading; DescribesTable] NoKey, Stateless => describe::docs, "7.0.0"
         "Returns what commands do.";
-    "command|getkeys" -3 [Loading] NoKey, Stateless => describe::keys, "2.8.13"
+    "command|getkeys" -3 [Loading; DescribesTable] NoKey, Stateless => describe::keys, "2.8.13"
         "Returns the keys in a command line.";
-    "command|getkeysandflags" -3 [Loading] NoKey, Stateless => describe::keys, "7.0.0"
+    "command|getkeysandflags" -3 [Loading; DescribesTable] NoKey, Stateless => describe::keys, "7.0.0"
         "Returns the keys in a command line and their access.";
-    "command|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
+    "command|help" 2 [Loading; DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "command|info" -2 [Loading] NoKey, Stateless => describe::info, "2.8.13"
+    "command|info" -2 [Loading; DescribesTable] NoKey, Stateless => describe::info, "2.8.13"
         "Describes commands.";
-    "command|list" -2 [Loading] NoKey, Stateless => describe::list, "7.0.0"
+    "command|list" -2 [Loading; DescribesTable] NoKey, Stateless => describe::list, "7.0.0"
         "Lists the names of commands.";
     "config" -2 [] NoKey, Container, "2.0.0"
         "Reads and sets parameters.";
     "config|get" -3 [Admin NoScript Loading] NoKey, Node(Server(ServerCommand::ConfigGet)), "2.0.0"
         "Returns the parameters that match.";
-    "config|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
+    "config|help" 2 [Loading; DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
     "config|resetstat" 2 [Admin NoScript Loading; AffectsOthers Audited] NoKey, Node(Server(ServerCommand::ConfigResetStatistics)), "2.0.0"
         "Resets this node's counters in INFO.";
     "config|set" -4 [Admin NoScript; AffectsOthers] NoKey, Node(Server(ServerCommand::ConfigSet)), "2.0.0"
         "Sets parameters.";
-    "info" -1 [Loading Dangerous] NoKey, Node(Server(ServerCommand::Info)), "1.0.0"
-        "Describes this node.";
+    "info" -1 [Loading Dangerous; Free NewInScriptsIn0_3] NoKey, Node(Server(ServerCommand::Info)), "1.0.0"
+        "Describes this node." { in_script: script::info::info };
     "kelp.configure" -3 [Write Internal] NoKey, Log => configure, "7.2.0"
-        "Changes replicated settings.";
+        "Changes replicated settings." { right_of: "config|set" };
     "kelp.put-back" -4 [Write Internal] NoKey, Log => put_back, "7.2.0"
         "Runs a push that undoes a pop, even if the store is full.";
     "lastsave" 1 [Loading Fast Dangerous] NoKey, Node(Server(ServerCommand::LastSave)), "1.0.0"
@@ -51,7 +51,7 @@ commands! {
         "Reports this node's slow replies.";
     "latency|doctor" 2 [Admin NoScript Loading] NoKey, Node(Slow(SlowCommand::LatencyDoctor)), "2.8.13"
         "Summarizes the latency spikes.";
-    "latency|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
+    "latency|help" 2 [Loading; DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
     "latency|histogram" -2 [Admin NoScript Loading] NoKey, Node(Server(ServerCommand::LatencyHistogram)), "7.0.0"
         "Returns the distribution of reply times by command.";
@@ -67,13 +67,13 @@ commands! {
         "Reports sizes.";
     "memory|doctor" 2 [Loading] NoKey, Node(Server(ServerCommand::MemoryDoctor)), "4.0.0"
         "Summarizes this node's memory and disk use.";
-    "memory|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
+    "memory|help" 2 [Loading; DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
     "memory|stats" 2 [Loading] NoKey, Node(Server(ServerCommand::MemoryStatistics)), "4.0.0"
         "Returns this node's memory and disk use.";
     "module" -2 [] NoKey, Container, "4.0.0"
         "Describes modules, which Kelp does not load.";
-    "module|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
+    "module|help" 2 [Loading; DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
     "module|list" 2 [Admin NoScript Loading] NoKey, Node(Server(ServerCommand::ModuleList)), "4.0.0"
         "Returns an empty list.";
@@ -85,7 +85,7 @@ commands! {
         "Reports this node's slow commands.";
     "slowlog|get" -2 [Admin Loading; OneOptionalArgument] NoKey, Node(Slow(SlowCommand::LogGet)), "2.2.12"
         "Returns the newest slow commands.";
-    "slowlog|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
+    "slowlog|help" 2 [Loading; DescribesTable] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
     "slowlog|len" 2 [Admin Loading] NoKey, Node(Slow(SlowCommand::LogLength)), "2.2.12"
         "Counts the slow commands.";
@@ -93,8 +93,9 @@ commands! {
         "Forgets the slow commands.";
     "time" 1 [Fast] NoKey, Log => time, "2.6.0"
         "Returns the cluster's time.";
+    // A script's own writes are not acknowledged before it ends.
     "wait" 3 [] NoKey, Node(Server(ServerCommand::Wait)), "3.0.0"
-        "Returns how many other nodes surely have the earlier writes.";
+        "Returns how many other nodes surely have the earlier writes." { in_script: |_, _| Ok(Reply::Integer(0)) };
     "waitaof" 4 [NoScript] NoKey, Node(Server(ServerCommand::Wait)), "7.2.0"
         "Returns how many disks surely have the earlier writes.";
 }

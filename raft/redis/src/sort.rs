@@ -20,8 +20,9 @@ const COMPARED_BYTES_PER_WORK: usize = 16;
 commands! {
     Generic:
     "sort" -2 [Write DenyOom Dangerous; ReadsByPattern CollectsReads] Found(key_positions): Read Write, LogIfStoring => sort, "1.0.0"
-        "Returns or stores the elements of a collection in order.";
-    "sort_ro" -2 [ReadOnly Dangerous; ReadsByPattern] OneKey: Read, View => sort, "7.0.0" "SORT without STORE.";
+        "Returns or stores the elements of a collection in order." { forbidden_with: &["list", "set", "sortedset"] };
+    "sort_ro" -2 [ReadOnly Dangerous; ReadsByPattern] OneKey: Read, View => sort, "7.0.0"
+        "SORT without STORE." { forbidden_with: &["list", "set", "sortedset"] };
 }
 
 fn sort(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

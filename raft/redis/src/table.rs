@@ -134,8 +134,7 @@ impl Spec {
 
     /// Whether its reply shows the table itself, which may differ between the versions of replicas.
     pub fn describes_table(&self) -> bool {
-        self.has(Flag::Loading)
-            && (self.name.starts_with("command") || self.name.ends_with("|help"))
+        self.command().is(Property::DescribesTable)
     }
 
     /// Whether apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
@@ -146,12 +145,8 @@ impl Spec {
     /// Whether the command or one of its options needs [`crate::RELEASE_0_3_FEATURES`]. The arity
     /// was checked.
     pub fn needs_0_3(&self, arguments: &[Bytes]) -> bool {
-        match self.name {
-            "bitop" => types::bitmap::is_new_operation(&arguments[1]),
-            "xadd" | "xtrim" => types::stream::names_policy(arguments),
-            "xread" => types::stream::asks_for_last_entry(arguments),
-            _ => self.is_new_in_0_3(),
-        }
+        let has_option = self.command().extras.has_option_of_0_3;
+        self.is_new_in_0_3() || has_option.is_some_and(|has_option| has_option(arguments))
     }
 
     /// Checks the arity. `count` includes the name.

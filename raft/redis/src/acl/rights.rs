@@ -13,7 +13,7 @@ use super::scope::Scope;
 use super::targets::CommandSet;
 use super::{Action, KeyAccess, KeyRule};
 use crate::arguments::shown;
-use crate::command::Command;
+use crate::command::{Command, Property};
 use crate::table::{self, Flag, Keys, Spec};
 use crate::{Error, Request};
 
@@ -330,19 +330,20 @@ impl Rights {
     }
 
     /// An internal command needs the rights of the client's command that it stands for.
-    fn check_logged(&self, command: &[Bytes]) -> Result<(), Denial> {
-        let Ok(spec) = Command::resolve_any(command) else {
+    fn check_logged(&self, arguments: &[Bytes]) -> Result<(), Denial> {
+        let Ok(command) = Command::resolve_any(arguments) else {
             return Ok(());
         };
-        match spec.name {
-            "kelp.stage" => table::resolve(&command[2..])
-                .map_or(Ok(()), |staged| self.check_command(staged, &command[2..])),
-            "kelp.configure" => {
-                let config_set = table::find(b"config|set").expect("it is in the table");
-                self.check_command(config_set, &[])
-            }
-            _ if spec.has(Flag::Internal) && self.are_all() => Ok(()),
-            _ => self.check_command(spec, command),
+        if command.is(Property::WrapsCommand) {
+            let wrapped = &arguments[2..];
+            table::resolve(wrapped).map_or(Ok(()), |spec| self.check_command(spec, wrapped))
+        } else if let Some(name) = command.extras.right_of {
+            let spec = table::find(name.as_bytes()).expect("it is in the table");
+            self.check_command(spec, &[])
+        } else if command.has(Flag::Internal) && self.are_all() {
+            Ok(())
+        } else {
+            self.check_command(command, arguments)
         }
     }
 

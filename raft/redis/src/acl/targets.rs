@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use super::Action;
+use super::{Action, KeyUse};
+use crate::command::{Group, Property};
 use crate::table::{self, Flag, Handler, Spec};
 
 /// The categories of Redis 7, and `metrics` and `operate`.
@@ -73,14 +74,9 @@ impl CommandSet {
         let Some(category) = name.strip_prefix('@') else {
             return Self::of(|target| target.is_named(name) && !target.needs_no_login);
         };
-        let in_redis: &[&str] = match category {
-            // They are not granted by these categories: a stored user must not gain rights.
-            "keyspace" => &["dbsize", "flushall", "flushdb", "swapdb"],
-            "list" | "set" | "sortedset" => &["sort", "sort_ro"],
-            _ => &[],
-        };
         let mut set = Self::named(name, false).unwrap_or_default();
-        set.set(&Self::of(|target| in_redis.contains(&target.name)), true);
+        let as_in_redis = Self::of(|target| target.forbidden_with.contains(&category));
+        set.set(&as_in_redis, true);
         set.set(&Self::free(), false);
         set
     }
@@ -144,14 +140,11 @@ pub fn in_category(category: &str) -> Option<Vec<&'static str>> {
 /// Whether a user may run the command unless a rule forbids it by name. Client libraries need these
 /// to connect.
 pub fn is_free(spec: &Spec) -> bool {
-    match spec.group {
-        "connection" => !spec.has(Flag::Admin),
-        "cluster" => !spec.name.ends_with("keysinslot"),
-        _ => {
-            matches!(spec.name, "info" | "acl|whoami")
-                || spec.name.starts_with("command")
-                || spec.name.ends_with("|help")
-        }
+    let command = spec.command();
+    match command.group {
+        Group::Connection => !command.has(Flag::Admin),
+        Group::Cluster => command.key_use == KeyUse::Nothing,
+        _ => command.is(Property::Free) || command.is(Property::DescribesTable),
     }
 }
 
@@ -160,6 +153,7 @@ struct Target {
     number: usize,
     name: &'static str,
     categories: Vec<&'static str>,
+    forbidden_with: &'static [&'static str],
     is_privileged: bool,
     is_free: bool,
     needs_no_login: bool,
@@ -181,6 +175,7 @@ fn targets() -> &'static [Target] {
             number,
             name,
             categories,
+            forbidden_with: &[],
             is_free,
             needs_no_login: false,
         };
@@ -191,15 +186,16 @@ fn targets() -> &'static [Target] {
             };
             target(*action as usize, action.name(), categories, false)
         });
-        // Only COMMAND runs without a subcommand.
+        // A container counts only if it runs without a subcommand, as COMMAND does.
         let rows = table::all().iter().filter(|spec| {
             !spec.has(Flag::Internal)
-                && (!matches!(spec.handler, Handler::Container) || spec.name == "command")
+                && (!matches!(spec.handler, Handler::Container) || spec.takes(1))
         });
         let rows = rows.map(|spec| {
             let number = ROW_FIRST + spec.index;
             assert!(number < WORD_COUNT * 64, "the table outgrew the set");
             Target {
+                forbidden_with: spec.command().extras.forbidden_with.unwrap_or_default(),
                 needs_no_login: spec.has(Flag::NoAuth),
                 ..target(number, spec.name, spec.categories(), is_free(spec))
             }

@@ -22,15 +22,16 @@ const LISTED_BYTES_MAX: usize = 32 << 20;
 
 commands! {
     Server:
-    "dbsize" 1 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::DatabaseSize) => dbsize, "1.0.0" "Counts the keys of the database.";
+    "dbsize" 1 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::DatabaseSize) => dbsize, "1.0.0"
+        "Counts the keys of the database." { forbidden_with: &["keyspace"] };
     "flushall" -1 [Write Dangerous; ClearsAllDatabases] NoKey: All Write, Opcode(Opcode::FlushAll) => flushall, "1.0.0"
-        "Empties all databases.";
+        "Empties all databases." { forbidden_with: &["keyspace"] };
     "flushdb" -1 [Write Dangerous; ClearsDatabase] NoKey: All Write, Opcode(Opcode::FlushDatabase) => flushdb, "1.0.0"
-        "Empties the database.";
+        "Empties the database." { forbidden_with: &["keyspace"] };
     "memory|usage" -3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::usage, "4.0.0"
         "Estimates the stored bytes of a key.";
     "swapdb" 3 [Write Dangerous; SwapsDatabases CollectsReads] NoKey: All ReadWrite, Log => swapdb, "4.0.0"
-        "Exchanges the keys of two databases.";
+        "Exchanges the keys of two databases." { forbidden_with: &["keyspace"] };
 }
 
 fn dbsize(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {

@@ -14,9 +14,11 @@ use bytes::{Buf, Bytes};
 use super::transfer::Transfer;
 use crate::collection::Collection;
 use crate::collection::copy::{publish, read_rows, write_rows};
+use crate::command::Command;
 use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
 use crate::types::stream::groups_unchanged_since;
 use crate::{Context, Direction, Error, Kind, Reply, Result, Store, Value};
+pub(crate) use store::ResultSource;
 use store::StagedStore;
 
 /// A step ends at this many rows or bytes, so that other writes wait only for milliseconds.
@@ -27,12 +29,17 @@ const IDLE_MILLIS_MAX: u64 = 60_000;
 
 /// `kelp.stage STATE command...`, where the state is empty or the id of the copy.
 pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    if let Some(store) = StagedStore::parse(&arguments[2..]) {
-        return store.step(context, &arguments[1]);
-    }
-    let Some(transfer) = Transfer::parse(context, &arguments[2..])? else {
+    let staged = &arguments[2..];
+    let Ok(command) = Command::resolve(staged) else {
         return Ok(Reply::Null);
     };
+    if let Some(source) = command.extras.staged_result {
+        return StagedStore::new(command, staged, source).step(context, &arguments[1]);
+    }
+    let Some(verb) = command.extras.staged_transfer else {
+        return Ok(Reply::Null);
+    };
+    let transfer = Transfer::parse(context, staged, verb)?;
     let (state, found) = (&arguments[1][..], context.lookup(transfer.source)?);
     let id = id_of(context, state)?;
     let rows = found.as_ref().map_or(Ok(None), |value| {

@@ -16,32 +16,38 @@ pub(super) struct Transfer<'a> {
     replaces: bool,
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Verb {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verb {
     Rename,
+    RenameIfAbsent,
     Copy,
     Move,
 }
 
-pub(super) fn transfer(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let transfer = Transfer::parse(context, arguments)?.ok_or_else(Error::syntax)?;
-    transfer.run(context)
+impl Verb {
+    fn renames(self) -> bool {
+        matches!(self, Self::Rename | Self::RenameIfAbsent)
+    }
+}
+
+pub(super) fn transfer(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    verb: Verb,
+) -> Result<Reply> {
+    Transfer::parse(context, arguments, verb)?.run(context)
 }
 
 impl<'a> Transfer<'a> {
-    /// `None` for any other command.
-    pub(super) fn parse(context: &Context<'_>, arguments: &'a [Bytes]) -> Result<Option<Self>> {
-        let [name, source, target, options @ ..] = arguments else {
-            return Ok(None);
+    /// The arity was checked, so only COPY has options.
+    pub(super) fn parse(context: &Context<'_>, arguments: &'a [Bytes], verb: Verb) -> Result<Self> {
+        let (source, target) = (&arguments[1], &arguments[2]);
+        let (destination, mut database) = match verb {
+            Verb::Move => (source, database_of(target)?),
+            _ => (target, context.database),
         };
-        let (verb, destination, mut database, mut replaces) = match (&keyword(name)[..], options) {
-            (b"rename", []) => (Verb::Rename, target, context.database, true),
-            (b"renamenx", []) => (Verb::Rename, target, context.database, false),
-            (b"copy", _) => (Verb::Copy, target, context.database, false),
-            (b"move", []) => (Verb::Move, source, database_of(target)?, false),
-            _ => return Ok(None),
-        };
-        let mut rest = options.iter();
+        let mut replaces = verb == Verb::Rename;
+        let mut rest = arguments[3..].iter();
         while let Some(word) = rest.next() {
             match &keyword(word)[..] {
                 b"replace" => replaces = true,
@@ -49,22 +55,22 @@ impl<'a> Transfer<'a> {
                 _ => return Err(Error::syntax()),
             }
         }
-        if verb != Verb::Rename && (database, destination) == (context.database, source) {
+        if !verb.renames() && (database, destination) == (context.database, source) {
             return Err(Error::of("ERR source and destination objects are the same"));
         }
-        Ok(Some(Self {
+        Ok(Self {
             verb,
             source,
             destination,
             database,
             replaces,
-        }))
+        })
     }
 
     /// Executes it within one request.
     pub(super) fn run(&self, context: &mut Context<'_>) -> Result<Reply> {
         let value = match context.lookup(self.source)? {
-            None if self.verb == Verb::Rename => return Err(Error::no_such_key()),
+            None if self.verb.renames() => return Err(Error::no_such_key()),
             Some(value) if self.has_effect(context)? => value,
             _ => return Ok(self.reply(false)),
         };
@@ -76,7 +82,7 @@ impl<'a> Transfer<'a> {
 
     /// Whether it writes the destination, given that the source exists.
     pub(super) fn has_effect(&self, context: &mut Context<'_>) -> Result<bool> {
-        if self.verb == Verb::Rename && self.source == self.destination {
+        if self.verb.renames() && self.source == self.destination {
             return Ok(false);
         }
         context.check_key_length(self.destination)?;
@@ -99,7 +105,7 @@ impl<'a> Transfer<'a> {
             write(context)
         })?;
         let (removal, arrival) = match self.verb {
-            Verb::Rename => (Some("rename_from"), "rename_to"),
+            Verb::Rename | Verb::RenameIfAbsent => (Some("rename_from"), "rename_to"),
             Verb::Move => (Some("move_from"), "move_to"),
             Verb::Copy => (None, "copy_to"),
         };
@@ -114,7 +120,7 @@ impl<'a> Transfer<'a> {
     }
 
     pub(super) fn reply(&self, had_effect: bool) -> Reply {
-        if self.verb == Verb::Rename && self.replaces {
+        if self.verb == Verb::Rename {
             Reply::ok()
         } else {
             Reply::count(had_effect)

@@ -9,13 +9,13 @@ use kelp_wire::RespVersion;
 use super::cache::Digest;
 use super::convert::{error_table, record, to_argument, to_value};
 use super::register::{self, Registry};
-use super::visible::{asks_for_help, find, find_numsub, is_refused};
+use super::visible::{asks_for_help, find, is_refused};
 use crate::arguments::is;
 use crate::command::{Command, Property};
 use crate::context::caught;
 use crate::route::{DirectCommand, Route};
-use crate::table::{self, Flag, Spec};
-use crate::{Context, Error, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
+use crate::table::Flag;
+use crate::{Context, Error, Reply, Result};
 
 /// The steps of `redis.call`, besides the work that the command charges.
 const CALL_STEPS: usize = 20;
@@ -158,68 +158,51 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         lua::Error::Host
     }
 
-    /// The command, if scripts can see it at the cluster's feature version.
-    fn find(&self, arguments: &[Bytes]) -> Option<&'static Spec> {
-        let context = self.context.borrow();
-        if !context.has_features(RELEASE_0_3_FEATURES) {
-            return find(arguments).filter(|_| !context.lacks_command(arguments));
-        }
-        if is(&arguments[0], "info") {
-            return table::find(b"info");
-        }
-        find(arguments).or_else(|| find_numsub(arguments))
-    }
-
     fn execute(&self, arguments: &[Bytes]) -> Result<Reply> {
         let refusal = || Error::of("ERR This Redis command is not allowed from script");
-        let spec = match self.find(arguments) {
-            Some(spec) => spec,
+        let found = find(&self.context.borrow(), arguments);
+        let row = match found {
+            Some(row) => row,
             None if is_refused(&arguments[0]) || asks_for_help(arguments) => return Err(refusal()),
             None => return Err(Error::of("ERR Unknown Redis command called from script")),
         };
-        if !spec.takes(arguments.len()) {
+        if !row.takes(arguments.len()) {
             return Err(Error::of(
                 "ERR Wrong number of args calling Redis command from script",
             ));
         }
-        if spec.has(Flag::NoScript) {
+        if row.has(Flag::NoScript) {
             return Err(refusal());
         }
         if let Some(rights) = self.context.borrow().rights
-            && let Some(missing) = self.context.borrow().missing_right(spec, arguments)?
+            && let Some(missing) = self.context.borrow().missing_right(row, arguments)?
         {
             let text = missing.text(rights.user());
             return Err(Error::new(format!("ERR ACL failure in script: {text}")));
         }
         match self.access.get() {
-            Access::ReadOnly if spec.has(Flag::Write) || writes_in_redis(spec.command()) => {
+            Access::ReadOnly if row.has(Flag::Write) || writes_in_redis(row) => {
                 return Err(Error::of(
                     "ERR Write commands are not allowed from read-only scripts.",
                 ));
             }
-            Access::NoGrowth if spec.has(Flag::DenyOom) => return Err(Error::out_of_memory()),
-            Access::NoGrowth if spec.has(Flag::Write) => self.access.set(Access::Full),
+            Access::NoGrowth if row.has(Flag::DenyOom) => return Err(Error::out_of_memory()),
+            Access::NoGrowth if row.has(Flag::Write) => self.access.set(Access::Full),
             _ => {}
         }
-        match spec.name {
-            // The script's own writes are not acknowledged before it ends.
-            "wait" => Ok(Reply::Integer(0)),
-            "pubsub|numsub" | "pubsub|shardnumsub" => {
-                subscribers::numsub(&self.context.borrow(), arguments)
-            }
-            "info" => super::info::info(&self.context.borrow(), &arguments[1..]),
-            name @ ("xread" | "xreadgroup") if has_block_option(&arguments[1..]) => {
-                Err(Error::new(format!(
-                    "ERR {name} command is not allowed with BLOCK option from scripts"
-                )))
-            }
-            _ => {
-                let mut context = self.context.borrow_mut();
-                let reply = context.call(spec, arguments)?;
-                context.has_script_flushed |= spec.command().replaces_database();
-                Ok(reply)
-            }
+        if let Some(substitute) = row.extras.in_script {
+            return substitute(&self.context.borrow(), arguments);
         }
+        if row.route == Route::BlockingIfAsked && has_block_option(&arguments[1..]) {
+            return Err(Error::new(format!(
+                "ERR {} command is not allowed with BLOCK option from scripts",
+                row.name
+            )));
+        }
+        let mut context = self.context.borrow_mut();
+        let reply = context.call(row, arguments)?;
+        context.has_script_flushed |= row.replaces_database();
+        Ok(reply)
     }
 }
 
@@ -355,9 +338,10 @@ fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     };
     let rights = host.context.borrow().rights;
     let rights = rights.filter(|rights| !rights.are_all());
-    match host.find(&arguments) {
-        Some(spec) if rights.is_some() && spec.takes(arguments.len()) => {
-            let missing = host.context.borrow().missing_right(spec, &arguments);
+    let found = find(&host.context.borrow(), &arguments);
+    match found {
+        Some(row) if rights.is_some() && row.takes(arguments.len()) => {
+            let missing = host.context.borrow().missing_right(row, &arguments);
             vm.push(missing.map_err(|error| host.fail(error))?.is_none())
         }
         Some(_) => vm.push(rights.is_none()),

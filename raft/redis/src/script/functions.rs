@@ -39,6 +39,12 @@ pub(super) fn call(
     engine::run_function(context, &program, &entry.function, &invocation)
 }
 
+/// Whether an FCALL names a function with the flag `no-writes`.
+pub(super) fn forbids_writes(context: &Context<'_>, arguments: &[Bytes]) -> bool {
+    let entry = || IndexEntry::find(context, arguments.get(1)?).ok()?;
+    entry().is_some_and(|entry| entry.function.flags.forbids_writes())
+}
+
 pub(super) fn load(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (options, sources) = arguments[2..].split_at(arguments.len() - 3);
     if let Some(option) = options.iter().find(|option| !is(option, "replace")) {

@@ -12,7 +12,8 @@ use crate::{Context, Reply, Result};
 const INFO_WORK: u64 = 16 * ROW_WORK;
 
 /// The named sections, or all. Unknown names are ignored, as in Redis.
-pub(super) fn info(context: &Context<'_>, names: &[Bytes]) -> Result<Reply> {
+pub(crate) fn info(context: &Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let names = &arguments[1..];
     context.charge(INFO_WORK + ROW_WORK * names.len() as u64)?;
     let has = |word: &str| names.iter().any(|name| is(name, word));
     let has_all = names.is_empty() || has("default") || has("all") || has("everything");

@@ -1,7 +1,7 @@
 //! The syntax of the table's rows.
 //!
 //! ```text
-//! name  arity  [flags; properties]  keys: access,  route => handler,  since  summary;
+//! name  arity  [flags; properties]  keys: access,  route => handler,  since  summary  { extras };
 //!
 //! "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Sets fields.";
 //! "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => transfer, "1.0.0" "Moves a key.";
@@ -10,7 +10,7 @@
 //! ```
 //!
 //! A handler is a function, or a closure in parentheses. It receives the context and the arguments,
-//! and then the parameters that its row gives it.
+//! and then the parameters that its row gives it. The optional extras are fields of `Extras`.
 //!
 //! The words are variants of `Flag`, `Property`, `Keys`, `KeyAccess` and `Route`. The access is what
 //! a user needs:
@@ -31,7 +31,7 @@ macro_rules! commands {
         $keys:ident $(($($key:expr),*))? $(: $($access:ident)+)?,
         $route:ident $(($detail:expr))?
         $(=> $($handler:ident)::* $(($($parameter:expr),+))?)?,
-        $since:literal $summary:literal;
+        $since:literal $summary:literal $({ $($extra:ident: $value:expr),+ })?;
     )*) => {
         pub(crate) const COMMANDS: &[$crate::command::Command] = &[$($crate::command::Command {
             spec: $crate::table::Spec {
@@ -49,6 +49,7 @@ macro_rules! commands {
             route: $crate::route::Route::$route $(($detail))?,
             key_use: $crate::table::rows::key_use!($keys $(: $($access)+)?),
             properties: 0 $($(| $crate::command::Property::$property.bit())+)?,
+            extras: $crate::table::rows::extras!($($($extra: $value),+)?),
         }),*];
     };
 }
@@ -94,4 +95,13 @@ macro_rules! key_use {
     };
 }
 
-pub(crate) use {commands, handler, key_use};
+macro_rules! extras {
+    () => {
+        $crate::command::Extras::NONE
+    };
+    ($($extra:ident: $value:expr),+) => {
+        $crate::command::Extras { $($extra: Some($value),)+ ..$crate::command::Extras::NONE }
+    };
+}
+
+pub(crate) use {commands, extras, handler, key_use};

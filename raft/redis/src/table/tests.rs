@@ -26,6 +26,21 @@ fn the_route_of_each_command_agrees_with_its_flags() {
         assert!(agrees, "{}", command.name);
         let may_block = matches!(command.route, Route::Blocking(_) | Route::BlockingIfAsked);
         assert_eq!(may_block, blocks, "{}", command.name);
+        let has_parts = command.extras.staged_result.is_some();
+        assert_eq!(
+            command.route == Route::Staged,
+            has_parts,
+            "{}",
+            command.name
+        );
+    }
+}
+
+#[test]
+fn command_and_each_help_describe_the_table() {
+    for spec in all() {
+        let expected = spec.name.starts_with("command") || spec.name.ends_with("|help");
+        assert_eq!(spec.describes_table(), expected, "{}", spec.name);
     }
 }
 

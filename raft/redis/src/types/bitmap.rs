@@ -21,7 +21,7 @@ commands! {
         "Reads and changes integers of any width within a string.";
     "bitfield_ro" -2 [ReadOnly Fast] OneKey: Read, View => field::bitfield_ro, "6.0.0" "Like BITFIELD, but only reads.";
     "bitop" -4 [Write DenyOom] Range(2, -1, 1): Write Read, Log => bitop, "2.6.0"
-        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings.";
+        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings." { has_option_of_0_3: |arguments| is_new_operation(&arguments[1]) };
     "bitpos" -3 [ReadOnly] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
     "getbit" 3 [ReadOnly Fast] OneKey: Read, View => field::getbit, "2.2.0" "Returns one bit of a string.";
     "setbit" 4 [Write DenyOom; GrowsToBitOffset] OneKey: ReadWrite, Log => field::setbit, "2.2.0"
@@ -101,7 +101,7 @@ fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 /// Whether an operation of BITOP needs feature version 9.
-pub(crate) fn is_new_operation(name: &[u8]) -> bool {
+fn is_new_operation(name: &[u8]) -> bool {
     matches!(&keyword(name)[..], b"diff" | b"diff1" | b"andor" | b"one")
 }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::arguments::count;
 use crate::collection::{Collection, cursor, sample};
+use crate::keys::staging::ResultSource;
 use crate::route::Pop;
 use crate::table::commands;
 use crate::{Class, Context, Error, Kind, Reply, Result};
@@ -24,11 +25,11 @@ commands! {
     "sdiff" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read(Difference), "1.0.0"
         "Returns the members that only the first set has.";
     "sdiffstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store(Difference, "sdiffstore"), "1.0.0"
-        "Writes the result of SDIFF to a key.";
+        "Writes the result of SDIFF to a key." { staged_result: ResultSource::Sets(Difference) };
     "sinter" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read(Intersection), "1.0.0" "Returns the members that all sets have.";
     "sintercard" -3 [ReadOnly] Counted(1): Read, View => algebra::sintercard, "7.0.0" "Counts the members that all sets have.";
     "sinterstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store(Intersection, "sinterstore"), "1.0.0"
-        "Writes the result of SINTER to a key.";
+        "Writes the result of SINTER to a key." { staged_result: ResultSource::Sets(Intersection) };
     "sismember" 3 [ReadOnly Fast] OneKey: Read, View => sismember, "1.0.0" "Checks whether a set has a member.";
     "smembers" 2 [ReadOnly] OneKey: Read, View => smembers, "1.0.0" "Lists the members of a set.";
     "smismember" -3 [ReadOnly Fast] OneKey: Read, View => smismember, "6.2.0" "Like SISMEMBER, for several members.";
@@ -40,7 +41,7 @@ commands! {
     "sscan" -3 [ReadOnly] OneKey: Read, View => sscan, "2.8.0" "Returns a page of the members of a set.";
     "sunion" -2 [ReadOnly] Range(1, -1, 1): Read, View => algebra::read(Union), "1.0.0" "Returns the members that any of the sets has.";
     "sunionstore" -3 [Write DenyOom; CollectsReads] Range(1, -1, 1): Write Read, Staged => algebra::store(Union, "sunionstore"), "1.0.0"
-        "Writes the result of SUNION to a key.";
+        "Writes the result of SUNION to a key." { staged_result: ResultSource::Sets(Union) };
 }
 
 /// The name for OBJECT ENCODING.

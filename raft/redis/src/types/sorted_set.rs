@@ -21,6 +21,7 @@ use bytes::Bytes;
 use super::set::Operation::{Difference, Intersection, Union};
 use crate::Direction::{Forward, Reverse};
 use crate::collection::Collection;
+use crate::keys::staging::ResultSource;
 use crate::route::Pop;
 use crate::table::commands;
 use crate::{Class, Context, Kind, Reply, Result};
@@ -47,12 +48,12 @@ commands! {
     "zcount" 4 [ReadOnly Fast] OneKey: Read, View => range::count(By::Score), "2.0.0" "Counts the members between two scores.";
     "zdiff" -3 [ReadOnly] Counted(1): Read, View => combine::command(Difference, Output::Members), "6.2.0" "Returns the members that only the first key has.";
     "zdiffstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Difference, Output::Store("zdiffstore")), "6.2.0"
-        "Stores the result of ZDIFF.";
+        "Stores the result of ZDIFF." { staged_result: ResultSource::SortedSets(Difference) };
     "zincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => add::zincrby, "1.2.0" "Adds a number to a member's score.";
     "zinter" -3 [ReadOnly] Counted(1): Read, View => combine::command(Intersection, Output::Members), "6.2.0" "Returns the members that all keys have.";
     "zintercard" -3 [ReadOnly] Counted(1): Read, View => combine::command(Intersection, Output::Count), "7.0.0" "Counts the members that all keys have.";
     "zinterstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Intersection, Output::Store("zinterstore")), "2.0.0"
-        "Stores the result of ZINTER.";
+        "Stores the result of ZINTER." { staged_result: ResultSource::SortedSets(Intersection) };
     "zlexcount" 4 [ReadOnly Fast] OneKey: Read, View => range::count(By::Name), "2.8.9" "Counts the members between two names.";
     "zmpop" -4 [Write; CollectsReads] Counted(1): ReadWrite, Pop(Pop::ScoredMembers) => remove::zmpop, "7.0.0"
         "Pops members from one end of the first key that exists.";
@@ -66,7 +67,7 @@ commands! {
     "zrangebylex" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Name, Forward), "2.8.9" "Returns the members between two names.";
     "zrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::range_by(By::Score, Forward), "1.0.5" "Returns the members between two scores.";
     "zrangestore" -5 [Write DenyOom; CollectsReads] Range(1, 2, 1): Write Read, Staged => range::zrangestore, "6.2.0"
-        "Stores the result of ZRANGE.";
+        "Stores the result of ZRANGE." { staged_result: ResultSource::Range };
     "zrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::rank(Forward), "2.0.0" "Counts the members below a member.";
     "zrem" -3 [Write Fast] OneKey: Write, Log => remove::zrem, "1.2.0" "Removes members by name.";
     "zremrangebylex" 4 [Write] OneKey: Write, Log => remove::remove_range(By::Name, "zremrangebylex"), "2.8.9" "Removes the members between two names.";
@@ -84,7 +85,7 @@ commands! {
     "zscore" 3 [ReadOnly Fast] OneKey: Read, View => lookup::zscore, "1.2.0" "Returns a member's score.";
     "zunion" -3 [ReadOnly] Counted(1): Read, View => combine::command(Union, Output::Members), "6.2.0" "Returns the members that any of the keys has.";
     "zunionstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Union, Output::Store("zunionstore")), "2.0.0"
-        "Stores the result of ZUNION.";
+        "Stores the result of ZUNION." { staged_result: ResultSource::SortedSets(Union) };
 }
 
 /// A member and its score, which is never NaN.

@@ -29,9 +29,7 @@ use crate::collection::Collection;
 use crate::table::{self, commands};
 use crate::{Direction, Error, Result};
 
-pub(crate) use add::names_policy;
 pub(crate) use group::groups_unchanged_since;
-pub(crate) use read::asks_for_last_entry;
 pub(crate) use transfer::{fill, read_all};
 
 commands! {
@@ -39,7 +37,8 @@ commands! {
     "xack" -4 [Write Fast] OneKey: Write, Log => pending::xack, "5.0.0" "Acknowledges pending entries of a group.";
     "xackdel" -6 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xackdel, "8.2.0"
         "Acknowledges pending entries and removes them from the stream.";
-    "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0" "Appends an entry, and optionally trims the stream.";
+    "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0"
+        "Appends an entry, and optionally trims the stream." { has_option_of_0_3: add::names_policy };
     "xautoclaim" -6 [Write; CollectsReads] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
         "Finds idle pending entries and gives them to a consumer.";
     "xclaim" -6 [Write Fast; CollectsReads] OneKey: ReadWrite, Log => claim::xclaim, "5.0.0" "Gives the named pending entries to a consumer.";
@@ -54,12 +53,12 @@ commands! {
     "xgroup|delconsumer" 5 [Write] Range(2, 2, 1): Write, Log => manage::delete_consumer, "5.0.0"
         "Removes a consumer with its pending list.";
     "xgroup|destroy" 4 [Write] Range(2, 2, 1): Write, Log => manage::destroy, "5.0.0" "Removes a group with its consumers.";
-    "xgroup|help" 2 [Loading] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
+    "xgroup|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
     "xgroup|setid" -5 [Write] Range(2, 2, 1): Write, Log => manage::set_id, "5.0.0" "Sets the id after which a group reads.";
     "xinfo" -2 [] NoKey, Container, "5.0.0" "Describes streams.";
     "xinfo|consumers" 4 [ReadOnly] Range(2, 2, 1): Read, View => info::consumers, "5.0.0" "Describes each consumer of a group.";
     "xinfo|groups" 3 [ReadOnly] Range(2, 2, 1): Read, View => info::groups, "5.0.0" "Describes each group of a stream.";
-    "xinfo|help" 2 [Loading] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
+    "xinfo|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
     "xinfo|stream" -3 [ReadOnly] Range(2, 2, 1): Read, View => info::stream, "5.0.0"
         "Describes a stream, with FULL also its contents.";
     "xlen" 2 [ReadOnly Fast] OneKey: Read, View => read::xlen, "5.0.0" "Counts the entries.";
@@ -68,12 +67,13 @@ commands! {
     "xpending" -3 [ReadOnly] OneKey: Read, View => pending::xpending, "5.0.0" "Counts or lists the pending entries of a group.";
     "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Forward), "5.0.0" "Returns the entries between two ids.";
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"
-        "Returns or waits for entries after the given ids.";
+        "Returns or waits for entries after the given ids." { has_option_of_0_3: read::asks_for_last_entry };
     "xreadgroup" -7 [Write Blocking; CollectsReads] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
         "Delivers new or pending entries to a consumer.";
     "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange(Direction::Reverse), "5.0.0" "Returns the entries between two ids, newest first.";
     "xsetid" -3 [Write DenyOom Fast] OneKey: Write, Log => add::xsetid, "5.0.0" "Sets the last id and the counters of a stream.";
-    "xtrim" -4 [Write] OneKey: Write, Log => trim::xtrim, "5.0.0" "Removes the oldest entries.";
+    "xtrim" -4 [Write] OneKey: Write, Log => trim::xtrim, "5.0.0"
+        "Removes the oldest entries." { has_option_of_0_3: add::names_policy };
 }
 
 /// The result of OBJECT ENCODING.

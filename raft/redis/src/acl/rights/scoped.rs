@@ -6,7 +6,7 @@ use super::Rights;
 use crate::Request;
 use crate::acl::scope::{CHECK_STEPS_MAX, ScopedCall};
 use crate::acl::{Denial, MissingRight, RuleError};
-use crate::command::Command;
+use crate::command::{Command, Property};
 use crate::table::{self, Spec};
 
 impl Rights {
@@ -113,9 +113,9 @@ impl Rights {
             self.check_database(watch.database)?;
         }
         for logged in &request.commands {
-            let is_staged =
-                Command::resolve_any(logged).is_ok_and(|command| command.name == "kelp.stage");
-            let arguments = &logged[if is_staged { 2 } else { 0 }..];
+            let is_wrapped = Command::resolve_any(logged)
+                .is_ok_and(|command| command.is(Property::WrapsCommand));
+            let arguments = &logged[if is_wrapped { 2 } else { 0 }..];
             let Ok(command) = Command::resolve(arguments) else {
                 continue;
             };

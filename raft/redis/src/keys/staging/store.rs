@@ -8,35 +8,40 @@ use bytes::{Buf, Bytes};
 use super::{Marker, discard, id_of};
 use crate::collection::Collection;
 use crate::layout::{element_prefix, join};
-use crate::table::{self, Spec};
+use crate::table::Spec;
 use crate::types::{set, sorted_set};
 use crate::{Class, Context, Error, Kind, Reply, Result};
+
+/// What a result is made from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ResultSource {
+    Sets(set::Operation),
+    SortedSets(set::Operation),
+    Range,
+}
 
 /// One of these commands, with a valid arity.
 pub(super) struct StagedStore<'a> {
     spec: &'static Spec,
     arguments: &'a [Bytes],
+    source: ResultSource,
     kind: Kind,
     class: Class,
 }
 
 impl<'a> StagedStore<'a> {
-    /// `None` for any other command.
-    pub(super) fn parse(arguments: &'a [Bytes]) -> Option<Self> {
-        let spec = table::resolve(arguments).ok()?;
-        let (kind, class) = match spec.name {
-            "sunionstore" | "sinterstore" | "sdiffstore" => (Kind::Set, Class::Set),
-            "zunionstore" | "zinterstore" | "zdiffstore" | "zrangestore" => {
-                (Kind::SortedSet, Class::SortedSet)
-            }
-            _ => return None,
+    pub(super) fn new(spec: &'static Spec, arguments: &'a [Bytes], source: ResultSource) -> Self {
+        let (kind, class) = match source {
+            ResultSource::Sets(_) => (Kind::Set, Class::Set),
+            _ => (Kind::SortedSet, Class::SortedSet),
         };
-        Some(Self {
+        Self {
             spec,
             arguments,
+            source,
             kind,
             class,
-        })
+        }
     }
 
     pub(super) fn step(&self, context: &mut Context<'_>, state: &[u8]) -> Result<Reply> {
@@ -102,9 +107,11 @@ impl<'a> StagedStore<'a> {
         id: u64,
         from: u64,
     ) -> Result<Option<u64>> {
-        let part = match self.spec.name {
-            "zrangestore" => sorted_set::range_part(context, self.arguments, from)?,
-            _ => sorted_set::combined_part(context, self.arguments, self.kind, from)?,
+        let part = match self.source {
+            ResultSource::Sets(operation) | ResultSource::SortedSets(operation) => {
+                sorted_set::combined_part(context, self.arguments, operation, self.kind, from)?
+            }
+            ResultSource::Range => sorted_set::range_part(context, self.arguments, from)?,
         };
         // A collection that moves to rows takes the revision as its id.
         let revision = std::mem::replace(&mut context.environment.revision, id);

@@ -21,14 +21,10 @@ use crate::{Context, Direction, Error, Kind, Reply, Result};
 pub(crate) fn combined_part(
     context: &mut Context<'_>,
     arguments: &[Bytes],
+    operation: Operation,
     kind: Kind,
     from: u64,
 ) -> Result<Part> {
-    let operation = match &keyword(&arguments[0])[1..] {
-        b"unionstore" => Operation::Union,
-        b"interstore" => Operation::Intersection,
-        _ => Operation::Difference,
-    };
     let mut query = match kind {
         Kind::Set => Query::open(context, &arguments[2..])?.ordered_for(operation),
         _ => Query::parse(context, arguments, operation, Output::Store(""))?,

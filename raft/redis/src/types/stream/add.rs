@@ -38,7 +38,7 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 }
 
 /// Whether an XADD or XTRIM has the option KEEPREF, DELREF or ACKED.
-pub(crate) fn names_policy(arguments: &[Bytes]) -> bool {
+pub(super) fn names_policy(arguments: &[Bytes]) -> bool {
     options(arguments, true).is_ok_and(|(trim, ..)| trim.policy.is_some())
 }
 

@@ -112,7 +112,7 @@ pub(super) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
 }
 
 /// Whether one of the ids of an XREAD is `+`.
-pub(crate) fn asks_for_last_entry(arguments: &[Bytes]) -> bool {
+pub(super) fn asks_for_last_entry(arguments: &[Bytes]) -> bool {
     let mut ids = arguments.iter().rev().take(key_positions(arguments).len());
     ids.any(|id| id == "+")
 }
