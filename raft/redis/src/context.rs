@@ -1,12 +1,12 @@
 //! The execution of one request: its budget, time, randomness and events.
 
+mod effects;
 mod held;
 mod records;
 mod rows;
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
-use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::mutant;
@@ -15,16 +15,17 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights, ScopedCall};
 use crate::command::Command;
-use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, Kind, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result,
-    Settings, Store, Value,
+    Class, Deadline, Error, Event, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result, Settings,
+    Store,
 };
 
+use effects::Effects;
 use held::Held;
 
+pub use effects::{Blocked, Outcome};
 pub use held::HELD_BYTES_MAX;
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
 
@@ -85,49 +86,7 @@ impl Environment {
     }
 }
 
-/// The result of a request.
-#[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
-pub struct Outcome {
-    /// The reply. For a blocked command it is the reply after a timeout.
-    pub reply: Reply,
-    /// Its effects, in order.
-    pub events: Vec<Event>,
-    /// Set if a blocking command has nothing to return yet.
-    pub blocked: Option<Blocked>,
-    /// The work that was charged.
-    pub work: u64,
-    /// Whether it changed a key or published a message.
-    pub has_changed_data: bool,
-    /// Whether it wrote anything at all. A result from a read view is then not valid.
-    pub needs_log: bool,
-    /// Whether it read something that expires between `clock` and `asked_at`.
-    pub saw_overdue: bool,
-    /// Whether it exceeded its budget. The reply is then an error, and nothing was changed.
-    pub is_over_budget: bool,
-    /// The right that its user lacks. The reply is then an error, and nothing was executed.
-    pub denial: Option<Denial>,
-    /// Whether a script has emptied or exchanged databases, which no port can see in advance.
-    pub has_script_flushed: bool,
-}
-
-/// What a blocking command waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Blocked {
-    /// It is tried again when one of these keys changes and is of `kind`.
-    pub keys: Vec<Bytes>,
-    /// The type that it reads.
-    pub kind: Kind,
-    /// Whether it is also tried again when a key is removed or gets another type.
-    pub wakes_on_removal: bool,
-    /// How long it waits at most.
-    pub timeout: Option<Duration>,
-    /// The command for later tries, if it differs: XREAD replaces `$` by an id.
-    pub retry: Option<Vec<Bytes>>,
-}
-
 /// One running request.
-#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct Context<'a> {
     store: &'a dyn Store,
     overlay: &'a mut Overlay,
@@ -140,18 +99,14 @@ pub struct Context<'a> {
     pub(crate) is_nested: bool,
     /// Whether commands with the flag `DenyOom` must be refused. Scripts check this themselves.
     pub(crate) is_full: bool,
-    pub(crate) has_changed_data: bool,
-    needs_log: bool,
+    pub(crate) effects: Effects,
     saw_overdue: Cell<bool>,
     work: Cell<u64>,
     held: Held,
     random_count: Cell<u64>,
-    events: Vec<Event>,
-    blocked: Option<Blocked>,
     /// The rights of the user; `None` allows everything.
     pub(crate) rights: Option<&'a Rights>,
     denial: Option<Denial>,
-    pub(crate) has_script_flushed: bool,
 }
 
 impl<'a> Context<'a> {
@@ -172,17 +127,13 @@ impl<'a> Context<'a> {
             version: RespVersion::V2,
             is_nested: false,
             is_full: environment.settings.is_full,
-            has_changed_data: false,
-            needs_log: false,
+            effects: Effects::default(),
             saw_overdue: Cell::new(false),
             work: Cell::new(0),
             held: Held::unlimited(),
             random_count: Cell::new(0),
-            events: Vec::new(),
-            blocked: None,
             rights: None,
             denial: None,
-            has_script_flushed: false,
         }
     }
 
@@ -239,25 +190,18 @@ impl<'a> Context<'a> {
             Err(Error::Abort(text)) => self.abort(text),
             Err(error) => return Err(error),
         };
-        for (key, record) in self.overlay.written(RECORD) {
-            let value = record.cloned().map(Value::decode).transpose()?;
-            self.events.push(Event::Changed {
-                database: key[1],
-                key: key.slice(2..),
-                value,
-            });
-        }
+        self.effects.add_changes(self.overlay)?;
         Ok(Outcome {
             reply,
-            events: self.events,
-            blocked: self.blocked,
+            events: self.effects.events,
+            blocked: self.effects.blocked,
             work: self.work.get().min(self.environment.work_max),
-            has_changed_data: self.has_changed_data,
-            needs_log: self.needs_log || self.has_changed_data,
+            has_changed_data: self.effects.has_changed_data,
+            needs_log: self.effects.has_written || self.effects.has_changed_data,
             saw_overdue: self.saw_overdue.get(),
             is_over_budget,
             denial: self.denial,
-            has_script_flushed: self.has_script_flushed,
+            has_script_flushed: self.effects.has_script_flushed,
         })
     }
 
@@ -371,17 +315,16 @@ impl<'a> Context<'a> {
 
     /// Sends a keyspace notification for a key of the current database, if its class is enabled.
     pub(crate) fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
-        let first = self.events.len();
-        self.environment
-            .settings
-            .notify(class, name, self.database, key, &mut self.events);
-        self.held.add_events(&self.events[first..]);
+        let (settings, events) = (&self.environment.settings, &mut self.effects.events);
+        let first = events.len();
+        settings.notify(class, name, self.database, key, events);
+        self.held.add_events(&events[first..]);
     }
 
     pub(crate) fn emit(&mut self, event: Event) -> Result<()> {
-        self.has_changed_data = true;
+        self.effects.has_changed_data = true;
         self.held.add_events(std::slice::from_ref(&event));
-        self.events.push(event);
+        self.effects.events.push(event);
         self.charge(4 * ROW_WORK)?;
         self.check_held()
     }
@@ -389,7 +332,7 @@ impl<'a> Context<'a> {
     /// Makes the command wait, unless it is nested. Its handler returns the reply for a timeout.
     pub(crate) fn block(&mut self, blocked: Blocked) {
         if !self.is_nested {
-            self.blocked = Some(blocked);
+            self.effects.blocked = Some(blocked);
         }
     }
 
@@ -403,9 +346,9 @@ impl<'a> Context<'a> {
 
     /// Runs `work`, whose writes a read on a view may drop, such as removing expired fields.
     pub(crate) fn housekeeping<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        let before = (self.needs_log, self.has_changed_data);
+        let before = (self.effects.has_written, self.effects.has_changed_data);
         let result = work(self);
-        (self.needs_log, self.has_changed_data) = before;
+        (self.effects.has_written, self.effects.has_changed_data) = before;
         result
     }
 
@@ -486,10 +429,7 @@ impl<'a> Context<'a> {
 
     fn abort(&mut self, text: Bytes) -> Reply {
         self.overlay.roll_back();
-        self.events.clear();
-        self.blocked = None;
-        (self.needs_log, self.has_changed_data) = (false, false);
-        self.has_script_flushed = false;
+        self.effects = Effects::default();
         Reply::Error(text)
     }
 }

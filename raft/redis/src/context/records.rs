@@ -119,7 +119,7 @@ impl Context<'_> {
         if old.is_none() {
             self.notify(Class::New, "new", key);
         }
-        self.has_changed_data = true;
+        self.effects.has_changed_data = true;
         self.put(record_key(self.database, key), record)
     }
 
@@ -136,7 +136,7 @@ impl Context<'_> {
 
     /// Removes a key that has no rows.
     pub(crate) fn remove_record(&mut self, key: &[u8]) -> Result<()> {
-        self.has_changed_data = true;
+        self.effects.has_changed_data = true;
         self.delete(record_key(self.database, key))
     }
 }

@@ -103,7 +103,7 @@ impl Context<'_> {
             return keys.into_iter().try_for_each(|key| self.delete(key));
         }
         self.charge(SEEK_WORK + (1 + NEW_BYTE_WORK) * (span.start.len() + span.end.len()) as u64)?;
-        self.needs_log = true;
+        self.effects.has_written = true;
         self.overlay.delete_span(span);
         self.check_held()
     }
@@ -119,7 +119,7 @@ impl Context<'_> {
                 "ERR a key, name or element is too long; nothing was changed".into(),
             ));
         }
-        self.needs_log = true;
+        self.effects.has_written = true;
         let replaced = self.overlay.set(key, value);
         self.charge(
             WRITE_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,

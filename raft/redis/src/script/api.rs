@@ -201,7 +201,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         }
         let mut context = self.context.borrow_mut();
         let reply = context.call(row, arguments)?;
-        context.has_script_flushed |= row.replaces_database();
+        context.effects.has_script_flushed |= row.replaces_database();
         Ok(reply)
     }
 }

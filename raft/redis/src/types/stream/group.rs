@@ -148,7 +148,7 @@ impl Group {
         put_varint(&mut out, self.consumer_count);
         put_varint(&mut out, self.consumers_added);
         self.row.write(context, out)?;
-        if context.has_changed_data && context.get(&self.unchanged_key)?.is_some() {
+        if context.effects.has_changed_data && context.get(&self.unchanged_key)?.is_some() {
             context.delete(self.unchanged_key)?;
         }
         Ok(())
@@ -278,7 +278,7 @@ impl Group {
         old: Option<&Delivery>,
         new: &Delivery,
     ) -> Result<()> {
-        context.has_changed_data = true;
+        context.effects.has_changed_data = true;
         if let Some(old) = old {
             context.put(self.pending.key(new.id), new.encode())?;
             if old.consumer() == new.consumer() {

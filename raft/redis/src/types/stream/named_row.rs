@@ -62,7 +62,7 @@ impl NamedRow {
         if self.value == value {
             return Ok(());
         }
-        context.has_changed_data = true;
+        context.effects.has_changed_data = true;
         context.put(self.key, with_long_name(&self.name, value.into()))
     }
 }

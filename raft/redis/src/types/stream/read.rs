@@ -236,7 +236,7 @@ impl<'a> Read<'a> {
         }
         let (mut found, now) = (Vec::new(), context.unix_millis());
         for (index, ((stream, mut group), after)) in sources.into_iter().enumerate() {
-            if index > 0 && context.has_changed_data {
+            if index > 0 && context.effects.has_changed_data {
                 // The same key may be listed twice.
                 group = Group::require(context, &stream, group_name)?;
             }

@@ -1,0 +1,75 @@
+//! What a request has done besides its reply, and the [`Outcome`] that reports both.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::acl::Denial;
+use crate::layout::RECORD;
+use crate::{Event, Kind, Overlay, Reply, Result, Value};
+
+/// The effects of the running request. An abort takes all of them back, together with its writes.
+#[derive(Default)]
+pub(crate) struct Effects {
+    pub(super) events: Vec<Event>,
+    pub(super) blocked: Option<Blocked>,
+    /// Whether it wrote a row that a read view must not drop.
+    pub(super) has_written: bool,
+    pub(crate) has_changed_data: bool,
+    pub(crate) has_script_flushed: bool,
+}
+
+impl Effects {
+    /// Adds an event for each record that the request has written.
+    pub(super) fn add_changes(&mut self, overlay: &Overlay) -> Result<()> {
+        for (key, record) in overlay.written(RECORD) {
+            self.events.push(Event::Changed {
+                value: record.cloned().map(Value::decode).transpose()?,
+                database: key[1],
+                key: key.slice(2..),
+            });
+        }
+        Ok(())
+    }
+}
+
+/// The result of a request.
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub struct Outcome {
+    /// The reply. For a blocked command it is the reply after a timeout.
+    pub reply: Reply,
+    /// Its effects, in order.
+    pub events: Vec<Event>,
+    /// Set if a blocking command has nothing to return yet.
+    pub blocked: Option<Blocked>,
+    /// The work that was charged.
+    pub work: u64,
+    /// Whether it changed a key or published a message.
+    pub has_changed_data: bool,
+    /// Whether it wrote anything at all. A result from a read view is then not valid.
+    pub needs_log: bool,
+    /// Whether it read something that expires between `clock` and `asked_at`.
+    pub saw_overdue: bool,
+    /// Whether it exceeded its budget. The reply is then an error, and nothing was changed.
+    pub is_over_budget: bool,
+    /// The right that its user lacks. The reply is then an error, and nothing was executed.
+    pub denial: Option<Denial>,
+    /// Whether a script has emptied or exchanged databases, which no port can see in advance.
+    pub has_script_flushed: bool,
+}
+
+/// What a blocking command waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Blocked {
+    /// It is tried again when one of these keys changes and is of `kind`.
+    pub keys: Vec<Bytes>,
+    /// The type that it reads.
+    pub kind: Kind,
+    /// Whether it is also tried again when a key is removed or gets another type.
+    pub wakes_on_removal: bool,
+    /// How long it waits at most.
+    pub timeout: Option<Duration>,
+    /// The command for later tries, if it differs: XREAD replaces `$` by an id.
+    pub retry: Option<Vec<Bytes>>,
+}
