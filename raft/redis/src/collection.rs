@@ -16,7 +16,7 @@ use crate::context::ROW_WORK;
 use crate::layout::{
     element_prefix, join, prefix_span, put_sized, put_varint, take_sized, take_varint,
 };
-use crate::{Class, Context, Deadline, Error, Kind, Result, Row, Span, Value};
+use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Row, Span, Value};
 
 /// The most bytes of inline elements: each change rewrites them all.
 const INLINE_BYTES_MAX: usize = 2 << 10;
@@ -53,12 +53,12 @@ impl Collection {
 
     /// Like `open`, with an empty collection for an absent key.
     pub(crate) fn open_or_new(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Self> {
-        Ok(Self::open(context, key, kind)?.unwrap_or_else(|| Self::new(key, kind, None)))
+        Ok(Self::open(context, key, kind)?.unwrap_or_else(|| Self::new(key, kind)))
     }
 
     /// An empty collection that replaces whatever the key holds. The old rows are deleted at once.
     pub(crate) fn replacing(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Self> {
-        let mut collection = Self::new(key, kind, None);
+        let mut collection = Self::new(key, kind);
         collection.displace(context)?;
         Ok(collection)
     }
@@ -198,7 +198,7 @@ impl Collection {
     pub(crate) fn save(
         &mut self,
         context: &mut Context<'_>,
-        event: Option<(Class, &'static str)>,
+        event: Option<&'static str>,
     ) -> Result<()> {
         let is_empty = self.count == 0 && self.kind != Kind::Stream;
         let old = self.old.take();
@@ -212,8 +212,8 @@ impl Collection {
                 body,
             });
         }
-        if let Some((class, name)) = event {
-            context.notify(class, name, &self.key);
+        if let Some(name) = event {
+            context.notify(Class::of(self.kind), name, &self.key);
         }
         if is_empty && old.is_some() {
             context.remove_record(&self.key)?;
@@ -222,20 +222,29 @@ impl Collection {
         Ok(())
     }
 
-    /// An empty collection in place of the record `old`.
-    pub(crate) fn new(key: &Bytes, kind: Kind, old: Option<Value>) -> Self {
-        let (header, prefix) = (Bytes::new(), Bytes::new());
+    /// Saves the result of a command that stores one, and replies with its number of elements.
+    pub(crate) fn save_result(
+        mut self,
+        context: &mut Context<'_>,
+        event: &'static str,
+    ) -> Result<Reply> {
+        self.save(context, (self.count > 0).then_some(event))?;
+        Ok(Reply::count(self.count))
+    }
+
+    /// An empty collection without a record.
+    pub(crate) fn new(key: &Bytes, kind: Kind) -> Self {
         Self {
             key: key.clone(),
             kind,
             deadline: None,
             flags: 0,
             count: 0,
-            header,
+            header: Bytes::new(),
             inline: Vec::new(),
             id: 0,
-            prefix,
-            old,
+            prefix: Bytes::new(),
+            old: None,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Settings, Value};
+use crate::{Kind, Settings, Value};
 
 /// An effect of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,4 +69,18 @@ pub enum Class {
     Keyspace,
     Keyevent,
     Miss,
+}
+
+impl Class {
+    /// The class of the commands of a type.
+    pub(crate) fn of(kind: Kind) -> Self {
+        match kind {
+            Kind::String => Self::String,
+            Kind::Hash => Self::Hash,
+            Kind::List => Self::List,
+            Kind::Set => Self::Set,
+            Kind::SortedSet => Self::SortedSet,
+            Kind::Stream => Self::Stream,
+        }
+    }
 }

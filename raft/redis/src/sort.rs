@@ -11,7 +11,7 @@ use crate::layout::join;
 use crate::number::parse_float;
 use crate::table::{self, commands};
 use crate::types::{hash, list, set, sorted_set};
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result};
 
 /// The work of one comparison, and the compared bytes that add a unit to it.
 const COMPARISON_WORK: usize = 8;
@@ -48,17 +48,10 @@ fn sort(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
             results.into_iter().map(Reply::optional).collect(),
         ));
     };
-    let (count, mut stored) = (
-        results.len(),
-        Collection::replacing(context, key, Kind::List)?,
-    );
-    list::fill(
-        context,
-        &mut stored,
-        results.into_iter().map(Option::unwrap_or_default).collect(),
-    )?;
-    stored.save(context, (count > 0).then_some((Class::List, "sortstore")))?;
-    Ok(Reply::count(count))
+    let mut stored = Collection::replacing(context, key, Kind::List)?;
+    let items = results.into_iter().map(Option::unwrap_or_default);
+    list::fill(context, &mut stored, items.collect())?;
+    stored.save_result(context, "sortstore")
 }
 
 /// The source, and the last STORE.

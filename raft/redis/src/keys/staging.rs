@@ -29,18 +29,23 @@ const IDLE_MILLIS_MAX: u64 = 60_000;
 
 /// `kelp.stage STATE command...`, where the state is empty or the id of the copy.
 pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let staged = &arguments[2..];
-    let Ok(command) = Command::resolve(staged) else {
+    let (state, arguments) = (&arguments[1][..], &arguments[2..]);
+    let Ok(command) = Command::resolve(arguments) else {
         return Ok(Reply::Null);
     };
     if let Some(source) = command.extras.staged_result {
-        return StagedStore::new(command, staged, source).step(context, &arguments[1]);
+        let store = StagedStore {
+            spec: command,
+            arguments,
+            source,
+        };
+        return store.step(context, state);
     }
     let Some(verb) = command.extras.staged_transfer else {
         return Ok(Reply::Null);
     };
-    let transfer = Transfer::parse(context, staged, verb)?;
-    let (state, found) = (&arguments[1][..], context.lookup(transfer.source)?);
+    let transfer = Transfer::parse(context, arguments, verb)?;
+    let found = context.lookup(transfer.source)?;
     let id = id_of(context, state)?;
     let rows = found.as_ref().map_or(Ok(None), |value| {
         Collection::rows_of(context.database, transfer.source, value)

@@ -12,7 +12,7 @@ use crate::collection::{Collection, cursor, sample};
 use crate::keys::staging::ResultSource;
 use crate::route::Pop;
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result};
 pub(crate) use algebra::Operation;
 use algebra::Operation::{Difference, Intersection, Union};
 use contents::{add, pop, remove, save_after_removal};
@@ -60,7 +60,7 @@ fn sadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         added += u64::from(add(context, &mut set, name)?);
     }
     if added > 0 {
-        set.save(context, Some((Class::Set, "sadd")))?;
+        set.save(context, Some("sadd"))?;
     }
     Ok(Reply::count(added))
 }
@@ -86,7 +86,7 @@ fn smove(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let is_moved = remove(context, &mut source, name)?;
     save_after_removal(context, &mut source, is_moved.into(), "srem")?;
     if is_moved && add(context, &mut target, name)? {
-        target.save(context, Some((Class::Set, "sadd")))?;
+        target.save(context, Some("sadd"))?;
     }
     Ok(Reply::count(is_moved))
 }

@@ -24,7 +24,7 @@ use crate::collection::Collection;
 use crate::keys::staging::ResultSource;
 use crate::route::Pop;
 use crate::table::commands;
-use crate::{Class, Context, Kind, Reply, Result};
+use crate::{Context, Kind, Reply, Result};
 use bounds::By;
 use combine::Output;
 
@@ -105,11 +105,9 @@ pub(super) fn store(
     items: Vec<Item>,
     event: &'static str,
 ) -> Result<Reply> {
-    let count = items.len();
     let mut collection = Collection::replacing(context, key, Kind::SortedSet)?;
     fill(context, &mut collection, items)?;
-    collection.save(context, (count > 0).then_some((Class::SortedSet, event)))?;
-    Ok(Reply::count(count))
+    collection.save_result(context, event)
 }
 
 /// Charges the comparisons that sort `count` items.

@@ -10,7 +10,7 @@ use crate::collection::Collection;
 use crate::layout::{element_prefix, join};
 use crate::table::Spec;
 use crate::types::{set, sorted_set};
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result};
 
 /// What a result is made from.
 #[derive(Clone, Copy, Debug)]
@@ -20,36 +20,29 @@ pub(crate) enum ResultSource {
     Range,
 }
 
-/// One of these commands, with a valid arity.
-pub(super) struct StagedStore<'a> {
-    spec: &'static Spec,
-    arguments: &'a [Bytes],
-    source: ResultSource,
-    kind: Kind,
-    class: Class,
-}
-
-impl<'a> StagedStore<'a> {
-    pub(super) fn new(spec: &'static Spec, arguments: &'a [Bytes], source: ResultSource) -> Self {
-        let (kind, class) = match source {
-            ResultSource::Sets(_) => (Kind::Set, Class::Set),
-            _ => (Kind::SortedSet, Class::SortedSet),
-        };
-        Self {
-            spec,
-            arguments,
-            source,
-            kind,
-            class,
+impl ResultSource {
+    fn kind(self) -> Kind {
+        match self {
+            Self::Sets(_) => Kind::Set,
+            Self::SortedSets(_) | Self::Range => Kind::SortedSet,
         }
     }
+}
 
+/// One of these commands, with a valid arity.
+pub(super) struct StagedStore<'a> {
+    pub(super) spec: &'static Spec,
+    pub(super) arguments: &'a [Bytes],
+    pub(super) source: ResultSource,
+}
+
+impl StagedStore<'_> {
     pub(super) fn step(&self, context: &mut Context<'_>, state: &[u8]) -> Result<Reply> {
         let (key, id) = (&self.arguments[1], id_of(context, state)?);
         context.check_key_length(key)?;
         let prefix = element_prefix(context.database, key, id);
         let (source_revision, source_count) = self.input_version(context)?;
-        let (mut from, mut result) = (0, Collection::new(key, self.kind, None));
+        let (mut from, mut result) = (0, Collection::new(key, self.source.kind()));
         if !state.is_empty() {
             let mut marker = Marker::decode(context.get(&prefix)?.ok_or(Error::of(
                 "TRYAGAIN storing a large result was interrupted; nothing was changed",
@@ -63,7 +56,7 @@ impl<'a> StagedStore<'a> {
                 ));
             }
             from = marker.next.try_get_u64()?;
-            result = Collection::unsaved(context, key, self.kind, marker.next)?;
+            result = Collection::unsaved(context, key, self.source.kind(), marker.next)?;
         }
         if let Some(next) = self.add_part(context, &mut result, id, from)? {
             let marker = Marker {
@@ -79,11 +72,7 @@ impl<'a> StagedStore<'a> {
         }
         context.delete(prefix)?;
         result.displace(context)?;
-        result.save(
-            context,
-            (result.count > 0).then_some((self.class, self.spec.name)),
-        )?;
-        Ok(Reply::count(result.count))
+        result.save_result(context, self.spec.name)
     }
 
     /// The highest revision of the inputs and how many exist. A write raises the first, and a removal
@@ -107,15 +96,16 @@ impl<'a> StagedStore<'a> {
         id: u64,
         from: u64,
     ) -> Result<Option<u64>> {
+        let kind = self.source.kind();
         let part = match self.source {
             ResultSource::Sets(operation) | ResultSource::SortedSets(operation) => {
-                sorted_set::combined_part(context, self.arguments, operation, self.kind, from)?
+                sorted_set::combined_part(context, self.arguments, operation, kind, from)?
             }
             ResultSource::Range => sorted_set::range_part(context, self.arguments, from)?,
         };
         // A collection that moves to rows takes the revision as its id.
         let revision = std::mem::replace(&mut context.environment.revision, id);
-        let added = match self.kind {
+        let added = match kind {
             Kind::Set => part
                 .items
                 .iter()

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 use crate::arguments::keyword;
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
-use crate::{Class, Context, Direction, Error, Kind, Result};
+use crate::{Context, Direction, Error, Kind, Result};
 
 /// Set while the list is estimated to be too large for one listpack of Redis.
 pub(super) const FLAG_QUICKLIST: u8 = 1;
@@ -72,8 +72,7 @@ impl List {
     }
 
     pub(super) fn save(self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
-        self.into_collection()
-            .save(context, Some((Class::List, event)))
+        self.into_collection().save(context, Some(event))
     }
 
     pub(super) fn count(&self) -> u64 {

@@ -9,7 +9,7 @@ use super::{open, read_all, reply_of};
 use crate::arguments::{at_least, is};
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::{Context, Error, Kind, Reply, Result};
 
 /// How sets or sorted sets are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +40,7 @@ pub(super) fn store(
     for name in &names {
         add_absent(context, &mut target, name)?;
     }
-    target.save(context, (!names.is_empty()).then_some((Class::Set, event)))?;
-    Ok(Reply::count(names.len()))
+    target.save_result(context, event)
 }
 
 pub(super) fn sintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -7,7 +7,7 @@ use crate::collection::{Collection, sample};
 use crate::context::WRITE_WORK;
 use crate::layout::{put_varint, take_varint};
 use crate::number::parse_integer;
-use crate::{Class, Context, Result};
+use crate::{Context, Result};
 
 /// The values of a set's flags. They only grow.
 pub(super) const INTSET: u8 = 0;
@@ -150,7 +150,7 @@ pub(super) fn save_after_removal(
         put_varint(&mut header, removed);
         set.header = header.into();
     }
-    set.save(context, Some((Class::Set, event)))
+    set.save(context, Some(event))
 }
 
 /// Moves the rows to a new id, unless they are large. Without this, each of the last pops of a

@@ -14,7 +14,7 @@ use crate::collection::Collection;
 use crate::collection::members::{short_name, whole_name, with_long_name};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::join;
-use crate::{Class, Context, Direction, Error, Kind, Result, Span};
+use crate::{Context, Direction, Error, Kind, Result, Span};
 
 /// Set once Redis would have left its compact encoding, whose default limits follow.
 const FLAG_SKIPLIST: u8 = 1;
@@ -278,8 +278,7 @@ impl SortedSet {
     }
 
     fn save(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
-        self.collection
-            .save(context, Some((Class::SortedSet, event)))
+        self.collection.save(context, Some(event))
     }
 
     fn is_large(&self) -> bool {

@@ -7,7 +7,7 @@ use super::id_table::IdTable;
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
 use crate::layout::{put_sized, put_varint, take_sized, take_varint};
-use crate::{Class, Context, Direction, Kind, Reply, Result, StreamId};
+use crate::{Context, Direction, Kind, Reply, Result, StreamId};
 
 const ENTRIES: u8 = 6;
 
@@ -104,8 +104,7 @@ impl Stream {
     }
 
     pub(super) fn save(self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
-        self.into_collection(context)?
-            .save(context, Some((Class::Stream, event)))
+        self.into_collection(context)?.save(context, Some(event))
     }
 
     /// Adds an entry whose id is above `last_id`.
