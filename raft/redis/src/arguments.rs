@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::slice::Iter;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +31,25 @@ pub fn shown(argument: &[u8]) -> Cow<'_, str> {
 /// The value of an option, or a syntax error.
 pub fn next<'a>(rest: &mut impl Iterator<Item = &'a Bytes>) -> Result<&'a Bytes> {
     rest.next().ok_or_else(Error::syntax)
+}
+
+/// The next `count` arguments, if there are so many.
+pub(crate) fn next_many<'a>(rest: &mut Iter<'a, Bytes>, count: u64) -> Option<&'a [Bytes]> {
+    let count = usize::try_from(count).ok()?;
+    let (many, after) = rest.as_slice().split_at_checked(count)?;
+    *rest = after.iter();
+    Some(many)
+}
+
+/// An integer whose negation is one too.
+pub(crate) fn negatable(argument: &[u8]) -> Result<i64> {
+    match integer(argument)? {
+        i64::MIN => Err(Error::new(format!(
+            "ERR value is out of range, value must between -{0} and {0}",
+            i64::MAX
+        ))),
+        number => Ok(number),
+    }
 }
 
 /// A signed integer.

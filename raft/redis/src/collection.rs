@@ -8,6 +8,7 @@
 pub(crate) mod copy;
 pub(crate) mod cursor;
 pub(crate) mod members;
+pub(crate) mod pop;
 pub(crate) mod sample;
 
 use bytes::{Buf, BufMut, Bytes};

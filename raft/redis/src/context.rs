@@ -389,11 +389,7 @@ impl<'a> Context<'a> {
         }
         match &request.commands[..] {
             [command] if !request.is_transaction => self.run_command(command),
-            commands => commands
-                .iter()
-                .map(|command| self.run_command(command))
-                .collect::<Result<_>>()
-                .map(Reply::Array),
+            commands => Reply::try_array(commands.iter().map(|command| self.run_command(command))),
         }
     }
 

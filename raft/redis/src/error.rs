@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::arguments::shown;
+
 /// The result of a command or of one of its steps.
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -66,6 +68,20 @@ impl Error {
         };
         let reason = text.strip_prefix(b"ERR ").unwrap_or(text);
         Self::new([b"EXECABORT Transaction discarded because of: ", reason].concat())
+    }
+
+    pub(crate) fn invalid_expire_time(command: &[u8]) -> Self {
+        let command = shown(command).to_ascii_lowercase();
+        Self::new(format!("ERR invalid expire time in '{command}' command"))
+    }
+
+    /// A subcommand has too many arguments, or an unknown option.
+    pub(crate) fn subcommand_syntax(arguments: &[Bytes]) -> Self {
+        let parent = shown(&arguments[0]).to_ascii_uppercase();
+        let child = shown(&arguments[1]);
+        Self::new(format!(
+            "ERR unknown subcommand or wrong number of arguments for '{child}'. Try {parent} HELP."
+        ))
     }
 
     pub(crate) const fn not_float() -> Self {

@@ -80,6 +80,13 @@ impl Reply {
         Self::Array(items.into_iter().map(Self::Bulk).collect())
     }
 
+    /// An array, or the first error among its items.
+    pub(crate) fn try_array(
+        items: impl Iterator<Item = crate::Result<Self>>,
+    ) -> crate::Result<Self> {
+        items.collect::<Result<_, _>>().map(Self::Array)
+    }
+
     /// A map with fixed keys.
     pub fn fields(fields: impl IntoIterator<Item = (&'static str, Self)>) -> Self {
         Self::Map(

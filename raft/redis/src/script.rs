@@ -127,7 +127,7 @@ fn exists(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         Some(digest) => sources::contains(context, digest).map(Reply::count),
         None => Ok(Reply::Integer(0)),
     });
-    replies.collect::<Result<_>>().map(Reply::Array)
+    Reply::try_array(replies)
 }
 
 fn flush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Collection;
 use super::members::HASH_END;
-use crate::arguments::{integer, is};
+use crate::arguments::{is, negatable};
 use crate::context::{ROW_WORK, SEEK_WORK};
 use crate::{Context, Error, Kind, Reply, Result, Row, Rows};
 
@@ -33,14 +33,8 @@ pub(crate) fn command(
     option: &str,
     show: impl Fn(Bytes) -> Result<Reply>,
 ) -> Result<Reply> {
-    let count = arguments.get(2).map(|count| integer(count)).transpose()?;
+    let count = arguments.get(2).map(|count| negatable(count)).transpose()?;
     let signed = count.unwrap_or(1);
-    if signed == i64::MIN {
-        return Err(Error::new(format!(
-            "ERR value is out of range, value must between -{0} and {0}",
-            i64::MAX
-        )));
-    }
     let has_values = match arguments.get(3..).unwrap_or_default() {
         [] => false,
         [word] if is(word, option) => true,

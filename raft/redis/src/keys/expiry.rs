@@ -47,10 +47,7 @@ impl TimeForm {
         let millis = self
             .millis(time)
             .filter(|millis| time >= least && millis.checked_add_unsigned(origin).is_some())
-            .ok_or_else(|| {
-                let command = shown(command).to_ascii_lowercase();
-                Error::new(format!("ERR invalid expire time in '{command}' command"))
-            })?;
+            .ok_or_else(|| Error::invalid_expire_time(command))?;
         Ok(match (self, u64::try_from(millis)) {
             (_, Err(_) | Ok(0)) => Deadline::Date(0),
             (Self::Seconds | Self::Millis, Ok(millis)) => {

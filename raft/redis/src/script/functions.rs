@@ -68,7 +68,9 @@ pub(super) fn delete(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 }
 
 pub(super) fn flush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    check_count(arguments, 3)?;
+    if arguments.len() > 3 {
+        return Err(Error::subcommand_syntax(arguments));
+    }
     if !is_flush_mode(&arguments[2..]) {
         return Err(Error::of(
             "ERR FUNCTION FLUSH only supports SYNC|ASYNC option",
@@ -152,7 +154,9 @@ pub(super) fn dump(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
 }
 
 pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    check_count(arguments, 4)?;
+    if arguments.len() > 4 {
+        return Err(Error::subcommand_syntax(arguments));
+    }
     let policy = match arguments.get(3).map(|word| keyword(word)).as_deref() {
         None | Some(b"append") => Policy::Append,
         Some(b"replace") => Policy::Replace,
@@ -275,14 +279,4 @@ fn examine(context: &mut Context<'_>, source: &[u8]) -> Result<Library> {
 
 fn library_exists(name: &[u8]) -> Error {
     Error::new(format!("ERR Library '{}' already exists", shown(name)))
-}
-
-fn check_count(arguments: &[Bytes], count_max: usize) -> Result<()> {
-    if arguments.len() <= count_max {
-        return Ok(());
-    }
-    Err(Error::new(format!(
-        "ERR unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.",
-        shown(&arguments[1])
-    )))
 }

@@ -209,9 +209,8 @@ fn hstrlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 
 fn hmget(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let hash = Hash::open(context, &arguments[1])?;
-    reply_per_field(&arguments[2..], |name| {
-        field(context, &hash.collection, name).map(Reply::optional)
-    })
+    let value = |name: &Bytes| field(context, &hash.collection, name).map(Reply::optional);
+    Reply::try_array(arguments[2..].iter().map(value))
 }
 
 fn hlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -254,12 +253,4 @@ fn named_value(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Option<
 fn items(context: &mut Context<'_>, key: &Bytes) -> Result<std::vec::IntoIter<Item>> {
     let hash = Hash::open(context, key)?;
     Ok(read_all(context, &hash.collection)?.into_iter())
-}
-
-fn reply_per_field(names: &[Bytes], reply: impl FnMut(&Bytes) -> Result<Reply>) -> Result<Reply> {
-    names
-        .iter()
-        .map(reply)
-        .collect::<Result<_>>()
-        .map(Reply::Array)
 }

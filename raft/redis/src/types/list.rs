@@ -9,7 +9,7 @@ mod tests;
 
 use bytes::Bytes;
 
-use crate::arguments::{at_least, index_range, integer, keyword};
+use crate::arguments::{at_least, index_range, integer, keyword, negatable};
 use crate::collection::Collection;
 use crate::context::WRITE_WORK;
 use crate::route::Pop;
@@ -225,15 +225,11 @@ fn lpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn parse_rank(argument: &[u8]) -> Result<i64> {
-    match integer(argument)? {
+    match negatable(argument)? {
         0 => Err(Error::of(
             "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
              or use negative to start from the end of the list",
         )),
-        i64::MIN => Err(Error::new(format!(
-            "ERR value is out of range, value must between -{0} and {0}",
-            i64::MAX
-        ))),
         rank => Ok(rank),
     }
 }

@@ -117,10 +117,8 @@ fn sismember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 
 fn smismember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let set = open(context, &arguments[1])?;
-    let replies = arguments[2..]
-        .iter()
-        .map(|name| membership(context, &set, name));
-    replies.collect::<Result<_>>().map(Reply::Array)
+    let is_member = |name: &Bytes| membership(context, &set, name);
+    Reply::try_array(arguments[2..].iter().map(is_member))
 }
 
 fn smembers(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

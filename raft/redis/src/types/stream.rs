@@ -22,9 +22,7 @@ mod tests;
 mod transfer;
 mod trim;
 
-use bytes::Bytes;
-
-use crate::arguments::{integer, shown};
+use crate::arguments::integer;
 use crate::collection::Collection;
 use crate::table::{self, commands};
 use crate::{Direction, Error, Result};
@@ -79,16 +77,6 @@ commands! {
 /// The result of OBJECT ENCODING.
 pub(crate) fn encoding(_: &Collection) -> &'static str {
     "stream"
-}
-
-fn subcommand_syntax(arguments: &[Bytes]) -> Error {
-    let (parent, child) = (
-        shown(&arguments[0]).to_ascii_uppercase(),
-        shown(&arguments[1]),
-    );
-    Error::new(format!(
-        "ERR unknown subcommand or wrong number of arguments for '{child}'. Try {parent} HELP."
-    ))
 }
 
 /// A COUNT for which zero or less means no limit.

@@ -64,10 +64,8 @@ fn get(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn mget(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let replies = arguments[1..]
-        .iter()
-        .map(|key| context.lookup(key).map(reply_of));
-    replies.collect::<Result<_>>().map(Reply::Array)
+    let string = |key: &Bytes| context.lookup(key).map(reply_of);
+    Reply::try_array(arguments[1..].iter().map(string))
 }
 
 fn strlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -3,8 +3,7 @@
 use bytes::Bytes;
 
 use super::fields::{Field, Hash, has_passed};
-use super::reply_per_field;
-use crate::arguments::{at_least, integer, is, keyword, next, shown};
+use crate::arguments::{at_least, integer, is, keyword, next, next_many, shown};
 use crate::keys::expiry::TimeForm;
 use crate::{Context, Error, Reply, Result};
 
@@ -43,12 +42,8 @@ pub(super) fn hexpire(
         if !is_allowed {
             return Ok(Reply::Integer(0));
         }
-        hash.put(
-            context,
-            name,
-            Some(&old),
-            &Field::new(&old.value, Some(date)),
-        )?;
+        let new = Field::new(&old.value, Some(date));
+        hash.put(context, name, Some(&old), &new)?;
         Ok(Reply::Integer(
             1 + i64::from(has_passed(context, Some(date))),
         ))
@@ -104,12 +99,8 @@ pub(super) fn hgetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             return Ok(Reply::Null);
         };
         if !options.keeps_date && options.date.or(old.date).is_some() {
-            hash.put(
-                context,
-                name,
-                Some(&old),
-                &Field::new(&old.value, options.date),
-            )?;
+            let new = Field::new(&old.value, options.date);
+            hash.put(context, name, Some(&old), &new)?;
         }
         Ok(Reply::Bulk(old.value))
     })?;
@@ -141,6 +132,10 @@ pub(super) fn hsetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     Ok(Reply::Integer(1))
 }
 
+fn reply_per_field(names: &[Bytes], reply: impl FnMut(&Bytes) -> Result<Reply>) -> Result<Reply> {
+    Reply::try_array(names.iter().map(reply))
+}
+
 /// The notification for giving fields this deadline.
 fn event_of(context: &Context<'_>, date: Option<u64>) -> &'static str {
     match date {
@@ -157,10 +152,7 @@ fn parse_date(context: &Context<'_>, command: &[u8], form: TimeForm, time: &[u8]
         .saturating_mul(form.unit_millis().into())
         .saturating_add(form.origin(context));
     if date > DATE_MAX {
-        let command = shown(command).to_ascii_lowercase();
-        return Err(Error::new(format!(
-            "ERR invalid expire time in '{command}' command"
-        )));
+        return Err(Error::invalid_expire_time(command));
     }
     Ok(date)
 }
@@ -216,11 +208,8 @@ impl<'a> Options<'a> {
                     return Err(Error::of("ERR FIELDS keyword specified multiple times"));
                 }
                 let count = at_least(next(&mut rest)?, 1, "ERR invalid number of fields")?;
-                let (fields, after) = usize::try_from(count.saturating_mul(width))
-                    .ok()
-                    .and_then(|count| rest.as_slice().split_at_checked(count))
+                options.fields = next_many(&mut rest, count.saturating_mul(width))
                     .ok_or(Error::of("ERR wrong number of arguments"))?;
-                (options.fields, rest) = (fields, after.iter());
             } else if form.is_some() || is(word, flag) {
                 if std::mem::replace(&mut has_time, true) {
                     return Err(only_one(&format!("EX, PX, EXAT, PXAT or {flag}")));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::contents::{add_absent, sort_if_intset};
 use super::{open, read_all, reply_of};
-use crate::arguments::{at_least, is};
+use crate::arguments::{at_least, is, next_many};
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
 use crate::{Context, Error, Kind, Reply, Result};
@@ -45,14 +45,12 @@ pub(super) fn store(
 
 pub(super) fn sintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let count = at_least(&arguments[1], 1, "ERR numkeys should be greater than 0")?;
-    let (keys, options) = usize::try_from(count)
-        .ok()
-        .and_then(|count| arguments[2..].split_at_checked(count))
-        .ok_or(Error::of(
-            "ERR Number of keys can't be greater than number of args",
-        ))?;
+    let mut rest = arguments[2..].iter();
+    let keys = next_many(&mut rest, count).ok_or(Error::of(
+        "ERR Number of keys can't be greater than number of args",
+    ))?;
     let mut limit = 0;
-    for option in options.chunks(2) {
+    for option in rest.as_slice().chunks(2) {
         limit = match option {
             [word, limit] if is(word, "limit") => {
                 at_least(limit, 0, "ERR LIMIT can't be negative")?

@@ -22,10 +22,8 @@ pub(super) fn zscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 
 pub(super) fn zmscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let set = SortedSet::open(context, &arguments[1])?;
-    let scores = arguments[2..]
-        .iter()
-        .map(|name| score_reply(context, &set, name));
-    scores.collect::<Result<_>>().map(Reply::Array)
+    let score = |name: &Bytes| score_reply(context, &set, name);
+    Reply::try_array(arguments[2..].iter().map(score))
 }
 
 pub(super) fn zscan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -1,7 +1,6 @@
 //! The commands that remove members: by name, by range, and from an end.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_wire::RespVersion;
@@ -11,8 +10,9 @@ use super::layout::Change;
 use super::position::ALL;
 use super::{Item, SortedSet, items_reply, pair};
 use crate::Direction::{self, Forward, Reverse};
-use crate::arguments::{at_least, count, is, next, timeout};
-use crate::{Blocked, Context, Error, Kind, Reply, Result};
+use crate::arguments::{count, is, timeout};
+use crate::collection::pop::{Pop, wait};
+use crate::{Context, Error, Kind, Reply, Result};
 
 /// A range of this many members is counted before it is removed. The two ranks then add little work.
 const LONG_RANGE_COUNT: u64 = 4_096;
@@ -32,14 +32,18 @@ pub(super) fn zrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 }
 
 pub(super) fn zmpop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let popped = Pop::parse(&arguments[1..])?.run(context)?;
+    let popped = run(context, &Pop::parse(&arguments[1..], parse_end)?)?;
     Ok(popped.map_or(Reply::NullArray, nested_reply))
 }
 
 pub(super) fn bzmpop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let pop = Pop::parse(&arguments[2..])?;
-    let popped = pop.run_or_block(context, timeout(&arguments[1])?)?;
-    Ok(popped.map_or(Reply::NullArray, nested_reply))
+    let pop = Pop::parse(&arguments[2..], parse_end)?;
+    let timeout = timeout(&arguments[1])?;
+    let popped = run(context, &pop)?;
+    Ok(popped.map_or_else(
+        || wait(context, pop.keys, Kind::SortedSet, timeout),
+        nested_reply,
+    ))
 }
 
 pub(super) fn remove_range(
@@ -82,12 +86,8 @@ pub(super) fn pop_one_key(
         [text] => Some(count(text)?),
         _ => return Err(Error::syntax()),
     };
-    let pop = Pop {
-        keys: &arguments[1..2],
-        direction,
-        count: given.unwrap_or(1),
-    };
-    let (_, items) = pop.run(context)?.unwrap_or_default();
+    let pop = Pop::new(&arguments[1..2], direction, given.unwrap_or(1));
+    let (_, items) = run(context, &pop)?.unwrap_or_default();
     Ok(match given {
         Some(_) => items_reply(context, items, true),
         None => Reply::Array(items.into_iter().flat_map(pair).collect()),
@@ -100,13 +100,9 @@ pub(super) fn pop_or_block(
     direction: Direction,
 ) -> Result<Reply> {
     let last = arguments.len() - 1;
-    let pop = Pop {
-        keys: &arguments[1..last],
-        direction,
-        count: 1,
-    };
-    let Some((key, items)) = pop.run_or_block(context, timeout(&arguments[last])?)? else {
-        return Ok(Reply::NullArray);
+    let (keys, timeout) = (&arguments[1..last], timeout(&arguments[last])?);
+    let Some((key, items)) = run(context, &Pop::new(keys, direction, 1))? else {
+        return Ok(wait(context, keys, Kind::SortedSet, timeout));
     };
     let popped = items.into_iter().flat_map(pair);
     Ok(Reply::Array(
@@ -125,78 +121,30 @@ fn nested_reply((key, items): Popped) -> Reply {
 /// A key and the members that were removed from it.
 type Popped = (Bytes, Vec<Item>);
 
-/// Takes members from the first of the keys that exists.
-struct Pop<'a> {
-    keys: &'a [Bytes],
-    direction: Direction,
-    count: u64,
+fn parse_end(argument: &[u8]) -> Result<Direction> {
+    match argument {
+        _ if is(argument, "min") => Ok(Forward),
+        _ if is(argument, "max") => Ok(Reverse),
+        _ => Err(Error::syntax()),
+    }
 }
 
-impl<'a> Pop<'a> {
-    /// Reads `numkeys key... MIN|MAX [COUNT count]`.
-    fn parse(arguments: &'a [Bytes]) -> Result<Self> {
-        let key_count = at_least(&arguments[0], 1, "ERR numkeys should be greater than 0")?;
-        let parts = usize::try_from(key_count)
-            .ok()
-            .and_then(|count| arguments[1..].split_at_checked(count));
-        let (keys, direction, mut rest) = match parts {
-            Some((keys, [end, rest @ ..])) if is(end, "min") => (keys, Forward, rest.iter()),
-            Some((keys, [end, rest @ ..])) if is(end, "max") => (keys, Reverse, rest.iter()),
-            _ => return Err(Error::syntax()),
-        };
-        let mut count = None;
-        while let Some(option) = rest.next() {
-            if count.is_some() || !is(option, "count") {
-                return Err(Error::syntax());
+fn run(context: &mut Context<'_>, pop: &Pop<'_, Direction>) -> Result<Option<Popped>> {
+    let event = match pop.end {
+        Forward => "zpopmin",
+        Reverse => "zpopmax",
+    };
+    for key in pop.keys {
+        let set = SortedSet::open(context, key)?;
+        if set.count() > 0 {
+            set.require_reads(context, pop.count)?;
+            if pop.count < set.count() {
+                set.require_removals(context, pop.count)?;
             }
-            count = Some(at_least(
-                next(&mut rest)?,
-                1,
-                "ERR count should be greater than 0",
-            )?);
+            let items = set.read(context, ALL, pop.end, pop.count)?;
+            set.remove_run(context, &items, event)?;
+            return Ok(Some((key.clone(), items)));
         }
-        Ok(Self {
-            keys,
-            direction,
-            count: count.unwrap_or(1),
-        })
     }
-
-    fn run(&self, context: &mut Context<'_>) -> Result<Option<Popped>> {
-        let event = match self.direction {
-            Forward => "zpopmin",
-            Reverse => "zpopmax",
-        };
-        for key in self.keys {
-            let set = SortedSet::open(context, key)?;
-            if set.count() > 0 {
-                set.require_reads(context, self.count)?;
-                if self.count < set.count() {
-                    set.require_removals(context, self.count)?;
-                }
-                let items = set.read(context, ALL, self.direction, self.count)?;
-                set.remove_run(context, &items, event)?;
-                return Ok(Some((key.clone(), items)));
-            }
-        }
-        Ok(None)
-    }
-
-    fn run_or_block(
-        &self,
-        context: &mut Context<'_>,
-        timeout: Option<Duration>,
-    ) -> Result<Option<Popped>> {
-        let popped = self.run(context)?;
-        if popped.is_none() {
-            context.block(Blocked {
-                keys: self.keys.to_vec(),
-                kind: Kind::SortedSet,
-                wakes_on_removal: false,
-                timeout,
-                retry: None,
-            });
-        }
-        Ok(popped)
-    }
+    Ok(None)
 }

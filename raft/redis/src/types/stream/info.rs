@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
+use super::count_or_all;
 use super::group::{Consumer, Group};
 use super::id::ALL;
 use super::record::Stream;
-use super::{count_or_all, subcommand_syntax};
 use crate::arguments::{integer, is};
 use crate::{Context, Direction, Error, Reply, Result};
 
@@ -21,7 +21,7 @@ pub(super) fn stream(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             ..0 => Some(DEFAULT_COUNT),
             count => Some(count_or_all(count)),
         },
-        _ => return Err(subcommand_syntax(arguments)),
+        _ => return Err(Error::subcommand_syntax(arguments)),
     };
     let mut fields = vec![
         ("length", Reply::count(stream.entries.count)),
@@ -41,7 +41,7 @@ pub(super) fn stream(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             .map(|group| full_group(context, &stream, group, count));
         fields.extend([
             ("entries", Reply::Array(entries)),
-            ("groups", array(groups)?),
+            ("groups", Reply::try_array(groups)?),
         ]);
     } else {
         fields.push(("groups", Reply::count(stream.group_count)));
@@ -126,19 +126,15 @@ fn full_group(
     count: usize,
 ) -> Result<Reply> {
     let pending = |owner: Option<&Consumer>| {
-        array(
-            group
-                .deliveries(context, owner, ALL)
-                .take(count)
-                .map(|delivery| {
-                    let delivery = delivery?;
-                    let at = delivery.consumer().map_or(0, |_| delivery.at);
-                    let mut items = vec![delivery.id.reply()];
-                    items.extend(owner.is_none().then_some(Reply::Bulk(delivery.owner)));
-                    items.extend([at, delivery.count].map(Reply::count));
-                    Ok(Reply::Array(items))
-                }),
-        )
+        let deliveries = group.deliveries(context, owner, ALL).take(count);
+        Reply::try_array(deliveries.map(|delivery| {
+            let delivery = delivery?;
+            let at = delivery.consumer().map_or(0, |_| delivery.at);
+            let mut items = vec![delivery.id.reply()];
+            items.extend(owner.is_none().then_some(Reply::Bulk(delivery.owner)));
+            items.extend([at, delivery.count].map(Reply::count));
+            Ok(Reply::Array(items))
+        }))
     };
     let consumers = group.consumers(context)?.into_iter().map(|consumer| {
         Ok(Reply::fields([
@@ -157,11 +153,7 @@ fn full_group(
     fields.extend([
         ("pel-count", Reply::count(group.pending.count)),
         ("pending", pending(None)?),
-        ("consumers", array(consumers)?),
+        ("consumers", Reply::try_array(consumers)?),
     ]);
     Ok(Reply::fields(fields))
-}
-
-fn array(items: impl Iterator<Item = Result<Reply>>) -> Result<Reply> {
-    items.collect::<Result<_>>().map(Reply::Array)
 }

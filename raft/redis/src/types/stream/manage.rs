@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use super::group::Group;
 use super::record::Stream;
-use super::subcommand_syntax;
 use crate::arguments::{integer, is};
 use crate::{Class, Context, Error, Reply, Result, StreamId};
 
@@ -17,7 +16,7 @@ pub(super) fn create(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     let (may_create, entries_read) = options(arguments)?;
     let mut stream = Stream::open_or_new(context, &arguments[2], may_create)?.ok_or(NO_STREAM)?;
     let id = match &arguments[4][..] {
-        _ if arguments.len() > 8 => return Err(subcommand_syntax(arguments)),
+        _ if arguments.len() > 8 => return Err(Error::subcommand_syntax(arguments)),
         b"$" => stream.last_id,
         id => StreamId::parse(id)?,
     };
@@ -33,7 +32,7 @@ pub(super) fn set_id(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     let (_, entries_read) = options(arguments)?;
     let (stream, mut group) = open(context, arguments)?;
     group.last_id = match &arguments[4][..] {
-        _ if arguments.len() > 7 => return Err(subcommand_syntax(arguments)),
+        _ if arguments.len() > 7 => return Err(Error::subcommand_syntax(arguments)),
         b"$" => stream.last_id,
         id => StreamId::parse_bound(id, 0)?,
     };
@@ -89,7 +88,7 @@ fn options(arguments: &[Bytes]) -> Result<(bool, Option<u64>)> {
             continue;
         }
         let value = rest.next().filter(|_| is(name, "entriesread"));
-        entries_read = integer(value.ok_or_else(|| subcommand_syntax(arguments))?)?;
+        entries_read = integer(value.ok_or_else(|| Error::subcommand_syntax(arguments))?)?;
         if entries_read < -1 {
             return Err(Error::of(
                 "ERR value for ENTRIESREAD must be positive or -1",

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use super::group::Group;
 use super::record::Stream;
-use crate::arguments::{at_least, is, keyword, next};
+use crate::arguments::{at_least, is, keyword, next, next_many};
 use crate::context::ROW_WORK;
 use crate::{Context, Error, Reply, Result, StreamId};
 
@@ -168,7 +168,7 @@ fn parse_options(options: &[Bytes]) -> Result<(Policy, &[Bytes])> {
         if is(word, "ids") {
             let count = next(&mut rest)?;
             let count = at_least(count, 1, "ERR Number of IDs must be a positive integer")?;
-            ids = Some(take_ids(&mut rest, count).ok_or(Error::of(
+            ids = Some(next_many(&mut rest, count).ok_or(Error::of(
                 "ERR The `numids` parameter must match the number of arguments",
             ))?);
         } else {
@@ -178,16 +178,4 @@ fn parse_options(options: &[Bytes]) -> Result<(Policy, &[Bytes])> {
     }
     let ids = ids.ok_or(Error::of("ERR IDS option is required"))?;
     Ok((policy.unwrap_or_default(), ids))
-}
-
-/// The next `count` arguments, if there are so many.
-pub(super) fn take_ids<'a>(
-    rest: &mut std::slice::Iter<'a, Bytes>,
-    count: u64,
-) -> Option<&'a [Bytes]> {
-    let (ids, after) = rest
-        .as_slice()
-        .split_at_checked(usize::try_from(count).ok()?)?;
-    *rest = after.iter();
-    Some(ids)
 }

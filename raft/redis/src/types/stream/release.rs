@@ -3,9 +3,8 @@
 use bytes::Bytes;
 
 use super::group::{DELIVERY_COUNT_MAX, Delivery, Group};
-use super::references::take_ids;
 use super::unsigned;
-use crate::arguments::{at_least, keyword, shown};
+use crate::arguments::{at_least, keyword, next_many, shown};
 use crate::{Context, Error, Reply, Result, StreamId};
 
 pub(super) fn xnack(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -55,7 +54,7 @@ impl<'a> Options<'a> {
                 b"ids" => {
                     let count = rest.next().ok_or_else(unknown)?;
                     let count = at_least(count, 1, "ERR numids must be a positive integer")?;
-                    options.ids = take_ids(&mut rest, count)
+                    options.ids = next_many(&mut rest, count)
                         .ok_or(Error::of("ERR number of IDs doesn't match numids"))?;
                 }
                 _ => return Err(unknown()),

@@ -4,6 +4,8 @@ mod recorded;
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::group::Group;
 use super::record::Stream;
 use super::*;
