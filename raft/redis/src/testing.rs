@@ -56,6 +56,16 @@ impl Server {
         server
     }
 
+    /// A server after one `command`, with `words` for each number below `count` in the place of `#`.
+    pub(crate) fn filled(command: &str, words: &str, count: usize) -> Self {
+        let mut server = Self::new();
+        server.outcome(&format!(
+            "{command} {}",
+            numbered(words, 0..count).join(" ")
+        ));
+        server
+    }
+
     /// Runs a command line with the quoting of redis-cli. Line ends in the RESP reply become spaces.
     pub(crate) fn run(&mut self, line: &str) -> String {
         let reply = self.outcome(line).reply.encode(self.version);
@@ -64,10 +74,26 @@ impl Server {
             .replace("\r\n", " ")
     }
 
+    /// Runs `line` for each of the numbers, which takes the place of `#`.
+    pub(crate) fn run_each(&mut self, line: &str, numbers: impl Iterator<Item = usize>) {
+        for line in numbered(line, numbers) {
+            self.outcome(&line);
+        }
+    }
+
     /// Asserts the reply to a command line, as `run` returns it.
     #[track_caller]
     pub(crate) fn check(&mut self, line: &str, reply: &str) {
         assert_eq!(self.run(line), reply, "{line:.200}");
+    }
+
+    /// Like `check`, for lines of the form `command => reply`.
+    #[track_caller]
+    pub(crate) fn check_lines(&mut self, lines: &str) {
+        for line in lines.trim().lines() {
+            let (command, reply) = line.trim().split_once(" => ").unwrap();
+            self.check(command, reply);
+        }
     }
 
     #[track_caller]
@@ -110,9 +136,24 @@ impl Server {
         self.with(|context| context.run(work)).reply
     }
 
+    /// Like `work`, for work without a reply, which must succeed.
+    #[track_caller]
+    pub(crate) fn prepare(&mut self, work: impl FnOnce(&mut Context<'_>) -> Result<()>) {
+        let reply = self.work(|context| work(context).map(|()| Reply::ok()));
+        assert_eq!(reply, Reply::ok());
+    }
+
     pub(crate) fn call(&mut self, arguments: Vec<Bytes>) -> Outcome {
-        let request = Request::command(arguments, self.version);
-        self.with(|context| context.execute(&request))
+        self.execute(&Request::command(arguments, self.version))
+    }
+
+    /// Runs a command line with one more argument, which needs no quoting.
+    pub(crate) fn call_with(&mut self, line: &str, last: impl Into<Bytes>) -> Outcome {
+        self.call([split(line), vec![last.into()]].concat())
+    }
+
+    pub(crate) fn execute(&mut self, request: &Request) -> Outcome {
+        self.with(|context| context.execute(request))
     }
 
     /// Runs one request and commits its writes.
@@ -159,10 +200,8 @@ pub(crate) struct Counted<'a> {
 
 impl<'a> Counted<'a> {
     pub(crate) fn new(store: &'a dyn Store) -> Self {
-        Self {
-            store,
-            reads: Cell::new(0),
-        }
+        let reads = Cell::new(0);
+        Self { store, reads }
     }
 }
 
@@ -174,15 +213,11 @@ impl Store for Counted<'_> {
 
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
         self.reads.update(|reads| reads + 1);
-        Box::new(
-            self.store
-                .scan(span, direction)
-                .enumerate()
-                .map(|(index, row)| {
-                    self.reads.update(|reads| reads + usize::from(index > 0));
-                    row
-                }),
-        )
+        let rows = self.store.scan(span, direction).enumerate();
+        Box::new(rows.map(|(index, row)| {
+            self.reads.update(|reads| reads + usize::from(index > 0));
+            row
+        }))
     }
 }
 
@@ -237,6 +272,23 @@ pub(crate) fn split(line: &str) -> Vec<Bytes> {
         panic!("malformed line {line}");
     };
     arguments.from(0).map(Bytes::copy_from_slice).collect()
+}
+
+/// `text` for each of the numbers, which takes the place of `#`.
+pub(crate) fn numbered(text: &str, numbers: impl Iterator<Item = usize>) -> Vec<String> {
+    let with = |number: usize| text.replace('#', &number.to_string());
+    numbers.map(with).collect()
+}
+
+/// Asserts the contents of a file, by its path from the crate. `KELP_UPDATE_GOLDEN` writes it.
+#[track_caller]
+pub(crate) fn assert_golden(path: &str, text: &str) {
+    let path = format!("{}/{path}", env!("CARGO_MANIFEST_DIR"));
+    if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
+        std::fs::write(&path, text).unwrap();
+    }
+    let stored = std::fs::read_to_string(&path).unwrap();
+    assert_eq!(stored, text, "KELP_UPDATE_GOLDEN=1 writes {path}");
 }
 
 pub(crate) fn transaction(commands: Vec<Vec<Bytes>>) -> Request {

@@ -26,9 +26,7 @@ fn fixture(inline_count_max: usize) -> Server {
     let mut server = Server::with_inline_count_max(inline_count_max);
     server.environment.work_max = WORK_MAX;
     for line in include_str!("../testdata/fixture.txt").lines() {
-        for number in 0..if line.contains('#') { 3 } else { 1 } {
-            server.run(&line.replace('#', &number.to_string()));
-        }
+        server.run_each(line, 0..if line.contains('#') { 3 } else { 1 });
     }
     server
 }

@@ -4,13 +4,13 @@ mod restrictions;
 
 use std::fmt::Write;
 
-use bytes::Bytes;
 use kelp_wire::RespVersion;
 use proptest::prelude::*;
 
 use super::*;
+use crate::Request;
 use crate::table::{self, Flag, Handler};
-use crate::{Context, Environment, MemoryStore, Overlay, Request};
+use crate::testing::{Server, assert_golden, split};
 
 fn rights(rules: &str) -> Rights {
     let mut rights = Rights::none("u");
@@ -20,40 +20,24 @@ fn rights(rules: &str) -> Rights {
     rights
 }
 
-fn words(command: &str) -> Vec<Bytes> {
-    command
-        .split(' ')
-        .map(|word| word.to_owned().into())
-        .collect()
-}
-
-fn eval(script: &str) -> Vec<Bytes> {
-    vec!["eval".into(), script.to_owned().into(), "0".into()]
-}
-
 fn allows(rules: &str, command: &str) -> bool {
-    let command = words(command);
+    let command = split(command);
     let spec = table::resolve(&command).unwrap();
     rights(rules).check_command(spec, &command).is_ok()
 }
 
-/// Runs the commands one after the other, the last one with `rules`, and returns its reply.
-fn reply(rules: &str, commands: &[Vec<Bytes>]) -> String {
-    let (store, mut overlay, rights) = (MemoryStore::default(), Overlay::default(), rights(rules));
-    let mut reply = String::new();
-    for (revision, command) in (1..).zip(commands) {
-        let rights = (revision == commands.len()).then_some(&rights);
-        let context = Context::new(
-            &store,
-            &mut overlay,
-            Environment::new(revision as u64, 1),
-            0,
-        );
-        let request = Request::command(command.clone(), RespVersion::V2);
-        let encoded = context.execute_as(&request, rights).unwrap().reply;
-        reply = String::from_utf8_lossy(&encoded.encode(RespVersion::V2)).replace("\r\n", " ");
-    }
-    reply
+/// Runs a command line with `rules` on the keys `a`, `b` and `c`. Line ends become spaces.
+fn reply(rules: &str, line: &str) -> String {
+    let (mut server, rights) = (Server::new(), rights(rules));
+    server.run("mset a 1 b 2 c 3");
+    let request = Request::command(split(line), RespVersion::V2);
+    let outcome = server.with(|context| context.execute_as(&request, Some(&rights)));
+    String::from_utf8_lossy(&outcome.reply.encode(RespVersion::V2)).replace("\r\n", " ")
+}
+
+/// The command line of a script that returns `expression`.
+fn eval(expression: &str) -> String {
+    format!("eval \"return {expression}\" 0")
 }
 
 #[test]
@@ -147,37 +131,27 @@ fn rules_that_cannot_be_checked_are_refused() {
 
 #[test]
 fn scripts_and_listings_have_the_rights_of_their_caller() {
-    for (command, expected) in [
-        (eval("return redis.call('get', 'a')"), "$1 1 "),
-        (
-            eval("return redis.call('get', 'b')"),
-            "-ERR ACL failure in script: No perm",
-        ),
-        (
-            eval("return redis.call('del', 'a')"),
-            "-ERR ACL failure in script: User u",
-        ),
-        (eval("return redis.acl_check_cmd('get', 'a')"), ":1 "),
-        (eval("return redis.acl_check_cmd('get', 'b')"), "$-1 "),
-        (eval("return redis.call('keys', '*')"), "*1 $1 a "),
-        (words("scan 0"), "*2 $1 0 *1 $1 a "),
-        (words("dbsize"), ":1 "),
-        (words("randomkey"), "$1 a "),
-        (words("get b"), "-NOPERM No permissions to access a key"),
-        (words("kelp.configure maxmemory 1"), "-NOPERM"),
-        (words("kelp.stage x copy b a"), "-NOPERM"),
-    ] {
-        let reply = reply(
-            "+@all -del ~a",
-            &[words("mset a 1 b 2 c 3"), command.clone()],
-        );
-        assert!(reply.starts_with(expected), "{command:?}: {reply}");
-    }
+    let check = |line: &str, start: &str| {
+        let reply = reply("+@all -del ~a", line);
+        assert!(reply.starts_with(start), "{line}: {reply}");
+    };
+    let failure = |reason| format!("-ERR ACL failure in script: {reason}");
+    check(&eval("redis.call('get', 'a')"), "$1 1 ");
+    check(&eval("redis.call('get', 'b')"), &failure("No perm"));
+    check(&eval("redis.call('del', 'a')"), &failure("User u"));
+    check(&eval("redis.acl_check_cmd('get', 'a')"), ":1 ");
+    check(&eval("redis.acl_check_cmd('get', 'b')"), "$-1 ");
+    check(&eval("redis.call('keys', '*')"), "*1 $1 a ");
+    check("scan 0", "*2 $1 0 *1 $1 a ");
+    check("dbsize", ":1 ");
+    check("randomkey", "$1 a ");
+    check("get b", "-NOPERM No permissions to access a key");
+    check("kelp.configure maxmemory 1", "-NOPERM");
+    check("kelp.stage x copy b a", "-NOPERM");
 }
 
 /// A line may be added for a new command. Changing one needs a new feature version.
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the golden file is a file")]
 fn the_rights_of_data_commands_are_as_recorded() {
     let mut text = String::new();
     let rows = table::all().iter().filter(|spec| {
@@ -189,19 +163,10 @@ fn the_rights_of_data_commands_are_as_recorded() {
         writeln!(text, "{}: {categories}; {keys:?}{free}", spec.name).unwrap();
     }
     for action in Action::ALL {
-        writeln!(
-            text,
-            "{}: {}",
-            action.name(),
-            action.own_categories().join(" ")
-        )
-        .unwrap();
+        let categories = action.own_categories().join(" ");
+        writeln!(text, "{}: {categories}", action.name()).unwrap();
     }
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rights.txt");
-    if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
-        std::fs::write(path, &text).unwrap();
-    }
-    assert_eq!(std::fs::read_to_string(path).unwrap(), text);
+    assert_golden("testdata/rights.txt", &text);
 }
 
 fn key() -> impl Strategy<Value = Vec<u8>> {
@@ -269,17 +234,11 @@ fn the_quick_check_allows_nothing_that_the_full_check_refuses() {
         "+@all +@admin %R~*",
     ] {
         let own = rights(rules);
-        for spec in table::all()
-            .iter()
-            .filter(|spec| own.surely_allow(spec, b"a"))
-        {
-            let command = words(&format!("{} a by b* get b* store b", spec.name));
-            assert_eq!(
-                own.check_command(spec, &command),
-                Ok(()),
-                "{rules}: {}",
-                spec.name
-            );
+        let all = table::all().iter();
+        for spec in all.filter(|spec| own.surely_allow(spec, b"a")) {
+            let command = split(&format!("{} a by b* get b* store b", spec.name));
+            let checked = own.check_command(spec, &command);
+            assert_eq!(checked, Ok(()), "{rules}: {}", spec.name);
         }
     }
 }

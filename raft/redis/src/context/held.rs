@@ -87,8 +87,8 @@ mod tests {
     use bytes::Bytes;
     use kelp_wire::RespVersion;
 
-    use crate::testing::{Server, split};
-    use crate::{Outcome, Reply, Request};
+    use crate::testing::{self, Server, numbered, split};
+    use crate::{Outcome, Reply};
 
     /// Eight values, and a little for their keys.
     const BYTES_MAX: usize = 8 * VALUE_BYTES + 1_000;
@@ -97,28 +97,18 @@ mod tests {
     /// The strings `s0` to `s39`, and the list `l` with as many elements.
     fn server() -> Server {
         let (mut server, value) = (Server::new(), "x".repeat(VALUE_BYTES));
-        for number in 0..40 {
-            server.run(&format!("set s{number} {value}"));
-            server.run(&format!("rpush l {value}"));
-        }
+        server.run_each(&format!("set s# {value}"), 0..40);
+        server.run_each(&format!("rpush l {value}"), 0..40);
         server
     }
 
     fn transaction(server: &mut Server, lines: &[String]) -> Outcome {
-        let mut request = Request::command(Vec::new(), RespVersion::V2);
-        request.commands = lines.iter().map(|line| split(line)).collect();
-        request.is_transaction = true;
+        let request = testing::transaction(lines.iter().map(|line| split(line)).collect());
         server.with(|context| context.with_held_bytes_max(BYTES_MAX).execute(&request))
     }
 
-    /// `line` for each number below `count`, in place of `#`.
-    fn each(count: usize, line: &str) -> Vec<String> {
-        let with = |number: usize| line.replace('#', &number.to_string());
-        (0..count).map(with).collect()
-    }
-
     fn on_strings(command: &str, count: usize) -> Vec<String> {
-        vec![format!("{command} {}", each(count, "s#").join(" "))]
+        vec![format!("{command} {}", numbered("s#", 0..count).join(" "))]
     }
 
     fn script(count: usize, call: &str) -> Vec<String> {
@@ -129,9 +119,9 @@ mod tests {
     #[test]
     fn a_request_over_the_limit_ends_early_and_changes_nothing() {
         let requests: [fn(usize) -> Vec<String>; 8] = [
-            |count| each(count, "copy s# c#"),
-            |count| each(count, "setrange c# 9999 x"),
-            |count| each(count, "getdel s#"),
+            |count| numbered("copy s# c#", 0..count),
+            |count| numbered("setrange c# 9999 x", 0..count),
+            |count| numbered("getdel s#", 0..count),
             |count| on_strings("mget", count),
             |count| vec![format!("lpop l {count}")],
             |count| vec![format!("lrange l 1 {count}")],
@@ -157,9 +147,9 @@ mod tests {
             on_strings("del", 40),
             on_strings("exists", 40),
             on_strings("bitop or", 40),
-            each(1, "keys *"),
-            each(1, "lrem l 0 absent"),
-            each(40, "append s0 x"),
+            numbered("keys *", 0..1),
+            numbered("lrem l 0 absent", 0..1),
+            numbered("append s0 x", 0..40),
             script(40, "redis.call('get', 's' .. i)"),
             script(40, "redis.call('del', 'c') redis.call('set', 'c', v)"),
         ] {
@@ -172,7 +162,7 @@ mod tests {
     #[test]
     fn keyspace_notifications_count() {
         let (mut server, key) = (Server::new(), "k".repeat(VALUE_BYTES));
-        let lines = each(10, &format!("set {key} #"));
+        let lines = numbered(&format!("set {key} #"), 0..10);
         assert!(!transaction(&mut server, &lines).is_over_budget);
         server.run("kelp.configure notify-keyspace-events KEA");
         assert!(transaction(&mut server, &lines).is_over_budget);
@@ -181,7 +171,7 @@ mod tests {
     #[test]
     fn a_short_reply_in_a_transaction_does_not_keep_its_value() {
         let mut server = server();
-        let outcome = transaction(&mut server, &each(2, "getrange s# 0 1"));
+        let outcome = transaction(&mut server, &numbered("getrange s# 0 1", 0..2));
         assert_eq!(outcome.reply, Reply::bulks(["xx", "xx"].map(Bytes::from)));
         assert!(server.store.rows.values().all(Bytes::is_unique));
     }

@@ -7,20 +7,16 @@ use crate::testing::{Server, split};
 fn measure(server: &Server) -> (u64, Vec<SizedKey>) {
     let (mut walk, mut keys) = (Walk::default(), Vec::new());
     while !walk.is_complete() {
-        keys.extend(
-            walk.step(|span| server.store.scan(span, Direction::Forward))
-                .unwrap(),
-        );
+        let scan = |span| server.store.scan(span, Direction::Forward);
+        keys.extend(walk.step(scan).unwrap());
     }
     (walk.bytes, keys)
 }
 
 /// Three keys, the second of which is longer than a step.
 fn filled() -> Server {
-    let (mut server, mut push) = (Server::new(), split("RPUSH b"));
-    push.extend(vec![Bytes::from("element"); 9_000]);
+    let mut server = Server::filled("RPUSH b", "element", 9_000);
     server.run("MSET a 1 c 3");
-    server.call(push);
     server
 }
 

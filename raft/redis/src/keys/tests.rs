@@ -5,15 +5,6 @@ use crate::layout::{Global, expiry_key};
 use crate::testing::{Random, Server, assert_as_recorded, sort_items, split, transaction};
 use crate::{Deadline, Event, stored_cursor};
 
-/// Runs lines of the form `command => reply`.
-#[track_caller]
-pub(crate) fn check(server: &mut Server, script: &str) {
-    for line in script.trim().lines() {
-        let (command, reply) = line.trim().split_once(" => ").unwrap();
-        server.check(command, reply);
-    }
-}
-
 pub(crate) fn hide_time(line: &str, reply: &mut Reply) {
     if let (true, Reply::Integer(seconds)) = (line.starts_with("ttl"), reply) {
         *seconds = 1.min(*seconds);
@@ -21,11 +12,7 @@ pub(crate) fn hide_time(line: &str, reply: &mut Reply) {
 }
 
 fn server_with_keys(prefix: &str, count: usize) -> Server {
-    let mut server = Server::new();
-    for index in 0..count {
-        server.run(&format!("set {prefix}{index} x"));
-    }
-    server
+    Server::filled("mset", &format!("{prefix}# x"), count)
 }
 
 fn scan(server: &mut Server, cursor: u64, options: &str) -> (u64, Vec<String>) {
@@ -89,17 +76,11 @@ fn only_absolute_deadlines_follow_the_date() {
     server.run("set a x px 1500");
     server.run("set b x pxat 1800000001500");
     server.environment.unix_offset = 1_000;
-    check(
-        &mut server,
-        "pttl a => :1500 \n ttl a => :2 \n pttl b => :500 \n rename a c => +OK",
-    );
+    server.check_lines("pttl a => :1500 \n ttl a => :2 \n pttl b => :500 \n rename a c => +OK");
     server.pass_millis(1_499);
-    check(&mut server, "keys * => *1 $1 c \n randomkey => $1 c");
+    server.check_lines("keys * => *1 $1 c \n randomkey => $1 c");
     server.pass_millis(1);
-    check(
-        &mut server,
-        "dbsize => :0 \n randomkey => $-1 \n scan 0 => *2 $1 0 *0 \n ttl c => :-2",
-    );
+    server.check_lines("dbsize => :0 \n randomkey => $-1 \n scan 0 => *2 $1 0 *0 \n ttl c => :-2");
 }
 
 #[test]
@@ -132,11 +113,10 @@ fn copies_within_one_transaction_do_not_share_rows() {
         "rename a b",
         "swapdb 0 1",
     ];
-    let request = transaction(lines.map(split).into());
-    server.with(|context| context.execute(&request));
-    check(&mut server, "sort b => *3 $1 3 $1 4 $1 5");
+    server.execute(&transaction(lines.map(split).into()));
+    server.check("sort b", "*3 $1 3 $1 4 $1 5");
     server.database = 1;
-    check(&mut server, "sort b => *2 $1 1 $1 2");
+    server.check("sort b", "*2 $1 1 $1 2");
     server.assert_no_orphans();
 }
 
@@ -211,20 +191,15 @@ fn few_large_elements_are_deleted_within_the_budget() {
     let mut server = Server::new();
     server.call([split("rpush list"), vec![vec![0; 1 << 20].into(); 20]].concat());
     server.environment.work_max = 10 << 20;
-    check(&mut server, "del list => :1");
+    server.check("del list", ":1");
     assert!(server.store.rows.is_empty());
 }
 
 #[test]
 fn memory_usage_is_the_size_of_the_rows() {
-    let mut server = Server::new();
-    server.run(&format!("rpush list {}", "x ".repeat(200)));
-    let bytes: usize = server
-        .store
-        .rows
-        .iter()
-        .map(|(key, value)| key.len() + value.len())
-        .sum();
+    let mut server = Server::filled("rpush list", "x", 200);
+    let rows = server.store.rows.iter();
+    let bytes: usize = rows.map(|(key, value)| key.len() + value.len()).sum();
     for (options, reads) in [("", 6), ("samples 0", 201)] {
         let arguments = split(&format!("memory usage list {options}"));
         let reply = server.work(|context| object::usage(context, &arguments));

@@ -35,7 +35,7 @@ fn read_file(bytes: &[u8]) -> Result<Vec<(Bytes, Kind, Vec<Element>)>, RdbError>
 }
 
 fn dumped(server: &mut Server, key: Bytes) -> Vec<Element> {
-    let Reply::Bulk(payload) = server.call(vec!["dump".into(), key]).reply else {
+    let Reply::Bulk(payload) = server.call_with("dump", key).reply else {
         return Vec::new();
     };
     let (body, version) = unseal(&payload).unwrap();
@@ -230,8 +230,7 @@ fn decompressed_bytes_count_towards_the_budget() {
     let mut body = vec![0, 0xC3];
     put_length(&mut body, packed.len() as u64);
     put_length(&mut body, 264_002);
-    let outcome =
-        Server::new().call([split("restore k 0"), vec![seal([body, packed].concat())]].concat());
+    let outcome = Server::new().call_with("restore k 0", seal([body, packed].concat()));
     assert_eq!(outcome.reply, Reply::Error("ERR Bad data format".into()));
     assert!(outcome.work > 264_000, "{}", outcome.work);
 }
@@ -244,14 +243,13 @@ fn decoding_stops_at_more_elements_than_a_request_can_write() {
     body.extend([0; 2_000]);
     let mut server = Server::new();
     server.environment.work_max = 1 << 20;
-    let outcome = server.call([split("restore k 0"), vec![seal(body)]].concat());
+    let outcome = server.call_with("restore k 0", seal(body));
     assert!(outcome.is_over_budget, "{:?}", outcome.reply);
 }
 
 #[test]
 fn dump_reads_no_elements_if_it_cannot_encode_all() {
-    let mut server = Server::new();
-    server.run(&format!("rpush k{}", " a".repeat(1_000)));
+    let mut server = Server::filled("rpush k", "a", 1_000);
     server.environment.work_max = 150_000;
     assert!(server.outcome("dump k").is_over_budget);
     assert_eq!(server.cost, (1, 0));

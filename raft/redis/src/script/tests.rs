@@ -139,14 +139,14 @@ fn compiling_is_charged_once_unless_the_scripts_exceed_the_cache() {
         .map(|number| {
             let source = format!("return {number} --{}", "x".repeat(SOURCE_BYTES));
             let digest = Digest::of(source.as_bytes());
-            server.call(vec!["script".into(), "load".into(), source.into()]);
+            server.call_with("script load", source);
             split(&format!("evalsha {digest} 0"))
         })
         .collect();
     let work_per_source_byte = [2, 20].map(|script_count| {
         let cycle = calls[..script_count].iter().cycle();
         let request = transaction(cycle.take(30).cloned().collect());
-        server.with(|context| context.execute(&request)).work / SOURCE_BYTES as u64
+        server.execute(&request).work / SOURCE_BYTES as u64
     });
     assert_eq!(work_per_source_byte, [2 * 16 + 28, 30 * 16]);
 }
@@ -165,10 +165,7 @@ fn a_full_store_refuses_scripts_by_their_flags() {
         let mut request =
             crate::Request::command(vec!["eval".into(), code.into(), "0".into()], server.version);
         request.is_disk_full = true;
-        let reply = server
-            .with(|context| context.execute(&request))
-            .reply
-            .encode(server.version);
+        let reply = server.execute(&request).reply.encode(server.version);
         assert!(
             reply.starts_with(if is_refused { b"-OOM" } else { b"$-1\r" }),
             "{code}: {reply:?}"
@@ -185,7 +182,7 @@ fn a_dump_restores_the_same_rows() {
         ));
     }
     let payload = source.bulk("function dump");
-    target.call(vec!["function".into(), "restore".into(), payload]);
+    target.call_with("function restore", payload);
     assert_eq!(target.store.rows.len(), 6);
     assert_eq!(source.store, target.store);
 }
@@ -199,15 +196,10 @@ fn rows_match_the_golden_file() {
     server.run(&format!(
         r##"function load "#!lua name=l\nredis.register_function{{{function}}}""##
     ));
-    let rows: Vec<_> = server
-        .store
-        .rows
-        .iter()
+    let rows = server.store.rows.iter();
+    let rows: Vec<_> = rows
         .map(|(key, row)| format!("{key:x} {row:x}\n"))
         .collect();
-    assert!(
-        rows.concat() == include_str!("../../testdata/script_rows.txt"),
-        "\n{}",
-        rows.concat()
-    );
+    let golden = include_str!("../../testdata/script_rows.txt");
+    assert_eq!(rows.concat(), golden);
 }

@@ -184,7 +184,7 @@ fn check(server: &mut Server, command: &[Bytes]) {
             database: 0, key, ..
         } = event
         {
-            server.call(vec!["dump".into(), key]);
+            server.call_with("dump", key);
         }
     }
 }
@@ -244,13 +244,9 @@ fn damaged_rows_cause_no_panic() {
             random.below(12) > 0
         });
         let request = Request::command(history[0].clone(), server.version);
-        let result = Context::new(
-            &server.store,
-            &mut Overlay::default(),
-            server.environment,
-            0,
-        )
-        .execute(&request);
+        let mut overlay = Overlay::default();
+        let result =
+            Context::new(&server.store, &mut overlay, server.environment, 0).execute(&request);
         assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
     });
 }
@@ -278,9 +274,9 @@ fn no_command_reveals_or_changes_a_key_that_its_user_may_not_use() {
             }
             let request = Request::command(command.clone(), server.version);
             let [mut with, mut without] = [server.clone(), server.clone()];
-            let dump = |server: &mut Server| server.call(vec!["dump".into(), secret.clone()]).reply;
+            let dump = |server: &mut Server| server.call_with("dump", secret.clone()).reply;
             let before = dump(&mut with);
-            without.call(vec!["del".into(), secret.clone()]);
+            without.call_with("del", secret.clone());
             let [first, second] = [&mut with, &mut without]
                 .map(|server| server.with(|context| context.execute_as(&request, Some(&rights))));
             assert_eq!(first.reply, second.reply);

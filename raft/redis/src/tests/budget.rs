@@ -3,30 +3,25 @@
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::testing::{Server, split};
+use crate::testing::Server;
 use crate::{Reply, WORK_MAX};
 
 /// Enough for about 900 writes, or for reading 10,000 small rows.
 const SMALL_WORK_MAX: u64 = 1 << 20;
 
-/// Runs `command` with the words that `words` makes of each number below `count`.
-fn server_with(command: &str, count: u64, words: fn(u64) -> String) -> Server {
+fn sorted_set(count: u64) -> Server {
     let mut server = Server::new();
-    let words: Vec<_> = (0..count).map(words).collect();
-    server.run(&format!("{command} {}", words.join(" ")));
+    let pairs: Vec<_> = (0..count)
+        .map(|rank| format!("{rank} m{rank:05}"))
+        .collect();
+    server.run(&format!("zadd k {}", pairs.join(" ")));
     server
 }
 
-fn sorted_set(count: u64) -> Server {
-    server_with("zadd k", count, |rank| format!("{rank} m{rank:05}"))
-}
-
 /// A stream with the ids from 1-0 to `count`-0.
-fn stream(count: u64) -> Server {
+fn stream(count: usize) -> Server {
     let mut server = Server::new();
-    for id in 1..=count {
-        server.run(&format!("xadd k {id} f v"));
-    }
+    server.run_each("xadd k # f v", 1..=count);
     server
 }
 
@@ -78,9 +73,7 @@ fn long_range_is_removed_one_by_one_if_many_or_large_members_stay() {
     server.check("zrange k 9 10", "*2 $6 m00009 $6 m04210");
 
     server.store = full;
-    let mut command = split("zadd k -1");
-    command.push(vec![b'x'; 4 << 20].into());
-    server.call(command);
+    server.call_with("zadd k -1", vec![b'x'; 4 << 20]);
     server.environment.work_max = WORK_MAX / 16;
     server.check("zremrangebyscore k 0 inf", ":7000");
     server.check("zcard k", ":1");
@@ -88,7 +81,7 @@ fn long_range_is_removed_one_by_one_if_many_or_large_members_stay() {
 
 #[test]
 fn popping_a_whole_set_is_one_range_delete() {
-    let mut server = server_with("sadd k", 2_000, |name| name.to_string());
+    let mut server = Server::filled("sadd k", "#", 2_000);
     server.environment.work_max = SMALL_WORK_MAX;
     server.check_start("spop k 2000", "*2000 ");
     assert_eq!(server.cost.1, 2);
@@ -120,7 +113,7 @@ fn trimming_a_stream_by_id_reads_only_the_few_entries_that_stay() {
 #[test]
 fn sets_and_sorted_sets_refuse_what_cannot_fit() {
     assert_refused(
-        &mut server_with("sadd k", 5_000, |name| name.to_string()),
+        &mut Server::filled("sadd k", "#", 5_000),
         &[("spop k 4000", 1), ("sort k store l", 1)],
     );
     assert_refused(
@@ -139,7 +132,7 @@ fn sets_and_sorted_sets_refuse_what_cannot_fit() {
 #[test]
 fn lists_streams_and_databases_refuse_what_cannot_fit() {
     assert_refused(
-        &mut server_with("rpush k", 8_000, |name| name.to_string()),
+        &mut Server::filled("rpush k", "#", 8_000),
         &[("lrange k 0 -1", 1), ("linsert k before 3000 x", 3_002)],
     );
     let mut server = stream(3_000);
@@ -150,7 +143,7 @@ fn lists_streams_and_databases_refuse_what_cannot_fit() {
     server.run("xreadgroup group g b streams k >");
     assert_refused(&mut server, &[("xgroup delconsumer k g a", 3)]);
     assert_refused(
-        &mut server_with("mset", 3_000, |key| format!("k{key} v")),
+        &mut Server::filled("mset", "k# v", 3_000),
         &[("swapdb 0 1", 1_000)],
     );
 }
@@ -168,7 +161,7 @@ fn reply_does_not_keep_the_block_of_a_small_value() {
 /// needs a new feature version.
 #[test]
 fn large_removals_have_their_golden_work_and_rows() {
-    let set = || server_with("sadd k", 1_024, |name| name.to_string());
+    let set = || Server::filled("sadd k", "#", 1_024);
     let results = [
         (sorted_set(6_144), "zremrangebyrank k 0 4095"),
         (sorted_set(6_145), "zremrangebyrank k 0 4095"),

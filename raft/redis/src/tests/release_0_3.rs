@@ -72,10 +72,8 @@ fn info_in_a_script_has_only_replicated_fields() {
 
 fn with_many_elements() -> Server {
     let mut server = Server::new();
-    for name in 0..300 {
-        for line in ["set k# 1", "sadd e #", "hset h # 1", "zadd z 1 #"] {
-            server.run(&line.replace('#', &name.to_string()));
-        }
+    for line in ["set k# 1", "sadd e #", "hset h # 1", "zadd z 1 #"] {
+        server.run_each(line, 0..300);
     }
     server
 }
@@ -107,7 +105,7 @@ fn a_scan_continues_when_the_feature_version_rises() {
         let (mut server, mut cursor, mut found) = (with_many_elements(), Bytes::from("0"), 0);
         for page in 0.. {
             server.features = RELEASE_0_3_FEATURES - u32::from(page < 5);
-            let reply = server.call([split(command), vec![cursor]].concat()).reply;
+            let reply = server.call_with(command, cursor).reply;
             let Reply::Array(parts) = reply else {
                 panic!("{reply:?}")
             };

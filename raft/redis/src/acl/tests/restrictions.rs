@@ -1,10 +1,10 @@
 //! Rules about channels, databases, the commands that need no right, and those that Kelp lacks.
 
 use super::*;
-use crate::testing::{split, transaction};
+use crate::testing::transaction;
 
 fn check(rules: &str, database: u8, command: &str) -> bool {
-    let (rights, command) = (rights(&format!("~* +@all {rules}")), words(command));
+    let (rights, command) = (rights(&format!("~* +@all {rules}")), split(command));
     let spec = table::resolve(&command).unwrap();
     let is_allowed = rights.check_in(database, spec, &command).is_ok();
     let first = command.get(1).cloned().unwrap_or_default();
@@ -87,25 +87,22 @@ fn no_data_command_with_keys_runs_in_another_database() {
 fn scripts_and_transactions_follow_their_database_and_their_channels() {
     let failure = "-ERR ACL failure in script: No permissions to access";
     for (command, expected) in [
-        (eval("return redis.call('get', 'a')"), failure),
-        (eval("return redis.call('select', 2)"), failure),
+        (eval("redis.call('get', 'a')"), failure),
+        (eval("redis.call('select', 2)"), failure),
         (
-            eval("redis.call('select', 1) return redis.call('incr', 'a')"),
+            eval("redis.call('select', 1) and redis.call('incr', 'a')"),
             ":1",
         ),
-        (eval("return redis.call('publish', 'b', 'm')"), failure),
-        (eval("return redis.call('publish', 'a', 'm')"), ":0"),
-        (
-            eval("return redis.acl_check_cmd('publish', 'b', 'm')"),
-            "$-1",
-        ),
-        (words("kelp.stage x copy a b"), "-NOPERM"),
+        (eval("redis.call('publish', 'b', 'm')"), failure),
+        (eval("redis.call('publish', 'a', 'm')"), ":0"),
+        (eval("redis.acl_check_cmd('publish', 'b', 'm')"), "$-1"),
+        ("kelp.stage x copy a b".to_owned(), "-NOPERM"),
     ] {
-        let reply = reply("+@all ~* db=1 &a", std::slice::from_ref(&command));
-        assert!(reply.starts_with(expected), "{command:?}: {reply}");
+        let reply = reply("+@all ~* db=1 &a", &command);
+        assert!(reply.starts_with(expected), "{command}: {reply}");
     }
     let check = |commands: &str| {
-        let request = transaction(commands.split("; ").map(words).collect());
+        let request = transaction(commands.split("; ").map(split).collect());
         rights("+@all ~* db=1 &a").check_request_in(0, &request)
     };
     assert_eq!(check("select 1; get k; publish a m"), Ok(()));
@@ -149,7 +146,7 @@ fn release_0_2_ignores_what_only_this_release_enforces() {
     let older = rights("~* +@all -select -@keyspace").as_in_release_0_2();
     let older = older.unwrap();
     for (command, expected) in [("select 1", true), ("flushall", true), ("del a", false)] {
-        let command = words(command);
+        let command = split(command);
         let checked = older.check_command(table::resolve(&command).unwrap(), &command);
         assert_eq!(checked.is_ok(), expected, "{command:?}");
     }

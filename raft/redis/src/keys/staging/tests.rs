@@ -1,5 +1,4 @@
 use super::*;
-use crate::keys::tests::check;
 use crate::layout::encode_record;
 use crate::testing::{Random, Server, split};
 
@@ -111,8 +110,7 @@ fn conflicting_write_drops_the_staged_rows() {
 
 #[test]
 fn commands_without_rows_to_stage_end_at_once() {
-    check(
-        &mut server_with_list(),
+    server_with_list().check_lines(
         "
         kelp.stage '' sort a store b => $-1
         kelp.stage '' rename => $-1
@@ -168,13 +166,11 @@ fn costs_are_bounded_for_any_size() {
         ("get a", (1, 0)),
     ];
     for (stored, count, costs) in [(100, 100, small), (STEP_ROWS_MAX + 100, 10_000_000, large)] {
-        let mut server = Server::new();
-        let members = (0..stored).map(|index| format!("m{index}").into());
-        server.call(split("sadd a").into_iter().chain(members).collect());
-        server.work(|context| {
+        let mut server = Server::filled("sadd a", "m#", stored);
+        server.prepare(|context| {
             let mut set = Collection::open_or_new(context, &"a".into(), Kind::Set)?;
             set.count = count;
-            set.save(context, None).map(|()| Reply::Null)
+            set.save(context, None)
         });
         for (line, cost) in costs {
             let outcome = server.outcome(line);
@@ -338,9 +334,7 @@ fn change_of_any_input_drops_the_staged_result() {
 
 #[test]
 fn result_over_the_budget_replaces_its_own_input_in_steps() {
-    let (mut server, mut state) = (Server::new(), Bytes::new());
-    let members = (0..15_000).map(|index| format!("m{index}").into());
-    server.call(split("sadd a").into_iter().chain(members).collect());
+    let (mut server, mut state) = (Server::filled("sadd a", "m#", 15_000), Bytes::new());
     server.environment.work_max = 16 << 20;
     let line = "zunionstore a 1 a";
     assert!(server.outcome(line).is_over_budget);

@@ -85,22 +85,15 @@ fn tick(server: &mut Server) {
     server.pass_millis(1);
     let now = server.environment.clock;
     for deadline in [Deadline::Clock(now), Deadline::Date(now)] {
-        if server
-            .store
-            .rows
-            .remove(&expiry_key(deadline, 0, b"h"))
-            .is_some()
-        {
-            server.work(|context| context.sweep(b"h").map(|()| Reply::Null));
+        let entry = expiry_key(deadline, 0, b"h");
+        if server.store.rows.remove(&entry).is_some() {
+            server.prepare(|context| context.sweep(b"h"));
         }
     }
 }
 
-fn expiring(count: u32) -> Server {
-    let mut server = Server::new();
-    let pairs: Vec<_> = (0..count).map(|name| format!("{name} v")).collect();
-    server.run(&format!("hsetex h px 1 fields {count} {}", pairs.join(" ")));
-    server
+fn expiring(count: usize) -> Server {
+    Server::filled(&format!("hsetex h px 1 fields {count}"), "# v", count)
 }
 
 #[test]
@@ -248,17 +241,15 @@ fn below_version_9_a_lookup_removes_all_expired_fields() {
 fn point_commands_of_hashes_and_sets_have_constant_costs() {
     for (rows, count, cost) in [(100, 100, 1), (200, 10_000_000, 2)] {
         let mut server = Server::new();
-        for name in 0..rows {
-            server.run(&format!("hset h {name} 1"));
-            server.run(&format!("sadd s {name}"));
-        }
-        server.work(|context| {
+        server.run_each("hset h # 1", 0..rows);
+        server.run_each("sadd s #", 0..rows);
+        server.prepare(|context| {
             for (key, kind) in [("h", Kind::Hash), ("s", Kind::Set)] {
                 let mut collection = Collection::open_or_new(context, &key.into(), kind)?;
                 collection.count = count;
                 collection.save(context, None)?;
             }
-            Ok(Reply::Null)
+            Ok(())
         });
         for (lines, expected) in [
             (

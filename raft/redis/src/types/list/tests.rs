@@ -9,15 +9,10 @@ use crate::{Deadline, Event, Kind};
 
 static KEY: Bytes = Bytes::from_static(b"k");
 
-fn prepare(server: &mut Server, work: impl FnOnce(&mut Context<'_>) -> Result<()>) {
-    let reply = server.work(|context| work(context).map(|()| Reply::ok()));
-    assert_eq!(reply, Reply::ok());
-}
-
 /// The list of the numbers below `count`. Only the rows near the ends and the middle are stored.
 fn numbers(count: u64) -> Server {
     let mut server = Server::new();
-    prepare(&mut server, |context| {
+    server.prepare(|context| {
         let mut list = List::open(context, &KEY)?;
         list.push(
             context,
@@ -186,7 +181,7 @@ fn element_that_stays_does_not_accumulate_holes() {
         server.run(&format!("lpush k {job}"));
         server.run(&format!("lrem k -1 {}", job - 1));
     }
-    prepare(&mut server, |context| {
+    server.prepare(|context| {
         let list = List::open(context, &KEY)?;
         assert!(list.hole_count() < 1_024);
         assert_eq!(read_all(context, &list.collection)?, ["3000", "stays"]);
@@ -220,7 +215,7 @@ fn move_checks_the_type_first_keeps_the_deadline_and_notifies_in_order() {
     let mut server = Server::with_inline_count_max(0);
     let deadline = Some(Deadline::Date(1 << 50));
     server.notify(b"KA");
-    prepare(&mut server, |context| {
+    server.prepare(|context| {
         context.set_string(b"text", None, b"x", None)?;
         let mut collection = Collection::replacing(context, &KEY, Kind::List)?;
         fill(context, &mut collection, vec![vec![0; 8_192].into()])?;

@@ -5,11 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::testing::{Random, Server, assert_as_recorded, sort_items};
 
-fn numbers(count: u32) -> Server {
-    let mut server = Server::new();
-    let names: Vec<_> = (0..count).map(|number| number.to_string()).collect();
-    server.run(&format!("sadd s {}", names.join(" ")));
-    server
+fn numbers(count: u16) -> Server {
+    Server::filled("sadd s", "#", count.into())
 }
 
 /// The strings of a reply, which are all numbers.

@@ -11,23 +11,17 @@ use super::record::Stream;
 use super::*;
 use crate::layout::{element_prefix, join};
 use crate::testing::{Server, split};
-use crate::{Context, Event, Kind, Reply, StreamId, StreamImage};
+use crate::{Event, Kind, Reply, StreamId, StreamImage};
 
 static KEY: Bytes = Bytes::from_static(b"s");
 
 /// The stream `s` with ids from 1 to `count`, and the group `g` with the consumer `c`.
-fn server_with(count: u64) -> Server {
+fn server_with(count: usize) -> Server {
     let mut server = Server::new();
-    for id in 1..=count {
-        server.run(&format!("xadd s {id} f v"));
-    }
+    server.run_each("xadd s # f v", 1..=count);
     server.run("xgroup create s g 0 mkstream");
     server.run("xgroup createconsumer s g c");
     server
-}
-
-fn within(server: &mut Server, work: impl FnOnce(&mut Context<'_>) -> Result<()>) -> Reply {
-    server.work(|context| work(context).map(|()| Reply::ok()))
 }
 
 fn cost(server: &mut Server, line: &str) -> (usize, usize) {
@@ -40,7 +34,7 @@ fn costs_do_not_depend_on_the_length() {
     for length in [100, 10_000_000] {
         // Of the long stream, the store holds only the first rows.
         let mut server = server_with(100);
-        within(&mut server, |context| {
+        server.prepare(|context| {
             let mut stream = Stream::open(context, &KEY)?.unwrap();
             stream.last_id = StreamId::new(length, 0);
             (stream.entries.count, stream.entries.ceiling) = (length, stream.last_id);
@@ -109,7 +103,7 @@ fn lower_bounds_follow_removals_in_any_order() {
         server.run(&format!("xack s g {id}"));
         server.run(&format!("xdel s {id}"));
     }
-    let reply = within(&mut server, |context| {
+    server.prepare(|context| {
         let (stream, mut group) = Group::with_stream(context, &KEY, &"g".into(), "")?;
         let owned = group.consumer(context, &"c".into())?.pending.first;
         assert_eq!(
@@ -118,7 +112,6 @@ fn lower_bounds_follow_removals_in_any_order() {
         );
         Ok(())
     });
-    assert_eq!(reply, Reply::ok());
 }
 
 #[test]
@@ -198,7 +191,7 @@ fn image_keeps_everything_and_an_inconsistent_one_changes_nothing() {
     server.run("xdel s 2 5");
     server.pass_millis(9);
     let mut image = StreamImage::default();
-    within(&mut server, |context| {
+    server.prepare(|context| {
         let collection = Collection::open(context, &KEY, Kind::Stream)?.unwrap();
         image = read_all(context, &collection)?;
         Ok(())
@@ -215,10 +208,10 @@ fn image_keeps_everything_and_an_inconsistent_one_changes_nothing() {
     for (index, change) in changes.into_iter().enumerate() {
         let mut image = image.clone();
         change(&mut image);
-        let reply = within(&mut server, |context| {
+        let reply = server.work(|context| {
             let mut copy = Collection::replacing(context, &"t".into(), Kind::Stream)?;
             fill(context, &mut copy, image)?;
-            copy.save(context, None)
+            copy.save(context, None).map(|()| Reply::ok())
         });
         assert_eq!(reply == Reply::ok(), index == 0);
         assert_eq!(
@@ -293,7 +286,7 @@ fn released_entries_survive_a_dump_and_leave_with_their_group() {
     }
     server.check("xnack k g fail ids 2 1 2 retrycount 3 force", ":2");
     let payload = server.bulk("dump k");
-    server.call([split("restore copy 0"), vec![payload]].concat());
+    server.call_with("restore copy 0", payload);
     let claimed = server.run("xautoclaim copy g c 100000 0 justid");
     assert_eq!(claimed, "*3 $3 0-0 *2 $3 1-0 $3 2-0 *0");
     server.run("del copy");

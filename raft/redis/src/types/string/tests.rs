@@ -1,4 +1,4 @@
-use crate::keys::tests::{check, hide_time};
+use crate::keys::tests::hide_time;
 use crate::testing::{Random, Server, assert_as_recorded};
 
 #[test]
@@ -39,11 +39,8 @@ fn random_commands_match_redis() {
             ],
         ),
     ];
-    assert_as_recorded(
-        "string",
-        &Random::new(1).lines(4_000, &templates, &words),
-        hide_time,
-    );
+    let lines = Random::new(1).lines(4_000, &templates, &words);
+    assert_as_recorded("string", &lines, hide_time);
 }
 
 #[test]
@@ -73,8 +70,7 @@ fn random_floats_match_redis() {
 
 #[test]
 fn conditions_compare_values_and_digests() {
-    check(
-        &mut Server::new(),
+    Server::new().check_lines(
         "
         set k a ifeq a => $-1
         set k a ifne a => +OK

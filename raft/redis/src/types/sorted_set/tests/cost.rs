@@ -7,13 +7,13 @@ use crate::layout::put_varint;
 use crate::testing::Server;
 use crate::types::sorted_set::index::{COUNTERS, Index, ORDER};
 use crate::types::sorted_set::position::{self, before_score};
-use crate::{Context, Kind, Reply, Result};
+use crate::{Context, Kind, Result};
 
 const COUNT: u32 = 10_000_000;
 
 /// Writes the rows of a set that lie near its ends and its middle. Member `mN` has the score and
 /// rank N, and the counters are evenly spaced.
-fn write_large(context: &mut Context<'_>) -> Result<Reply> {
+fn write_large(context: &mut Context<'_>) -> Result<()> {
     const FIRST_COUNTER: u32 = 200;
     let mut set = Collection::open_or_new(context, &"k".into(), Kind::SortedSet)?;
     set.move_to_rows(context);
@@ -48,7 +48,7 @@ fn write_large(context: &mut Context<'_>) -> Result<Reply> {
         highest: at(COUNT - 1),
     };
     index.encode_into(&mut set);
-    set.save(context, None).map(|()| Reply::ok())
+    set.save(context, None)
 }
 
 fn check(server: &mut Server, cases: &[(&str, &str, (usize, usize))]) {
@@ -63,10 +63,7 @@ fn check(server: &mut Server, cases: &[(&str, &str, (usize, usize))]) {
 
 #[test]
 fn hundred_members_cost_one_record() {
-    let mut server = Server::new();
-    for rank in 0..100 {
-        server.run(&format!("zadd k {rank} m{rank}"));
-    }
+    let mut server = Server::filled("zadd k", "# m#", 100);
     check(
         &mut server,
         &[
@@ -82,7 +79,7 @@ fn hundred_members_cost_one_record() {
 #[test]
 fn ten_million_members_cost_few_rows() {
     let mut server = Server::new();
-    server.work(write_large);
+    server.prepare(write_large);
     check(
         &mut server,
         &[
