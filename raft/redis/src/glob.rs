@@ -72,7 +72,9 @@ impl Glob {
             }
             let stepped = match rest {
                 [] if pattern.is_empty() => return Some(true),
-                [byte, behind @ ..] => one(pattern, *byte).map(|pattern| (pattern, behind)),
+                [byte, behind @ ..] => {
+                    match_element(pattern, *byte).map(|pattern| (pattern, behind))
+                }
                 [] => None,
             };
             if let Some(stepped) = stepped {
@@ -89,17 +91,17 @@ impl Glob {
 }
 
 /// The rest of the pattern if its first element matches the byte.
-fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+fn match_element(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     match pattern {
         [] => None,
         [b'?', rest @ ..] => Some(rest),
-        [b'[', rest @ ..] => class(rest, byte),
+        [b'[', rest @ ..] => match_class(rest, byte),
         [b'\\', literal, rest @ ..] | [literal, rest @ ..] => (*literal == byte).then_some(rest),
     }
 }
 
 /// Matches the class after a `[` and returns the rest. An unclosed class extends to the end.
-fn class(mut pattern: &[u8], byte: u8) -> Option<&[u8]> {
+fn match_class(mut pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let negated = pattern.first() == Some(&b'^');
     if negated {
         pattern = &pattern[1..];

@@ -158,7 +158,7 @@ impl Generator<'_> {
         if stop == when {
             jumps.extend(early);
         } else {
-            self.land(&early);
+            self.patch_to_here(&early);
         }
         Ok(jumps)
     }
@@ -201,7 +201,7 @@ impl Generator<'_> {
             Place::Upvalue(index) => Instruction::GetUpvalue(target, index),
             Place::Global(name) => Instruction::GetGlobal(target, name),
             Place::Index(table, key) => {
-                self.note(table);
+                self.record_origin(table);
                 Instruction::GetIndex(target, table, key)
             }
         };
@@ -290,7 +290,7 @@ impl Generator<'_> {
             .map(|count| count + u8::from(method.is_some()));
         // The arguments may have moved the line, and an error must name that of the call.
         self.line = line;
-        self.note(target.into());
+        self.record_origin(target.into());
         self.produce(target, Instruction::Call(target, count, Some(1)))
     }
 
@@ -298,7 +298,7 @@ impl Generator<'_> {
         let target = self.top();
         let value = self.operand(inner)?;
         self.line = line;
-        self.note(value);
+        self.record_origin(value);
         let instruction = match operator {
             Unary::Negate => Instruction::Arithmetic(target, Arithmetic::Negate, value, value),
             Unary::Not => Instruction::Not(target, value),
@@ -320,8 +320,8 @@ impl Generator<'_> {
                     Instruction::Compare(target, comparison, left, right)
                 }
                 Binary::Arithmetic(operator) => {
-                    self.note(left);
-                    self.note(right);
+                    self.record_origin(left);
+                    self.record_origin(right);
                     Instruction::Arithmetic(target, operator, left, right)
                 }
             };
@@ -337,7 +337,7 @@ impl Generator<'_> {
         }
         self.line = line;
         for register in target..self.top() {
-            self.note(register.into());
+            self.record_origin(register.into());
         }
         self.produce(target, Instruction::Concat(target, self.top() - 1))
     }
@@ -353,7 +353,7 @@ impl Generator<'_> {
             self.push(operand)?;
             self.release(target);
         }
-        self.land(&exits);
+        self.patch_to_here(&exits);
         self.reserve(1).map(Operand::from)
     }
 

@@ -139,11 +139,11 @@ impl Generator<'_> {
     }
 
     /// Points `jumps` at the next instruction.
-    pub(super) fn land(&mut self, jumps: &[usize]) {
-        self.point(jumps, self.here());
+    pub(super) fn patch_to_here(&mut self, jumps: &[usize]) {
+        self.patch(jumps, self.here());
     }
 
-    fn point(&mut self, jumps: &[usize], destination: u32) {
+    fn patch(&mut self, jumps: &[usize], destination: u32) {
         for jump in jumps {
             match &mut self.current.prototype.code[*jump] {
                 Instruction::Jump(to)
@@ -198,7 +198,7 @@ impl Generator<'_> {
 
     /// Records the origin of an operand of the next instruction. Call it before that is emitted, and
     /// before the register is released, which forgets the origin.
-    pub(super) fn note(&mut self, operand: Operand) {
+    pub(super) fn record_origin(&mut self, operand: Operand) {
         if let Some(Some(origin)) = self.current.used.get(operand as usize) {
             let prototype = &mut self.current.prototype;
             prototype
@@ -295,7 +295,7 @@ impl Generator<'_> {
                     this.statement(statement)?;
                 }
                 let again = this.branch(condition, false)?;
-                this.point(&again, start);
+                this.patch(&again, start);
                 Ok(())
             }),
             Statement::For(header) => self.breakable(|this, _| this.for_loop(header)),
@@ -320,7 +320,7 @@ impl Generator<'_> {
         let outer = mem::take(&mut self.current.breaks);
         body(self, start)?;
         let breaks = mem::replace(&mut self.current.breaks, outer);
-        self.land(&breaks);
+        self.patch_to_here(&breaks);
         self.release(top);
         Ok(())
     }
@@ -334,10 +334,10 @@ impl Generator<'_> {
                 exits.push(self.emit(Instruction::Jump(0)));
             }
             // After the exit jump, which only this arm may reach.
-            self.land(&skips);
+            self.patch_to_here(&skips);
         }
         self.block(otherwise)?;
-        self.land(&exits);
+        self.patch_to_here(&exits);
         Ok(())
     }
 
@@ -355,7 +355,7 @@ impl Generator<'_> {
         self.reserve(header.variables.len())?;
         self.bind(&header.variables);
         self.block(&header.body)?;
-        self.land(&[entry]);
+        self.patch_to_here(&[entry]);
         self.line = header.line;
         if header.is_numeric {
             self.emit(Instruction::ForNext(first, body));
@@ -438,7 +438,7 @@ impl Generator<'_> {
             Place::Upvalue(index) => Instruction::SetUpvalue(index, value),
             Place::Global(name) => Instruction::SetGlobal(name, value),
             Place::Index(table, key) => {
-                self.note(table);
+                self.record_origin(table);
                 Instruction::SetIndex(table, key, value)
             }
         };

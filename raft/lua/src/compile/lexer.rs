@@ -219,14 +219,14 @@ impl<'a> Lexer<'a> {
             } else if delimiter_bytes == 2 && self.rest().starts_with(b"[[") {
                 return Err(self.near("nesting of [[...]] is deprecated", b"["));
             } else {
-                text.push(self.take(unfinished)?);
+                text.push(self.next_byte(unfinished)?);
             }
         }
         self.position += delimiter_bytes;
         Ok(text.into())
     }
 
-    fn take(&mut self, unfinished: &str) -> Result<u8> {
+    fn next_byte(&mut self, unfinished: &str) -> Result<u8> {
         let byte = self
             .rest()
             .first()
@@ -239,7 +239,7 @@ impl<'a> Lexer<'a> {
         self.position += 1;
         let mut text = vec![quote];
         loop {
-            match self.take("unfinished string")? {
+            match self.next_byte("unfinished string")? {
                 b'\r' | b'\n' => return Err(self.near("unfinished string", &text)),
                 b'\\' => text.push(self.escape(&text)?),
                 byte if byte == quote => return Ok(Token::String(text[1..].into())),
@@ -252,7 +252,7 @@ impl<'a> Lexer<'a> {
         if self.skip_newline() {
             return Ok(b'\n');
         }
-        Ok(match self.take("unfinished string")? {
+        Ok(match self.next_byte("unfinished string")? {
             b'a' => 7,
             b'b' => 8,
             b'f' => 12,

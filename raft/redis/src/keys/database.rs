@@ -75,9 +75,9 @@ fn flush(
 }
 
 fn swapdb(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    for (argument, place) in arguments[1..].iter().zip(["first", "second"]) {
+    for (argument, ordinal) in arguments[1..].iter().zip(["first", "second"]) {
         if parse_integer(argument).is_none_or(|number| i32::try_from(number).is_err()) {
-            return Err(Error::new(format!("ERR invalid {place} DB index")));
+            return Err(Error::new(format!("ERR invalid {ordinal} DB index")));
         }
     }
     let (first, second) = (database(&arguments[1])?, database(&arguments[2])?);
@@ -85,8 +85,8 @@ fn swapdb(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         return Ok(Reply::ok());
     }
     let moves = [
-        (second, context.in_database(first, take_all)?),
-        (first, context.in_database(second, take_all)?),
+        (second, context.in_database(first, drain_database)?),
+        (first, context.in_database(second, drain_database)?),
     ];
     // The default settings send no notifications: the keys are not new.
     let settings = std::mem::take(&mut context.environment.settings);
@@ -102,7 +102,7 @@ fn swapdb(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 /// Removes all keys of the current database, and returns those that have not expired.
-fn take_all(context: &mut Context<'_>) -> Result<Vec<(Bytes, Image)>> {
+fn drain_database(context: &mut Context<'_>) -> Result<Vec<(Bytes, Image)>> {
     let mut keys = Vec::new();
     for row in context.scan(records(context, &[]), Direction::Forward) {
         keys.push(row?.0.slice(2..));

@@ -205,12 +205,12 @@ fn reply(
     let Err(lua::Error::Raised(error)) = result else {
         return convert::to_reply(vm, result?, host.version(), 0);
     };
-    let place = match vm.position(0).or_else(|| vm.position(1)) {
+    let position = match vm.position(0).or_else(|| vm.position(1)) {
         Some((source, line)) => format!("{}:{line}", String::from_utf8_lossy(&source)),
         None => "=[C]:-1".into(),
     };
     let mut text = error_text(vm, error)?;
-    text.extend(format!(" script: {name}, on {place}.").bytes());
+    text.extend(format!(" script: {name}, on {position}.").bytes());
     Ok(Reply::Error(text.into()))
 }
 

@@ -229,7 +229,7 @@ fn sources_in(context: &Context<'_>, payload: &[u8]) -> Result<Vec<Bytes>> {
 fn install(context: &mut Context<'_>, sources: &[Bytes], policy: Policy) -> Result<()> {
     let (mut added, mut replaced) = (BTreeMap::new(), Vec::new());
     for source in sources {
-        let library = examine(context, source)?;
+        let library = compile_library(context, source)?;
         match Library::find(context, &library.name)? {
             Some(old) if policy == Policy::Append => {
                 return Err(Error::new(format!(
@@ -239,8 +239,8 @@ fn install(context: &mut Context<'_>, sources: &[Bytes], policy: Policy) -> Resu
             }
             old => replaced.extend(old),
         }
-        if let Some((twin, _)) = added.insert(library.name.clone(), (library, source)) {
-            return Err(library_exists(&twin.name));
+        if let Some((duplicate, _)) = added.insert(library.name.clone(), (library, source)) {
+            return Err(library_exists(&duplicate.name));
         }
     }
     let mut names = BTreeSet::new();
@@ -266,7 +266,7 @@ fn install(context: &mut Context<'_>, sources: &[Bytes], policy: Policy) -> Resu
 }
 
 /// Runs the top level of a library to find its functions.
-fn examine(context: &mut Context<'_>, source: &[u8]) -> Result<Library> {
+fn compile_library(context: &mut Context<'_>, source: &[u8]) -> Result<Library> {
     context.charge(COMPILE_WORK * source.len() as u64)?;
     let name = header::library_name(source)?;
     let program = Program::new(SourceKind::Library, Digest::of(source), source)?;

@@ -61,20 +61,23 @@ pub(super) fn script_flags(source: &[u8]) -> Result<Option<Flags>> {
     }
     let words = words(source).ok_or(Error::of("ERR Invalid engine in script shebang"))?;
     if words[0] != b"#!lua" {
-        return Err(refuse("Unexpected engine in script shebang", &words[0]));
+        return Err(error_about(
+            "Unexpected engine in script shebang",
+            &words[0],
+        ));
     }
     let mut flags = Flags::default();
     for word in &words[1..] {
         let names = word
             .strip_prefix(b"flags=")
-            .ok_or_else(|| refuse("Unknown lua shebang option", word))?;
+            .ok_or_else(|| error_about("Unknown lua shebang option", word))?;
         for name in names
             .split(|byte| *byte == b',')
             .filter(|_| !names.is_empty())
         {
             flags = flags
                 .with(name)
-                .ok_or_else(|| refuse("Unexpected flag in script shebang", name))?;
+                .ok_or_else(|| error_about("Unexpected flag in script shebang", name))?;
         }
     }
     Ok(Some(flags))
@@ -92,7 +95,7 @@ pub(super) fn library_name(source: &[u8]) -> Result<Bytes> {
         let option = word
             .split_at_checked(5)
             .filter(|(option, _)| is(option, "name="));
-        let (_, value) = option.ok_or_else(|| refuse("Invalid metadata value given", word))?;
+        let (_, value) = option.ok_or_else(|| error_about("Invalid metadata value given", word))?;
         if name.replace(value).is_some() {
             return Err(Error::of(
                 "ERR Invalid metadata value, name argument was given multiple times",
@@ -137,6 +140,6 @@ fn words(source: &[u8]) -> Option<Vec<Vec<u8>>> {
     quote.is_none().then_some(words)
 }
 
-fn refuse(problem: &str, word: &[u8]) -> Error {
+fn error_about(problem: &str, word: &[u8]) -> Error {
     Error::new(format!("ERR {problem}: {}", shown(word)))
 }

@@ -146,7 +146,7 @@ fn hdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut hash = Hash::open(context, &arguments[1])?;
     let mut removed = 0;
     for name in &arguments[2..] {
-        removed += u64::from(hash.take(context, name)?.is_some());
+        removed += u64::from(hash.delete(context, name)?.is_some());
     }
     hash.save(context, &["hdel"])?;
     Ok(Reply::count(removed))

@@ -78,7 +78,11 @@ impl Hash {
     }
 
     /// Removes a field and returns its value.
-    pub(super) fn take(&mut self, context: &mut Context<'_>, name: &[u8]) -> Result<Option<Bytes>> {
+    pub(super) fn delete(
+        &mut self,
+        context: &mut Context<'_>,
+        name: &[u8],
+    ) -> Result<Option<Bytes>> {
         let Some(old) = self.get(context, name)? else {
             return Ok(None);
         };

@@ -86,7 +86,9 @@ pub(super) fn hpersist(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
 pub(super) fn hgetdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut hash = Hash::open(context, &arguments[1])?;
     let names = parse_names(&arguments[2..], COUNT_NOT_POSITIVE)?;
-    let reply = reply_per_field(names, |name| hash.take(context, name).map(Reply::optional))?;
+    let reply = reply_per_field(names, |name| {
+        hash.delete(context, name).map(Reply::optional)
+    })?;
     hash.save(context, &["hdel"])?;
     Ok(reply)
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 
-use super::sequence::{End, Found, List};
+use super::sequence::{End, List, Occurrence};
 use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::{Context, Direction, Error, Result, Span};
 
@@ -134,8 +134,12 @@ impl List {
     }
 
     /// Removes elements, given in ascending order. Those at the ends leave no holes.
-    pub(super) fn remove_rows(&mut self, context: &mut Context<'_>, found: &[Found]) -> Result<()> {
-        let has_index = |(found, index): &(&Found, u64)| found.index == *index;
+    pub(super) fn remove_rows(
+        &mut self,
+        context: &mut Context<'_>,
+        found: &[Occurrence],
+    ) -> Result<()> {
+        let has_index = |(found, index): &(&Occurrence, u64)| found.index == *index;
         let leading = found.iter().zip(0..).take_while(has_index).count();
         let from_tail = found[leading..].iter().rev().zip((0..self.count()).rev());
         let trailing = from_tail.take_while(has_index).count();

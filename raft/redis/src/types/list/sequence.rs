@@ -104,7 +104,7 @@ impl List {
         from: End,
         found_max: u64,
         compared_max: u64,
-    ) -> Result<Vec<Found>> {
+    ) -> Result<Vec<Occurrence>> {
         let items = if self.collection.is_inline() {
             let items = self.collection.inline.iter().enumerate();
             from.inward()
@@ -121,7 +121,7 @@ impl List {
         for (distance, item) in (0..self.count().min(compared_max)).zip(items) {
             let (position, item) = item?;
             if item == value {
-                found.push(Found {
+                found.push(Occurrence {
                     index: from.at(&(0..self.count()), distance),
                     position,
                 });
@@ -207,7 +207,7 @@ impl List {
     }
 
     /// Removes elements, given in ascending order.
-    pub(super) fn remove(&mut self, context: &mut Context<'_>, found: &[Found]) -> Result<()> {
+    pub(super) fn remove(&mut self, context: &mut Context<'_>, found: &[Occurrence]) -> Result<()> {
         if !self.collection.is_inline() {
             return self.remove_rows(context, found);
         }
@@ -234,7 +234,7 @@ fn slot(index: u64) -> usize {
 }
 
 /// An element that a search found.
-pub(super) struct Found {
+pub(super) struct Occurrence {
     pub(super) index: u64,
     pub(super) position: u64,
 }

@@ -10,7 +10,7 @@ fn numbers(count: u16) -> Server {
 }
 
 /// The strings of a reply, which are all numbers.
-fn ask(server: &mut Server, line: &str) -> Vec<u64> {
+fn numbers_in(server: &mut Server, line: &str) -> Vec<u64> {
     server
         .run(line)
         .split(' ')
@@ -52,9 +52,9 @@ fn replies_equal_those_of_redis() {
 #[test]
 fn small_sets_have_the_order_and_encoding_of_redis() {
     let mut server = numbers(512);
-    assert!(ask(&mut server, "smembers s").into_iter().eq(0..512));
+    assert!(numbers_in(&mut server, "smembers s").into_iter().eq(0..512));
     server.run("sadd t 10 9 x 1");
-    assert_eq!(ask(&mut server, "smembers t"), [9, 10, 1]);
+    assert_eq!(numbers_in(&mut server, "smembers t"), [9, 10, 1]);
     for (key, name, expected) in [
         ("s", 1, "intset"),
         ("s", 512, "hashtable"),
@@ -74,7 +74,7 @@ fn random_members_are_uniform() {
         let mut server = numbers(size);
         let mut hits: BTreeMap<u64, i32> = (0..size).map(|name| (name.into(), 0)).collect();
         for _ in 0..size * 10 {
-            for name in ask(&mut server, &format!("srandmember s {count}")) {
+            for name in numbers_in(&mut server, &format!("srandmember s {count}")) {
                 *hits.get_mut(&name).unwrap() += 1;
             }
         }
@@ -88,7 +88,7 @@ fn draining_returns_each_member_once_at_linear_cost() {
     let mut server = numbers(5_000);
     let (mut popped, mut reads, mut rewrites) = (BTreeSet::new(), 0, 0);
     for _ in 0..2_500 {
-        popped.extend(ask(&mut server, "spop s 2"));
+        popped.extend(numbers_in(&mut server, "spop s 2"));
         reads += server.cost.0;
         rewrites += usize::from(server.cost.1 > 3);
     }
@@ -103,7 +103,7 @@ fn members_left_by_a_removing_scan_can_be_popped() {
     let mut server = numbers(4_000);
     let (mut seen, mut cursor) = (BTreeSet::new(), 0);
     for _ in 0..79 {
-        let page = ask(&mut server, &format!("sscan s {cursor} count 50"));
+        let page = numbers_in(&mut server, &format!("sscan s {cursor} count 50"));
         cursor = page[0];
         for name in &page[1..] {
             server.run(&format!("srem s {name}"));
@@ -111,11 +111,11 @@ fn members_left_by_a_removing_scan_can_be_popped() {
         }
     }
     assert_eq!(
-        ask(&mut server, &format!("sscan s {cursor} count 50"))[0],
+        numbers_in(&mut server, &format!("sscan s {cursor} count 50"))[0],
         0
     );
-    assert_eq!(ask(&mut server, "sscan s -1"), [0]);
-    seen.extend((0..50).flat_map(|_| ask(&mut server, "spop s")));
+    assert_eq!(numbers_in(&mut server, "sscan s -1"), [0]);
+    seen.extend((0..50).flat_map(|_| numbers_in(&mut server, "spop s")));
     assert!(seen.into_iter().eq(0..4_000));
 }
 

@@ -50,7 +50,7 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
             .map_or(is_forced, |old| old.idle_millis(context) >= idle_min);
         match (stream.entries.get(context, id)?, old.as_ref()) {
             (Some(value), old) if is_due => {
-                claimed.push(claim.take(context, &mut group, old, id, value)?);
+                claimed.push(claim.transfer(context, &mut group, old, id, value)?);
             }
             (None, Some(old)) => group.acknowledge(context, old)?,
             _ => {}
@@ -92,7 +92,7 @@ pub(super) fn xautoclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Resu
     let (mut claimed, mut deleted) = (Vec::new(), Vec::new());
     for (old, value) in due {
         if let Some(value) = value {
-            claimed.push(claim.take(context, &mut group, Some(&old), old.id, value)?);
+            claimed.push(claim.transfer(context, &mut group, Some(&old), old.id, value)?);
         } else {
             group.acknowledge(context, &old)?;
             deleted.push(old.id.reply());
@@ -132,7 +132,7 @@ impl<'a> Claim<'a> {
     }
 
     /// Claims an entry and returns its reply.
-    fn take(
+    fn transfer(
         &self,
         context: &mut Context<'_>,
         group: &mut Group,

@@ -118,7 +118,7 @@ pub(super) fn asks_for_last_entry(arguments: &[Bytes]) -> bool {
 }
 
 /// The entries for each key that is part of the reply.
-type Found = Vec<(Bytes, Vec<Reply>)>;
+type EntriesByKey = Vec<(Bytes, Vec<Reply>)>;
 
 /// The arguments of XREAD or XREADGROUP.
 #[derive(Default)]
@@ -184,7 +184,7 @@ impl<'a> Read<'a> {
     }
 
     /// Reads after `ids`, and replaces each `$` and `+` in them by the id after which to wait.
-    fn without_group(&self, context: &mut Context<'_>, ids: &mut [Bytes]) -> Result<Found> {
+    fn without_group(&self, context: &mut Context<'_>, ids: &mut [Bytes]) -> Result<EntriesByKey> {
         let mut found = Vec::new();
         for (key, id) in self.keys.iter().zip(ids) {
             let stream = Stream::open(context, key)?;
@@ -219,7 +219,7 @@ impl<'a> Read<'a> {
         context: &mut Context<'_>,
         group_name: &Bytes,
         name: &Bytes,
-    ) -> Result<Found> {
+    ) -> Result<EntriesByKey> {
         let mut sources = Vec::new();
         for (key, id) in self.keys.iter().zip(self.ids) {
             let opened =
