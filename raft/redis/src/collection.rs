@@ -94,11 +94,8 @@ impl Collection {
     /// Reads the record of a key in the current database.
     pub(crate) fn decode(context: &Context<'_>, key: &Bytes, value: Value) -> Result<Self> {
         let mut body = value.body.clone();
-        let (id, count, flags) = (
-            take_varint(&mut body)?,
-            take_varint(&mut body)?,
-            body.try_get_u8()?,
-        );
+        let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
+        let flags = body.try_get_u8()?;
         let header = take_sized(&mut body)?;
         let mut inline = Vec::new();
         while !body.is_empty() {
@@ -158,12 +155,12 @@ impl Collection {
     /// Whether the inline elements are over the limits of that layout.
     pub(crate) fn is_overfull(&self, context: &Context<'_>) -> bool {
         self.inline.len() > context.environment.inline_count_max
-            || self
-                .inline
-                .iter()
-                .map(|(name, value)| name.len() + value.len())
-                .sum::<usize>()
-                > INLINE_BYTES_MAX
+            || self.inline_bytes() > INLINE_BYTES_MAX
+    }
+
+    fn inline_bytes(&self) -> usize {
+        let bytes = |(name, value): &Row| name.len() + value.len();
+        self.inline.iter().map(bytes).sum()
     }
 
     /// Switches to rows, and returns the inline elements for the caller to write.
@@ -251,21 +248,15 @@ impl Collection {
 
     /// The body of the record.
     pub(crate) fn encode(&self) -> Bytes {
-        let bytes: usize = self
-            .inline
-            .iter()
-            .map(|(name, value)| name.len() + value.len() + 4)
-            .sum();
+        let bytes = self.inline_bytes() + 4 * self.inline.len();
         let mut out = Vec::with_capacity(24 + self.header.len() + bytes);
         put_varint(&mut out, self.id);
-        put_varint(
-            &mut out,
-            if self.is_inline() {
-                self.inline.len() as u64
-            } else {
-                self.count
-            },
-        );
+        let count = if self.is_inline() {
+            self.inline.len() as u64
+        } else {
+            self.count
+        };
+        put_varint(&mut out, count);
         out.put_u8(self.flags);
         put_sized(&mut out, &self.header);
         for (name, value) in &self.inline {

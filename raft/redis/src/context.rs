@@ -207,12 +207,8 @@ impl<'a> Context<'a> {
 
     /// Runs one command whose arity was checked by [`table::resolve`].
     pub(crate) fn call(&mut self, spec: &Spec, arguments: &[Bytes]) -> Result<Reply> {
-        self.charge(
-            arguments
-                .iter()
-                .map(|argument| ROW_WORK + argument.len() as u64)
-                .sum(),
-        )?;
+        let work = |argument: &Bytes| ROW_WORK + argument.len() as u64;
+        self.charge(arguments.iter().map(work).sum())?;
         if self.is_nested && self.environment.is_replicated && spec.describes_table() {
             return Err(Error::of(
                 "ERR COMMAND and HELP are not allowed in a transaction that may write",
@@ -284,10 +280,8 @@ impl<'a> Context<'a> {
     /// The next of a sequence of numbers that is equal on all replicas.
     pub(crate) fn random(&self) -> u64 {
         let count = self.random_count.replace(self.random_count.get() + 1);
-        xxh3_64_with_seed(
-            &[count.to_be_bytes(), self.environment.seed.to_be_bytes()].concat(),
-            0,
-        )
+        let input = [count, self.environment.seed].map(u64::to_be_bytes);
+        xxh3_64_with_seed(input.as_flattened(), 0)
     }
 
     /// The time of the request.
@@ -311,6 +305,11 @@ impl<'a> Context<'a> {
             self.saw_overdue.set(true);
         }
         has_passed
+    }
+
+    /// Whether a key with this deadline, or without one, has expired.
+    pub(crate) fn has_expired(&self, deadline: Option<Deadline>) -> bool {
+        deadline.is_some_and(|deadline| self.has_passed(deadline))
     }
 
     /// Sends a keyspace notification for a key of the current database, if its class is enabled.

@@ -199,11 +199,8 @@ fn evict(context: &mut Context<'_>, command: &[Bytes]) -> Result<Reply> {
     let chosen = command[3..].chunks(3).map(|chosen| match chosen {
         [database, key, revision] => {
             let revision = revision[..].try_into().map_err(|_| Error::syntax())?;
-            Ok((
-                arguments::database(database)?,
-                key,
-                u64::from_be_bytes(revision),
-            ))
+            let database = arguments::database(database)?;
+            Ok((database, key, u64::from_be_bytes(revision)))
         }
         _ => Err(Error::syntax()),
     });
@@ -213,15 +210,11 @@ fn evict(context: &mut Context<'_>, command: &[Bytes]) -> Result<Reply> {
     }
     let mut count = 0;
     for (database, key, revision) in chosen {
-        if let Some(value) = context
-            .get(&record_key(database, key))?
-            .map(Value::decode)
-            .transpose()?
+        let record = context.get(&record_key(database, key))?;
+        if let Some(value) = record.map(Value::decode).transpose()?
             && [value.revision, ANY_REVISION].contains(&revision)
             && context.environment.settings.may_evict(value.deadline)
-            && !value
-                .deadline
-                .is_some_and(|deadline| context.has_passed(deadline))
+            && !context.has_expired(value.deadline)
         {
             context.in_database(database, |context| {
                 context.notify(Class::Evicted, "evicted", key);

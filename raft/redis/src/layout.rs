@@ -181,11 +181,8 @@ pub fn owner_of(row: &[u8]) -> Option<(u8, Bytes, u64)> {
     loop {
         match rest {
             [0, 1, id @ ..] => {
-                return Some((
-                    *database,
-                    key.into(),
-                    u64::from_be_bytes(*id.first_chunk()?),
-                ));
+                let id = u64::from_be_bytes(*id.first_chunk()?);
+                return Some((*database, key.into(), id));
             }
             [byte @ 0, 0xFF, tail @ ..] | [byte @ 1..=0xFF, tail @ ..] => {
                 key.push(*byte);

@@ -60,14 +60,9 @@ fn read_float(text: &str) -> Option<(f64, bool)> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     if let Some(("0x" | "0X", digits)) = unsigned.split_at_checked(2) {
         let (number, has_nonzero_digit) = read_hexadecimal(digits)?;
-        return Some((
-            if text.starts_with('-') {
-                -number
-            } else {
-                number
-            },
-            has_nonzero_digit,
-        ));
+        let is_negative = text.starts_with('-');
+        let number = if is_negative { -number } else { number };
+        return Some((number, has_nonzero_digit));
     }
     let number: f64 = text.parse().ok()?;
     let mut mantissa = text.bytes().take_while(|byte| !byte.is_ascii_alphabetic());

@@ -80,6 +80,15 @@ impl Reply {
         Self::Array(items.into_iter().map(Self::Bulk).collect())
     }
 
+    pub(crate) fn array(items: impl IntoIterator<Item = Self>) -> Self {
+        Self::Array(items.into_iter().collect())
+    }
+
+    /// A set of fixed statuses.
+    pub(crate) fn simple_set(names: impl IntoIterator<Item = &'static str>) -> Self {
+        Self::Set(names.into_iter().map(Self::simple).collect())
+    }
+
     /// An array, or the first error among its items.
     pub(crate) fn try_array(
         items: impl Iterator<Item = crate::Result<Self>>,
@@ -89,23 +98,17 @@ impl Reply {
 
     /// A map with fixed keys.
     pub fn fields(fields: impl IntoIterator<Item = (&'static str, Self)>) -> Self {
-        Self::Map(
-            fields
-                .into_iter()
-                .flat_map(|(name, value)| [Self::bulk(name), value])
-                .collect(),
-        )
+        let pair = |(name, value)| [Self::bulk(name), value];
+        Self::Map(fields.into_iter().flat_map(pair).collect())
     }
 
     /// Pairs, which are flat in RESP2 and nested in RESP3.
     pub fn pairs(pairs: impl IntoIterator<Item = [Self; 2]>, version: RespVersion) -> Self {
-        Self::Array(match version {
-            RespVersion::V2 => pairs.into_iter().flatten().collect(),
-            RespVersion::V3 => pairs
-                .into_iter()
-                .map(|pair| Self::Array(pair.into()))
-                .collect(),
-        })
+        let pairs = pairs.into_iter();
+        match version {
+            RespVersion::V2 => Self::array(pairs.flatten()),
+            RespVersion::V3 => Self::array(pairs.map(|pair| Self::Array(pair.into()))),
+        }
     }
 
     /// About the length of the encoding.
@@ -269,12 +272,9 @@ enum Fault {
 
 fn line(mark: u8, text: &[u8], out: &mut BytesMut) {
     out.put_u8(mark);
-    out.extend(text.iter().map(|byte| {
-        if matches!(byte, b'\r' | b'\n') {
-            b' '
-        } else {
-            *byte
-        }
+    out.extend(text.iter().map(|byte| match byte {
+        b'\r' | b'\n' => b' ',
+        _ => *byte,
     }));
     out.put_slice(b"\r\n");
 }

@@ -61,23 +61,14 @@ impl Request {
 
     /// The body of a log command.
     pub fn encode(&self) -> Bytes {
-        let bytes: usize = self
-            .commands
-            .iter()
-            .flatten()
-            .map(|argument| argument.len() + 4)
-            .sum();
+        let arguments = self.commands.iter().flatten();
+        let bytes: usize = arguments.map(|argument| argument.len() + 4).sum();
         let mut out = Vec::with_capacity(bytes + 8);
-        let flags = [
-            (self.version == RespVersion::V3, FLAG_RESP3),
-            (self.is_transaction, FLAG_TRANSACTION),
-            (self.is_disk_full, FLAG_DISK_FULL),
-        ];
+        let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
         out.put_u8(
-            flags
-                .iter()
-                .map(|(is_set, flag)| u8::from(*is_set) * flag)
-                .sum(),
+            flag(self.version == RespVersion::V3, FLAG_RESP3)
+                | flag(self.is_transaction, FLAG_TRANSACTION)
+                | flag(self.is_disk_full, FLAG_DISK_FULL),
         );
         put_varint(&mut out, self.watches.len() as u64);
         for watch in &self.watches {

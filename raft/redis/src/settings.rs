@@ -79,13 +79,11 @@ impl Settings {
         let letters = (first..LETTERS.len())
             .filter(|bit| self.classes >> bit & 1 == 1)
             .map(|bit| char::from(LETTERS[bit]));
+        let letters = has_all.then_some('A').into_iter().chain(letters);
         [
             ("maxmemory", self.maxmemory.to_string()),
             ("maxmemory-policy", self.policy().to_owned()),
-            (
-                "notify-keyspace-events",
-                has_all.then_some('A').into_iter().chain(letters).collect(),
-            ),
+            ("notify-keyspace-events", letters.collect()),
         ]
     }
 
@@ -102,10 +100,8 @@ impl Settings {
                     .zip(POLICIES)
                     .find(|(_, policy)| arguments::is(value, policy));
                 let choices = || {
-                    format!(
-                        "argument(s) must be one of the following: {}, noeviction",
-                        POLICIES[1..].join(", ")
-                    )
+                    let names = POLICIES[1..].join(", ");
+                    format!("argument(s) must be one of the following: {names}, noeviction")
                 };
                 self.policy = policy.ok_or_else(|| refusal(name, &choices()))?.0;
             }
@@ -114,12 +110,8 @@ impl Settings {
                     b'A' => Some(classes | ALL_TYPES),
                     _ => Some(classes | 1 << LETTERS.iter().position(|known| known == letter)?),
                 });
-                self.classes = classes.ok_or_else(|| {
-                    refusal(
-                        name,
-                        "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
-                    )
-                })?;
+                let reason = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+                self.classes = classes.ok_or_else(|| refusal(name, reason))?;
             }
             _ => return Ok(false),
         }
@@ -194,9 +186,6 @@ fn memory_value(text: &[u8]) -> Option<u64> {
         b"gb" => 1 << 30,
         _ => return None,
     };
-    str::from_utf8(digits)
-        .ok()?
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(unit)
+    let number: u64 = str::from_utf8(digits).ok()?.parse().ok()?;
+    number.checked_mul(unit)
 }

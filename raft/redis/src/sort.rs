@@ -44,9 +44,7 @@ fn sort(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         }
     }
     let Some(key) = options.destination else {
-        return Ok(Reply::Array(
-            results.into_iter().map(Reply::optional).collect(),
-        ));
+        return Ok(Reply::array(results.into_iter().map(Reply::optional)));
     };
     let mut stored = Collection::replacing(context, key, Kind::List)?;
     let items = results.into_iter().map(Option::unwrap_or_default);

@@ -167,12 +167,8 @@ impl Spec {
             Keys::Range(first, last, step) => {
                 let last = usize::try_from(last)
                     .unwrap_or_else(|_| arguments.len().saturating_add_signed(last));
-                arguments
-                    .get(first..=last)
-                    .unwrap_or_default()
-                    .iter()
-                    .step_by(step)
-                    .collect()
+                let range = arguments.get(first..=last).unwrap_or_default();
+                range.iter().step_by(step).collect()
             }
             Keys::Counted(at) => counted(at).unwrap_or_default().iter().collect(),
             Keys::StoreCounted => counted(2)
@@ -299,19 +295,12 @@ pub fn help_of(parent: &Spec) -> Reply {
         "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         parent.name.to_uppercase()
     );
-    let lines = parent.children().flat_map(|spec| {
-        [
-            spec.name[parent.name.len() + 1..].to_uppercase(),
-            format!("    {}", spec.summary),
-        ]
-    });
-    Reply::Array(
-        [title]
-            .into_iter()
-            .chain(lines)
-            .map(|line| Reply::Simple(line.into()))
-            .collect(),
-    )
+    let mut lines = vec![title];
+    for spec in parent.children() {
+        lines.push(spec.name[parent.name.len() + 1..].to_uppercase());
+        lines.push(format!("    {}", spec.summary));
+    }
+    Reply::array(lines.into_iter().map(|line| Reply::Simple(line.into())))
 }
 
 pub(crate) fn unknown(arguments: &[Bytes]) -> Error {
@@ -323,10 +312,7 @@ pub(crate) fn unknown(arguments: &[Bytes]) -> Error {
         let start = shown(&argument[..argument.len().min(SHOWN_BYTES_MAX - list.len())]);
         write!(list, "'{start}' ").expect("a string takes all writes");
     }
-    let name = arguments
-        .first()
-        .map(|name| shown(name))
-        .unwrap_or_default();
+    let name = shown(arguments.first().map_or(&[], AsRef::as_ref));
     Error::new(format!(
         "ERR unknown command '{name}', with args beginning with: {list}"
     ))

@@ -176,16 +176,10 @@ impl Rights {
 
     /// The rules about commands as ACL GETUSER shows them.
     pub fn describe_commands(&self) -> String {
-        let is_from_all = self
-            .command_rules
-            .first()
-            .is_some_and(|rule| rule == "+@all");
-        let rules = self.command_rules.iter().map(String::as_str);
-        let rules: Vec<_> = (!is_from_all)
-            .then_some("-@all")
-            .into_iter()
-            .chain(rules)
-            .collect();
+        let mut rules: Vec<_> = self.command_rules.iter().map(String::as_str).collect();
+        if rules.first() != Some(&"+@all") {
+            rules.insert(0, "-@all");
+        }
         rules.join(" ")
     }
 
@@ -291,11 +285,8 @@ impl Rights {
         }
         match KeyUse::of(command, arguments) {
             KeyUse::Nothing => Ok(()),
-            KeyUse::All(access) => self
-                .keys
-                .allow_all(access)
-                .then_some(())
-                .ok_or(Denial::Range),
+            KeyUse::All(access) if self.keys.allow_all(access) => Ok(()),
+            KeyUse::All(_) => Err(Denial::Range),
             KeyUse::Named(first, _) if matches!(spec.keys, Keys::OneKey) => arguments
                 .get(1)
                 .map_or(Ok(()), |key| self.check_access(key, first)),

@@ -33,11 +33,8 @@ impl Image {
     /// Writes it to a key of the current database whose own rows are already deleted.
     pub(crate) fn write(self, context: &mut Context<'_>, key: &Bytes) -> Result<()> {
         let id = context.environment.revision;
-        write_rows(
-            context,
-            &element_prefix(context.database, key, id),
-            self.rows,
-        )?;
+        let prefix = element_prefix(context.database, key, id);
+        write_rows(context, &prefix, self.rows)?;
         publish(context, key, self.value, id)
     }
 }

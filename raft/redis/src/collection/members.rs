@@ -25,16 +25,15 @@ pub(crate) const HASH_END: u64 = 1 << (8 * HASH_BYTES);
 /// A longer name is shortened in keys, and stored whole in the row's value.
 pub(crate) const NAME_BYTES_MAX: usize = 4 << 10;
 
+pub(super) const BAD_COUNT: Error = Error::Corrupt("member count");
+
 impl Collection {
     /// The value of a member.
     pub(crate) fn member(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<Bytes>> {
         if self.is_inline() {
             context.charge(self.count)?;
-            return Ok(self
-                .inline
-                .iter()
-                .find(|row| row.0 == name)
-                .map(|row| row.1.clone()));
+            let row = self.inline.iter().find(|row| row.0 == name);
+            return Ok(row.map(|row| row.1.clone()));
         }
         let mut found = context.get(&self.member_key(name))?;
         if let Some(value) = found.as_mut().filter(|_| name.len() > NAME_BYTES_MAX) {
@@ -84,10 +83,7 @@ impl Collection {
 
     /// Removes a member that exists, in either layout.
     pub(crate) fn remove_member(&mut self, context: &mut Context<'_>, name: &[u8]) -> Result<()> {
-        self.count = self
-            .count
-            .checked_sub(1)
-            .ok_or(Error::Corrupt("member count"))?;
+        self.count = self.count.checked_sub(1).ok_or(BAD_COUNT)?;
         if self.is_inline() {
             self.inline.retain(|row| row.0 != name);
             return context.charge(self.count);
@@ -118,10 +114,8 @@ impl Collection {
 
     /// The key of a member's row.
     pub(crate) fn member_key(&self, name: &[u8]) -> Bytes {
-        self.row_key(
-            MEMBERS,
-            &[&hash_bytes(hash_of(name))[..], &short_name(name)].concat(),
-        )
+        let rest = [&hash_bytes(hash_of(name))[..], &short_name(name)].concat();
+        self.row_key(MEMBERS, &rest)
     }
 
     /// Names and values of all members.
@@ -142,18 +136,15 @@ impl Collection {
             HASH_END.. => self.span(MEMBERS).end,
             _ => self.row_key(MEMBERS, &hash_bytes(hash)),
         };
-        Box::new(
-            context
-                .scan(bound(hashes.start)..bound(hashes.end), Direction::Forward)
-                .map(|row| {
-                    let (key, value) = row?;
-                    let rest = self.rest_of(&key);
-                    if rest.len() < HASH_BYTES {
-                        return Err(Error::Corrupt("member key"));
-                    }
-                    whole_name(rest.slice(HASH_BYTES..), value)
-                }),
-        )
+        let rows = context.scan(bound(hashes.start)..bound(hashes.end), Direction::Forward);
+        Box::new(rows.map(|row| {
+            let (key, value) = row?;
+            let rest = self.rest_of(&key);
+            if rest.len() < HASH_BYTES {
+                return Err(Error::Corrupt("member key"));
+            }
+            whole_name(rest.slice(HASH_BYTES..), value)
+        }))
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::Collection;
-use super::members::HASH_END;
+use super::members::{BAD_COUNT, HASH_END};
 use crate::arguments::{is, negatable};
 use crate::context::{ROW_WORK, SEEK_WORK};
 use crate::{Context, Error, Kind, Reply, Result, Row, Rows};
@@ -58,10 +58,8 @@ pub(crate) fn command(
         context.charge(2 * ROW_WORK + value.len() as u64)?;
         Ok([Reply::Bulk(name), show(value)?])
     });
-    Ok(Reply::pairs(
-        pairs.collect::<Result<Vec<_>>>()?,
-        context.version,
-    ))
+    let pairs = pairs.collect::<Result<Vec<_>>>()?;
+    Ok(Reply::pairs(pairs, context.version))
 }
 
 /// `count` different members, or all in their usual order if there are no more than that.
@@ -141,7 +139,7 @@ fn draw(context: &Context<'_>, collection: &Collection) -> Result<Row> {
         }
     }
     let index = context.random() % collection.count.min(CLUSTER_MEMBERS_MAX);
-    row_at(collection.members(context), index)?.ok_or(Error::Corrupt("member count"))
+    row_at(collection.members(context), index)?.ok_or(BAD_COUNT)
 }
 
 fn row_at(rows: Rows<'_>, index: u64) -> Result<Option<Row>> {
@@ -153,5 +151,5 @@ fn random_index(context: &Context<'_>, rows: &[Row]) -> Result<usize> {
     let index = context.random().checked_rem(rows.len() as u64);
     index
         .and_then(|index| usize::try_from(index).ok())
-        .ok_or(Error::Corrupt("member count"))
+        .ok_or(BAD_COUNT)
 }

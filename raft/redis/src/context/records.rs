@@ -20,10 +20,7 @@ impl Context<'_> {
             return Ok(None);
         };
         let value = Value::decode(record)?;
-        if value
-            .deadline
-            .is_some_and(|deadline| self.has_passed(deadline))
-        {
+        if self.has_expired(value.deadline) {
             if self.environment.is_replicated {
                 self.housekeeping(|context| context.remove(key, &value))?;
                 self.notify(Class::Expired, "expired", key);

@@ -52,12 +52,8 @@ impl Candidates {
         self.offered_bytes += key.bytes;
         let has_enough =
             self.live_bytes >= self.wanted_bytes || self.memory_bytes >= MEMORY_BYTES_MAX;
-        if has_enough
-            && self
-                .keys
-                .last_key_value()
-                .is_none_or(|((last, _), _)| *last <= rank)
-        {
+        let last = self.keys.last_key_value();
+        if has_enough && last.is_none_or(|((last, _), _)| *last <= rank) {
             return;
         }
         // A copy, so that it does not retain a block of the engine.

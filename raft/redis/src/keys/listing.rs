@@ -110,18 +110,13 @@ pub(super) fn randomkey(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply>
             .expect("there are several"),
     };
     let seek = |span, direction| {
-        context
-            .first(span, direction)?
-            .map(|row| row.0)
-            .ok_or(Error::Corrupt("key order"))
+        let row = context.first(span, direction)?;
+        row.map(|row| row.0).ok_or(Error::Corrupt("key order"))
     };
     let mut high = seek(low.clone()..end.clone(), Direction::Reverse)?;
     while low < high {
-        let shared = low
-            .iter()
-            .zip(&high)
-            .take_while(|(low, high)| low == high)
-            .count();
+        let pairs = low.iter().zip(&high);
+        let shared = pairs.take_while(|(low, high)| low == high).count();
         let middle = low
             .get(shared)
             .map_or(high[shared], |byte| byte.midpoint(high[shared]) + 1);
@@ -183,10 +178,8 @@ fn readable_parts(context: &Context<'_>, span: Span) -> Vec<Span> {
 
 fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Value)>> {
     let value = Value::decode(record)?;
-    let has_expired = value
-        .deadline
-        .is_some_and(|deadline| context.has_passed(deadline));
-    Ok((!has_expired).then(|| (key.slice(2..), value)))
+
+    Ok((!context.has_expired(value.deadline)).then(|| (key.slice(2..), value)))
 }
 
 /// Stores a position, which is a database and a user key, and returns its cursor.

@@ -123,10 +123,8 @@ fn split_number(text: &[u8], radix: u32) -> Option<(BigUint, i64)> {
         return None;
     }
     let exponent = i64::from(exponent.iter().try_fold(0_u32, |sum, digit| {
-        Some(
-            sum.saturating_mul(10)
-                .saturating_add(char::from(*digit).to_digit(10)?),
-        )
+        let digit = char::from(*digit).to_digit(10)?;
+        Some(sum.saturating_mul(10).saturating_add(digit))
     })?);
     let exponent = if sign == Sign::Minus {
         -exponent

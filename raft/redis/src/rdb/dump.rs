@@ -55,12 +55,8 @@ pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
             .collect(),
         Kind::Stream => image::to_elements(stream::read_all(context, &collection()?)?),
     };
-    context.charge(
-        elements
-            .iter()
-            .map(|element| ENCODED_BYTE_WORK * element.bytes() as u64)
-            .sum(),
-    )?;
+    let bytes: usize = elements.iter().map(Element::bytes).sum();
+    context.charge(ENCODED_BYTE_WORK * bytes as u64)?;
     // All fields of a hash may have expired.
     Ok(Reply::optional(
         (!elements.is_empty()).then(|| encode_payload(value.kind, &elements)),
@@ -81,7 +77,7 @@ pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
     };
     let (kind, mut elements) = decode(context, payload)?;
     elements.retain(|element| !matches!(element, Element::Field(_, _, Some(date)) if context.has_passed(Deadline::Date(*date))));
-    if elements.is_empty() || deadline.is_some_and(|deadline| context.has_passed(deadline)) {
+    if elements.is_empty() || context.has_expired(deadline) {
         if let Some(old) = &old {
             keys::delete(context, key, old)?;
         }
@@ -159,11 +155,8 @@ fn fill(
     elements: Vec<Element>,
 ) -> Result<()> {
     if collection.kind == Kind::Stream {
-        return stream::fill(
-            context,
-            collection,
-            image::from_elements(elements).ok_or(BAD_FORMAT)?,
-        );
+        let image = image::from_elements(elements).ok_or(BAD_FORMAT)?;
+        return stream::fill(context, collection, image);
     }
     let (mut plain, mut scored, mut fields) = (Vec::new(), Vec::new(), Vec::new());
     for element in elements {

@@ -116,16 +116,12 @@ impl<R: Read> RdbFile<R> {
                 OPCODE_PROPERTY => break Section::Property(decoder.string()?, decoder.string()?),
                 OPCODE_FUNCTION => break Section::Function(decoder.string()?),
                 OPCODE_MODULE => {
-                    break Section::Module {
-                        key: None,
-                        name: skip_module(decoder)?,
-                    };
+                    let name = skip_module(decoder)?;
+                    break Section::Module { name, key: None };
                 }
                 TYPE_MODULE => {
-                    break Section::Module {
-                        key: Some(decoder.string()?),
-                        name: skip_module(decoder)?,
-                    };
+                    let (key, name) = (Some(decoder.string()?), skip_module(decoder)?);
+                    break Section::Module { name, key };
                 }
                 TYPE_ARRAY if self.version != VALKEY_VERSION => {
                     let (key, name) = (Some(decoder.string()?), ARRAY_TYPE_NAME.to_owned());

@@ -4,11 +4,8 @@ use super::Element;
 use crate::{ConsumerImage, GroupImage, StreamImage};
 
 pub(super) fn to_elements(image: StreamImage) -> Vec<Element> {
-    let mut elements: Vec<_> = image
-        .entries
-        .into_iter()
-        .map(|(id, fields)| Element::Entry(id, fields))
-        .collect();
+    let entry = |(id, fields)| Element::Entry(id, fields);
+    let mut elements: Vec<_> = image.entries.into_iter().map(entry).collect();
     elements.push(Element::Counters {
         last_id: image.last_id,
         max_deleted_id: image.max_deleted_id,
@@ -66,13 +63,10 @@ pub(super) fn from_elements(elements: Vec<Element>) -> Option<StreamImage> {
                 active_at,
                 pending: Vec::new(),
             }),
-            Element::Pending(entry) => image
-                .groups
-                .last_mut()?
-                .consumers
-                .last_mut()?
-                .pending
-                .push(entry),
+            Element::Pending(entry) => {
+                let group = image.groups.last_mut()?;
+                group.consumers.last_mut()?.pending.push(entry);
+            }
             Element::Plain(_) | Element::Scored(..) | Element::Field(..) => return None,
         }
     }

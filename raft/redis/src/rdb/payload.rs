@@ -6,7 +6,7 @@ use super::Element;
 use super::encoder::{put_length, put_string, seal, seal_as};
 use super::listpack::Listpack;
 use super::stream::FLAG_SAME_FIELDS;
-use crate::{Kind, PendingImage, StreamId};
+use crate::{Kind, StreamId};
 
 /// The first version that has hash fields with an expiry time.
 const FIELD_EXPIRY_VERSION: u16 = 12;
@@ -44,10 +44,8 @@ pub fn encode_payload(kind: Kind, elements: &[Element]) -> Bytes {
             }
             Element::Field(name, value, expiry) => {
                 if let Some(base) = base {
-                    put_length(
-                        &mut out,
-                        expiry.map_or(0, |time| (time - base).saturating_add(1)),
-                    );
+                    let distance = expiry.map_or(0, |time| (time - base).saturating_add(1));
+                    put_length(&mut out, distance);
                 }
                 put_string(&mut out, name);
                 put_string(&mut out, value);
@@ -84,11 +82,9 @@ fn put_entries(out: &mut Vec<u8>, elements: &[Element]) {
             items.push_integer(id.millis.wrapping_sub(base.millis));
             items.push_integer(id.sequence.wrapping_sub(base.sequence));
             if is_same {
-                fields
-                    .iter()
-                    .skip(1)
-                    .step_by(2)
-                    .for_each(|value| items.push_string(value));
+                for value in fields.iter().skip(1).step_by(2) {
+                    items.push_string(value);
+                }
                 items.push_integer(field_count + 3);
             } else {
                 items.push_integer(field_count);
@@ -139,15 +135,10 @@ fn put_stream_part(out: &mut Vec<u8>, elements: &[Element], index: usize) {
                 .partition(is_pending);
             put_length(out, pending.len() as u64);
             for element in pending {
-                if let Element::Pending(PendingImage {
-                    id,
-                    delivered_at,
-                    delivery_count,
-                }) = *element
-                {
-                    put_raw_id(out, id);
-                    out.put_u64_le(delivered_at);
-                    put_length(out, delivery_count);
+                if let Element::Pending(entry) = element {
+                    put_raw_id(out, entry.id);
+                    out.put_u64_le(entry.delivered_at);
+                    put_length(out, entry.delivery_count);
                 }
             }
             put_length(out, consumers.len() as u64);

@@ -179,10 +179,8 @@ impl<R: Read> Decoder<R> {
                 sink(Element::Entry(id, fields))?;
             }
         }
-        Ok(require(
-            entries.count - count_before == live && !items.has_more()?,
-            "stream node",
-        )?)
+        let is_complete = entries.count - count_before == live && !items.has_more()?;
+        Ok(require(is_complete, "stream node")?)
     }
 
     /// Reads a number of fields, and then `width` items for each.

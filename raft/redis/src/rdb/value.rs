@@ -63,14 +63,12 @@ impl<R: Read> Decoder<R> {
 
     /// Passes each element of a value to `sink`. It does not check for duplicate members.
     pub fn value<E: From<RdbError>>(&mut self, format: Format, sink: Sink<'_, E>) -> Result<(), E> {
-        let Format {
-            container, shape, ..
-        } = format;
+        let shape = format.shape;
         let base = match shape {
             Shape::ExpiringField { has_base: true } => u64::from_le_bytes(self.array()?),
             _ => 1,
         };
-        match container {
+        match format.container {
             Container::Single => sink(Element::Plain(self.string()?)),
             Container::Counted => {
                 (0..self.length()?).try_for_each(|_| sink(self.element(shape, base)?))
@@ -123,10 +121,8 @@ impl<R: Read> Decoder<R> {
             26 if is_redis => (Kind::Stream, Stream(4), Shape::Plain),
             27 if is_redis => (Kind::Stream, Stream(5), Shape::Plain),
             TYPE_OLD_MODULE | TYPE_MODULE => {
-                return Err(RdbError::Unsupported(format!(
-                    "the module type {}",
-                    self.module_name()?
-                )));
+                let name = self.module_name()?;
+                return Err(RdbError::Unsupported(format!("the module type {name}")));
             }
             _ => return Err(RdbError::Unsupported(format!("RDB type {number}"))),
         };
@@ -155,10 +151,8 @@ impl<R: Read> Decoder<R> {
             Shape::Field => Element::Field(self.string()?, self.string()?, None),
             Shape::ValkeyField => Element::Field(self.string()?, self.string()?, self.time()?),
             Shape::ExpiringField { .. } => {
-                let expiry = self
-                    .length()?
-                    .checked_sub(1)
-                    .map(|distance| base.saturating_add(distance));
+                let distance = self.length()?.checked_sub(1);
+                let expiry = distance.map(|distance| base.saturating_add(distance));
                 Element::Field(self.string()?, self.string()?, expiry)
             }
         })

@@ -258,22 +258,14 @@ fn call(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>, raises: bool) -> lua::Result
 
 /// Raises an error with the code `ERR`.
 pub(super) fn raise(vm: &mut Vm<'_>, message: &str) -> lua::Result {
-    Err(lua::Error::Raised(error_table(
-        vm,
-        format!("ERR {message}").as_bytes(),
-    )?))
+    let table = error_table(vm, format!("ERR {message}").as_bytes())?;
+    Err(lua::Error::Raised(table))
 }
 
 fn missing_global(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    const START: &[u8] = b"Script attempted to access nonexistent global variable '";
     Err(match vm.to_text(vm.argument(2)) {
-        Some(name) => vm.error(
-            [
-                b"Script attempted to access nonexistent global variable '",
-                &*name,
-                b"'",
-            ]
-            .concat(),
-        ),
+        Some(name) => vm.error([START, &name, b"'"].concat()),
         None => vm.error("Second argument to luaProtectedTableError must be a string or number"),
     })
 }
@@ -301,10 +293,8 @@ fn sha1_hex(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
 
 /// The number of arguments, and the first one as an integer.
 fn first_integer(vm: &Vm<'_>) -> (usize, Option<i64>) {
-    (
-        vm.arguments().len(),
-        vm.to_number(vm.argument(1)).map(truncate),
-    )
+    let first = vm.to_number(vm.argument(1));
+    (vm.arguments().len(), first.map(truncate))
 }
 
 fn set_protocol(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {

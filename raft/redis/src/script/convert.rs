@@ -21,10 +21,8 @@ pub(super) fn to_value(vm: &mut Vm<'_>, reply: &Reply, version: RespVersion) -> 
         Reply::BigNumber(digits) if is_v3 => ("big_number", vm.string(&digits[..])?),
         Reply::Verbatim(format, text) if is_v3 => {
             let (format, text) = (vm.string(&format[..])?, vm.string(&text[..])?);
-            (
-                "verbatim_string",
-                record(vm, &[("string", text), ("format", format)])?,
-            )
+            let fields = [("string", text), ("format", format)];
+            ("verbatim_string", record(vm, &fields)?)
         }
         Reply::Map(items) if is_v3 => ("map", keyed(vm, items, 2)?),
         Reply::Set(items) if is_v3 => ("set", keyed(vm, items, 1)?),
@@ -53,11 +51,8 @@ fn keyed(vm: &mut Vm<'_>, items: &[Reply], width: usize) -> Result<Value> {
     let table = vm.table(Vec::new())?;
     for entry in items.chunks(width) {
         let key = to_value(vm, &entry[0], RespVersion::V3)?;
-        let value = to_value(
-            vm,
-            entry.get(1).unwrap_or(&Reply::Boolean(true)),
-            RespVersion::V3,
-        )?;
+        let value = entry.get(1).unwrap_or(&Reply::Boolean(true));
+        let value = to_value(vm, value, RespVersion::V3)?;
         vm.set(table, key, value)?;
     }
     Ok(Value::Table(table))

@@ -101,22 +101,16 @@ pub(super) fn run_function(
     invocation: &Invocation<'_>,
 ) -> Result<Reply> {
     let access = invocation.access(context, Some(function.flags))?;
-    run(
-        context,
-        access,
-        RunOptions::default(),
-        |vm, host, globals| {
-            let registry = run_top_level(vm, host, globals, program)?;
-            let callback = registry
-                .get(&function.name.to_ascii_lowercase())
-                .map(|entry| entry.1);
-            let callback = callback.ok_or_else(|| host.fail(Error::Corrupt("function")))?;
-            vm.use_globals(globals.function);
-            let tables = invocation.tables(vm)?;
-            let result = vm.call(callback, &tables);
-            reply(vm, host, result, &function.name.escape_ascii())
-        },
-    )
+    let options = RunOptions::default();
+    run(context, access, options, |vm, host, globals| {
+        let registry = run_top_level(vm, host, globals, program)?;
+        let entry = registry.get(&function.name.to_ascii_lowercase());
+        let (_, callback) = entry.ok_or_else(|| host.fail(Error::Corrupt("function")))?;
+        vm.use_globals(globals.function);
+        let tables = invocation.tables(vm)?;
+        let result = vm.call(*callback, &tables);
+        reply(vm, host, result, &function.name.escape_ascii())
+    })
 }
 
 /// The functions that a library registers, sorted by name.

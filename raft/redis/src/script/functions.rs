@@ -111,10 +111,7 @@ pub(super) fn list(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
             Reply::fields([
                 ("name", Reply::Bulk(function.name)),
                 ("description", Reply::optional(function.description)),
-                (
-                    "flags",
-                    Reply::Set(function.flags.names().map(Reply::simple).collect()),
-                ),
+                ("flags", Reply::simple_set(function.flags.names())),
             ])
         });
         let fields = [

@@ -56,14 +56,12 @@ fn positional(vm: &Vm<'_>, name: Value, callback: Value) -> Parsed<(Function, Va
     if !matches!(callback, Value::Function(_)) {
         return Err("second argument to redis.register_function must be a function");
     }
-    Ok((
-        Function {
-            name: name.into(),
-            flags: Flags::default(),
-            description: None,
-        },
-        callback,
-    ))
+    let function = Function {
+        name: name.into(),
+        flags: Flags::default(),
+        description: None,
+    };
+    Ok((function, callback))
 }
 
 fn named(vm: &Vm<'_>, table: Id) -> Parsed<(Function, Value)> {
@@ -106,14 +104,12 @@ fn named(vm: &Vm<'_>, table: Id) -> Parsed<(Function, Value)> {
     }
     let name = name.ok_or("redis.register_function must get a function name argument")?;
     let callback = callback.ok_or("redis.register_function must get a callback argument")?;
-    Ok((
-        Function {
-            name,
-            flags,
-            description,
-        },
-        callback,
-    ))
+    let function = Function {
+        name,
+        flags,
+        description,
+    };
+    Ok((function, callback))
 }
 
 fn flags_of(vm: &Vm<'_>, list: Id) -> Option<Flags> {

@@ -37,10 +37,8 @@ pub(super) fn find(context: &Context<'_>, digest: Digest) -> Result<Option<Rc<Pr
         digest,
         checksum: row.try_get_u128()?,
     };
-    Program::stored(context, SourceKind::Script, fingerprint, || {
-        key(SOURCE, &digest.0)
-    })
-    .map(Some)
+    let source_key = || key(SOURCE, &digest.0);
+    Program::stored(context, SourceKind::Script, fingerprint, source_key).map(Some)
 }
 
 /// Compiles a script and stores it. A script that is already kept long enough causes no write.
@@ -65,10 +63,8 @@ pub(super) fn store(
     }
     context.charge(COMPILE_WORK * source.len() as u64)?;
     let program = Program::new(SourceKind::Script, digest, source)?;
-    let mut row = Fingerprint::of(digest, source)
-        .checksum
-        .to_be_bytes()
-        .to_vec();
+    let checksum = Fingerprint::of(digest, source).checksum;
+    let mut row = checksum.to_be_bytes().to_vec();
     if retention == Retention::Recent {
         let mut queue = Queue::load(context)?;
         row.extend(queue.end.to_be_bytes());
@@ -146,10 +142,8 @@ impl Queue {
         let position = u64::from_be_bytes(*key.last_chunk().ok_or_else(corrupt)?);
         let digest = Digest::take(&mut row)?;
         self.count = self.count.checked_sub(1).ok_or_else(corrupt)?;
-        self.bytes = self
-            .bytes
-            .checked_sub(row.try_get_u64()?)
-            .ok_or_else(corrupt)?;
+        let bytes = row.try_get_u64()?;
+        self.bytes = self.bytes.checked_sub(bytes).ok_or_else(corrupt)?;
         context.delete(key)?;
         Ok((position, digest))
     }

@@ -31,6 +31,7 @@ impl Spec {
             "transactions" => "transaction",
             other => other,
         };
+        let is_dangerous = self.has(Flag::Admin) || self.has(Flag::Dangerous);
         let all = [
             ("read", self.has(Flag::ReadOnly) && group != "scripting"),
             ("write", self.has(Flag::Write)),
@@ -39,10 +40,7 @@ impl Spec {
             ("fast", self.has(Flag::Fast)),
             ("slow", !self.has(Flag::Fast)),
             ("blocking", self.has(Flag::Blocking)),
-            (
-                "dangerous",
-                self.has(Flag::Admin) || self.has(Flag::Dangerous),
-            ),
+            ("dangerous", is_dangerous),
         ];
         all.into_iter()
             .filter_map(|(name, applies)| applies.then_some(name))
@@ -55,21 +53,14 @@ pub(super) fn top_level() -> impl Iterator<Item = &'static Spec> {
 }
 
 pub(crate) fn info(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::Array(
-        named(context, arguments)?
-            .into_iter()
-            .map(|spec| spec.map_or(Reply::Null, description))
-            .collect(),
-    ))
+    let describe = |spec: Option<&Spec>| spec.map_or(Reply::Null, description);
+    let specs = named(context, arguments)?;
+    Ok(Reply::array(specs.into_iter().map(describe)))
 }
 
 pub(super) fn docs(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::fields(
-        named(context, arguments)?
-            .into_iter()
-            .flatten()
-            .map(documentation),
-    ))
+    let known = named(context, arguments)?.into_iter().flatten();
+    Ok(Reply::fields(known.map(documentation)))
 }
 
 pub(super) fn list(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -109,12 +100,11 @@ pub(super) fn keys(_: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         return Err(Error::of("ERR Invalid arguments specified for command"));
     }
     let keys = keys.into_iter().cloned().map(Reply::Bulk);
-    Ok(Reply::Array(if is(&arguments[1], "getkeys") {
-        keys.collect()
-    } else {
-        keys.map(|key| Reply::Array(vec![key, access(spec)]))
-            .collect()
-    }))
+    if is(&arguments[1], "getkeys") {
+        return Ok(Reply::array(keys));
+    }
+    let with_access = |key| Reply::array([key, access(spec)]);
+    Ok(Reply::array(keys.map(with_access)))
 }
 
 fn visible() -> impl Iterator<Item = &'static Spec> {
@@ -136,12 +126,11 @@ fn named(context: &Context<'_>, arguments: &[Bytes]) -> Result<Vec<Option<&'stat
 
 /// The widest access that the command may have to one of its keys.
 fn access(spec: &Spec) -> Reply {
-    let names: &[_] = if spec.has(Flag::ReadOnly) {
-        &["RO", "access"]
+    if spec.has(Flag::ReadOnly) {
+        Reply::simple_set(["RO", "access"])
     } else {
-        &["RW", "access", "update"]
-    };
-    Reply::Set(names.iter().copied().map(Reply::simple).collect())
+        Reply::simple_set(["RW", "access", "update"])
+    }
 }
 
 /// Tips and key specifications are empty. Clients then use the positions, or GETKEYS.
@@ -159,24 +148,15 @@ fn description(spec: &Spec) -> Reply {
     let flags = FLAG_NAMES
         .into_iter()
         .filter_map(|(flag, name)| spec.has(flag).then_some(name));
+    let category = |name: &str| Reply::Simple(format!("@{name}").into());
     Reply::Array(vec![
         Reply::bulk(spec.name),
         Reply::Integer(spec.arity),
-        Reply::Set(
-            flags
-                .chain(are_movable.then_some("movablekeys"))
-                .map(Reply::simple)
-                .collect(),
-        ),
+        Reply::simple_set(flags.chain(are_movable.then_some("movablekeys"))),
         Reply::count(first),
         Reply::count(last),
         Reply::count(step),
-        Reply::Set(
-            spec.categories()
-                .iter()
-                .map(|name| Reply::Simple(format!("@{name}").into()))
-                .collect(),
-        ),
+        Reply::Set(spec.categories().into_iter().map(category).collect()),
         Reply::Array(Vec::new()),
         Reply::Array(Vec::new()),
         Reply::Array(spec.children().map(description).collect()),
@@ -184,24 +164,14 @@ fn description(spec: &Spec) -> Reply {
 }
 
 fn documentation(spec: &Spec) -> (&'static str, Reply) {
-    let texts = [
-        ("summary", spec.summary),
-        ("since", spec.since),
-        ("group", spec.group),
+    let mut fields = vec![
+        ("summary", Reply::bulk(spec.summary)),
+        ("since", Reply::bulk(spec.since)),
+        ("group", Reply::bulk(spec.group)),
     ];
-    let children = spec.children().next().map(|_| {
-        (
-            "subcommands",
-            Reply::fields(spec.children().map(documentation)),
-        )
-    });
-    (
-        spec.name,
-        Reply::fields(
-            texts
-                .map(|(name, text)| (name, Reply::bulk(text)))
-                .into_iter()
-                .chain(children),
-        ),
-    )
+    if spec.children().next().is_some() {
+        let children = spec.children().map(documentation);
+        fields.push(("subcommands", Reply::fields(children)));
+    }
+    (spec.name, Reply::fields(fields))
 }

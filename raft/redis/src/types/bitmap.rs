@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use crate::arguments::{integer, keyword};
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result};
+use crate::{Class, Context, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result, keys};
 
 commands! {
     Bitmap:
@@ -94,8 +94,7 @@ fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         context.set_string(key, old.as_ref(), &result, None)?;
         context.notify(Class::String, "set", key);
     } else if let Some(old) = old {
-        context.remove(key, &old)?;
-        context.notify(Class::Generic, "del", key);
+        keys::delete(context, key, &old)?;
     }
     Ok(Reply::count(result.len()))
 }
@@ -204,10 +203,8 @@ fn words(text: &[u8], bits: Range<usize>, wanted: bool) -> impl Iterator<Item = 
         let (offset, word) = (number * 64, u64::from_be_bytes(padded(text, number * 8)));
         let from_start = u64::MAX >> bits.start.saturating_sub(offset);
         let up_to_end = u64::MAX << (offset + 64).saturating_sub(bits.end);
-        (
-            offset,
-            from_start & up_to_end & if wanted { word } else { !word },
-        )
+        let matching = if wanted { word } else { !word };
+        (offset, from_start & up_to_end & matching)
     })
 }
 

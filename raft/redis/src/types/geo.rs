@@ -57,31 +57,24 @@ fn geodist(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         [unit] => query::unit_meters(unit)?,
         _ => return Err(Error::syntax()),
     };
-    Ok(
-        match points(context, &arguments[1], &arguments[2..4])?[..] {
-            [Some(one), Some(other)] => distance_reply(one.meters_to(other) / unit_meters),
-            _ => Reply::Null,
-        },
-    )
+    let points = points(context, &arguments[1], &arguments[2..4])?;
+    Ok(match points[..] {
+        [Some(one), Some(other)] => distance_reply(one.meters_to(other) / unit_meters),
+        _ => Reply::Null,
+    })
 }
 
 fn geohash(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let points = points(context, &arguments[1], &arguments[2..])?.into_iter();
-    Ok(Reply::Array(
-        points
-            .map(|point| Reply::optional(point.map(grid::standard_text)))
-            .collect(),
-    ))
+    let texts = points.map(|point| point.map(grid::standard_text));
+    Ok(Reply::array(texts.map(Reply::optional)))
 }
 
 fn geopos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let points = points(context, &arguments[1], &arguments[2..])?.into_iter();
     let reply = |point| point_reply(point, context.version);
-    Ok(Reply::Array(
-        points
-            .map(|point| point.map_or(Reply::NullArray, reply))
-            .collect(),
-    ))
+    let replies = points.map(|point| point.map_or(Reply::NullArray, reply));
+    Ok(Reply::array(replies))
 }
 
 fn points(context: &mut Context<'_>, key: &Bytes, names: &[Bytes]) -> Result<Vec<Option<Point>>> {

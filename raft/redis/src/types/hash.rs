@@ -84,11 +84,8 @@ pub(crate) fn has_expired(context: &Context<'_>, stored: &Bytes) -> Result<bool>
 /// All fields.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
     let item = |(name, stored)| Field::decode(stored).map(|field| (name, field.value, field.date));
-    collection
-        .all_members(context)?
-        .into_iter()
-        .map(item)
-        .collect()
+    let rows = collection.all_members(context)?;
+    rows.into_iter().map(item).collect()
 }
 
 /// Writes the fields that have not expired, and schedules their expiry. The caller saves.
@@ -131,12 +128,8 @@ fn hsetnx(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut hash = Hash::open(context, &arguments[1])?;
     let is_new = hash.get(context, &arguments[2])?.is_none();
     if is_new {
-        hash.put(
-            context,
-            &arguments[2],
-            None,
-            &Field::new(&arguments[3], None),
-        )?;
+        let field = Field::new(&arguments[3], None);
+        hash.put(context, &arguments[2], None, &field)?;
         hash.save(context, &["hset"])?;
     }
     Ok(Reply::count(is_new))
@@ -202,9 +195,8 @@ fn hexists(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn hstrlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::count(
-        named_value(context, arguments)?.unwrap_or_default().len(),
-    ))
+    let value = named_value(context, arguments)?;
+    Ok(Reply::count(value.unwrap_or_default().len()))
 }
 
 fn hmget(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -224,15 +216,13 @@ fn hgetall(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn hkeys(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::bulks(
-        items(context, &arguments[1])?.map(|item| item.0),
-    ))
+    let names = items(context, &arguments[1])?.map(|item| item.0);
+    Ok(Reply::bulks(names))
 }
 
 fn hvals(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::bulks(
-        items(context, &arguments[1])?.map(|item| item.1),
-    ))
+    let values = items(context, &arguments[1])?.map(|item| item.1);
+    Ok(Reply::bulks(values))
 }
 
 fn hrandfield(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

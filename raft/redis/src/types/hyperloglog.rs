@@ -84,13 +84,7 @@ fn pfdebug(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         b"todense" => Reply::count(!is_dense),
         b"getreg" => {
             context.charge(ROW_WORK * REGISTER_COUNT as u64)?;
-            Reply::Array(
-                sketch
-                    .registers(context)?
-                    .into_iter()
-                    .map(Reply::count)
-                    .collect(),
-            )
+            Reply::array(sketch.registers(context)?.into_iter().map(Reply::count))
         }
         _ => {
             return Err(Error::new(format!(
@@ -128,23 +122,16 @@ fn pfselftest(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
 /// The record of a key and its sketch, which is empty for an absent key.
 fn open(context: &mut Context<'_>, key: &[u8]) -> Result<(Option<Value>, Sketch)> {
     let old = context.lookup_as(key, Kind::String)?;
-    let sketch = old
-        .as_ref()
-        .map(|old| Sketch::parse(&old.body))
-        .transpose()?;
-    Ok((old, sketch.unwrap_or_else(Sketch::empty)))
+    let sketch = old.as_ref().map(|old| Sketch::parse(&old.body));
+    Ok((old, sketch.transpose()?.unwrap_or_else(Sketch::empty)))
 }
 
 fn save(context: &mut Context<'_>, key: &[u8], old: Option<&Value>, sketch: &Sketch) -> Result<()> {
     if old.is_some_and(|old| old.body == sketch.as_bytes()) {
         return Ok(());
     }
-    context.set_string(
-        key,
-        old,
-        sketch.as_bytes(),
-        old.and_then(|old| old.deadline),
-    )
+    let deadline = old.and_then(|old| old.deadline);
+    context.set_string(key, old, sketch.as_bytes(), deadline)
 }
 
 /// The maximum of each register, and whether any of the sketches is dense.

@@ -130,11 +130,8 @@ fn lset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     }
     let index = integer(&arguments[2])?;
     let index = index_range(index, index, list.count()).next();
-    list.set(
-        context,
-        index.ok_or(Error::of("ERR index out of range"))?,
-        arguments[3].clone(),
-    )?;
+    let index = index.ok_or(Error::of("ERR index out of range"))?;
+    list.set(context, index, arguments[3].clone())?;
     list.save(context, "lset")?;
     Ok(Reply::ok())
 }
@@ -170,10 +167,8 @@ fn linsert(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     if list.is_empty() {
         return Ok(Reply::Integer(0));
     }
-    let Some(pivot) = list
-        .find(context, &arguments[3], End::Head, 1, u64::MAX)?
-        .pop()
-    else {
+    let pivots = list.find(context, &arguments[3], End::Head, 1, u64::MAX)?;
+    let Some(pivot) = pivots.first() else {
         return Ok(Reply::Integer(-1));
     };
     list.insert(context, pivot.index + offset, arguments[4].clone())?;

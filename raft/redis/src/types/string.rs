@@ -140,22 +140,15 @@ impl Sign {
 }
 
 fn add(context: &mut Context<'_>, arguments: &[Bytes], sign: Sign) -> Result<Reply> {
-    let (key, step) = (
-        &arguments[1],
-        sign.step(arguments.get(2).map(AsRef::as_ref))?,
-    );
+    let key = &arguments[1];
+    let step = sign.step(arguments.get(2).map(AsRef::as_ref))?;
     let old = context.lookup_as(key, Kind::String)?;
     let number = old.as_ref().map_or(Ok(0), |old| integer(&old.body))?;
     let sum = number
         .checked_add(step)
         .ok_or(Error::of("ERR increment or decrement would overflow"))?;
-    update(
-        context,
-        key,
-        old.as_ref(),
-        sum.to_string().as_bytes(),
-        "incrby",
-    )?;
+    let text = sum.to_string();
+    update(context, key, old.as_ref(), text.as_bytes(), "incrby")?;
     Ok(Reply::Integer(sum))
 }
 

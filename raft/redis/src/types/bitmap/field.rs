@@ -64,10 +64,8 @@ fn parse(mut arguments: &[Bytes]) -> Result<Vec<(Field, Action)>> {
                 } else {
                     Action::Add
                 };
-                steps.push((
-                    Field::parse(kind, offset)?,
-                    action(integer(number)?, overflow),
-                ));
+                let field = Field::parse(kind, offset)?;
+                steps.push((field, action(integer(number)?, overflow)));
                 rest
             }
             _ => return Err(Error::syntax()),
@@ -144,10 +142,8 @@ impl Field {
     /// Returns the number for the reply. The string is copied only if it changes.
     fn apply(self, text: &mut Cow<'_, [u8]>, action: Action) -> Option<i128> {
         let (start, shift) = (self.offset as usize / 8, 128 - self.offset % 8 - self.width);
-        let old = self.fit(
-            i128::from_be_bytes(padded(text, start)) >> shift,
-            Overflow::Wrap,
-        )?;
+        let bits = i128::from_be_bytes(padded(text, start)) >> shift;
+        let old = self.fit(bits, Overflow::Wrap)?;
         let new = match action {
             Action::Get => old,
             Action::Set(number, overflow) if self.is_signed => self.fit(number.into(), overflow)?,
@@ -161,11 +157,8 @@ impl Field {
                 *byte ^= flip;
             }
         }
-        Some(if matches!(action, Action::Set(..)) {
-            old
-        } else {
-            new
-        })
+        let returns_old = matches!(action, Action::Set(..));
+        Some(if returns_old { old } else { new })
     }
 
     fn fit(self, number: i128, overflow: Overflow) -> Option<i128> {

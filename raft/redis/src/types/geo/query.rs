@@ -168,14 +168,9 @@ impl Parser {
                 "ERR exactly one of {choice} can be specified for {command}"
             ))
         };
-        let center = self
-            .point
-            .or(self.member)
-            .ok_or_else(|| missing("FROMMEMBER or FROMLONLAT"))?;
-        let (shape, unit_meters) = self
-            .circle
-            .or(self.rectangle)
-            .ok_or_else(|| missing("BYRADIUS and BYBOX"))?;
+        let (center, shape) = (self.point.or(self.member), self.circle.or(self.rectangle));
+        let center = center.ok_or_else(|| missing("FROMMEMBER or FROMLONLAT"))?;
+        let (shape, unit_meters) = shape.ok_or_else(|| missing("BYRADIUS and BYBOX"))?;
         match (options.count, options.takes_any) {
             (None, true) => return Err(Error::of("ERR the ANY argument requires COUNT argument")),
             (Some(_), false) => options.order = options.order.or(Some(Direction::Forward)),
@@ -246,12 +241,8 @@ fn circle(values: &[Bytes]) -> Result<(Shape, f64)> {
         return Err(Error::of("ERR radius cannot be negative"));
     }
     let unit = unit_meters(&values[1])?;
-    Ok((
-        Shape::Circle {
-            radius: radius * unit,
-        },
-        unit,
-    ))
+    let radius = radius * unit;
+    Ok((Shape::Circle { radius }, unit))
 }
 
 fn rectangle(values: &[Bytes]) -> Result<(Shape, f64)> {
@@ -261,12 +252,6 @@ fn rectangle(values: &[Bytes]) -> Result<(Shape, f64)> {
         return Err(Error::of("ERR height or width cannot be negative"));
     }
     let unit = unit_meters(&values[2])?;
-    let [half_width, half_height] = [width, height].map(|side| side * unit / 2.0);
-    Ok((
-        Shape::Box {
-            half_width,
-            half_height,
-        },
-        unit,
-    ))
+    let [east, north] = [width, height].map(|side| side * unit / 2.0);
+    Ok((Shape::Box { east, north }, unit))
 }

@@ -44,14 +44,12 @@ fn search(
     let places = places.into_iter().take(options.count.unwrap_or(usize::MAX));
     if let Some(key) = &options.destination {
         let items = places.map(|place| {
-            (
-                place.name,
-                if options.stores_distance {
-                    place.distance
-                } else {
-                    place.score
-                },
-            )
+            let score = if options.stores_distance {
+                place.distance
+            } else {
+                place.score
+            };
+            (place.name, score)
         });
         return store(context, key, items.collect(), event);
     }
@@ -59,11 +57,8 @@ fn search(
         return Ok(Reply::bulks(places.map(|place| place.name)));
     }
     context.charge(3 * POINT_WORK * places.len() as u64)?;
-    Ok(Reply::Array(
-        places
-            .map(|place| place.details(options, context.version))
-            .collect(),
-    ))
+    let details = places.map(|place| place.details(options, context.version));
+    Ok(Reply::array(details))
 }
 
 fn find(context: &Context<'_>, set: &SortedSet, query: &Query) -> Result<Vec<Place>> {

@@ -29,11 +29,11 @@ impl Point {
     }
 }
 
-/// An area around a center, in meters.
+/// An area around a center, in meters. A box extends equally far to the west and the south.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Shape {
     Circle { radius: f64 },
-    Box { half_width: f64, half_height: f64 },
+    Box { east: f64, north: f64 },
 }
 
 impl Shape {
@@ -42,15 +42,12 @@ impl Shape {
         let meters = center.meters_to(point);
         let is_inside = match self {
             Self::Circle { radius } => meters <= radius,
-            Self::Box {
-                half_width,
-                half_height,
-            } => {
+            Self::Box { east, north } => {
                 let corner = Point {
                     latitude: point.latitude,
                     ..center
                 };
-                corner.meters_to(center) <= half_height && point.meters_to(corner) <= half_width
+                corner.meters_to(center) <= north && point.meters_to(corner) <= east
             }
         };
         is_inside.then_some(meters)
@@ -60,10 +57,7 @@ impl Shape {
     pub(super) fn radius(self) -> f64 {
         match self {
             Self::Circle { radius } => radius,
-            Self::Box {
-                half_width,
-                half_height,
-            } => sqrt(half_width * half_width + half_height * half_height),
+            Self::Box { east, north } => sqrt(east * east + north * north),
         }
     }
 
@@ -71,10 +65,7 @@ impl Shape {
     pub(super) fn extent(self, center: Point) -> [f64; 2] {
         let (east, north) = match self {
             Self::Circle { radius } => (radius, radius),
-            Self::Box {
-                half_width,
-                half_height,
-            } => (half_width, half_height),
+            Self::Box { east, north } => (east, north),
         };
         let north = north / EARTH_METERS / RADIANS_PER_DEGREE;
         let narrowest = cos((center.latitude.abs() + north) * RADIANS_PER_DEGREE);

@@ -151,10 +151,8 @@ pub(super) fn index_key(collection: &Collection, date: u64, name: &[u8]) -> Byte
 }
 
 fn position_key(collection: &Collection, (date, hash): Position, name: &[u8]) -> Bytes {
-    collection.row_key(
-        INDEX,
-        &[&date.to_be_bytes()[..], &hash_bytes(hash), name].concat(),
-    )
+    let rest = [&date.to_be_bytes()[..], &hash_bytes(hash), name].concat();
+    collection.row_key(INDEX, &rest)
 }
 
 fn purge_inline(context: &mut Context<'_>, hash: &mut Hash) -> Result<()> {
@@ -168,11 +166,7 @@ fn purge_inline(context: &mut Context<'_>, hash: &mut Hash) -> Result<()> {
 }
 
 fn purge_rows(context: &mut Context<'_>, hash: &mut Hash, count_max: Option<usize>) -> Result<()> {
-    let Hash {
-        collection,
-        summary,
-        ..
-    } = hash;
+    let (collection, summary) = (&mut hash.collection, &mut hash.summary);
     let (mut due, mut bytes) = (Vec::new(), 0);
     let span = summary.span_through(collection, now(context));
     for row in context.scan(span, Direction::Forward) {

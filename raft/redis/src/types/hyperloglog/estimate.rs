@@ -72,11 +72,8 @@ fn murmur_hash_64a(text: &[u8]) -> u64 {
         hash = multiply(hash ^ multiply(mix(multiply(u64::from_le_bytes(*word)))));
     }
     if !tail.is_empty() {
-        hash = multiply(
-            hash ^ tail
-                .iter()
-                .rfold(0, |word, byte| word << 8 | u64::from(*byte)),
-        );
+        let prepend = |word: u64, byte: &u8| word << 8 | u64::from(*byte);
+        hash = multiply(hash ^ tail.iter().rfold(0, prepend));
     }
     mix(multiply(mix(hash)))
 }

@@ -7,15 +7,13 @@ use std::ops::Range;
 use bytes::{Buf, Bytes};
 
 use super::sequence::{End, List, Occurrence};
-use crate::context::{ROW_WORK, WRITE_WORK};
+use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::{Context, Direction, Error, Result, Span};
 
 /// The table of the elements.
 pub(super) const ELEMENTS: u8 = 3;
 /// Up to this many point reads cost less than a scan with its thread switch.
 const POINT_READS_MAX: u64 = 32;
-/// Up to this many rows are deleted one by one, so that range tombstones stay few.
-const POINT_DELETES_MAX: u64 = 64;
 /// Fewer holes do not slow a scan enough to justify rewriting the list.
 const REWRITE_HOLES_MIN: u64 = 1_024;
 /// A larger list keeps its holes, so that a rewrite takes a small part of the work budget.
@@ -85,13 +83,8 @@ impl List {
             return Err(Error::Corrupt("list holes"));
         }
         let (side, hole, moved, first, freed) = if count_before < count_after {
-            (
-                End::Head,
-                before,
-                index - count_before..index,
-                next - count_before - 1,
-                next - 1,
-            )
+            let moved = index - count_before..index;
+            (End::Head, before, moved, next - count_before - 1, next - 1)
         } else {
             (End::Tail, after, index..index + count_after, next + 1, next)
         };
@@ -171,14 +164,11 @@ impl List {
         numbers: &Range<u64>,
         direction: Direction,
     ) -> Box<dyn Iterator<Item = Result<(u64, Bytes)>> + 'a> {
-        Box::new(
-            context
-                .scan(self.span(table, numbers), direction)
-                .map(|row| {
-                    let (key, value) = row?;
-                    Ok((self.collection.rest_of(&key).try_get_u64()?, value))
-                }),
-        )
+        let rows = context.scan(self.span(table, numbers), direction);
+        Box::new(rows.map(|row| {
+            let (key, value) = row?;
+            Ok((self.collection.rest_of(&key).try_get_u64()?, value))
+        }))
     }
 
     /// Deletes rows of a table without reading them.

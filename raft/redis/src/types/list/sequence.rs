@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 
+use super::rows::ELEMENTS;
 use crate::arguments::keyword;
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
@@ -110,12 +111,7 @@ impl List {
             from.inward()
                 .order(items.map(|(at, (item, _))| Ok((at as u64, item.clone()))))
         } else {
-            self.scan(
-                context,
-                super::rows::ELEMENTS,
-                &self.positions,
-                from.inward(),
-            )
+            self.scan(context, ELEMENTS, &self.positions, from.inward())
         };
         let mut found = Vec::new();
         for (distance, item) in (0..self.count().min(compared_max)).zip(items) {
@@ -257,10 +253,8 @@ impl End {
 
     /// The end and magnitude of a number that counts from the tail if it is negative.
     pub(super) fn of_sign(number: i64) -> (Self, u64) {
-        (
-            if number < 0 { Self::Tail } else { Self::Head },
-            number.unsigned_abs(),
-        )
+        let end = if number < 0 { Self::Tail } else { Self::Head };
+        (end, number.unsigned_abs())
     }
 
     pub(super) fn push_event(self) -> &'static str {

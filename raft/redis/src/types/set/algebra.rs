@@ -107,11 +107,8 @@ fn union(context: &Context<'_>, sets: Vec<Collection>) -> Result<Vec<Bytes>> {
     let (mut seen, mut names) = (BTreeSet::new(), Vec::new());
     for set in sets {
         context.charge(set.count.saturating_mul(2 * ROW_WORK))?;
-        names.extend(
-            read_all(context, &set)?
-                .into_iter()
-                .filter(|name| seen.insert(name.clone())),
-        );
+        let members = read_all(context, &set)?.into_iter();
+        names.extend(members.filter(|name| seen.insert(name.clone())));
     }
     Ok(names)
 }

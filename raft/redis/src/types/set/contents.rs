@@ -29,11 +29,8 @@ const REWRITE_BYTES_MAX: usize = 1 << 20;
 
 /// All members, in the order of SMEMBERS.
 pub(crate) fn read_all(context: &Context<'_>, set: &Collection) -> Result<Vec<Bytes>> {
-    let mut names: Vec<_> = set
-        .all_members(context)?
-        .into_iter()
-        .map(|row| row.0)
-        .collect();
+    let rows = set.all_members(context)?;
+    let mut names: Vec<_> = rows.into_iter().map(|row| row.0).collect();
     if set.flags == INTSET && !set.is_inline() {
         sort_if_intset(&mut names);
     }
@@ -109,10 +106,8 @@ pub(super) fn pop(
 ) -> Result<Vec<Bytes>> {
     if !set.is_inline() && count < set.count {
         let removals = count.saturating_mul(WRITE_WORK);
-        context.require(
-            1,
-            removals.saturating_add(sample::distinct_work_min(set, count)),
-        )?;
+        let choices = sample::distinct_work_min(set, count);
+        context.require(1, removals.saturating_add(choices))?;
     }
     let rows = sample::distinct(context, set, count)?;
     if count >= set.count && set.count >= REWRITE_REMOVALS_MIN {

@@ -51,10 +51,8 @@ impl Bounds {
             }
             Self::Ranks(start, stop) => {
                 let ranks = index_range(start, stop, set.count());
-                return Ok((
-                    skip(context, set, ALL, direction, ranks.start)?,
-                    ranks.end - ranks.start,
-                ));
+                let span = skip(context, set, ALL, direction, ranks.start)?;
+                return Ok((span, ranks.end - ranks.start));
             }
         };
         Ok((span, u64::MAX))
@@ -90,10 +88,8 @@ fn locate_name(context: &Context<'_>, set: &SortedSet, name: Option<Bytes>) -> R
         Some(name) => name,
     };
     let score = set.position_at(context, 0)?.slice(..SCORE_BYTES);
-    if set
-        .position_at(context, set.count() - 1)?
-        .starts_with(&score)
-    {
+    let highest = set.position_at(context, set.count() - 1)?;
+    if highest.starts_with(&score) {
         return Ok(join(&[&score, &name]));
     }
     let (mut low, mut high) = (0, set.count());

@@ -96,11 +96,8 @@ impl Query {
         operation: Operation,
         output: Output,
     ) -> Result<Self> {
-        let count_at = if matches!(output, Output::Store(_)) {
-            2
-        } else {
-            1
-        };
+        let has_destination = matches!(output, Output::Store(_));
+        let count_at = if has_destination { 2 } else { 1 };
         let Ok(key_count @ 1..) = usize::try_from(integer(&arguments[count_at])?) else {
             let name = shown(&arguments[0]).to_ascii_lowercase();
             return Err(Error::new(format!(
@@ -251,11 +248,7 @@ impl Input {
     }
 
     fn count(&self) -> u64 {
-        match self {
-            Self::Absent => 0,
-            Self::Plain(set) => set.count,
-            Self::Sorted(set) => set.count(),
-        }
+        self.collection().map_or(0, |set| set.count)
     }
 
     fn score(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<f64>> {

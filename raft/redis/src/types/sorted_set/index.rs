@@ -145,10 +145,8 @@ impl Index {
             return nth(self.rows(context, set, ALL, Direction::Reverse), above);
         }
         let (start, passed) = self.descend(context, set, &ALL.end, rank)?;
-        nth(
-            self.rows(context, set, start..ALL.end, Direction::Forward),
-            rank - passed,
-        )
+        let rows = self.rows(context, set, start..ALL.end, Direction::Forward);
+        nth(rows, rank - passed)
     }
 
     /// Counts new members, whose order rows are written. The positions ascend.
@@ -213,10 +211,8 @@ impl Index {
             }
             self.adjust(context, set, level, &changes)?;
         }
-        self.count = self
-            .count
-            .checked_sub(positions.len() as u64)
-            .ok_or(BAD_COUNT)?;
+        let removed = positions.len() as u64;
+        self.count = self.count.checked_sub(removed).ok_or(BAD_COUNT)?;
         if self.count == 0 {
             return Ok(());
         }
@@ -270,13 +266,8 @@ impl Index {
             }
         };
         self.set_count(context, set, level, counter, kept)?;
-        put_counter(
-            context,
-            set,
-            level,
-            position,
-            count.checked_sub(kept).ok_or(BAD_COUNT)?,
-        )
+        let own = count.checked_sub(kept).ok_or(BAD_COUNT)?;
+        put_counter(context, set, level, position, own)
     }
 
     /// The last counter below `position` and its count, or else the leading count.
@@ -289,10 +280,8 @@ impl Index {
     ) -> Result<(Option<Bytes>, u64)> {
         if self.leading[level] < self.count {
             let below = ALL.start..position.clone();
-            if let Some(row) = self
-                .scan(context, set, COUNTERS[level], below, Direction::Reverse)
-                .next()
-            {
+            let mut counters = self.scan(context, set, COUNTERS[level], below, Direction::Reverse);
+            if let Some(row) = counters.next() {
                 let (counter, mut value) = row?;
                 return Ok((Some(counter), take_varint(&mut value)?));
             }
@@ -327,13 +316,8 @@ impl Index {
         let (mut start, mut rank) = (self.lowest.clone(), 0);
         for level in (0..LEVEL_COUNT).rev().filter(|_| rank_max > 0) {
             let mut next_rank = rank.max(self.leading[level]);
-            let mut counters = self.scan(
-                context,
-                set,
-                COUNTERS[level],
-                start.clone()..end.clone(),
-                Direction::Forward,
-            );
+            let span = start.clone()..end.clone();
+            let mut counters = self.scan(context, set, COUNTERS[level], span, Direction::Forward);
             while next_rank <= rank_max
                 && let Some(row) = counters.next()
             {
@@ -347,16 +331,12 @@ impl Index {
 
     /// The number of members that the rows of a table in `span` stand for.
     fn sum(&self, context: &Context<'_>, set: &Collection, table: u8, span: Span) -> Result<u64> {
-        self.scan(context, set, table, span, Direction::Forward)
-            .map(|row| {
-                let (_, mut value) = row?;
-                if table == ORDER {
-                    Ok(1)
-                } else {
-                    take_varint(&mut value)
-                }
-            })
-            .sum()
+        let rows = self.scan(context, set, table, span, Direction::Forward);
+        let counts = rows.map(|row| match row? {
+            _ if table == ORDER => Ok(1),
+            (_, mut value) => take_varint(&mut value),
+        });
+        counts.sum()
     }
 
     fn scan<'a>(

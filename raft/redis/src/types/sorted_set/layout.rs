@@ -57,11 +57,8 @@ impl SortedSet {
     }
 
     pub(crate) fn score(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<f64>> {
-        self.collection
-            .member(context, name)?
-            .as_deref()
-            .map(score_of)
-            .transpose()
+        let stored = self.collection.member(context, name)?;
+        stored.as_deref().map(score_of).transpose()
     }
 
     /// The members whose positions are in `span`. The caller must stop at the first error.
@@ -78,15 +75,12 @@ impl SortedSet {
                 Ok((name.clone(), score_of(score)?))
             }));
         };
-        Box::new(
-            index
-                .rows(context, &self.collection, span, direction)
-                .map(|row| {
-                    let (position, value) = row?;
-                    let (name, _) = whole_name(position.slice(SCORE_BYTES..), value)?;
-                    Ok((name, score_of(&position)?))
-                }),
-        )
+        let rows = index.rows(context, &self.collection, span, direction);
+        Box::new(rows.map(|row| {
+            let (position, value) = row?;
+            let (name, _) = whole_name(position.slice(SCORE_BYTES..), value)?;
+            Ok((name, score_of(&position)?))
+        }))
     }
 
     /// The first `limit` of `items`.
@@ -97,10 +91,8 @@ impl SortedSet {
         direction: Direction,
         limit: u64,
     ) -> Result<Vec<Item>> {
-        (0..limit)
-            .zip(self.items(context, span, direction))
-            .map(|(_, item)| item)
-            .collect()
+        let items = self.items(context, span, direction);
+        (0..limit).zip(items).map(|(_, item)| item).collect()
     }
 
     /// The number of members below `position`.
@@ -265,11 +257,9 @@ impl SortedSet {
 
     /// Whether `span` holds all members, and they are enough to justify `clear`.
     pub(super) fn is_cleared_by(&self, span: &Span) -> bool {
-        self.is_large()
-            && self
-                .index
-                .as_ref()
-                .is_some_and(|index| span.contains(&index.lowest) && span.contains(&index.highest))
+        let is_within =
+            |index: &Index| span.contains(&index.lowest) && span.contains(&index.highest);
+        self.is_large() && self.index.as_ref().is_some_and(is_within)
     }
 
     /// Removes all members with one range delete.
@@ -385,10 +375,8 @@ fn put_rows(
 ) -> Result<Bytes> {
     let position = join(&[&score, &short_name(name)]);
     set.put_member(context, name, score)?;
-    context.put(
-        set.row_key(ORDER, &position),
-        with_long_name(name, Bytes::new()),
-    )?;
+    let value = with_long_name(name, Bytes::new());
+    context.put(set.row_key(ORDER, &position), value)?;
     Ok(position)
 }
 

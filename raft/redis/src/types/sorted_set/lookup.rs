@@ -10,9 +10,8 @@ use crate::number::format_float;
 use crate::{Context, Direction, Error, Kind, Reply, Result};
 
 pub(super) fn zcard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::count(
-        SortedSet::open(context, &arguments[1])?.count(),
-    ))
+    let set = SortedSet::open(context, &arguments[1])?;
+    Ok(Reply::count(set.count()))
 }
 
 pub(super) fn zscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

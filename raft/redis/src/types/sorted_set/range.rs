@@ -38,22 +38,15 @@ pub(crate) fn range_part(
     let query = Query::parse(&arguments[3..], None, true)?;
     let set = SortedSet::open(context, &arguments[2])?;
     let (span, count) = query.bounds.locate(context, &set, query.direction)?;
-    let span = skip(
-        context,
-        &set,
-        span,
-        query.direction,
-        query.offset.saturating_add(from),
-    )?;
+    let skipped = query.offset.saturating_add(from);
+    let span = skip(context, &set, span, query.direction, skipped)?;
     let (mut items, mut cost) = (Vec::new(), 0);
     for (at, item) in (from..count.min(query.limit)).zip(set.items(context, span, query.direction))
     {
         let item = item?;
         if cost >= PART_COST_MAX {
-            return Ok(Part {
-                items,
-                next: Some(at),
-            });
+            let next = Some(at);
+            return Ok(Part { items, next });
         }
         cost += cost_of(&item.0, arguments[1].len().max(arguments[2].len()));
         items.push(item);
@@ -77,9 +70,8 @@ pub(super) fn count(context: &mut Context<'_>, arguments: &[Bytes], by: By) -> R
     let set = SortedSet::open(context, &arguments[1])?;
     let (span, _) = bounds.locate(context, &set, Forward)?;
     let below = set.rank(context, &span.start)?;
-    Ok(Reply::count(
-        set.rank(context, &span.end)?.saturating_sub(below),
-    ))
+    let up_to_end = set.rank(context, &span.end)?;
+    Ok(Reply::count(up_to_end.saturating_sub(below)))
 }
 
 struct Query {

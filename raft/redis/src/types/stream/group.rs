@@ -216,11 +216,8 @@ impl Group {
     ) -> Result<bool> {
         let is_new = self.add_consumer(context, name)?;
         if is_new {
-            context.notify(
-                Class::Stream,
-                "xgroup-createconsumer",
-                &stream.collection.key,
-            );
+            let key = &stream.collection.key;
+            context.notify(Class::Stream, "xgroup-createconsumer", key);
         }
         Ok(is_new)
     }
@@ -291,9 +288,8 @@ impl Group {
         let Some(owner) = new.consumer() else {
             return Ok(());
         };
-        self.consumer(context, owner)?
-            .pending
-            .insert(context, new.id, Bytes::new())
+        let owned = &mut self.consumer(context, owner)?.pending;
+        owned.insert(context, new.id, Bytes::new())
     }
 
     /// Removes a pending entry.
@@ -311,9 +307,8 @@ impl Group {
         let Some(owner) = delivery.consumer() else {
             return Ok(());
         };
-        self.consumer(context, owner)?
-            .pending
-            .remove(context, delivery.id)
+        let owned = &mut self.consumer(context, owner)?.pending;
+        owned.remove(context, delivery.id)
     }
 
     fn decode(stream: &Stream, row: NamedRow) -> Result<Self> {

@@ -10,6 +10,8 @@ use crate::context::ROW_WORK;
 use crate::layout::{join, put_varint, take_varint};
 use crate::{Context, Direction, Error, Result, Span, StreamId};
 
+const BAD_COUNT: Error = Error::Corrupt("stream count");
+
 type IdRows<'a> = Box<dyn Iterator<Item = Result<(StreamId, Bytes)>> + 'a>;
 
 /// The rows below one prefix.
@@ -114,7 +116,7 @@ impl IdTable {
                 return Ok(id);
             }
         }
-        Err(Error::Corrupt("stream count"))
+        Err(BAD_COUNT)
     }
 
     /// Adds a row that does not exist.
@@ -136,14 +138,11 @@ impl IdTable {
 
     /// Removes a row that exists.
     pub(super) fn remove(&mut self, context: &mut Context<'_>, id: StreamId) -> Result<()> {
-        self.count = self
-            .count
-            .checked_sub(1)
-            .ok_or(Error::Corrupt("stream count"))?;
+        self.count = self.count.checked_sub(1).ok_or(BAD_COUNT)?;
         if self.count == 0 {
             *self = Self::new(self.prefix.clone());
         } else if id == self.first {
-            self.first = id.next().ok_or(Error::Corrupt("stream count"))?;
+            self.first = id.next().ok_or(BAD_COUNT)?;
             self.is_first_removed = true;
         }
         context.delete(self.key(id))

@@ -74,14 +74,12 @@ pub(super) fn consumers(context: &mut Context<'_>, arguments: &[Bytes]) -> Resul
     let group = Group::require(context, &stream, &arguments[3])?;
     let age = |at| Reply::count(context.unix_millis().saturating_sub(at));
     let consumers = group.consumers(context)?.into_iter().map(|consumer| {
+        let inactive = consumer.active_at.map_or(Reply::Integer(-1), age);
         Reply::fields([
             ("name", Reply::Bulk(consumer.row.name)),
             ("pending", Reply::count(consumer.pending.count)),
             ("idle", age(consumer.seen_at)),
-            (
-                "inactive",
-                consumer.active_at.map_or(Reply::Integer(-1), age),
-            ),
+            ("inactive", inactive),
         ])
     });
     Ok(Reply::Array(consumers.collect()))
@@ -92,16 +90,12 @@ fn open(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Stream> {
 }
 
 fn progress(stream: &Stream, group: &Group) -> [(&'static str, Reply); 3] {
+    let entries_read = group.entries_read.map_or(Reply::Null, Reply::count);
+    let lag = lag(stream, group).map_or(Reply::Null, Reply::Integer);
     [
         ("last-delivered-id", group.last_id.reply()),
-        (
-            "entries-read",
-            group.entries_read.map_or(Reply::Null, Reply::count),
-        ),
-        (
-            "lag",
-            lag(stream, group).map_or(Reply::Null, Reply::Integer),
-        ),
+        ("entries-read", entries_read),
+        ("lag", lag),
     ]
 }
 
@@ -137,13 +131,11 @@ fn full_group(
         }))
     };
     let consumers = group.consumers(context)?.into_iter().map(|consumer| {
+        let active_at = consumer.active_at.map_or(Reply::Integer(-1), Reply::count);
         Ok(Reply::fields([
             ("name", Reply::Bulk(consumer.row.name.clone())),
             ("seen-time", Reply::count(consumer.seen_at)),
-            (
-                "active-time",
-                consumer.active_at.map_or(Reply::Integer(-1), Reply::count),
-            ),
+            ("active-time", active_at),
             ("pel-count", Reply::count(consumer.pending.count)),
             ("pending", pending(Some(&consumer))?),
         ]))

@@ -36,11 +36,8 @@ pub(super) fn xpending(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
     let count = usize::try_from(integer(count)?.max(0)).unwrap_or(usize::MAX);
     let ids = StreamId::parse_range(start, end)?;
     let (_, group) = Group::with_stream(context, &arguments[1], &arguments[2], "")?;
-    let owner = match owner
-        .first()
-        .map(|name| group.find_consumer(context, name))
-        .transpose()?
-    {
+    let owner = owner.first().map(|name| group.find_consumer(context, name));
+    let owner = match owner.transpose()? {
         Some(None) => return Ok(Reply::Array(Vec::new())),
         owner => owner.flatten(),
     };

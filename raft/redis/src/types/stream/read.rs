@@ -70,10 +70,8 @@ pub(super) fn xread(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     } else {
         let mut retry = arguments.to_vec();
         let ids = &mut retry[arguments.len() - read.ids.len()..];
-        (
-            read.without_group(context, ids)?,
-            (retry != arguments).then_some(retry),
-        )
+        let found = read.without_group(context, ids)?;
+        (found, (retry != arguments).then_some(retry))
     };
     if found.is_empty() {
         if let Some(timeout) = read.timeout {
@@ -267,11 +265,8 @@ impl<'a> Read<'a> {
     ) -> Result<Vec<Reply>> {
         let (mut entries, at) = (Vec::new(), context.unix_millis());
         let (ids, mut page) = (group.last_id.above(), Vec::new());
-        for row in stream
-            .entries
-            .scan(context, ids, Direction::Forward)
-            .take(self.count)
-        {
+        let rows = stream.entries.scan(context, ids, Direction::Forward);
+        for row in rows.take(self.count) {
             page.push(row?);
             if !self.skips_pending {
                 context.require(page.len() as u64, WRITE_WORK)?;
@@ -291,16 +286,13 @@ impl<'a> Read<'a> {
             if !self.skips_pending {
                 // The entry may be pending already, after XGROUP SETID or XCLAIM FORCE.
                 let old = group.delivery(context, id)?;
-                group.assign(
-                    context,
-                    old.as_ref(),
-                    &Delivery {
-                        id,
-                        at,
-                        count: 1,
-                        owner: name.clone(),
-                    },
-                )?;
+                let new = Delivery {
+                    id,
+                    at,
+                    count: 1,
+                    owner: name.clone(),
+                };
+                group.assign(context, old.as_ref(), &new)?;
                 group.consumer(context, name)?.active_at = Some(at);
             }
             entries.push(entry_reply(context, id, value)?);

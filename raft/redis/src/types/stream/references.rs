@@ -98,14 +98,8 @@ pub(super) fn xdelex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     let Some(stream) = stream else {
         return Ok(Reply::Array(vec![NOT_FOUND; ids.len()]));
     };
-    let ids = StreamId::parse_all(ids)?;
-    delete_each(
-        context,
-        stream,
-        policy,
-        ids.into_iter().map(Some),
-        &NOT_FOUND,
-    )
+    let ids = StreamId::parse_all(ids)?.into_iter().map(Some);
+    delete_each(context, stream, policy, ids, &NOT_FOUND)
 }
 
 pub(super) fn xackdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

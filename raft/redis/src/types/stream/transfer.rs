@@ -16,16 +16,13 @@ const INVALID: Error = Error::Abort(Bytes::from_static(b"ERR Bad data format"));
 /// The image of a stream. Groups and consumers are ordered by name, pending entries by id.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<StreamImage> {
     let stream = Stream::decode(collection.clone())?;
-    let entries = stream
-        .entries
-        .scan(context, ALL, Direction::Forward)
-        .map(|row| {
-            let (id, value) = row?;
-            Ok((id, decode_fields(context, value)?))
-        });
-    let groups = Group::all(context, &stream)?
-        .into_iter()
-        .map(|group| read_group(context, group));
+    let rows = stream.entries.scan(context, ALL, Direction::Forward);
+    let entries = rows.map(|row| {
+        let (id, value) = row?;
+        Ok((id, decode_fields(context, value)?))
+    });
+    let groups = Group::all(context, &stream)?.into_iter();
+    let groups = groups.map(|group| read_group(context, group));
     Ok(StreamImage {
         entries: entries.collect::<Result<_>>()?,
         last_id: stream.last_id,
@@ -100,13 +97,7 @@ fn add_released(
         return Ok(());
     }
     if consumers.first().is_none_or(|first| !first.name.is_empty()) {
-        let unnamed = ConsumerImage {
-            name: Bytes::new(),
-            seen_at: 0,
-            active_at: None,
-            pending: Vec::new(),
-        };
-        consumers.insert(0, unnamed);
+        consumers.insert(0, ConsumerImage::default());
     }
     let pending = &mut consumers[0].pending;
     for delivery in group.deliveries(context, None, ALL) {

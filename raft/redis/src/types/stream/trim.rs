@@ -232,10 +232,8 @@ fn remove_oldest(
 pub(super) fn xtrim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut trim = Trim::default();
     let knows_policies = context.has_features(RELEASE_0_3_FEATURES);
-    if !trim
-        .take_options(&arguments[2..], knows_policies)?
-        .is_empty()
-    {
+    let rest = trim.take_options(&arguments[2..], knows_policies)?;
+    if !rest.is_empty() {
         return Err(Error::syntax());
     }
     trim.validate(true)?;

@@ -190,11 +190,8 @@ impl<'a> Options<'a> {
         let mut options = Self::default();
         while let Some(word) = rest.next() {
             if let Some(form) = TimeForm::named(word) {
-                choose(
-                    &mut options.time,
-                    form,
-                    rest.next().ok_or_else(Error::syntax)?,
-                )?;
+                let time = rest.next().ok_or_else(Error::syntax)?;
+                choose(&mut options.time, form, time)?;
             } else if let Some(condition) = Condition::named(word) {
                 let operand: &[u8] = if condition.has_operand() {
                     rest.next().ok_or_else(Error::syntax)?
@@ -261,10 +258,8 @@ impl<'a> Options<'a> {
             condition.holds(old.as_ref(), operand)
         })?;
         if holds {
-            let kept = old
-                .as_ref()
-                .and_then(|old| old.deadline)
-                .filter(|_| self.has_ttl_word);
+            let old_deadline = old.as_ref().and_then(|old| old.deadline);
+            let kept = old_deadline.filter(|_| self.has_ttl_word);
             context.set_string(key, old.as_ref(), text, deadline.or(kept))?;
             context.notify(Class::String, "set", key);
             if let Some(deadline) = deadline {

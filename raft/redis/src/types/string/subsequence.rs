@@ -15,11 +15,8 @@ pub(super) fn lcs(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Repl
         context.lookup(&arguments[1])?,
         context.lookup(&arguments[2])?,
     ];
-    if found
-        .iter()
-        .flatten()
-        .any(|value| value.kind != Kind::String)
-    {
+    let mut values = found.iter().flatten();
+    if values.any(|value| value.kind != Kind::String) {
         return Err(Error::of(
             "ERR The specified keys must contain string values",
         ));
