@@ -141,8 +141,6 @@ pub(crate) fn display_name(name: &[u8], width: usize) -> String {
         .take_while(|byte| !b"\r\n".contains(byte))
         .count();
     let more = if shown < name.len() { "..." } else { "" };
-    format!(
-        "[string \"{}{more}\"]",
-        String::from_utf8_lossy(&name[..shown])
-    )
+    let start = String::from_utf8_lossy(&name[..shown]);
+    format!("[string \"{start}{more}\"]")
 }

@@ -36,19 +36,15 @@ impl Failure {
 /// Compiles `source`. Messages show a `name` that starts with `@` without that character.
 pub fn compile(source: &[u8], name: &[u8]) -> std::result::Result<Chunk, SyntaxError> {
     let result = if source.len() > SOURCE_BYTES_MAX {
-        Err(Failure::new(
-            1,
-            format!("chunk has more than {SOURCE_BYTES_MAX} bytes"),
-        ))
+        let message = format!("chunk has more than {SOURCE_BYTES_MAX} bytes");
+        Err(Failure::new(1, message))
     } else {
         parser::parse(source)
             .and_then(|(main, variables)| generator::generate(&main, &variables, name))
     };
     result.map_err(|failure| {
         let (line, message) = *failure.0;
-        SyntaxError(format!(
-            "{}:{line}: {message}",
-            display_name(name, NAME_WIDTH)
-        ))
+        let name = display_name(name, NAME_WIDTH);
+        SyntaxError(format!("{name}:{line}: {message}"))
     })
 }

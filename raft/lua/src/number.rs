@@ -9,6 +9,13 @@ pub(crate) const DIGITS: usize = 14;
 /// The steps for formatting a number that is not a small integer.
 pub(crate) const FRACTION_STEPS: usize = 60;
 
+/// The numbers without digits. A longer word comes before its prefix.
+const WORDS: [(&str, f64); 3] = [
+    ("infinity", f64::INFINITY),
+    ("inf", f64::INFINITY),
+    ("nan", f64::NAN),
+];
+
 /// Drops the fraction. NaN and numbers out of range give `i64::MIN`, as Redis does on x86-64.
 pub fn truncate(number: f64) -> i64 {
     if number.abs() < i64::MAX as f64 {
@@ -64,12 +71,8 @@ pub(crate) fn is_space(byte: u8) -> bool {
 
 pub(crate) fn trim(text: &[u8]) -> &[u8] {
     let text = &text[text.iter().take_while(|byte| is_space(**byte)).count()..];
-    &text[..text.len()
-        - text
-            .iter()
-            .rev()
-            .take_while(|byte| is_space(**byte))
-            .count()]
+    let trailing = text.iter().rev().take_while(|byte| is_space(**byte));
+    &text[..text.len() - trailing.count()]
 }
 
 /// Splits off a sign, and returns whether it is a minus.
@@ -90,23 +93,15 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
 pub(crate) fn parse_prefix(text: &[u8]) -> Option<(f64, usize)> {
     let (negative, rest) = split_sign(text);
     let (number, length) = hexadecimal(rest).or_else(|| decimal(rest)).or_else(|| {
-        [
-            ("infinity", f64::INFINITY),
-            ("inf", f64::INFINITY),
-            ("nan", f64::NAN),
-        ]
-        .into_iter()
-        .find_map(|(word, number)| {
-            let found = rest
-                .get(..word.len())?
-                .eq_ignore_ascii_case(word.as_bytes());
-            found.then_some((number, word.len()))
+        WORDS.into_iter().find_map(|(word, number)| {
+            let start = rest.get(..word.len())?;
+            start
+                .eq_ignore_ascii_case(word.as_bytes())
+                .then_some((number, word.len()))
         })
     })?;
-    Some((
-        if negative { -number } else { number },
-        text.len() - rest.len() + length,
-    ))
+    let number = if negative { -number } else { number };
+    Some((number, text.len() - rest.len() + length))
 }
 
 /// The steps for having parsed `length` bytes. Rounding a mantissa beyond 64 bits can take time in

@@ -19,6 +19,7 @@ use crate::{Text, Value};
 
 /// Registers of one function, as in Lua 5.1.
 const REGISTERS_MAX: usize = 250;
+const TOO_COMPLEX: &str = "function or expression too complex";
 /// The counted size of an instruction with its line and origins, or of a constant.
 const ITEM_BYTES: usize = 64;
 /// The counted size of a function without its instructions.
@@ -164,10 +165,7 @@ impl Generator<'_> {
         let first = self.top();
         let end = usize::from(first) + count;
         if end > REGISTERS_MAX {
-            return Err(Failure::new(
-                self.line,
-                "function or expression too complex",
-            ));
+            return Err(Failure::new(self.line, TOO_COMPLEX));
         }
         self.current.used.resize(end, None);
         let prototype = &mut self.current.prototype;
@@ -223,23 +221,17 @@ impl Generator<'_> {
             Value::Number(number) => number.to_bits(),
             other => other.is_true().into(),
         };
-        *self
-            .literals
-            .entry((value.type_name(), bits))
-            .or_insert_with(|| {
-                self.bytes += ITEM_BYTES;
-                self.constants.push(Constant::Plain(value));
-                FIRST_CONSTANT + self.constants.len() as Operand - 1
-            })
+        let key = (value.type_name(), bits);
+        *self.literals.entry(key).or_insert_with(|| {
+            self.bytes += ITEM_BYTES;
+            self.constants.push(Constant::Plain(value));
+            FIRST_CONSTANT + self.constants.len() as Operand - 1
+        })
     }
 
     pub(super) fn variable(&self, id: VariableId) -> Place {
-        match self
-            .current
-            .upvalues
-            .iter()
-            .position(|upvalue| *upvalue == id)
-        {
+        let upvalues = &self.current.upvalues;
+        match upvalues.iter().position(|upvalue| *upvalue == id) {
             Some(index) => Place::Upvalue(index as u8),
             None if self.variables[id].is_captured => Place::Cell(self.registers[id]),
             None => Place::Register(self.registers[id]),

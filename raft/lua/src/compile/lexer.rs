@@ -112,10 +112,8 @@ impl<'a> Lexer<'a> {
     }
 
     fn near(&self, message: &str, text: &[u8]) -> Failure {
-        Failure::new(
-            self.line,
-            format!("{message} near '{}'", String::from_utf8_lossy(text)),
-        )
+        let text = String::from_utf8_lossy(text);
+        Failure::new(self.line, format!("{message} near '{text}'"))
     }
 
     fn lexeme(&self) -> &'a [u8] {
@@ -262,12 +260,8 @@ impl<'a> Lexer<'a> {
             b'v' => 11,
             first @ b'0'..=b'9' => {
                 let mut code = u32::from(first - b'0');
-                for digit in self
-                    .rest()
-                    .iter()
-                    .take(2)
-                    .take_while(|byte| byte.is_ascii_digit())
-                {
+                let following = self.rest().iter().take(2);
+                for digit in following.take_while(|byte| byte.is_ascii_digit()) {
                     code = code * 10 + u32::from(digit - b'0');
                     self.position += 1;
                 }

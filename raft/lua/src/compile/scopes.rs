@@ -60,12 +60,8 @@ impl Scopes {
         let id = self.variables.len();
         let function = self.current();
         if function.locals.len() == LOCALS_MAX {
-            return Err(too_many(
-                &function.tree,
-                LOCALS_MAX,
-                "local variables",
-                line,
-            ));
+            let tree = &function.tree;
+            return Err(too_many(tree, LOCALS_MAX, "local variables", line));
         }
         function.locals.push(id);
         self.visible.entry(name.clone()).or_default().push(id);

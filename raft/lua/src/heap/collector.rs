@@ -85,12 +85,8 @@ impl<T: Object> Arena<T> {
     /// Frees the unmarked objects, and returns the size of the others.
     fn sweep(&mut self, marks: &[bool], meter: &Meter) -> usize {
         meter.count(self.slots.len() - self.permanent);
-        self.slots.truncate(
-            marks
-                .iter()
-                .rposition(|mark| *mark)
-                .map_or(0, |last| last + 1),
-        );
+        let last_live = marks.iter().rposition(|mark| *mark);
+        self.slots.truncate(last_live.map_or(0, |last| last + 1));
         self.free.clear();
         let mut live_bytes = 0;
         for index in (self.permanent..self.slots.len()).rev() {

@@ -70,14 +70,11 @@ impl Table {
     }
 
     pub(super) fn references(&self) -> impl Iterator<Item = Value> {
-        let entries = self
-            .entries
-            .iter()
-            .flat_map(|entry| [entry.key, entry.value]);
+        let pair = |entry: &Entry| [entry.key, entry.value];
         self.array
             .iter()
             .copied()
-            .chain(entries)
+            .chain(self.entries.iter().flat_map(pair))
             .chain(self.metatable.map(Value::Table))
     }
 

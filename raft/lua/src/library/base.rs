@@ -26,11 +26,8 @@ pub(super) const FUNCTIONS: Functions = &[
         vm.push(vm.get(table, key))
     }),
     ("rawset", |vm| {
-        let (table, key, value) = (
-            vm.table_argument(1)?,
-            vm.any_argument(2)?,
-            vm.any_argument(3)?,
-        );
+        let table = vm.table_argument(1)?;
+        let (key, value) = (vm.any_argument(2)?, vm.any_argument(3)?);
         vm.set(table, key, value)?;
         vm.push(Value::Table(table))
     }),
@@ -61,11 +58,8 @@ pub(super) fn install_iterators(vm: &mut Vm<'_>) -> Result {
 }
 
 fn start_iteration(vm: &mut Vm<'_>) -> Result {
-    let results = [
-        vm.state()[0],
-        Value::Table(vm.table_argument(1)?),
-        vm.state()[1],
-    ];
+    let table = Value::Table(vm.table_argument(1)?);
+    let results = [vm.state()[0], table, vm.state()[1]];
     vm.push_all(&results)
 }
 
@@ -255,17 +249,11 @@ fn parse_unsigned(text: &[u8], radix: u32) -> Option<u64> {
     }
     let value = digits.iter().try_fold(0_u64, |value, byte| {
         let digit = char::from(*byte).to_digit(radix)?;
-        Some(
-            value
-                .saturating_mul(radix.into())
-                .saturating_add(digit.into()),
-        )
+        let shifted = value.saturating_mul(radix.into());
+        Some(shifted.saturating_add(digit.into()))
     })?;
-    (!digits.is_empty()).then_some(if negative {
-        value.wrapping_neg()
-    } else {
-        value
-    })
+    let negated = value.wrapping_neg();
+    (!digits.is_empty()).then_some(if negative { negated } else { value })
 }
 
 fn unpack(vm: &mut Vm<'_>) -> Result {

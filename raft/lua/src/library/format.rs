@@ -129,11 +129,8 @@ impl<'a> Conversion<'a> {
         if self.letter == Some(b'o') && self.has(b'#') {
             length = length.max(digits.len() + 1);
         }
-        self.pad(
-            prefix,
-            format!("{digits:0>length$}").as_bytes(),
-            self.precision.is_none(),
-        )
+        let digits = format!("{digits:0>length$}");
+        self.pad(prefix, digits.as_bytes(), self.precision.is_none())
     }
 
     fn float(&self, number: f64) -> Vec<u8> {

@@ -176,11 +176,7 @@ fn array_length(vm: &mut Vm<'_>, table: Id) -> Result<Option<usize>> {
     let (count, Some(largest @ 1..)) = shape(vm, table) else {
         return Ok(None);
     };
-    let JsonOptions {
-        sparse_ratio,
-        sparse_safe,
-        ..
-    } = vm.json;
+    let (sparse_ratio, sparse_safe) = (vm.json.sparse_ratio, vm.json.sparse_safe);
     if sparse_ratio == 0 || largest <= count.saturating_mul(sparse_ratio).max(sparse_safe) {
         Ok(Some(largest))
     } else if vm.json.sparse_as_object == ON {
@@ -199,10 +195,8 @@ fn write_scalar(vm: &mut Vm<'_>, output: &mut Vec<u8>, value: Value) -> Result {
                 return vm.append(output, &vm.to_text(value).unwrap_or_default());
             }
             vm.charge(number::FRACTION_STEPS)?;
-            vm.append(
-                output,
-                number::general(number, vm.json.digits, false).as_bytes(),
-            )
+            let text = number::general(number, vm.json.digits, false);
+            vm.append(output, text.as_bytes())
         }
         Value::Number(_) if vm.json.encode_invalid == OFF => {
             Err(refuse(vm, value, "must not be NaN or Inf"))

@@ -166,10 +166,8 @@ impl Decoder<'_, '_> {
         };
         match (number::parse_prefix(self.rest), self.rest) {
             (Some((number, length)), _) if is_allowed => {
-                self.vm
-                    .heap
-                    .meter
-                    .count(number::parse_steps(length, Some(number)));
+                let steps = number::parse_steps(length, Some(number));
+                self.vm.heap.meter.count(steps);
                 (Token::Scalar(number.into()), length)
             }
             (_, [b'-' | b'0'..=b'9', ..]) => (Token::Invalid("invalid number"), 0),

@@ -20,11 +20,8 @@ pub(super) const FUNCTIONS: Functions = &[
 ];
 
 fn pack(vm: &mut Vm<'_>) -> Result {
-    vm.require(
-        !vm.arguments().is_empty(),
-        0,
-        "MessagePack pack needs input.",
-    )?;
+    let has_input = !vm.arguments().is_empty();
+    vm.require(has_input, 0, "MessagePack pack needs input.")?;
     let mut output = Vec::new();
     for value in vm.arguments() {
         write(vm, &mut output, *value, 0)?;
@@ -129,11 +126,8 @@ fn unpack(vm: &mut Vm<'_>, limit: i64, offset: i64) -> Result {
         values.push(read(vm, &mut rest)?);
     }
     if !takes_all {
-        vm.push(if rest.is_empty() {
-            -1
-        } else {
-            (length - rest.len()) as i64
-        })?;
+        let next = (length - rest.len()) as i64;
+        vm.push(if rest.is_empty() { -1 } else { next })?;
     }
     vm.push_all(&values)
 }
@@ -201,10 +195,8 @@ fn read_item(vm: &mut Vm<'_>, rest: &mut &[u8], levels: &mut Vec<Level>) -> Resu
         0xd0..=0xd3 => number::sign_extend(bits, size).into(),
         0xa0..0xc0 | 0xd9..=0xdb => take(vm, bits as usize).and_then(|text| vm.string(text))?,
         0x80..0xa0 | 0xdc..=0xdf => {
-            let (table, is_map) = (
-                vm.table(Vec::new())?,
-                matches!(tag, 0x80..0x90 | 0xde | 0xdf),
-            );
+            let table = vm.table(Vec::new())?;
+            let is_map = matches!(tag, 0x80..0x90 | 0xde | 0xdf);
             levels.push(Level {
                 table,
                 is_map,

@@ -154,11 +154,8 @@ impl<'a> Matcher<'a> {
             [b'%', b'f', ..] => return Err("missing '[' after '%f' in pattern"),
             [b'%', digit @ b'0'..=b'9', rest @ ..] => {
                 let index = usize::from(digit.wrapping_sub(b'1'));
-                if !self
-                    .captures
-                    .get(index)
-                    .is_some_and(|capture| capture.is_closed)
-                {
+                let capture = self.captures.get(index);
+                if !capture.is_some_and(|capture| capture.is_closed) {
                     return Err("invalid capture index");
                 }
                 (Item::BackReference(index), rest)

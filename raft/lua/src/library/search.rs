@@ -19,11 +19,8 @@ fn search_arguments(vm: &mut Vm<'_>) -> Result<(Text, Text, usize)> {
 pub(super) fn find(vm: &mut Vm<'_>) -> Result {
     let (subject, pattern, from) = search_arguments(vm)?;
     vm.charge(pattern.len() / 2)?;
-    if vm.argument(4).is_true()
-        || !until_zero(&pattern)
-            .iter()
-            .any(|byte| SPECIAL.contains(byte))
-    {
+    let is_special = |byte: &u8| SPECIAL.contains(byte);
+    if vm.argument(4).is_true() || !until_zero(&pattern).iter().any(is_special) {
         return match find_plain(vm, &subject, &pattern, from)? {
             Some(start) => vm.push_all(&[(start + 1).into(), (start + pattern.len()).into()]),
             None => vm.push(Value::Nil),

@@ -49,10 +49,8 @@ fn slice(text: &[u8], first: usize, last: usize) -> &[u8] {
 fn substring(vm: &mut Vm<'_>) -> Result {
     let text = vm.text_argument(1)?;
     vm.number_argument(2)?;
-    let (first, last) = (
-        index_argument(vm, 2, 1, &text)?,
-        index_argument(vm, 3, -1, &text)?,
-    );
+    let first = index_argument(vm, 2, 1, &text)?;
+    let last = index_argument(vm, 3, -1, &text)?;
     vm.push_string(slice(&text, first, last))
 }
 
@@ -84,10 +82,8 @@ fn map(vm: &mut Vm<'_>, change: fn(&mut [u8])) -> Result {
 }
 
 fn repeat(vm: &mut Vm<'_>) -> Result {
-    let (text, count) = (
-        vm.text_argument(1)?,
-        vm.integer_argument(2)?.max(0) as usize,
-    );
+    let text = vm.text_argument(1)?;
+    let count = vm.integer_argument(2)?.max(0) as usize;
     vm.heap.meter.admit(text.len().saturating_mul(count))?;
     vm.push_string(text.repeat(count))
 }

@@ -79,10 +79,8 @@ impl<'a> Layout<'a> {
                 other => return Err(vm.error(format!("alignment {other} is not a power of 2"))),
             },
             _ => {
-                return Err(vm.argument_error(
-                    1,
-                    [&b"invalid format option '"[..], &[letter], b"'"].concat(),
-                ));
+                let problem = [&b"invalid format option '"[..], &[letter], b"'"].concat();
+                return Err(vm.argument_error(1, problem));
             }
         }
         Ok(())
@@ -137,14 +135,11 @@ fn pack(vm: &mut Vm<'_>) -> Result {
                 let text = vm.text_argument(position)?;
                 // Redis names the argument after the string.
                 vm.require(text.len() >= field.size, position + 1, "string too short")?;
-                vm.append(
-                    &mut output,
-                    if field.size == 0 {
-                        &text
-                    } else {
-                        &text[..field.size]
-                    },
-                )?;
+                let written = match field.size {
+                    0 => &text[..],
+                    size => &text[..size],
+                };
+                vm.append(&mut output, written)?;
                 output.extend((field.letter == b's').then_some(0));
             }
             _ => {
@@ -157,11 +152,8 @@ fn pack(vm: &mut Vm<'_>) -> Result {
 }
 
 fn unpack(vm: &mut Vm<'_>) -> Result {
-    let (format, data, start) = (
-        vm.text_argument(1)?,
-        vm.text_argument(2)?,
-        vm.integer_or(3, 1)?,
-    );
+    let (format, data) = (vm.text_argument(1)?, vm.text_argument(2)?);
+    let start = vm.integer_or(3, 1)?;
     vm.require(start > 0, 3, "offset must be 1 or greater")?;
     let (mut layout, mut offset) = (Layout::new(vm, &format)?, start as usize - 1);
     let mut values: Vec<Value> = Vec::new();
@@ -171,11 +163,8 @@ fn unpack(vm: &mut Vm<'_>) -> Result {
             let size = size.ok_or_else(|| vm.error("format 'c0' needs a previous size"))?;
             field.size = number::to_unsigned(size) as usize;
         }
-        vm.require(
-            field.offset.saturating_add(field.size) <= data.len(),
-            2,
-            "data string too short",
-        )?;
+        let end = field.offset.saturating_add(field.size);
+        vm.require(end <= data.len(), 2, "data string too short")?;
         if !vm.can_push(values.len() + 2) {
             return Err(vm.error("stack overflow (too many results)"));
         }
@@ -205,11 +194,8 @@ fn size(vm: &mut Vm<'_>) -> Result {
     let (mut layout, mut offset) = (Layout::new(vm, &format)?, 0);
     while let Some(field) = layout.next(vm, offset)? {
         vm.require(field.letter != b's', 1, "option 's' has no fixed size")?;
-        vm.require(
-            field.letter != b'c' || field.size > 0,
-            1,
-            "option 'c0' has no fixed size",
-        )?;
+        let is_fixed = field.letter != b'c' || field.size > 0;
+        vm.require(is_fixed, 1, "option 'c0' has no fixed size")?;
         offset = field.offset + field.size;
     }
     vm.push(offset)

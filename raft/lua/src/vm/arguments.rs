@@ -66,11 +66,8 @@ impl Vm<'_> {
     }
 
     pub(crate) fn any_argument(&mut self, position: usize) -> Result<Value> {
-        self.require(
-            position <= self.arguments().len(),
-            position,
-            "value expected",
-        )?;
+        let is_given = position <= self.arguments().len();
+        self.require(is_given, position, "value expected")?;
         Ok(self.argument(position))
     }
 

@@ -252,11 +252,8 @@ impl Vm<'_> {
     #[cold]
     fn insert_call_handler(&mut self, slot: usize, value: Value) -> Result<Id> {
         let handler @ Value::Function(function) = self.metamethod(value, "__call") else {
-            let register = self
-                .thread
-                .frames
-                .last()
-                .map(|frame| (slot - frame.base) as Operand);
+            let caller = self.thread.frames.last();
+            let register = caller.map(|frame| (slot - frame.base) as Operand);
             return Err(self.type_error("call", value, register));
         };
         self.thread.stack.insert(slot, handler);

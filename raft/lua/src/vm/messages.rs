@@ -22,10 +22,8 @@ impl Vm<'_> {
     /// code.
     pub fn position(&self, level: usize) -> Option<(Text, u32)> {
         let (frame, prototype) = self.lua_frame(level)?;
-        Some((
-            prototype.chunk_name.clone(),
-            prototype.lines[frame.next.saturating_sub(1)],
-        ))
+        let line = prototype.lines[frame.next.saturating_sub(1)];
+        Some((prototype.chunk_name.clone(), line))
     }
 
     #[cold]

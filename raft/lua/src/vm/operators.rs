@@ -260,11 +260,8 @@ impl Vm<'_> {
                 let pair = [values[0], values[1]];
                 let Some(handler) = self.either_metamethod(pair, "__concat") else {
                     let source = Operand::from(last) + Operand::from(is_text(&&pair[0]));
-                    return Err(self.type_error(
-                        "concatenate",
-                        self.read(active, source),
-                        Some(source),
-                    ));
+                    let value = self.read(active, source);
+                    return Err(self.type_error("concatenate", value, Some(source)));
                 };
                 self.call(handler, &pair)?
             };
