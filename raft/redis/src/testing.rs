@@ -24,6 +24,8 @@ use crate::{
     Reply, Request, Result, Rows, Settings, Span, Store, Value,
 };
 
+const CRATE: &str = env!("CARGO_MANIFEST_DIR");
+
 /// Executes commands on a store in memory, and counts their reads and writes.
 #[derive(Clone)]
 pub(crate) struct Server {
@@ -283,7 +285,7 @@ pub(crate) fn numbered(text: &str, numbers: impl Iterator<Item = usize>) -> Vec<
 /// Asserts the contents of a file, by its path from the crate. `KELP_UPDATE_GOLDEN` writes it.
 #[track_caller]
 pub(crate) fn assert_golden(path: &str, text: &str) {
-    let path = format!("{}/{path}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{CRATE}/{path}");
     if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
         std::fs::write(&path, text).unwrap();
     }
@@ -316,10 +318,7 @@ pub(crate) fn assert_as_recorded_at(
     lines: &[String],
     normalize: impl Fn(&str, &mut Reply),
 ) {
-    let path = format!(
-        "{}/testdata/transcripts/{name}.bin",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let path = format!("{CRATE}/testdata/transcripts/{name}.bin");
     let versions = [RespVersion::V2, RespVersion::V3];
     let normal = |line: &str, encoded: Bytes, version| {
         let reply = Reply::decode(&mut encoded.clone()).unwrap();
@@ -335,12 +334,8 @@ pub(crate) fn assert_as_recorded_at(
     let mut live = Vec::new();
     if let Ok(port) = std::env::var("KELP_REDIS_RECORD") {
         for version in versions {
-            live.extend(
-                record(&port, lines, version)
-                    .into_iter()
-                    .zip(lines)
-                    .map(|(reply, line)| normal(line, reply, version)),
-            );
+            let replies = record(&port, lines, version).into_iter().zip(lines);
+            live.extend(replies.map(|(reply, line)| normal(line, reply, version)));
         }
         std::fs::write(&path, live.iter().flat_map(hash).collect::<Vec<_>>()).unwrap();
     }
@@ -363,10 +358,10 @@ pub(crate) fn assert_as_recorded_at(
                 ));
             }
         }
+        let report = differences.join("\n");
         assert!(
-            differences.is_empty(),
-            "inline up to {inline_count_max}:\n{}",
-            differences.join("\n")
+            report.is_empty(),
+            "inline up to {inline_count_max}:\n{report}"
         );
         server.assert_no_orphans();
     }
@@ -387,14 +382,10 @@ fn record(port: &str, lines: &[String], version: RespVersion) -> Vec<Bytes> {
     let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
     let hello = format!("hello {}", version.number());
     let start = ["flushall", "script flush", "function flush", &hello];
-    for line in start
-        .into_iter()
-        .chain(lines.iter().map(String::as_str))
-        .chain(["quit"])
-    {
-        stream
-            .write_all(&Reply::bulks(split(line)).encode(version))
-            .unwrap();
+    let all = start.into_iter().chain(lines.iter().map(String::as_str));
+    for line in all.chain(["quit"]) {
+        let command = Reply::bulks(split(line)).encode(version);
+        stream.write_all(&command).unwrap();
     }
     let mut received = Vec::new();
     stream.read_to_end(&mut received).unwrap();

@@ -24,10 +24,8 @@ fn filled() -> Server {
 fn sizes_are_those_of_memory_usage() {
     let mut server = filled();
     let (bytes, keys) = measure(&server);
-    assert_eq!(
-        (keys.len(), keys.iter().map(|key| key.bytes).sum()),
-        (3, bytes)
-    );
+    assert_eq!(keys.len(), 3);
+    assert_eq!(keys.iter().map(|key| key.bytes).sum::<u64>(), bytes);
     for (name, key) in ["a", "b", "c"].into_iter().zip(keys) {
         let line = format!("MEMORY USAGE {name} SAMPLES 0");
         server.check(&line, &format!(":{}", key.bytes));

@@ -20,10 +20,8 @@ fn scan(server: &mut Server, cursor: u64, options: &str) -> (u64, Vec<String>) {
     let mut words = reply
         .split(' ')
         .filter(|word| !word.starts_with(['*', '$']));
-    (
-        words.next().unwrap().parse().unwrap(),
-        words.map(String::from).collect(),
-    )
+    let cursor = words.next().unwrap().parse().unwrap();
+    (cursor, words.map(String::from).collect())
 }
 
 #[test]
@@ -143,15 +141,10 @@ fn stored_cursor_continues_on_a_view_and_an_unknown_one_restarts() {
     let (cursor, page) = scan(&mut server, 0, "count 2");
     assert_eq!(cursor, xxhash_rust::xxh3::xxh3_64(b"\0k1") >> 19);
     let bytes = cursor.to_be_bytes();
-    assert_eq!(
-        server.store.rows[&Global::Cursor.key(&bytes[6..])],
-        [&bytes[..], b"\0k1"].concat()
-    );
-    assert_eq!(
-        stored_cursor(&server.store, 0, cursor),
-        Ok(Some("k1".into()))
-    );
-    assert_eq!(stored_cursor(&server.store, 1, cursor), Ok(None));
+    let slot = &server.store.rows[&Global::Cursor.key(&bytes[6..])];
+    assert_eq!(*slot, [&bytes[..], b"\0k1"].concat());
+    let positions = [0, 1].map(|database| stored_cursor(&server.store, database, cursor));
+    assert_eq!(positions, [Ok(Some("k1".into())), Ok(None)]);
     assert_eq!(scan(&mut server, cursor ^ (1 << 20), "count 2").1, page);
     server.environment.is_replicated = false;
     let (cursor, page) = scan(&mut server, cursor, "count 2");
@@ -179,10 +172,8 @@ fn flush_lists_up_to_a_thousand_keys() {
         server.run("copy k0 k0 db 1");
         let outcome = server.outcome("flushdb");
         assert_eq!(outcome.events[0], Event::Flushed { lists_keys });
-        assert_eq!(
-            (server.cost.1, outcome.events.len(), server.store.rows.len()),
-            (writes, events, 1)
-        );
+        assert_eq!((server.cost.1, outcome.events.len()), (writes, events));
+        assert_eq!(server.store.rows.len(), 1);
     }
 }
 

@@ -34,6 +34,12 @@ fn read_file(bytes: &[u8]) -> Result<Vec<(Bytes, Kind, Vec<Element>)>, RdbError>
     Ok(values)
 }
 
+/// The values of a file as DUMP payloads.
+fn payloads_of(file: &[u8]) -> impl Iterator<Item = Bytes> {
+    let values = read_file(file).unwrap().into_iter();
+    values.map(|(_, kind, elements)| encode_payload(kind, &elements))
+}
+
 fn dumped(server: &mut Server, key: Bytes) -> Vec<Element> {
     let Reply::Bulk(payload) = server.call_with("dump", key).reply else {
         return Vec::new();
@@ -102,10 +108,8 @@ fn saved_files_hold_what_their_commands_wrote() {
         let values = read_file(file).unwrap();
         assert_eq!(values.len(), if more.is_empty() { 16 } else { 18 });
         for (key, kind, elements) in values {
-            assert_eq!(
-                without_times(dumped(&mut server, key)),
-                without_times(sorted(kind, elements))
-            );
+            let expected = without_times(sorted(kind, elements));
+            assert_eq!(without_times(dumped(&mut server, key)), expected);
         }
     }
 }
@@ -115,10 +119,8 @@ fn dump_returns_what_was_restored_in_both_layouts() {
     for inline_count_max in [1, 128] {
         let mut server = Server::with_inline_count_max(inline_count_max);
         for (_, kind, elements) in read_file(REDIS_8).unwrap() {
-            assert_eq!(
-                restore(&mut server, encode_payload(kind, &elements)),
-                Reply::ok()
-            );
+            let payload = encode_payload(kind, &elements);
+            assert_eq!(restore(&mut server, payload), Reply::ok());
             assert_eq!(dumped(&mut server, "k".into()), sorted(kind, elements));
             server.assert_no_orphans();
         }
@@ -131,10 +133,8 @@ fn old_encodings_are_restored() {
         let mut server = Server::new();
         server.run(line);
         assert_eq!(restore(&mut server, seal(body)), Reply::ok(), "{line}");
-        assert_eq!(
-            dumped(&mut server, "k".into()),
-            dumped(&mut server, "e".into())
-        );
+        let [restored, made] = ["k", "e"].map(|key| dumped(&mut server, key.into()));
+        assert_eq!(restored, made);
     }
 }
 
@@ -145,39 +145,26 @@ fn redis_answers_restore_of_the_same_payloads_alike() {
             .replace(' ', "\\x20")
             .replace('|', "\\x7c")
     };
-    let own = read_file(REDIS_7)
-        .unwrap()
-        .into_iter()
-        .map(|(_, kind, elements)| encode_payload(kind, &elements));
     let old = old_encodings().into_iter().map(|(body, _)| seal(body));
-    let payloads: Vec<_> = own
+    let payloads: Vec<_> = payloads_of(REDIS_7)
         .chain(old)
         .chain([seal(vec![1, 0]), seal(vec![99]), "short".into()])
         .map(|payload| quoted(&payload))
         .collect();
-    let lines = Random::new(1).lines(
-        3_000,
-        &[
-            "restore k 0|0|0|100000000|-1|x PAYLOAD replace| OPTION OPTION",
-            "restore k 0 PAYLOAD replace",
-            "type|get|persist|hlen|scard|del k",
-            "lrange k 0 -1",
-            "zrange k 0 -1 withscores",
-            "xrange k - +",
-            "xpending k readers",
-            "xinfo groups k",
-        ],
-        &[
-            (
-                "PAYLOAD",
-                &payloads.iter().map(String::as_str).collect::<Vec<_>>(),
-            ),
-            (
-                "OPTION",
-                &["", "", "absttl|other", "idletime|freq 5|5|256|-1|x|"],
-            ),
-        ],
-    );
+    let payloads: Vec<_> = payloads.iter().map(String::as_str).collect();
+    let templates = [
+        "restore k 0|0|0|100000000|-1|x PAYLOAD replace| OPTION OPTION",
+        "restore k 0 PAYLOAD replace",
+        "type|get|persist|hlen|scard|del k",
+        "lrange k 0 -1",
+        "zrange k 0 -1 withscores",
+        "xrange k - +",
+        "xpending k readers",
+        "xinfo groups k",
+    ];
+    let options = ["", "", "absttl|other", "idletime|freq 5|5|256|-1|x|"];
+    let words = [("PAYLOAD", &payloads[..]), ("OPTION", &options[..])];
+    let lines = Random::new(1).lines(3_000, &templates, &words);
     assert_as_recorded("restore", &lines, |_, _| {});
 }
 
@@ -215,11 +202,8 @@ fn inconsistent_payloads_change_nothing() {
             "pending entry without consumer",
         ),
     ] {
-        assert_eq!(
-            restore(&mut server, seal(body)),
-            Reply::Error("ERR Bad data format".into()),
-            "{fault}"
-        );
+        let reply = restore(&mut server, seal(body));
+        assert_eq!(reply, Reply::Error("ERR Bad data format".into()), "{fault}");
         assert_eq!(server.cost.1, 0, "{fault}");
     }
 }
@@ -292,10 +276,7 @@ fn the_strings_of_stream_entries_count_before_they_are_unpacked() {
 
 #[test]
 fn damaged_payloads_are_refused_or_usable() {
-    let own = read_file(REDIS_8)
-        .unwrap()
-        .into_iter()
-        .map(|(_, kind, elements)| unseal(&encode_payload(kind, &elements)).unwrap().0.to_vec());
+    let own = payloads_of(REDIS_8).map(|payload| unseal(&payload).unwrap().0.to_vec());
     let bodies: Vec<_> = own
         .chain(old_encodings().into_iter().map(|(body, _)| body))
         .collect();
@@ -325,10 +306,8 @@ fn damaged_payloads_are_refused_or_usable() {
 fn every_cut_and_every_changed_byte_of_a_file_is_detected() {
     let mut random = Random::new(3);
     for at in 0..REDIS_8.len() {
-        assert!(
-            matches!(read_file(&REDIS_8[..at]), Err(RdbError::Truncated)),
-            "{at}"
-        );
+        let cut = read_file(&REDIS_8[..at]);
+        assert!(matches!(cut, Err(RdbError::Truncated)), "{at}");
         let mut file = REDIS_8.to_vec();
         file[at] ^= 1 << random.below(8);
         assert!(read_file(&file).is_err(), "{at}");
@@ -345,10 +324,8 @@ fn modules_and_newer_versions_are_named() {
     };
     assert_eq!(file.next_section().unwrap(), Some(module));
     assert_eq!(file.next_section().unwrap(), None);
-    assert_eq!(
-        read_file(b"REDIS0015").unwrap_err().to_string(),
-        "RDB version 15 is not supported"
-    );
+    let error = read_file(b"REDIS0015").unwrap_err().to_string();
+    assert_eq!(error, "RDB version 15 is not supported");
 }
 
 #[test]

@@ -20,10 +20,8 @@ fn an_exceeded_limit_takes_back_all_writes_despite_pcall() {
         let reply = server.run(&format!(
             "eval \"redis.call('set', 'k', 1) pcall(function() {code} end)\" 0"
         ));
-        assert_eq!(
-            reply,
-            format!("-ERR script exceeded the {limit} limit; nothing was changed")
-        );
+        let expected = format!("-ERR script exceeded the {limit} limit; nothing was changed");
+        assert_eq!(reply, expected);
         assert!(server.store.rows.is_empty());
     }
 }
@@ -100,10 +98,8 @@ fn sources_and_compiled_scripts_are_bounded_in_bytes() {
     for number in 0..17 {
         server.call(vec!["eval".into(), source(number).into(), "0".into()]);
     }
-    assert_eq!(
-        [0, 1].map(|number| is_stored(&mut server, &source(number))),
-        [false, true]
-    );
+    let stored = [0, 1].map(|number| is_stored(&mut server, &source(number)));
+    assert_eq!(stored, [false, true]);
     assert!((1..=16 << 20).contains(&cache::clear()));
 }
 

@@ -27,20 +27,15 @@ fn random_sorts_match_redis() {
         "get #|w*|h*->f|w*->|w",
         "store out",
     ];
-    let lines = Random::new(1).lines(
-        2_000,
-        &templates,
-        &[("N", &["0|1|2|3|10|-4"]), ("OPTION", &options)],
-    );
+    let words: [(&str, &[&str]); 2] = [("N", &["0|1|2|3|10|-4"]), ("OPTION", &options)];
+    let lines = Random::new(1).lines(2_000, &templates, &words);
     assert_as_recorded("sort", &lines, |_, _| {});
 }
 
 #[test]
 fn keys_are_the_source_and_the_last_destination() {
-    assert_eq!(
-        key_positions(&split("sort a store b store c get store desc")),
-        [1, 5]
-    );
+    let arguments = split("sort a store b store c get store desc");
+    assert_eq!(key_positions(&arguments), [1, 5]);
     assert_eq!(key_positions(&split("sort a store")), [1]);
 }
 

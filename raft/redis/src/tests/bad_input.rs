@@ -35,16 +35,13 @@ struct Generator {
 impl Generator {
     fn new(seed: u64) -> Self {
         let mut examples: Vec<_> = super::examples().collect();
-        for spec in table::all()
-            .iter()
-            .filter(|spec| matches!(spec.handler, Handler::Data(_)))
-        {
+        let rows = table::all().iter();
+        for spec in rows.filter(|spec| matches!(spec.handler, Handler::Data(_))) {
             let name = split(&spec.name.replace('|', " "));
             if !examples.iter().any(|example| example.starts_with(&name)) {
                 assert!(
                     spec.describes_table(),
-                    "add {} to the examples in testdata",
-                    spec.name
+                    "add {name:?} to testdata/examples.txt"
                 );
                 examples.push(name);
             }
@@ -86,10 +83,8 @@ impl Generator {
                 3 => {
                     let mut other = self.near(index);
                     let options = other.split_off(self.random.below(other.len()));
-                    (
-                        end..end,
-                        options.into_iter().take(1 + self.random.below(3)).collect(),
-                    )
+                    let count = 1 + self.random.below(3);
+                    (end..end, options.into_iter().take(count).collect())
                 }
                 choice @ 4..7 => (at..end, vec![self.random.pick(&self.words[choice - 4])]),
                 _ => (at..end, vec![self.random.pick(&self.words[class])]),

@@ -52,8 +52,10 @@ fn contents(server: &mut Server) -> Vec<Reply> {
     replies
 }
 
-fn is_try_again(reply: Option<Reply>) -> bool {
-    matches!(reply, Some(Reply::Error(text)) if text.starts_with(b"TRYAGAIN"))
+#[track_caller]
+fn assert_try_again(reply: Option<Reply>, case: &str) {
+    let is_try_again = matches!(reply, Some(Reply::Error(text)) if text.starts_with(b"TRYAGAIN"));
+    assert!(is_try_again, "{case}");
 }
 
 #[test]
@@ -70,14 +72,9 @@ fn staged_command_takes_effect_in_its_last_step() {
             assert_eq!(step(&mut staged, &mut state, line), None);
             assert!(contents(&mut staged).eq(&contents(&mut direct)), "{line}");
         }
-        assert_eq!(
-            step(&mut staged, &mut state, line),
-            Some(direct.outcome(line).reply)
-        );
-        assert!(
-            is_try_again(step(&mut staged, &mut state, line)),
-            "a repeated step"
-        );
+        let reply = step(&mut staged, &mut state, line);
+        assert_eq!(reply, Some(direct.outcome(line).reply));
+        assert_try_again(step(&mut staged, &mut state, line), "a repeated step");
         assert!(contents(&mut staged).eq(&contents(&mut direct)), "{line}");
         assert_eq!(staged.store.rows.len(), direct.store.rows.len());
     }
@@ -101,7 +98,7 @@ fn conflicting_write_drops_the_staged_rows() {
         if line == "set a x" {
             assert_eq!(reply, Some(Reply::Integer(0)));
         } else {
-            assert!(is_try_again(reply), "{line}");
+            assert_try_again(reply, line);
         }
         assert!(contents(&mut server).eq(&before), "{line}");
         server.assert_no_orphans();
@@ -137,12 +134,10 @@ fn only_abandoned_rows_are_reclaimed() {
     server.pass_millis(1);
     assert_eq!(orphans(&server), prefixes[1..]);
     assert_eq!(reclaimed(&mut server, &prefixes), Reply::Integer(1));
-    assert!(is_try_again(step(&mut server, &mut state, "copy a b")));
+    assert_try_again(step(&mut server, &mut state, "copy a b"), "reclaimed");
 
-    server.store.rows.insert(
-        record_key(0, b"a"),
-        encode_record(Kind::String, 9, None, b"blind"),
-    );
+    let blind = encode_record(Kind::String, 9, None, b"blind");
+    server.store.rows.insert(record_key(0, b"a"), blind);
     assert_eq!(orphans(&server), prefixes[..1]);
     reclaimed(&mut server, &prefixes[..1]);
     assert_eq!(server.store.rows.len(), 1);
@@ -232,10 +227,8 @@ fn server_with_inputs() -> (Server, String) {
             "z" => format!("{}.1 m{number}", number % 17),
             _ => format!("m{number}"),
         });
-        server.run(&format!(
-            "{command} {}",
-            members.collect::<Vec<_>>().join(" ")
-        ));
+        let members = members.collect::<Vec<_>>().join(" ");
+        server.run(&format!("{command} {members}"));
     }
     let key = "d".repeat(8 << 10);
     server.run(&format!("rpush {key} {key}"));
@@ -245,13 +238,9 @@ fn server_with_inputs() -> (Server, String) {
 
 /// Type, TTL, encoding and elements of a key, and its rows without their id.
 fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
-    let record = server
-        .store
-        .rows
-        .get(&record_key(0, key.as_bytes()))
-        .cloned();
+    let record = server.store.rows.get(&record_key(0, key.as_bytes()));
+    let value = record.map(|record| Value::decode(record.clone()).unwrap());
     let outcome = server.outcome(&format!("zunion 1 {key} withscores"));
-    let value = record.map(|record| Value::decode(record).unwrap());
     let rows = value
         .and_then(|value| Collection::rows_of(0, key.as_bytes(), &value).unwrap())
         .map(|(prefix, _)| {
@@ -260,16 +249,14 @@ fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
                 .collect::<Vec<_>>()
         });
     let lines = ["type D", "pttl D", "object encoding D", "zrank D m300"];
-    (
-        lines.map(|line| server.run(&line.replace('D', key))),
-        outcome.reply,
-        rows,
-    )
+    let replies = lines.map(|line| server.run(&line.replace('D', key)));
+    (replies, outcome.reply, rows)
 }
 
 #[test]
 fn staged_result_equals_the_direct_one() {
     let (inputs, key) = server_with_inputs();
+    let are_equal = |one: &mut Server, other: &mut Server| stored(one, &key) == stored(other, &key);
     for template in [
         "sunionstore D a i absent b",
         "sinterstore D b a",
@@ -285,26 +272,14 @@ fn staged_result_equals_the_direct_one() {
         let [mut staged, mut direct] = [inputs.clone(), inputs.clone()];
         let mut state = Bytes::new();
         assert_eq!(step(&mut staged, &mut state, &line), None, "{template}");
-        assert!(
-            stored(&mut staged, &key).eq(&stored(&mut direct, &key)),
-            "{template}"
-        );
+        assert!(are_equal(&mut staged, &mut direct), "{template}");
         assert_eq!(orphans(&staged).len(), 0);
         let reply = (0..10).find_map(|_| step(&mut staged, &mut state, &line));
         assert_eq!(reply, Some(direct.outcome(&line).reply), "{template}");
-        assert!(
-            is_try_again(step(&mut staged, &mut state, &line)),
-            "a repeated step"
-        );
-        assert!(
-            stored(&mut staged, &key).eq(&stored(&mut direct, &key)),
-            "{template}"
-        );
-        assert_eq!(
-            staged.store.rows.len(),
-            direct.store.rows.len(),
-            "{template}"
-        );
+        assert_try_again(step(&mut staged, &mut state, &line), "a repeated step");
+        assert!(are_equal(&mut staged, &mut direct), "{template}");
+        let [own, expected] = [staged, direct].map(|server| server.store.rows.len());
+        assert_eq!(own, expected, "{template}");
     }
 }
 
@@ -323,10 +298,7 @@ fn change_of_any_input_drops_the_staged_result() {
         assert_eq!(step(&mut server, &mut state, &line), None);
         server.run(conflict);
         let before = stored(&mut server, &key);
-        assert!(
-            is_try_again(step(&mut server, &mut state, &line)),
-            "{conflict}"
-        );
+        assert_try_again(step(&mut server, &mut state, &line), conflict);
         assert!(stored(&mut server, &key).eq(&before), "{conflict}");
         server.assert_no_orphans();
     }
@@ -338,10 +310,8 @@ fn result_over_the_budget_replaces_its_own_input_in_steps() {
     server.environment.work_max = 16 << 20;
     let line = "zunionstore a 1 a";
     assert!(server.outcome(line).is_over_budget);
-    assert_eq!(
-        (0..4).find_map(|_| step(&mut server, &mut state, line)),
-        Some(Reply::Integer(15_000))
-    );
+    let reply = (0..4).find_map(|_| step(&mut server, &mut state, line));
+    assert_eq!(reply, Some(Reply::Integer(15_000)));
     server.check("zrank a m9998", ":14998");
     server.check_start("kelp.stage '' sunionstore b a", "-WRONGTYPE");
     server.assert_no_orphans();

@@ -58,21 +58,16 @@ fn check_printed(name: &str, cases: impl Iterator<Item = String>) {
     lines.extend(cases.map(|case| format!("evalsha {digest} 0 {}", quoted(&case))));
     assert_as_recorded(name, &lines, |_, reply| {
         if let Reply::Bulk(text) = reply {
-            *text = text
-                .escape_ascii()
-                .to_string()
-                .replace("-nan", "nan")
-                .into();
+            let printed = text.escape_ascii().to_string();
+            *text = printed.replace("-nan", "nan").into();
         }
     });
 }
 
 fn check_generated(name: &str, count: usize, prefix: &str, templates: &[&str]) {
     let cases = Random::new(1).lines(count, templates, WORDS).into_iter();
-    check_printed(
-        name,
-        cases.map(|case| format!("{prefix}{}", case.replace(" · ", ""))),
-    );
+    let cases = cases.map(|case| format!("{prefix}{}", case.replace(" · ", "")));
+    check_printed(name, cases);
 }
 
 #[test]
@@ -100,81 +95,58 @@ fn replies_and_errors_match_redis() {
 #[test]
 fn commands_match_redis() {
     let lines = include_str!("../../../testdata/scripts/commands.txt").lines();
-    assert_as_recorded(
-        "script_commands",
-        &lines.map(String::from).collect::<Vec<_>>(),
-        |_, _| {},
-    );
+    let lines: Vec<_> = lines.map(String::from).collect();
+    assert_as_recorded("script_commands", &lines, |_, _| {});
 }
 
 #[test]
 fn generated_programs_match_redis() {
     let prefix = "local a, b, c, t, f = 1, 2, 3, {4, x = 5}, function(...) return ... end ";
-    check_generated(
-        "script_programs",
-        500,
-        prefix,
-        &["DO ¶ DO ¶ DO return a, b, c, t"],
-    );
+    let templates = ["DO ¶ DO ¶ DO return a, b, c, t"];
+    check_generated("script_programs", 500, prefix, &templates);
 }
 
 #[test]
 fn syntax_errors_match_redis() {
-    check_generated(
-        "script_syntax",
-        1000,
-        "",
-        &["x|x=|local|for|function|return| TOKEN TOKEN TOKEN| TOKEN|"],
-    );
+    let templates = ["x|x=|local|for|function|return| TOKEN TOKEN TOKEN| TOKEN|"];
+    check_generated("script_syntax", 1000, "", &templates);
 }
 
 #[test]
 fn patterns_match_redis() {
-    check_generated(
-        "script_patterns",
-        1000,
-        "",
-        &[
-            "return string.find|string.match ( STR , PATTERN , INT|nil|nil )",
-            "return string.gsub( STR , PATTERN , '<%0>'|'%1%%'|'%2'|{a=1}|string.upper , INT|nil|nil )",
-            "local t = {} for a, b in string.gmatch( STR , PATTERN ) do t[#t+1] = {a, b} end return t",
-        ],
-    );
+    let templates = [
+        "return string.find|string.match ( STR , PATTERN , INT|nil|nil )",
+        "return string.gsub( STR , PATTERN , '<%0>'|'%1%%'|'%2'|{a=1}|string.upper , INT|nil|nil )",
+        "local t = {} for a, b in string.gmatch( STR , PATTERN ) do t[#t+1] = {a, b} end return t",
+    ];
+    check_generated("script_patterns", 1000, "", &templates);
 }
 
 #[test]
 fn library_functions_match_redis() {
-    check_generated(
-        "script_libraries",
-        2000,
-        "return ",
-        &[
-            "string. sub|byte ( STR , INT , INT|nil )",
-            "string. rep|upper|lower|reverse|len|char ( ANY , INT )",
-            "string.format('% · -|+|#|0|| · 8| · .0|.3|.17| · d|x|X|o|e|f|g|G|s|q · ', NUM )",
-            "string.format( '%5s'|'%q'|'%d%%'|'%y'|'%s%s'|'%100d' , ANY )",
-            "math. floor|ceil|abs|sqrt|exp|log|log10|sin|atan|modf|frexp|deg ( ANY )",
-            "math. min|max|fmod|pow|atan2|ldexp ( NUM , INT )",
-            "bit. tobit|bnot|band|bor|bxor|lshift|rshift|arshift|rol|ror|bswap|tohex ( ANY , INT )",
-            "tonumber( ANY , nil|nil|2|16|36|99 )",
-            "select|unpack|type|rawequal|rawget|assert|table.concat|table.maxn ( ANY , INT|nil )",
-            "( ANY ) +|%|^|..|<|>=|== ( ANY )",
-        ],
-    );
+    let templates = [
+        "string. sub|byte ( STR , INT , INT|nil )",
+        "string. rep|upper|lower|reverse|len|char ( ANY , INT )",
+        "string.format('% · -|+|#|0|| · 8| · .0|.3|.17| · d|x|X|o|e|f|g|G|s|q · ', NUM )",
+        "string.format( '%5s'|'%q'|'%d%%'|'%y'|'%s%s'|'%100d' , ANY )",
+        "math. floor|ceil|abs|sqrt|exp|log|log10|sin|atan|modf|frexp|deg ( ANY )",
+        "math. min|max|fmod|pow|atan2|ldexp ( NUM , INT )",
+        "bit. tobit|bnot|band|bor|bxor|lshift|rshift|arshift|rol|ror|bswap|tohex ( ANY , INT )",
+        "tonumber( ANY , nil|nil|2|16|36|99 )",
+        "select|unpack|type|rawequal|rawget|assert|table.concat|table.maxn ( ANY , INT|nil )",
+        "( ANY ) +|%|^|..|<|>=|== ( ANY )",
+    ];
+    check_generated("script_libraries", 2000, "return ", &templates);
 }
 
 #[test]
 fn encodings_match_redis() {
-    check_generated(
-        "script_encodings",
-        1500,
-        "return ",
-        &[
-            "cjson.decode([=[ JSON ]=])",
-            "cjson.encode|cmsgpack.pack ({ ANY , {k= ANY } })",
-            "cmsgpack.unpack(string.char( BYTE , BYTE , 1, BYTE , 2))",
-            "struct.pack|struct.size (' FIELD FIELD FIELD ', NUM , INT , INT )",
-            "struct.unpack(' FIELD FIELD ', 'ab\\200\\255e\\0ghijklm', 1|2|9 )",
-        ],
-    );
+    let templates = [
+        "cjson.decode([=[ JSON ]=])",
+        "cjson.encode|cmsgpack.pack ({ ANY , {k= ANY } })",
+        "cmsgpack.unpack(string.char( BYTE , BYTE , 1, BYTE , 2))",
+        "struct.pack|struct.size (' FIELD FIELD FIELD ', NUM , INT , INT )",
+        "struct.unpack(' FIELD FIELD ', 'ab\\200\\255e\\0ghijklm', 1|2|9 )",
+    ];
+    check_generated("script_encodings", 1500, "return ", &templates);
 }

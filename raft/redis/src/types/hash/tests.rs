@@ -164,10 +164,8 @@ fn a_read_view_hides_expired_fields_and_keeps_the_revision() {
     assert!(server.outcome("hlen h").saw_overdue);
     server.environment.clock += 1;
     let outcome = server.outcome("hlen h");
-    assert_eq!(
-        (outcome.reply, outcome.needs_log),
-        (Reply::Integer(1), false)
-    );
+    assert_eq!(outcome.reply, Reply::Integer(1));
+    assert!(!outcome.needs_log);
     let revision = server.work(|context| Ok(Reply::count(context.lookup(b"h")?.unwrap().revision)));
     assert_eq!(revision, Reply::count(written));
 }

@@ -14,11 +14,8 @@ fn numbers(count: u64) -> Server {
     let mut server = Server::new();
     server.prepare(|context| {
         let mut list = List::open(context, &KEY)?;
-        list.push(
-            context,
-            End::Tail,
-            (0..count.min(200)).map(|index| index.to_string().into()),
-        )?;
+        let items = (0..count.min(200)).map(|index| index.to_string().into());
+        list.push(context, End::Tail, items)?;
         if count > 200 {
             (list.collection.count, list.positions.end) = (count, FIRST_POSITION + count);
             for index in (count - 200..count).chain(count / 2..count / 2 + 9) {
@@ -156,11 +153,8 @@ fn costs_do_not_grow_with_the_length() {
     ] {
         small.run(line);
         large.run(line);
-        assert_eq!(
-            (small.cost, large.cost),
-            ((1, cost.1.min(1)), cost),
-            "{line}"
-        );
+        assert_eq!(small.cost, (1, cost.1.min(1)), "{line}");
+        assert_eq!(large.cost, cost, "{line}");
     }
 }
 
@@ -198,15 +192,11 @@ fn blocking_commands_wait_for_their_sources() {
         ("brpoplpush a b 2", "a"),
     ] {
         let outcome = Server::new().outcome(line);
-        assert_eq!(
-            (outcome.reply, outcome.needs_log),
-            (Reply::NullArray, false)
-        );
+        assert_eq!(outcome.reply, Reply::NullArray);
+        assert!(!outcome.needs_log);
         let blocked = outcome.blocked.unwrap();
-        assert_eq!(
-            (blocked.keys, blocked.timeout),
-            (split(keys), Some(Duration::from_secs(2)))
-        );
+        assert_eq!(blocked.keys, split(keys));
+        assert_eq!(blocked.timeout, Some(Duration::from_secs(2)));
     }
 }
 
@@ -260,10 +250,6 @@ fn rows_have_the_documented_format() {
         (b"\x03\x80\0\0\0\0\0\0\x02", b"c"),
         (b"\x04\0\x20\0\0\0\0\0\0", &holes),
     ];
-    assert!(
-        rows[1..]
-            .iter()
-            .map(|(key, value)| (&key[13..], &value[..]))
-            .eq(expected)
-    );
+    let found = rows[1..].iter().map(|(key, row)| (&key[13..], &row[..]));
+    assert!(found.eq(expected));
 }

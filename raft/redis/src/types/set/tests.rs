@@ -37,11 +37,8 @@ fn replies_equal_those_of_redis() {
         "sscan K 0|0|x count 99|99|0|x match|match|type *|?|1*|",
     ];
     let members = ["1|2|3|-4|10|01", "a|b|c|\"\"", "1|2|a", &long];
-    let lines = Random::new(1).lines(
-        2_500,
-        &templates,
-        &[("K", &["a|b|c|a|b|c|text"]), ("M", &members)],
-    );
+    let words: [(&str, &[&str]); 2] = [("K", &["a|b|c|a|b|c|text"]), ("M", &members)];
+    let lines = Random::new(1).lines(2_500, &templates, &words);
     assert_as_recorded("set", &lines, |line, reply| match reply {
         Reply::Array(parts) if line.starts_with("sscan") => sort_items(&mut parts[1], 1),
         _ if line.starts_with("smismember") => {}
@@ -110,10 +107,8 @@ fn members_left_by_a_removing_scan_can_be_popped() {
             seen.insert(*name);
         }
     }
-    assert_eq!(
-        numbers_in(&mut server, &format!("sscan s {cursor} count 50"))[0],
-        0
-    );
+    let last_page = numbers_in(&mut server, &format!("sscan s {cursor} count 50"));
+    assert_eq!(last_page[0], 0);
     assert_eq!(numbers_in(&mut server, "sscan s -1"), [0]);
     seen.extend((0..50).flat_map(|_| numbers_in(&mut server, "spop s")));
     assert!(seen.into_iter().eq(0..4_000));
@@ -127,10 +122,7 @@ fn a_small_operand_bounds_the_reads() {
         server.run(line);
         assert_eq!(server.cost, (4, 0), "{line}");
     }
-    assert!(
-        server
-            .run("srandmember s -9000000000")
-            .contains("too many elements")
-    );
+    let reply = server.run("srandmember s -9000000000");
+    assert!(reply.contains("too many elements"));
     assert_eq!(server.cost, (1, 0));
 }

@@ -82,11 +82,8 @@ fn commands_by_score_and_rank_are_as_in_redis() {
         "zunion|zinter|zdiff|zintercard INPUTS OPTION",
         "zunionstore|zinterstore|zdiffstore z INPUTS OPTION|",
     ];
-    assert_as_recorded(
-        "sorted_set",
-        &Random::new(1).lines(5_000, &templates, WORDS),
-        |_, _| {},
-    );
+    let lines = Random::new(1).lines(5_000, &templates, WORDS);
+    assert_as_recorded("sorted_set", &lines, |_, _| {});
 }
 
 #[test]
@@ -117,36 +114,24 @@ fn scores_are_read_and_printed_as_in_redis() {
         9223372036854775807 Infinity -INF infin nan -0 0e999 0x1.00000000000008000001p0 0x1p-1074 0x1p1024"
         .split(' ').map(str::to_owned).collect();
     let parts = "||+|-|_ ||0x|0X |0|1|19|f |. |0|8|25 |||e|e3|E-7|p2|P-1|p|_";
-    texts.extend(
-        random
-            .lines(600, &[parts], &[])
-            .iter()
-            .map(|text| text.replace(' ', "").replace('_', " ")),
-    );
+    for text in random.lines(600, &[parts], &[]) {
+        texts.push(text.replace(' ', "").replace('_', " "));
+    }
     for _ in 0..700 {
         let digits = random.below(usize::MAX) >> random.below(64);
-        texts.push(format!(
-            "{digits}e{}{}",
-            random.pick(&["", "-"]),
-            random.below(25)
-        ));
-        texts.push(format!(
-            "{:e}",
-            f64::from_bits(random.below(usize::MAX) as u64)
-        ));
+        let (sign, exponent) = (random.pick(&["", "-"]), random.below(25));
+        texts.push(format!("{digits}e{sign}{exponent}"));
+        let number = f64::from_bits(random.below(usize::MAX) as u64);
+        texts.push(format!("{number:e}"));
     }
-    let lines = texts
-        .iter()
-        .enumerate()
-        .map(|(key, text)| format!("zincrby k{key} \"{text}\" a"));
-    let bounds = texts[..600]
-        .iter()
-        .map(|text| format!("zcount k1 \"{text}\" inf"));
-    assert_as_recorded(
-        "sorted_set_scores",
-        &lines.chain(bounds).collect::<Vec<_>>(),
-        |_, _| {},
-    );
+    let mut lines = Vec::new();
+    for (key, text) in texts.iter().enumerate() {
+        lines.push(format!("zincrby k{key} \"{text}\" a"));
+    }
+    for text in &texts[..600] {
+        lines.push(format!("zcount k1 \"{text}\" inf"));
+    }
+    assert_as_recorded("sorted_set_scores", &lines, |_, _| {});
 }
 
 #[test]
@@ -164,10 +149,8 @@ fn printed_scores_of_every_exponent_read_back() {
 fn pop_of_absent_keys_blocks() {
     for line in ["bzpopmin a b 2", "bzpopmax a b 2", "bzmpop 2 2 a b min"] {
         let blocked = Server::new().outcome(line).blocked.unwrap();
-        assert_eq!(
-            (blocked.keys, blocked.timeout),
-            (split("a b"), Some(Duration::from_secs(2)))
-        );
+        assert_eq!(blocked.keys, split("a b"));
+        assert_eq!(blocked.timeout, Some(Duration::from_secs(2)));
     }
 }
 
@@ -259,11 +242,8 @@ fn fill_sorts_members_and_refuses_duplicates_and_nan() {
     ] {
         let reply = Server::new().work(|context| {
             let mut set = Collection::replacing(context, &"k".into(), Kind::SortedSet)?;
-            super::fill(
-                context,
-                &mut set,
-                vec![("a".into(), 1.0), (name.into(), score)],
-            )?;
+            let items = vec![("a".into(), 1.0), (name.into(), score)];
+            super::fill(context, &mut set, items)?;
             assert_eq!(super::read_all(context, &set)?[1].0, "a");
             Ok(Reply::simple(super::encoding(&set)))
         });
@@ -276,11 +256,8 @@ fn stored_rows_match_the_golden_file() {
     let mut server = Server::with_inline_count_max(2);
     server.run("zadd inline 1 a -1 b");
     server.run("zadd apart -inf a 23827 23827 1e9 c");
-    let rows = server
-        .store
-        .rows
-        .iter()
-        .map(|(key, value)| format!("{key:x}={value:x}"));
+    let rows = server.store.rows.iter();
+    let rows = rows.map(|(key, value)| format!("{key:x}={value:x}"));
     let golden = include_str!("../../../testdata/sorted_set_rows.txt");
     assert_eq!(rows.collect::<Vec<_>>(), golden.lines().collect::<Vec<_>>());
 }

@@ -77,10 +77,8 @@ fn approximate_trimming_is_one_range_delete_per_chunk() {
                 ("maxlen ~ 300".to_owned(), 102)
             };
             let expected = if id % 100 == 0 { (reads, 3) } else { (1, 2) };
-            assert_eq!(
-                cost(&mut server, &format!("xadd s {trim} {id} f v")),
-                expected
-            );
+            let line = format!("xadd s {trim} {id} f v");
+            assert_eq!(cost(&mut server, &line), expected);
             server.check("xlen s", &format!(":{}", 300 + id % 100));
         }
     }
@@ -131,14 +129,9 @@ fn blocked_read_is_retried_after_the_ids_that_it_saw() {
     let outcome = server_with(3).outcome("xread block 50 streams s $ $ $");
     assert!(!outcome.needs_log);
     let blocked = outcome.blocked.unwrap();
-    assert_eq!(
-        blocked.retry,
-        Some(split("xread block 50 streams s $ 3-0 0-0"))
-    );
-    assert_eq!(
-        (blocked.keys, blocked.timeout),
-        (split("s $"), Some(Duration::from_millis(50)))
-    );
+    let retry = split("xread block 50 streams s $ 3-0 0-0");
+    assert_eq!((blocked.retry, blocked.keys), (Some(retry), split("s $")));
+    assert_eq!(blocked.timeout, Some(Duration::from_millis(50)));
     assert!(!blocked.wakes_on_removal);
 }
 
@@ -152,11 +145,8 @@ fn waiting_consumer_writes_once_a_second_and_wakes_no_reader() {
         let blocked = outcome.blocked.unwrap();
         assert_eq!((blocked.wakes_on_removal, blocked.timeout), (true, None));
     }
-    assert!(
-        server
-            .outcome("xreadgroup group g new streams s >")
-            .needs_log
-    );
+    let without_block = server.outcome("xreadgroup group g new streams s >");
+    assert!(without_block.needs_log);
 }
 
 #[test]
@@ -164,10 +154,8 @@ fn moving_or_destroying_a_group_wakes_readers() {
     let mut server = server_with(3);
     server.run("xreadgroup group g c streams s >");
     for line in ["xgroup setid s g 0", "xgroup destroy s g"] {
-        assert!(matches!(
-            server.outcome(line).events[..],
-            [Event::Changed { .. }]
-        ));
+        let events = server.outcome(line).events;
+        assert!(matches!(events[..], [Event::Changed { .. }]));
     }
     assert_eq!(server.store.rows.len(), 4);
 }
@@ -244,12 +232,8 @@ fn rows_have_the_documented_layout() {
     let (_, record) = server.store.rows.pop_first().unwrap();
     assert!(record.ends_with(&[15, 1, 5, 6, 5, 6, 5, 6, 0, 0, 5, 6, 0, 1, 1, 1]));
     let prefix = element_prefix(0, &KEY, 2);
-    assert_eq!(
-        server.store.rows,
-        expected
-            .map(|(table, rest, value)| (join(&[&prefix, table, rest]), join(&[value])))
-            .into()
-    );
+    let rows = expected.map(|(table, rest, value)| (join(&[&prefix, table, rest]), join(&[value])));
+    assert_eq!(server.store.rows, rows.into());
 }
 
 #[test]

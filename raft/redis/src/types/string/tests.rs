@@ -56,11 +56,8 @@ fn random_floats_match_redis() {
         "0x 1|1.1|0.8 p 16383|16384|-16445|-16446|99999999999|-99999999999",
     ];
     let mut random = Random::new(2);
-    let texts = random.lines(
-        2_000,
-        &numbers,
-        &[("D", &["0|1|5|007|999999|123456789|31415926535"])],
-    );
+    let digits = ["0|1|5|007|999999|123456789|31415926535"];
+    let texts = random.lines(2_000, &numbers, &[("D", &digits)]);
     let lines = texts.iter().map(|text| {
         let command = random.pick(&["incrbyfloat", "incrbyfloat", "set"]);
         format!("{command} n {}", text.replace(' ', ""))

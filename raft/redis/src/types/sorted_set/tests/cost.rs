@@ -22,11 +22,8 @@ fn write_large(context: &mut Context<'_>) -> Result<()> {
         .chain(COUNT / 2 - 400..COUNT / 2 + 400)
         .chain(COUNT - 400..COUNT)
     {
-        set.put_member(
-            context,
-            format!("m{rank}").as_bytes(),
-            before_score(rank.into()),
-        )?;
+        let name = format!("m{rank}");
+        set.put_member(context, name.as_bytes(), before_score(rank.into()))?;
         context.put(set.row_key(ORDER, &at(rank)), Bytes::new())?;
     }
     for (table, spacing) in COUNTERS.into_iter().zip([256_u32, 65_536]) {

@@ -55,15 +55,11 @@ fn change(server: &mut Server, model: &mut Vec<u32>, random: &mut Random, pool: 
         }
         kind => {
             if kind == 4 {
-                server.run(&format!(
-                    "zadd k{}",
-                    list(|score| format!(" {} {score}", score / 2))
-                ));
+                let halved = list(|score| format!(" {} {score}", score / 2));
+                server.run(&format!("zadd k{halved}"));
             }
-            server.run(&format!(
-                "zadd k{}",
-                list(|score| format!(" {score} {score}"))
-            ));
+            let pairs = list(|score| format!(" {score} {score}"));
+            server.run(&format!("zadd k{pairs}"));
             model.extend(chosen);
             model.sort_unstable();
             model.dedup();

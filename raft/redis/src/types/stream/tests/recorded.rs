@@ -178,12 +178,8 @@ fn malformed_commands_reply_as_redis() {
         all.push(words.join(" "));
     }
     // Redis 7.2 refuses `+` in XREAD.
-    assert_as_recorded_at(
-        RELEASE_0_3_FEATURES - 1,
-        "stream-malformed",
-        &all,
-        normalize,
-    );
+    let features = RELEASE_0_3_FEATURES - 1;
+    assert_as_recorded_at(features, "stream-malformed", &all, normalize);
 }
 
 #[test]
