@@ -178,7 +178,6 @@ fn readable_parts(context: &Context<'_>, span: Span) -> Vec<Span> {
 
 fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Value)>> {
     let value = Value::decode(record)?;
-
     Ok((!context.has_expired(value.deadline)).then(|| (key.slice(2..), value)))
 }
 

@@ -4,7 +4,7 @@
 //! name  arity  [flags; properties]  keys: access,  route => handler,  since  summary  { extras };
 //!
 //! "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Sets fields.";
-//! "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => transfer, "1.0.0" "Moves a key.";
+//! "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => move_key, "1.0.0" "Moves a key.";
 //! "ttl" 2 [ReadOnly Fast] OneKey: Read, View => ttl(TimeForm::Seconds), "1.0.0" "Returns the TTL.";
 //! "role" 1 [Loading] NoKey, Node(Server(ServerCommand::Role)), "2.8.12" "Reports the role.";
 //! ```

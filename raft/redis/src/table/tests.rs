@@ -26,13 +26,9 @@ fn the_route_of_each_command_agrees_with_its_flags() {
         assert!(agrees, "{}", command.name);
         let may_block = matches!(command.route, Route::Blocking(_) | Route::BlockingIfAsked);
         assert_eq!(may_block, blocks, "{}", command.name);
+        let is_staged = command.route == Route::Staged;
         let has_parts = command.extras.staged_result.is_some();
-        assert_eq!(
-            command.route == Route::Staged,
-            has_parts,
-            "{}",
-            command.name
-        );
+        assert_eq!(is_staged, has_parts, "{}", command.name);
     }
 }
 
