@@ -2,11 +2,19 @@
 //! allocate disproportionately, and accepted input must survive a round trip.
 
 use bytes::Bytes;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
 
-use crate::base::codec::CodecError;
+use crate::base::codec::{Codec, CodecError};
 use crate::base::payload;
+use crate::base::type_config::TypeConfig;
 use crate::log::vote_record;
-use crate::rpc::message::{self, PeerReply, PeerRequest, RaftKind};
+use crate::rpc::message::{
+    ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind, ReadIndexReply, SnapshotBegin,
+    SnapshotChunk, SnapshotReply, TransferId,
+};
 
 pub use kelp_state::internal::state_records;
 
@@ -16,31 +24,15 @@ pub fn peer_request(bytes: &Bytes) {
         return;
     };
     assert_eq!(request.encode(), bytes);
-    let PeerRequest { group, body, .. } = request;
+    let body = request.body;
     match RaftKind::from_u8(request.kind) {
-        Some(RaftKind::Append) => check(body, message::decode_append, |append| {
-            body_of(message::encode_append(group, append))
-        }),
-        Some(kind @ (RaftKind::Vote | RaftKind::PreVote)) => {
-            check(body, message::decode_vote, |ask| {
-                body_of(message::encode_vote(group, kind, ask))
-            });
-        }
-        Some(RaftKind::Transfer) => check(body, message::decode_transfer, |ask| {
-            body_of(message::encode_transfer(group, ask))
-        }),
-        Some(RaftKind::SnapshotBegin) => check(body, message::decode_begin, |begin| {
-            body_of(message::encode_begin(group, begin))
-        }),
-        Some(RaftKind::SnapshotChunk) => check(body, message::decode_chunk, |chunk| {
-            body_of(message::encode_chunk(group, chunk))
-        }),
-        Some(RaftKind::SnapshotFinish) => check(body, message::decode_finish, |transfer| {
-            body_of(message::encode_finish(group, *transfer))
-        }),
-        Some(RaftKind::Confirm) => check(body, message::decode_confirm, |ask| {
-            body_of(message::encode_confirm(group, ask))
-        }),
+        Some(RaftKind::Append) => check_body::<AppendEntriesRequest<TypeConfig>>(body),
+        Some(RaftKind::Vote | RaftKind::PreVote) => check_body::<VoteRequest<TypeConfig>>(body),
+        Some(RaftKind::Transfer) => check_body::<TransferLeaderRequest<TypeConfig>>(body),
+        Some(RaftKind::SnapshotBegin) => check_body::<SnapshotBegin>(body),
+        Some(RaftKind::SnapshotChunk) => check_body::<SnapshotChunk>(body),
+        Some(RaftKind::SnapshotFinish) => check_body::<TransferId>(body),
+        Some(RaftKind::Confirm) => check_body::<ConfirmRequest>(body),
         // The body of a read index request is empty.
         Some(RaftKind::ReadIndex) | None => {}
     }
@@ -54,33 +46,13 @@ pub fn peer_reply(bytes: &Bytes) {
     assert_eq!(reply.encode(), bytes);
     let body = reply.body;
     match RaftKind::from_u8(reply.kind) {
-        Some(RaftKind::Append) => check(
-            body,
-            message::decode_append_reply,
-            message::encode_append_reply,
-        ),
-        Some(RaftKind::Vote | RaftKind::PreVote) => {
-            check(body, message::decode_vote_reply, message::encode_vote_reply);
-        }
-        Some(RaftKind::Transfer) => check(
-            body,
-            message::decode_transfer_reply,
-            message::encode_transfer_reply,
-        ),
-        Some(RaftKind::ReadIndex) => {
-            check(body, message::decode_read_reply, message::encode_read_reply);
-        }
-        Some(RaftKind::Confirm) => check(
-            body,
-            message::decode_confirm_reply,
-            message::encode_confirm_reply,
-        ),
+        Some(RaftKind::Append) => check_body::<AppendEntriesResponse<TypeConfig>>(body),
+        Some(RaftKind::Vote | RaftKind::PreVote) => check_body::<VoteResponse<TypeConfig>>(body),
+        Some(RaftKind::Transfer) => check_body::<TransferLeaderResponse<TypeConfig>>(body),
+        Some(RaftKind::ReadIndex) => check_body::<ReadIndexReply>(body),
+        Some(RaftKind::Confirm) => check_body::<ConfirmReply>(body),
         Some(RaftKind::SnapshotBegin | RaftKind::SnapshotChunk | RaftKind::SnapshotFinish) => {
-            check(
-                body,
-                message::decode_snapshot_reply,
-                message::encode_snapshot_reply,
-            );
+            check_body::<SnapshotReply>(body);
         }
         None => {}
     }
@@ -109,8 +81,6 @@ fn check<T>(
     }
 }
 
-fn body_of(request: Bytes) -> Bytes {
-    PeerRequest::decode(request)
-        .expect("it was encoded just now")
-        .body
+fn check_body<T: Codec>(body: Bytes) {
+    check(body, T::decode, T::encode);
 }

@@ -15,12 +15,11 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::Stream;
 use futures_util::future::try_join_all;
 use kelp_state::NodeId;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
@@ -28,13 +27,13 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
-use crate::base::codec::CodecError;
+use crate::base::codec::Codec;
 use crate::base::type_config::{MemberNode, TypeConfig, Vote, empty_append, node_of};
 use crate::log::conflict::TermBoundaries;
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
 use crate::rpc::bus::PeerClass;
-use crate::rpc::links::Links;
+use crate::rpc::links::{Links, decode_reply};
 use crate::rpc::message::{self, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 
@@ -112,8 +111,8 @@ impl Client {
     async fn announce_term_boundaries(&self, vote: Vote) -> Result<(), RPCError<TypeConfig>> {
         let (links, deadline) = (&self.links, self.links.append_deadline(0));
         let calls = self.term_boundaries.ids().into_iter().map(|id| {
-            let bytes = message::encode_append(links.group, &empty_append(vote, Some(id)));
             let kind = RaftKind::Append;
+            let bytes = message::encode_request(kind, links.group, &empty_append(vote, Some(id)));
             links.call(self.target, PeerClass::Control, kind, bytes, deadline)
         });
         let replies = try_join_all(calls).await;
@@ -123,21 +122,17 @@ impl Client {
     }
 
     /// A small request on the control connection.
-    async fn control<T>(
+    async fn control<T: Codec>(
         &self,
         kind: RaftKind,
         action: RPCTypes,
-        request: Bytes,
-        decode: impl FnOnce(Bytes) -> Result<T, CodecError>,
+        request: impl Codec,
     ) -> Result<T, RPCError<TypeConfig>> {
-        let deadline = self.links.election_deadline();
-        let call = self
-            .links
-            .call(self.target, PeerClass::Control, kind, request, deadline);
-        let body = call
-            .await
-            .map_err(|error| self.links.rpc_error(error, self.target, action, deadline))?;
-        decode(body).map_err(|error| RPCError::Network(NetworkError::new(&error)))
+        let (links, deadline) = (&self.links, self.links.election_deadline());
+        let bytes = message::encode_request(kind, links.group, &request);
+        let call = links.call(self.target, PeerClass::Control, kind, bytes, deadline);
+        let failed = |error| links.rpc_error(error, self.target, action, deadline);
+        decode_reply(call.await.map_err(failed)?)
     }
 }
 
@@ -149,18 +144,12 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let bytes = message::encode_append(self.links.group, &request);
+        let (links, kind, action) = (&self.links, RaftKind::Append, RPCTypes::AppendEntries);
+        let bytes = message::encode_request(kind, links.group, &request);
         let deadline = self.append_deadline(bytes.len());
-        let kind = RaftKind::Append;
-        let call = self
-            .links
-            .call(self.target, self.append_class, kind, bytes, deadline);
-        let body = call.await.map_err(|error| {
-            self.links
-                .rpc_error(error, self.target, RPCTypes::AppendEntries, deadline)
-        })?;
-        message::decode_append_reply(body)
-            .map_err(|error| RPCError::Network(NetworkError::new(&error)))
+        let call = links.call(self.target, self.append_class, kind, bytes, deadline);
+        let failed = |error| links.rpc_error(error, self.target, action, deadline);
+        decode_reply(call.await.map_err(failed)?)
     }
 
     fn stream_append<'s, S>(
@@ -186,10 +175,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let kind = RaftKind::Vote;
-        let bytes = message::encode_vote(self.links.group, kind, &request);
-        self.control(kind, RPCTypes::Vote, bytes, message::decode_vote_reply)
-            .await
+        self.control(RaftKind::Vote, RPCTypes::Vote, request).await
     }
 
     async fn pre_vote(
@@ -197,9 +183,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let kind = RaftKind::PreVote;
-        let bytes = message::encode_vote(self.links.group, kind, &request);
-        self.control(kind, RPCTypes::Vote, bytes, message::decode_vote_reply)
+        self.control(RaftKind::PreVote, RPCTypes::Vote, request)
             .await
     }
 
@@ -212,15 +196,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         self.announce_term_boundaries(vote).await?;
-        snapshot::send(
-            &self.links,
-            &self.shipping,
-            self.target,
-            vote,
-            snapshot,
-            cancel,
-        )
-        .await
+        let (links, shipping) = (&self.links, &self.shipping);
+        snapshot::send(links, shipping, self.target, vote, snapshot, cancel).await
     }
 
     async fn transfer_leader(
@@ -228,9 +205,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let bytes = message::encode_transfer(self.links.group, &request);
-        let decode = message::decode_transfer_reply;
-        self.control(RaftKind::Transfer, RPCTypes::TransferLeader, bytes, decode)
+        self.control(RaftKind::Transfer, RPCTypes::TransferLeader, request)
             .await
     }
 }

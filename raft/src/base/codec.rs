@@ -1,11 +1,38 @@
-//! Reads the big-endian fields of peer messages, and of the vote and owner records.
+//! The big-endian fields of peer messages, and of the vote and owner records.
 //!
 //! [`Reader`] consumes a [`Bytes`] and hands out slices of it without copying. It never panics:
 //! a short or oversized input is a [`CodecError`]. It names the field, for the operator's log.
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, BytesMut};
 
 pub(crate) use kelp_state::internal::CodecError;
+
+/// A message body, or a part of one. `docs/formats/peer.md` has the layouts.
+pub(crate) trait Codec: Sized {
+    /// Appends the fields.
+    fn put(&self, out: &mut BytesMut);
+
+    /// Reads what [`put`](Self::put) wrote. Byte strings share the input.
+    fn read(reader: &mut Reader) -> Result<Self, CodecError>;
+
+    /// The bytes to reserve. It is exact for frequent messages: that saves an allocation.
+    fn capacity(&self) -> usize {
+        64
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(self.capacity());
+        self.put(&mut out);
+        out.freeze()
+    }
+
+    /// Reads a value that takes up all of `bytes`.
+    fn decode(bytes: Bytes) -> Result<Self, CodecError> {
+        let mut reader = Reader::new(bytes);
+        let value = Self::read(&mut reader)?;
+        reader.finish().map(|()| value)
+    }
+}
 
 /// Reads fields from the front of a message.
 pub(crate) struct Reader {
@@ -17,28 +44,35 @@ impl Reader {
         Self { rest: input }
     }
 
+    pub(crate) fn array<const N: usize>(
+        &mut self,
+        field: &'static str,
+    ) -> Result<[u8; N], CodecError> {
+        let array = self.rest.first_chunk().copied();
+        let array = array.ok_or(CodecError::Truncated(field))?;
+        self.rest.advance(N);
+        Ok(array)
+    }
+
     pub(crate) fn u8(&mut self, field: &'static str) -> Result<u8, CodecError> {
-        self.rest
-            .try_get_u8()
-            .map_err(|_| CodecError::Truncated(field))
+        self.array(field).map(u8::from_be_bytes)
     }
 
     pub(crate) fn u16(&mut self, field: &'static str) -> Result<u16, CodecError> {
-        self.rest
-            .try_get_u16()
-            .map_err(|_| CodecError::Truncated(field))
+        self.array(field).map(u16::from_be_bytes)
     }
 
     pub(crate) fn u32(&mut self, field: &'static str) -> Result<u32, CodecError> {
-        self.rest
-            .try_get_u32()
-            .map_err(|_| CodecError::Truncated(field))
+        self.array(field).map(u32::from_be_bytes)
     }
 
     pub(crate) fn u64(&mut self, field: &'static str) -> Result<u64, CodecError> {
-        self.rest
-            .try_get_u64()
-            .map_err(|_| CodecError::Truncated(field))
+        self.array(field).map(u64::from_be_bytes)
+    }
+
+    /// A `u32` length or count.
+    pub(crate) fn length(&mut self, field: &'static str) -> Result<usize, CodecError> {
+        usize::try_from(self.u32(field)?).map_err(|_| CodecError::TooLarge(field))
     }
 
     /// A byte that is 0 or 1.
@@ -70,8 +104,8 @@ impl Reader {
         self.rest.len()
     }
 
-    pub(crate) fn rest(self) -> Bytes {
-        self.rest
+    pub(crate) fn take_rest(&mut self) -> Bytes {
+        std::mem::take(&mut self.rest)
     }
 
     /// Fails if any input is left.

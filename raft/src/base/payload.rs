@@ -23,6 +23,14 @@ pub(crate) fn encode(payload: &LogPayload) -> Bytes {
     }
 }
 
+/// The bytes of a normal payload; 0 for the others, which are small.
+pub(crate) fn entry_bytes(payload: &LogPayload) -> usize {
+    match payload {
+        LogPayload::Normal(entry) => entry.0.len(),
+        LogPayload::Blank | LogPayload::Membership(_) => 0,
+    }
+}
+
 /// Decodes what [`encode`] wrote.
 pub(crate) fn decode(bytes: Bytes) -> Result<LogPayload, CodecError> {
     match bytes[..] {

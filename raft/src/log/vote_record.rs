@@ -2,9 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::base::codec::{CodecError, Reader};
+use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::type_config::Vote;
-use crate::rpc::message;
 
 const VOTE_RECORD_VERSION: u8 = 1;
 
@@ -12,7 +11,7 @@ const VOTE_RECORD_VERSION: u8 = 1;
 pub(crate) fn encode(vote: &Vote) -> Bytes {
     let mut out = BytesMut::with_capacity(16);
     out.put_u8(VOTE_RECORD_VERSION);
-    message::put_vote(&mut out, vote);
+    vote.put(&mut out);
     out.freeze()
 }
 
@@ -20,9 +19,7 @@ pub(crate) fn encode(vote: &Vote) -> Bytes {
 pub(crate) fn decode(bytes: Bytes) -> Result<Vote, CodecError> {
     let mut reader = Reader::new(bytes);
     reader.version(VOTE_RECORD_VERSION, "vote record version")?;
-    let vote = message::read_vote(&mut reader)?;
-    reader.finish()?;
-    Ok(vote)
+    Vote::decode(reader.take_rest())
 }
 
 #[cfg(test)]

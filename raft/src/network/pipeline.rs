@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use super::{Client, Window};
 use crate::base::type_config::{LogId, TypeConfig};
 use crate::rpc::bus::{BusError, PeerClass};
-use crate::rpc::links::CallError;
+use crate::rpc::links::{CallError, decode_reply};
 use crate::rpc::message::{self, RaftKind};
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
@@ -92,7 +92,7 @@ where
 
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) {
         let links = &self.client.links;
-        let encoded = message::encode_append(links.group, request);
+        let encoded = message::encode_request(RaftKind::Append, links.group, request);
         let bytes = encoded.len();
         self.in_flight_bytes += bytes;
         let in_flight_bytes = self.in_flight_bytes;
@@ -200,8 +200,7 @@ where
                 .links
                 .rpc_error(error, self.client.target, action, deadline)
         })?;
-        let reply = message::decode_append_reply(body)
-            .map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
+        let reply: AppendEntriesResponse<TypeConfig> = decode_reply(body)?;
         let complete = match &reply {
             AppendEntriesResponse::PartialSuccess(matching) if *matching != sent.last => {
                 Complete::No

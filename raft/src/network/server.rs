@@ -11,9 +11,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::Clock;
 use kelp_state::{GroupId, KnownFeatures, LogIndex, NodeId};
-use openraft::raft::{AppendEntriesResponse, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 
-use crate::base::type_config::{Vote, node_of};
+use crate::base::codec::Codec;
+use crate::base::type_config::{TypeConfig, Vote, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
@@ -21,7 +24,9 @@ use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::reads::read_index::ReadIndex;
 use crate::rpc::bus::{HandleError, PeerClass, PeerHandler};
-use crate::rpc::message::{self, EnvelopeError, PeerReply, PeerRequest, RaftKind, SnapshotReply};
+use crate::rpc::message::{
+    ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind, SnapshotBegin, SnapshotReply,
+};
 use crate::snapshot::Receiver;
 use crate::snapshot::state_machine::OpenRaft;
 
@@ -73,30 +78,30 @@ type Answer = BoxFuture<'static, Result<Bytes, HandleError>>;
 
 impl Server {
     fn dispatch(&self, from: NodeId, request: Bytes) -> Result<(RaftKind, Answer), HandleError> {
-        let request =
-            PeerRequest::decode(request).map_err(|error: EnvelopeError| malformed(&error))?;
-        if request.group != self.group {
-            let message = format!("group {} is not here", request.group);
-            return Err(HandleError::Malformed(message));
+        let request = PeerRequest::decode(request).map_err(|error| malformed(&error))?;
+        let PeerRequest { kind, group, body } = request;
+        if group != self.group {
+            return Err(HandleError::Malformed(format!("group {group} is not here")));
         }
-        let kind = RaftKind::from_u8(request.kind)
+        let kind = RaftKind::from_u8(kind)
             .filter(|kind| kind.features_min() <= self.known.newest)
-            .ok_or_else(|| HandleError::Malformed(format!("kind {} is unknown", request.kind)))?;
+            .ok_or_else(|| HandleError::Malformed(format!("kind {kind} is unknown")))?;
+        let receiver = || Arc::clone(&self.snapshots);
         let answer = match kind {
-            RaftKind::Append => self.append(from, request.body)?,
-            RaftKind::Vote | RaftKind::PreVote => self.vote(from, kind, request.body)?,
-            RaftKind::Transfer => self.transfer(from, request.body)?,
+            RaftKind::Append => self.append(from, body)?,
+            RaftKind::Vote | RaftKind::PreVote => self.vote(from, kind, body)?,
+            RaftKind::Transfer => self.transfer(from, body)?,
             RaftKind::ReadIndex => self.read_index(),
-            RaftKind::Confirm => self.confirm(from, request.body)?,
-            RaftKind::SnapshotBegin => self.snapshot_begin(from, request.body)?,
-            RaftKind::SnapshotChunk => self.snapshot_chunk(from, request.body)?,
-            RaftKind::SnapshotFinish => self.snapshot_finish(from, request.body)?,
+            RaftKind::Confirm => self.confirm(from, body)?,
+            RaftKind::SnapshotBegin => self.snapshot_begin(from, body)?,
+            RaftKind::SnapshotChunk => snapshot_step(receiver().chunk(from, decode(body)?)),
+            RaftKind::SnapshotFinish => snapshot_step(receiver().finish(from, decode(body)?)),
         };
         Ok((kind, answer))
     }
 
     fn append(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
-        let mut request = message::decode_append(body).map_err(|error| malformed(&error))?;
+        let mut request = decode::<AppendEntriesRequest<TypeConfig>>(body)?;
         check_sender(from, &request.vote)?;
         self.conflicts.append(&request)?;
         let previous = request.prev_log_id;
@@ -126,13 +131,13 @@ impl Server {
                 }
                 reply => reply,
             };
-            Ok(message::encode_append_reply(&reply))
+            Ok(reply.encode())
         };
         Ok(answer.boxed())
     }
 
     fn vote(&self, from: NodeId, kind: RaftKind, body: Bytes) -> Result<Answer, HandleError> {
-        let request = message::decode_vote(body).map_err(|error| malformed(&error))?;
+        let request = decode::<VoteRequest<TypeConfig>>(body)?;
         check_sender(from, &request.vote)?;
         let raft = self.raft.clone();
         let revived = self.failover.revived_leader();
@@ -142,43 +147,41 @@ impl Server {
                 (RaftKind::PreVote, None) => raft.pre_vote(request).await,
                 _ => raft.vote(request).await,
             };
-            Ok(message::encode_vote_reply(&reply.map_err(stopped)?))
+            Ok(reply.map_err(stopped)?.encode())
         };
         Ok(answer.boxed())
     }
 
     fn transfer(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
-        let request = message::decode_transfer(body).map_err(|error| malformed(&error))?;
+        let request = decode::<TransferLeaderRequest<TypeConfig>>(body)?;
         check_sender(from, request.from_leader())?;
         self.contact.note_transfer(from, self.clock.monotonic());
         let raft = self.raft.clone();
         let answer = async move {
             let reply = raft.handle_transfer_leader(request).await;
-            let reply = reply.map_err(|_| HandleError::Stopped)?;
-            Ok(message::encode_transfer_reply(&reply))
+            Ok(reply.map_err(stopped)?.encode())
         };
         Ok(answer.boxed())
     }
 
     fn read_index(&self) -> Answer {
         let reads = Arc::clone(&self.reads);
-        async move { Ok(message::encode_read_reply(&reads.answer_peer().await)) }.boxed()
+        async move { Ok(reads.answer_peer().await.encode()) }.boxed()
     }
 
     /// Answered from memory, because the core and the disk may both be blocked.
     fn confirm(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
-        let request = message::decode_confirm(body).map_err(|error| malformed(&error))?;
+        let request = decode::<ConfirmRequest>(body)?;
         check_sender(from, &request.vote)?;
-        let reply = message::ConfirmReply {
+        let reply = ConfirmReply {
             round: request.round,
             confirms: self.submitted_vote.confirms(&request.vote),
         };
-        let answer = std::future::ready(Ok(message::encode_confirm_reply(&reply)));
-        Ok(answer.boxed())
+        Ok(std::future::ready(Ok(reply.encode())).boxed())
     }
 
     fn snapshot_begin(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
-        let begin = message::decode_begin(body).map_err(|error| malformed(&error))?;
+        let begin = decode::<SnapshotBegin>(body)?;
         check_sender(from, &begin.vote)?;
         let last = begin.meta.last_log_id;
         // openraft panics on a snapshot that no leader can have made.
@@ -190,18 +193,6 @@ impl Server {
         let step = Arc::clone(&self.snapshots).begin(from, begin);
         Ok(snapshot_step(step))
     }
-
-    fn snapshot_chunk(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
-        let chunk = message::decode_chunk(body).map_err(|error| malformed(&error))?;
-        let step = Arc::clone(&self.snapshots).chunk(from, chunk);
-        Ok(snapshot_step(step))
-    }
-
-    fn snapshot_finish(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
-        let transfer = message::decode_finish(body).map_err(|error| malformed(&error))?;
-        let step = Arc::clone(&self.snapshots).finish(from, transfer);
-        Ok(snapshot_step(step))
-    }
 }
 
 /// Runs a step of the receiver to completion, even if its connection breaks.
@@ -209,7 +200,7 @@ fn snapshot_step(step: impl Future<Output = SnapshotReply> + Send + 'static) -> 
     let answer = async move {
         let stopped = |_| SnapshotReply::Failed("the receiver stops".to_owned());
         let reply = tokio::spawn(step).await.unwrap_or_else(stopped);
-        Ok(message::encode_snapshot_reply(&reply))
+        Ok(reply.encode())
     };
     answer.boxed()
 }
@@ -223,6 +214,10 @@ fn check_sender(from: NodeId, vote: &Vote) -> Result<(), HandleError> {
     Err(HandleError::Malformed(format!(
         "node {from} speaks for node {claimed}"
     )))
+}
+
+fn decode<T: Codec>(body: Bytes) -> Result<T, HandleError> {
+    T::decode(body).map_err(|error| malformed(&error))
 }
 
 fn malformed(error: &dyn std::error::Error) -> HandleError {

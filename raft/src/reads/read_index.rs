@@ -35,6 +35,7 @@ use openraft::impls::ProgressResponder;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
 use crate::base::type_config::{EntryBytes, LogId, Vote, node_of};
@@ -45,7 +46,9 @@ use crate::reads::clocks::ReplicatedClock;
 use crate::reads::confirmation::{Answer, LeaderState, Tally, Verdict};
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, Links};
-use crate::rpc::message::{self, ConfirmRequest, RaftKind, ReadIndexReply, ReadPoint};
+use crate::rpc::message::{
+    self, ConfirmReply, ConfirmRequest, RaftKind, ReadIndexReply, ReadPoint,
+};
 use crate::snapshot::state_machine::OpenRaft;
 
 /// A position that included everything committed when its round began.
@@ -300,9 +303,9 @@ impl ReadIndex {
         round: u64,
         vote: Vote,
     ) -> impl Future<Output = (NodeId, Option<Answer>)> + use<> {
-        let request = ConfirmRequest { round, vote };
-        let request = message::encode_confirm(self.links.group, &request);
         let (kind, deadline) = (RaftKind::Confirm, self.links.timing.election_max);
+        let request =
+            message::encode_request(kind, self.links.group, &ConfirmRequest { round, vote });
         let call = self
             .links
             .call(voter, PeerClass::Control, kind, request, deadline);
@@ -310,7 +313,7 @@ impl ReadIndex {
             let answer = match call.await {
                 Err(CallError::Bus(BusError::Outdated)) => Some(Answer::Outdated),
                 Err(_) => None,
-                Ok(body) => match message::decode_confirm_reply(body) {
+                Ok(body) => match ConfirmReply::decode(body) {
                     Ok(reply) => (reply.round == round).then(|| Answer::of(reply.confirms)),
                     Err(error) => {
                         tracing::warn!(peer = %voter, %error, "malformed confirmation reply");
@@ -382,7 +385,7 @@ impl ReadIndex {
             CallError::Bus(BusError::Timeout) => ReadError::Timeout,
             error => ReadError::Unreachable(error.to_string()),
         })?;
-        let reply = message::decode_read_reply(body)
+        let reply = ReadIndexReply::decode(body)
             .map_err(|error| ReadError::Unreachable(error.to_string()))?;
         match reply {
             ReadIndexReply::Point(point) => Ok(point),

@@ -44,8 +44,7 @@ pub(crate) fn decode_owner(owner: Bytes) -> Result<(NodeId, ClusterId), CodecErr
     let mut reader = Reader::new(owner);
     reader.version(OWNER_VERSION, "owner version")?;
     let node = NodeId::new(reader.u16("owner node")?);
-    let mut cluster = [0; 16];
-    cluster.copy_from_slice(&reader.bytes(16, "owner cluster")?);
+    let cluster = ClusterId::new(reader.array("owner cluster")?);
     reader.finish()?;
-    Ok((node, ClusterId::new(cluster)))
+    Ok((node, cluster))
 }

@@ -9,6 +9,7 @@ use kelp_state::{GroupId, NodeId};
 use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 
+use crate::base::codec::Codec;
 use crate::base::timing::Timing;
 use crate::base::type_config::{TypeConfig, raft_node};
 use crate::rpc::bus::{BusError, PeerBus, PeerClass, SendPermit};
@@ -107,4 +108,9 @@ impl Links {
             CallError::BadReply(_) => RPCError::Network(NetworkError::new(&error)),
         }
     }
+}
+
+/// Decodes the body of a reply to a call of openraft.
+pub(crate) fn decode_reply<T: Codec>(body: Bytes) -> Result<T, RPCError<TypeConfig>> {
+    T::decode(body).map_err(|error| RPCError::Network(NetworkError::new(&error)))
 }

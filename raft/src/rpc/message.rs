@@ -14,23 +14,14 @@ use kelp_seams::WallMillis;
 use kelp_state::internal::CONFIRM_LEADER;
 use kelp_state::{GroupId, NodeId};
 
-use crate::base::codec::{CodecError, Reader};
-use crate::base::type_config::{self, LeaderId, LogId, Vote};
+use crate::base::codec::{Codec, CodecError, Reader};
+use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 
-pub(crate) use append::{decode_append, decode_append_reply, encode_append, encode_append_reply};
-pub(crate) use election::{
-    decode_transfer, decode_transfer_reply, decode_vote, decode_vote_reply, encode_transfer,
-    encode_transfer_reply, encode_vote, encode_vote_reply,
-};
 pub use read::ReadPoint;
-pub(crate) use read::{
-    ConfirmReply, ConfirmRequest, ReadIndexReply, decode_confirm, decode_confirm_reply,
-    decode_read_reply, encode_confirm, encode_confirm_reply, encode_read_reply,
-};
+pub(crate) use read::{ConfirmReply, ConfirmRequest, ReadIndexReply};
 pub(crate) use snapshot::{
     BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Meta, Position, SnapshotBegin, SnapshotChunk, SnapshotReply,
-    TransferId, decode_begin, decode_chunk, decode_finish, decode_snapshot_reply, encode_begin,
-    encode_chunk, encode_finish, encode_snapshot_reply,
+    TransferId,
 };
 
 /// Version of the envelope and of all bodies.
@@ -120,11 +111,8 @@ impl PeerRequest {
         reader.version(PEER_MESSAGE_VERSION, "version")?;
         let kind = reader.u8("kind")?;
         let group = GroupId::new(reader.u32("group")?);
-        Ok(Self {
-            kind,
-            group,
-            body: reader.rest(),
-        })
+        let body = reader.take_rest();
+        Ok(Self { kind, group, body })
     }
 }
 
@@ -156,12 +144,16 @@ impl PeerReply {
         reader.version(PEER_MESSAGE_VERSION, "version")?;
         let kind = reader.u8("kind")?;
         let wall = WallMillis::new(reader.u64("wall clock")?);
-        Ok(Self {
-            kind,
-            wall,
-            body: reader.rest(),
-        })
+        let body = reader.take_rest();
+        Ok(Self { kind, wall, body })
     }
+}
+
+/// Encodes a request of Raft, envelope included.
+pub(crate) fn encode_request(kind: RaftKind, group: GroupId, body: &impl Codec) -> Bytes {
+    let mut out = request_header(kind as u8, group, body.capacity());
+    body.put(&mut out);
+    out.freeze()
 }
 
 /// Starts a request whose body of about `body_bytes` the caller appends.
@@ -178,56 +170,62 @@ const VOTE_BYTES: usize = 8 + 2 + 1;
 /// Bytes of an encoded log id that is present.
 const LOG_ID_BYTES: usize = 1 + 8 + 2 + 8;
 
-pub(crate) fn put_vote(out: &mut BytesMut, vote: &Vote) {
-    put_leader(out, &vote.leader_id);
-    out.put_u8(u8::from(vote.committed));
+/// Appends `bytes` after their `u32` length.
+fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+    out.put_u32(u32::try_from(bytes.len()).expect("each part is bounded to a few megabytes"));
+    out.put_slice(bytes);
 }
 
-pub(crate) fn read_vote(reader: &mut Reader) -> Result<Vote, CodecError> {
-    let leader_id = read_leader(reader)?;
-    let committed = reader.flag("vote committed")?;
-    Ok(Vote {
-        leader_id,
-        committed,
-    })
-}
+impl Codec for LeaderId {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u64(self.term);
+        out.put_u16(node_of(self.node_id).get());
+    }
 
-fn put_leader(out: &mut BytesMut, leader: &LeaderId) {
-    out.put_u64(leader.term);
-    out.put_u16(type_config::node_of(leader.node_id).get());
-}
-
-fn read_leader(reader: &mut Reader) -> Result<LeaderId, CodecError> {
-    let term = reader.u64("term")?;
-    let node = NodeId::new(reader.u16("leader")?);
-    Ok(LeaderId {
-        term,
-        node_id: type_config::raft_node(node),
-    })
-}
-
-fn put_log_id(out: &mut BytesMut, id: &LogId) {
-    put_leader(out, &id.leader_id);
-    out.put_u64(id.index);
-}
-
-fn read_log_id(reader: &mut Reader) -> Result<LogId, CodecError> {
-    let leader = read_leader(reader)?;
-    Ok(LogId::new(leader, reader.u64("log index")?))
-}
-
-fn put_optional_log_id(out: &mut BytesMut, id: Option<&LogId>) {
-    out.put_u8(u8::from(id.is_some()));
-    if let Some(id) = id {
-        put_log_id(out, id);
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(Self {
+            term: reader.u64("term")?,
+            node_id: raft_node(NodeId::new(reader.u16("leader")?)),
+        })
     }
 }
 
-fn read_optional_log_id(reader: &mut Reader) -> Result<Option<LogId>, CodecError> {
-    if reader.flag("log id present")? {
-        read_log_id(reader).map(Some)
-    } else {
-        Ok(None)
+impl Codec for Vote {
+    fn put(&self, out: &mut BytesMut) {
+        self.leader_id.put(out);
+        out.put_u8(u8::from(self.committed));
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(Self {
+            leader_id: LeaderId::read(reader)?,
+            committed: reader.flag("vote committed")?,
+        })
+    }
+}
+
+impl Codec for LogId {
+    fn put(&self, out: &mut BytesMut) {
+        self.leader_id.put(out);
+        out.put_u64(self.index);
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(Self::new(LeaderId::read(reader)?, reader.u64("log index")?))
+    }
+}
+
+impl Codec for Option<LogId> {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u8(u8::from(self.is_some()));
+        if let Some(id) = self {
+            id.put(out);
+        }
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let is_present = reader.flag("log id present")?;
+        is_present.then(|| LogId::read(reader)).transpose()
     }
 }
 

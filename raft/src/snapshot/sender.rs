@@ -18,6 +18,7 @@ use openraft::{OptionalSend, RPCTypes, StorageError};
 
 use super::shipping::{Shipment, SnapshotCounters};
 use super::{Image, Shipping, Snapshot};
+use crate::base::codec::Codec;
 use crate::base::type_config::{TypeConfig, Vote};
 use crate::rpc::bus::PeerClass;
 use crate::rpc::links::Links;
@@ -171,33 +172,32 @@ impl Sender<'_> {
             at,
             bytes,
         };
-        let request = message::encode_chunk(self.links.group, &chunk);
-        let reply = self.call(RaftKind::SnapshotChunk, request).await?;
+        let reply = self.call(RaftKind::SnapshotChunk, &chunk).await?;
         let count = u64::try_from(count).expect("a chunk is bounded");
         SnapshotCounters::add(&self.shipping.counters.sent_bytes, count);
         Ok(reply)
     }
 
     async fn ask_begin(&self) -> Result<SnapshotReply, Failure> {
-        let request = message::encode_begin(self.links.group, &self.begin);
-        if request.len() > BEGIN_BYTES_MAX {
-            return Err(self.unreachable("the state has too many files to be described"));
-        }
-        self.call(RaftKind::SnapshotBegin, request).await
+        self.call(RaftKind::SnapshotBegin, &self.begin).await
     }
 
     /// Asks until the receiver has installed the snapshot or says what it lacks.
     async fn ask_finish(&self, transfer: TransferId) -> Result<SnapshotReply, Failure> {
         loop {
-            let request = message::encode_finish(self.links.group, transfer);
-            match self.call(RaftKind::SnapshotFinish, request).await? {
+            match self.call(RaftKind::SnapshotFinish, &transfer).await? {
                 SnapshotReply::Working => tokio::time::sleep(FINISH_PAUSE).await,
                 other => return Ok(other),
             }
         }
     }
 
-    async fn call(&self, kind: RaftKind, request: bytes::Bytes) -> Result<SnapshotReply, Failure> {
+    async fn call(&self, kind: RaftKind, body: &impl Codec) -> Result<SnapshotReply, Failure> {
+        let request = message::encode_request(kind, self.links.group, body);
+        // Only a begin request can be this large.
+        if request.len() > BEGIN_BYTES_MAX {
+            return Err(self.unreachable("the state has too many files to be described"));
+        }
         let deadline = self.links.append_deadline(request.len()) + RECEIVER_TIME_MAX;
         let class = PeerClass::Snapshot;
         let call = self.links.call(self.target, class, kind, request, deadline);
@@ -205,7 +205,7 @@ impl Sender<'_> {
             let action = RPCTypes::InstallSnapshot;
             self.links.rpc_error(error, self.target, action, deadline)
         })?;
-        message::decode_snapshot_reply(body)
+        SnapshotReply::decode(body)
             .map_err(|error| StreamingError::Network(NetworkError::new(&error)))
     }
 

@@ -14,7 +14,8 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
 use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
-use crate::base::type_config::{LogId, LogPayload, StoredMembership, TypeConfig};
+use crate::base::payload;
+use crate::base::type_config::{LogId, StoredMembership, TypeConfig};
 use crate::rpc::message::Meta;
 use crate::snapshot::{self, Image, Shipping, Snapshot, SnapshotCounters};
 
@@ -86,10 +87,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let mut chunk = Chunk::default();
         while let Some(entry) = entries.next().await {
             let (entry, responder) = entry?;
-            let bytes = match &entry.payload {
-                LogPayload::Normal(entry) => entry.0.len(),
-                LogPayload::Blank | LogPayload::Membership(_) => 0,
-            };
+            let bytes = payload::entry_bytes(&entry.payload);
             let full = chunk.len() >= CHUNK_ENTRIES_MAX || chunk.bytes() + bytes > CHUNK_BYTES_MAX;
             if full && chunk.len() > 0 {
                 self.apply_chunk(std::mem::take(&mut chunk)).await?;

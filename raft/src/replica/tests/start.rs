@@ -11,15 +11,16 @@ use kelp_state::{AppliedRecord, ClusterId, GroupId, MetaKey};
 use kelp_storage::{
     EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber, MemFs, WriteBatch,
 };
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 
 use super::*;
+use crate::base::codec::Codec;
 use crate::base::error::{ProposeError, StartError};
 use crate::base::payload;
-use crate::base::type_config::{LogPayload, RaftEntry, empty_append};
+use crate::base::type_config::{LogPayload, RaftEntry, TypeConfig, empty_append};
 use crate::replica::options::{FixedOptions, RaftParts, raft_config};
 use crate::rpc::bus::{BusError, PeerBus, PeerClass};
-use crate::rpc::message;
+use crate::rpc::message::{self, RaftKind};
 use crate::testing::{
     Cluster, ClusterOptions, LocalNetwork, Recorder, log_id, raft_options, stepping, vote,
 };
@@ -128,10 +129,9 @@ async fn a_replica_that_was_shut_down_answers_nothing() {
 #[tokio::test]
 async fn peers_may_speak_only_for_themselves_and_about_this_group() {
     let (raft, executor) = start_empty().await;
-    let vote = openraft::raft::VoteRequest::new(vote(9, 3, false), None);
-    let kind = message::RaftKind::Vote;
-    let own = message::encode_vote(GroupId::new(0), kind, &vote);
-    let other_group = message::encode_vote(GroupId::new(4), kind, &vote);
+    let vote = VoteRequest::<TypeConfig>::new(vote(9, 3, false), None);
+    let [own, other_group] =
+        [0, 4].map(|group| message::encode_request(RaftKind::Vote, GroupId::new(group), &vote));
     let unknown = message::request_header(63, GroupId::new(0), 0).freeze();
     let handler = raft.handler();
     for (from, request) in [(2, own), (3, other_group), (3, unknown)] {
@@ -201,7 +201,7 @@ async fn a_failed_sync_stops_the_replica_for_good() {
 async fn appends_enter_the_core_in_order_although_their_task_has_used_up_its_budget() {
     let (raft, executor) = start_empty().await;
     let append = |index: u64| {
-        let request = AppendEntriesRequest {
+        let request = AppendEntriesRequest::<TypeConfig> {
             vote: vote(5, 2, true),
             prev_log_id: index.checked_sub(1).map(|before| log_id(5, 2, before)),
             entries: vec![RaftEntry {
@@ -210,7 +210,7 @@ async fn appends_enter_the_core_in_order_although_their_task_has_used_up_its_bud
             }],
             leader_commit: None,
         };
-        let bytes = message::encode_append(GroupId::new(0), &request);
+        let bytes = message::encode_request(RaftKind::Append, GroupId::new(0), &request);
         raft.handler()
             .handle(NodeId::new(2), PeerClass::Append, bytes)
     };
@@ -229,7 +229,7 @@ async fn appends_enter_the_core_in_order_although_their_task_has_used_up_its_bud
     let (first, second) = stepping(&executor, replies).await;
     for reply in [first, second] {
         let body = message::PeerReply::decode(reply.unwrap()).unwrap().body;
-        let reply = message::decode_append_reply(body).unwrap();
+        let reply = AppendEntriesResponse::<TypeConfig>::decode(body).unwrap();
         assert_eq!(reply, AppendEntriesResponse::Success);
     }
     stepping(&executor, raft.shutdown()).await;
@@ -256,7 +256,7 @@ async fn a_read_round_panic_is_reported_and_releases_waiters() {
     parts.bus = Arc::new(Panicking);
     let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
     let request = empty_append(vote(5, 2, true), None);
-    let bytes = message::encode_append(GroupId::new(0), &request);
+    let bytes = message::encode_request(RaftKind::Append, GroupId::new(0), &request);
     let handler = raft.handler();
     let mut heartbeat = handler.handle(NodeId::new(2), PeerClass::Append, bytes);
     while raft.status().leader.is_none() {

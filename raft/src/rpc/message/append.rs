@@ -1,16 +1,12 @@
 //! The append request (log entries or a heartbeat) and its reply.
 
-use bytes::{BufMut, Bytes, BytesMut};
-use kelp_state::GroupId;
+use bytes::{BufMut, BytesMut};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
-use super::{
-    LOG_ID_BYTES, RaftKind, VOTE_BYTES, put_leader, put_optional_log_id, put_vote, read_leader,
-    read_optional_log_id, read_vote, request_header,
-};
-use crate::base::codec::{CodecError, Reader};
+use super::{LOG_ID_BYTES, VOTE_BYTES, put_bytes};
+use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::payload;
-use crate::base::type_config::{LogId, RaftEntry, TypeConfig};
+use crate::base::type_config::{LogId, RaftEntry, TypeConfig, Vote};
 
 /// Bytes of an entry before its payload: term, leader, index, payload length.
 const ENTRY_HEADER_BYTES: usize = 8 + 2 + 8 + 4;
@@ -20,115 +16,86 @@ const PARTIAL: u8 = 1;
 const CONFLICT: u8 = 2;
 const HIGHER_VOTE: u8 = 3;
 
-/// Encodes a whole append request, envelope included.
-///
-/// # Panics
-///
-/// When the entries do not follow the previous log id without a gap: sending them would corrupt
-/// the log of the follower.
-pub(crate) fn encode_append(group: GroupId, request: &AppendEntriesRequest<TypeConfig>) -> Bytes {
-    let payloads: Vec<Bytes> = request
-        .entries
-        .iter()
-        .map(|entry| payload::encode(&entry.payload))
-        .collect();
-    let entry_bytes: usize = payloads
-        .iter()
-        .map(|bytes| ENTRY_HEADER_BYTES + bytes.len())
-        .sum();
-    let body_bytes = VOTE_BYTES + 2 * LOG_ID_BYTES + 4 + entry_bytes;
-    let mut out = request_header(RaftKind::Append as u8, group, body_bytes);
-    put_vote(&mut out, &request.vote);
-    put_optional_log_id(&mut out, request.prev_log_id.as_ref());
-    put_optional_log_id(&mut out, request.leader_commit.as_ref());
-    out.put_u32(u32::try_from(payloads.len()).expect("entries per request are bounded"));
-    let first = next_index(request.prev_log_id.as_ref());
-    for (expected, (entry, bytes)) in (first..).zip(request.entries.iter().zip(&payloads)) {
-        assert_eq!(
-            entry.log_id.index, expected,
-            "entries to send must be contiguous"
-        );
-        put_leader(&mut out, &entry.log_id.leader_id);
-        out.put_u64(entry.log_id.index);
-        out.put_u32(u32::try_from(bytes.len()).expect("a payload is bounded to a few megabytes"));
-        out.put_slice(bytes);
-    }
-    out.freeze()
-}
-
-/// Decodes the body of an append request; payloads share `body`.
-pub(crate) fn decode_append(body: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, CodecError> {
-    let mut reader = Reader::new(body);
-    let vote = read_vote(&mut reader)?;
-    let prev_log_id = read_optional_log_id(&mut reader)?;
-    let leader_commit = read_optional_log_id(&mut reader)?;
-    let count = reader.u32("entry count")?;
-    let count = usize::try_from(count).map_err(|_| CodecError::TooLarge("entry count"))?;
-    if count > reader.remaining() / ENTRY_HEADER_BYTES {
-        return Err(CodecError::Truncated("entries"));
-    }
-    let mut entries = Vec::with_capacity(count);
-    let mut expected = next_index(prev_log_id.as_ref());
-    for _ in 0..count {
-        let leader = read_leader(&mut reader)?;
-        let index = reader.u64("log index")?;
-        if index != expected {
-            return Err(CodecError::undefined("log index", index));
+impl Codec for AppendEntriesRequest<TypeConfig> {
+    /// # Panics
+    ///
+    /// When the entries do not follow the previous log id without a gap: sending them would corrupt
+    /// the log of the follower.
+    fn put(&self, out: &mut BytesMut) {
+        self.vote.put(out);
+        self.prev_log_id.put(out);
+        self.leader_commit.put(out);
+        out.put_u32(u32::try_from(self.entries.len()).expect("entries per request are bounded"));
+        for (expected, entry) in (next_index(self.prev_log_id)..).zip(&self.entries) {
+            let index = entry.log_id.index;
+            assert_eq!(index, expected, "entries to send must be contiguous");
+            entry.log_id.put(out);
+            put_bytes(out, &payload::encode(&entry.payload));
         }
-        expected = index
-            .checked_add(1)
-            .ok_or(CodecError::TooLarge("log index"))?;
-        let bytes = reader.u32("payload length")?;
-        let bytes = usize::try_from(bytes).map_err(|_| CodecError::TooLarge("payload"))?;
-        let payload = payload::decode(reader.bytes(bytes, "payload")?)?;
-        entries.push(RaftEntry {
-            log_id: LogId::new(leader, index),
-            payload,
-        });
     }
-    reader.finish()?;
-    Ok(AppendEntriesRequest {
-        vote,
-        prev_log_id,
-        entries,
-        leader_commit,
-    })
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let vote = Vote::read(reader)?;
+        let prev_log_id = Codec::read(reader)?;
+        let leader_commit = Codec::read(reader)?;
+        let count = reader.length("entry count")?;
+        if count > reader.remaining() / ENTRY_HEADER_BYTES {
+            return Err(CodecError::Truncated("entries"));
+        }
+        let mut entries = Vec::with_capacity(count);
+        let mut expected = next_index(prev_log_id);
+        for _ in 0..count {
+            let log_id = LogId::read(reader)?;
+            if log_id.index != expected {
+                return Err(CodecError::undefined("log index", log_id.index));
+            }
+            let next = expected.checked_add(1);
+            expected = next.ok_or(CodecError::TooLarge("log index"))?;
+            let bytes = reader.length("payload length")?;
+            let payload = payload::decode(reader.bytes(bytes, "payload")?)?;
+            entries.push(RaftEntry { log_id, payload });
+        }
+        Ok(Self {
+            vote,
+            prev_log_id,
+            entries,
+            leader_commit,
+        })
+    }
+
+    fn capacity(&self) -> usize {
+        let bytes = |entry: &RaftEntry| ENTRY_HEADER_BYTES + payload::entry_bytes(&entry.payload);
+        VOTE_BYTES + 2 * LOG_ID_BYTES + 4 + self.entries.iter().map(bytes).sum::<usize>()
+    }
 }
 
-fn next_index(id: Option<&LogId>) -> u64 {
+fn next_index(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index.saturating_add(1))
 }
 
-/// Encodes the body of an append reply.
-pub(crate) fn encode_append_reply(reply: &AppendEntriesResponse<TypeConfig>) -> Bytes {
-    let mut out = BytesMut::with_capacity(1 + LOG_ID_BYTES);
-    match reply {
-        AppendEntriesResponse::Success => out.put_u8(SUCCESS),
-        AppendEntriesResponse::PartialSuccess(matching) => {
-            out.put_u8(PARTIAL);
-            put_optional_log_id(&mut out, matching.as_ref());
-        }
-        AppendEntriesResponse::Conflict => out.put_u8(CONFLICT),
-        AppendEntriesResponse::HigherVote(vote) => {
-            out.put_u8(HIGHER_VOTE);
-            put_vote(&mut out, vote);
+impl Codec for AppendEntriesResponse<TypeConfig> {
+    fn put(&self, out: &mut BytesMut) {
+        match self {
+            Self::Success => out.put_u8(SUCCESS),
+            Self::PartialSuccess(matching) => {
+                out.put_u8(PARTIAL);
+                matching.put(out);
+            }
+            Self::Conflict => out.put_u8(CONFLICT),
+            Self::HigherVote(vote) => {
+                out.put_u8(HIGHER_VOTE);
+                vote.put(out);
+            }
         }
     }
-    out.freeze()
-}
 
-/// Decodes the body of an append reply.
-pub(crate) fn decode_append_reply(
-    body: Bytes,
-) -> Result<AppendEntriesResponse<TypeConfig>, CodecError> {
-    let mut reader = Reader::new(body);
-    let reply = match reader.u8("append outcome")? {
-        SUCCESS => AppendEntriesResponse::Success,
-        PARTIAL => AppendEntriesResponse::PartialSuccess(read_optional_log_id(&mut reader)?),
-        CONFLICT => AppendEntriesResponse::Conflict,
-        HIGHER_VOTE => AppendEntriesResponse::HigherVote(read_vote(&mut reader)?),
-        other => return Err(CodecError::undefined("append outcome", other)),
-    };
-    reader.finish()?;
-    Ok(reply)
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(match reader.u8("append outcome")? {
+            SUCCESS => Self::Success,
+            PARTIAL => Self::PartialSuccess(Codec::read(reader)?),
+            CONFLICT => Self::Conflict,
+            HIGHER_VOTE => Self::HigherVote(Vote::read(reader)?),
+            other => return Err(CodecError::undefined("append outcome", other)),
+        })
+    }
 }

@@ -1,18 +1,15 @@
 //! Messages for reads: a follower's read index request (no body) and leader confirmation.
 
-use bytes::{BufMut, Bytes, BytesMut};
-use kelp_state::{GroupId, LogIndex, NodeId, StampMillis, Term};
+use bytes::{BufMut, BytesMut};
+use kelp_state::{LogIndex, NodeId, StampMillis, Term};
 
-use super::{RaftKind, VOTE_BYTES, put_vote, read_vote, request_header};
-use crate::base::codec::{CodecError, Reader};
+use super::VOTE_BYTES;
+use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::type_config::Vote;
 
 const POINT: u8 = 0;
 const NOT_LEADER: u8 = 1;
 const NO_QUORUM: u8 = 2;
-
-/// Bytes of the longest reply.
-const POINT_BYTES: usize = 1 + 8 + 8 + 8;
 
 /// A position such that a read of a state that includes it is linearizable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,48 +33,46 @@ pub(crate) enum ReadIndexReply {
     NoQuorum,
 }
 
-pub(crate) fn encode_read_reply(reply: &ReadIndexReply) -> Bytes {
-    let mut out = BytesMut::with_capacity(POINT_BYTES);
-    match reply {
-        ReadIndexReply::Point(point) => {
-            out.put_u8(POINT);
-            out.put_u64(point.term.get());
-            out.put_u64(point.index.get());
-            out.put_u64(point.time.get());
-        }
-        ReadIndexReply::NotLeader(leader) => {
-            out.put_u8(NOT_LEADER);
-            out.put_u8(u8::from(leader.is_some()));
-            if let Some(leader) = leader {
-                out.put_u16(leader.get());
+impl Codec for ReadIndexReply {
+    fn put(&self, out: &mut BytesMut) {
+        match self {
+            Self::Point(point) => {
+                out.put_u8(POINT);
+                out.put_u64(point.term.get());
+                out.put_u64(point.index.get());
+                out.put_u64(point.time.get());
             }
+            Self::NotLeader(leader) => {
+                out.put_u8(NOT_LEADER);
+                out.put_u8(u8::from(leader.is_some()));
+                if let Some(leader) = leader {
+                    out.put_u16(leader.get());
+                }
+            }
+            Self::NoQuorum => out.put_u8(NO_QUORUM),
         }
-        ReadIndexReply::NoQuorum => out.put_u8(NO_QUORUM),
     }
-    out.freeze()
-}
 
-pub(crate) fn decode_read_reply(body: Bytes) -> Result<ReadIndexReply, CodecError> {
-    let mut reader = Reader::new(body);
-    let reply = match reader.u8("read outcome")? {
-        POINT => ReadIndexReply::Point(ReadPoint {
-            term: Term::new(reader.u64("term")?),
-            index: LogIndex::new(reader.u64("log index")?),
-            time: StampMillis::new(reader.u64("replicated time")?),
-        }),
-        NOT_LEADER => {
-            let leader = if reader.flag("leader present")? {
-                Some(NodeId::new(reader.u16("leader")?))
-            } else {
-                None
-            };
-            ReadIndexReply::NotLeader(leader)
-        }
-        NO_QUORUM => ReadIndexReply::NoQuorum,
-        other => return Err(CodecError::undefined("read outcome", other)),
-    };
-    reader.finish()?;
-    Ok(reply)
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(match reader.u8("read outcome")? {
+            POINT => Self::Point(ReadPoint {
+                term: Term::new(reader.u64("term")?),
+                index: LogIndex::new(reader.u64("log index")?),
+                time: StampMillis::new(reader.u64("replicated time")?),
+            }),
+            NOT_LEADER => {
+                let is_present = reader.flag("leader present")?;
+                let leader = is_present.then(|| reader.u16("leader")).transpose()?;
+                Self::NotLeader(leader.map(NodeId::new))
+            }
+            NO_QUORUM => Self::NoQuorum,
+            other => return Err(CodecError::undefined("read outcome", other)),
+        })
+    }
+
+    fn capacity(&self) -> usize {
+        1 + 8 + 8 + 8
+    }
 }
 
 /// Asks a voter whether it knows of a leader or candidate after the sender.
@@ -89,24 +84,22 @@ pub(crate) struct ConfirmRequest {
     pub(crate) vote: Vote,
 }
 
-/// Bytes of the body of a [`ConfirmRequest`].
-const CONFIRM_BYTES: usize = 8 + VOTE_BYTES;
+impl Codec for ConfirmRequest {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u64(self.round);
+        self.vote.put(out);
+    }
 
-pub(crate) fn encode_confirm(group: GroupId, request: &ConfirmRequest) -> Bytes {
-    let mut out = request_header(RaftKind::Confirm as u8, group, CONFIRM_BYTES);
-    out.put_u64(request.round);
-    put_vote(&mut out, &request.vote);
-    out.freeze()
-}
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(Self {
+            round: reader.u64("round")?,
+            vote: Vote::read(reader)?,
+        })
+    }
 
-pub(crate) fn decode_confirm(body: Bytes) -> Result<ConfirmRequest, CodecError> {
-    let mut reader = Reader::new(body);
-    let request = ConfirmRequest {
-        round: reader.u64("round")?,
-        vote: read_vote(&mut reader)?,
-    };
-    reader.finish()?;
-    Ok(request)
+    fn capacity(&self) -> usize {
+        8 + VOTE_BYTES
+    }
 }
 
 /// The answer to a [`ConfirmRequest`].
@@ -118,19 +111,20 @@ pub(crate) struct ConfirmReply {
     pub(crate) confirms: bool,
 }
 
-pub(crate) fn encode_confirm_reply(reply: &ConfirmReply) -> Bytes {
-    let mut out = BytesMut::with_capacity(8 + 1);
-    out.put_u64(reply.round);
-    out.put_u8(u8::from(reply.confirms));
-    out.freeze()
-}
+impl Codec for ConfirmReply {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u64(self.round);
+        out.put_u8(u8::from(self.confirms));
+    }
 
-pub(crate) fn decode_confirm_reply(body: Bytes) -> Result<ConfirmReply, CodecError> {
-    let mut reader = Reader::new(body);
-    let reply = ConfirmReply {
-        round: reader.u64("round")?,
-        confirms: reader.flag("leader confirmed")?,
-    };
-    reader.finish()?;
-    Ok(reply)
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(Self {
+            round: reader.u64("round")?,
+            confirms: reader.flag("leader confirmed")?,
+        })
+    }
+
+    fn capacity(&self) -> usize {
+        8 + 1
+    }
 }

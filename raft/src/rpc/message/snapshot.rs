@@ -4,17 +4,13 @@
 //! position and the sender continues from there, also after a broken connection.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kelp_state::GroupId;
 use openraft::SnapshotMeta;
 use openraft::type_config::alias::SnapshotMetaOf;
 
-use super::{
-    LOG_ID_BYTES, RaftKind, VOTE_BYTES, put_log_id, put_vote, read_log_id, read_vote,
-    request_header,
-};
-use crate::base::codec::{CodecError, Reader};
+use super::put_bytes;
+use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::payload;
-use crate::base::type_config::{LogPayload, StoredMembership, TypeConfig, Vote};
+use crate::base::type_config::{LogId, LogPayload, StoredMembership, TypeConfig, Vote};
 
 /// Longest description of a state, as the engine bounds it.
 const DESCRIPTION_BYTES_MAX: usize = 16 << 20;
@@ -60,7 +56,7 @@ pub(crate) struct Position {
     pub(crate) offset: u64,
 }
 
-/// Identifies a transfer at its receiver.
+/// Identifies a transfer at its receiver. It is the body of a finish request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TransferId(pub(crate) u64);
 
@@ -90,166 +86,135 @@ pub(crate) enum SnapshotReply {
     Failed(String),
 }
 
-/// Encodes a whole begin request, envelope included.
-///
-/// # Panics
-///
-/// When a log id of `meta` is missing: a snapshot always covers the first membership.
-pub(crate) fn encode_begin(group: GroupId, begin: &SnapshotBegin) -> Bytes {
-    let membership = begin.meta.last_membership.membership().clone();
-    let membership = payload::encode(&LogPayload::Membership(membership));
-    let body_bytes =
-        VOTE_BYTES + 4 + 2 * LOG_ID_BYTES + 4 + membership.len() + 4 + begin.description.len();
-    let mut out = request_header(RaftKind::SnapshotBegin as u8, group, body_bytes);
-    put_vote(&mut out, &begin.vote);
-    out.put_u32(begin.features);
-    let last = begin.meta.last_log_id.as_ref();
-    put_log_id(&mut out, last.expect("a snapshot covers an entry"));
-    let position = begin.meta.last_membership.log_id().as_ref();
-    put_log_id(&mut out, position.expect("a snapshot covers a membership"));
-    put_bytes(&mut out, &membership);
-    put_bytes(&mut out, &begin.description);
-    out.freeze()
-}
-
-/// Decodes the body of a begin request; the description shares `body`.
-pub(crate) fn decode_begin(body: Bytes) -> Result<SnapshotBegin, CodecError> {
-    let mut reader = Reader::new(body);
-    let vote = read_vote(&mut reader)?;
-    let features = reader.u32("features")?;
-    let last = read_log_id(&mut reader)?;
-    let position = read_log_id(&mut reader)?;
-    let membership = read_bytes(&mut reader, "membership")?;
-    let membership = payload::decode_membership(membership)?;
-    let description = read_bytes(&mut reader, "description")?;
-    if description.len() > DESCRIPTION_BYTES_MAX {
-        return Err(CodecError::TooLarge("description"));
+impl Codec for SnapshotBegin {
+    /// # Panics
+    ///
+    /// When a log id of `meta` is missing: a snapshot always covers the first membership.
+    fn put(&self, out: &mut BytesMut) {
+        self.vote.put(out);
+        out.put_u32(self.features);
+        let (last, stored) = (self.meta.last_log_id, &self.meta.last_membership);
+        last.expect("a snapshot covers an entry").put(out);
+        let position = stored.log_id().as_ref();
+        position.expect("a snapshot covers a membership").put(out);
+        let membership = LogPayload::Membership(stored.membership().clone());
+        put_bytes(out, &payload::encode(&membership));
+        put_bytes(out, &self.description);
     }
-    reader.finish()?;
-    Ok(SnapshotBegin {
-        vote,
-        features,
-        meta: SnapshotMeta {
-            last_log_id: Some(last),
-            last_membership: StoredMembership::new(Some(position), membership),
-        },
-        description,
-    })
-}
 
-/// Encodes a whole chunk, envelope included.
-pub(crate) fn encode_chunk(group: GroupId, chunk: &SnapshotChunk) -> Bytes {
-    let body_bytes = 8 + 4 + 8 + chunk.bytes.len();
-    let mut out = request_header(RaftKind::SnapshotChunk as u8, group, body_bytes);
-    out.put_u64(chunk.transfer.0);
-    put_position(&mut out, chunk.at);
-    out.put_slice(&chunk.bytes);
-    out.freeze()
-}
-
-/// Decodes the body of a chunk; its bytes share `body`.
-pub(crate) fn decode_chunk(body: Bytes) -> Result<SnapshotChunk, CodecError> {
-    let mut reader = Reader::new(body);
-    let transfer = TransferId(reader.u64("transfer")?);
-    let at = read_position(&mut reader)?;
-    let bytes = reader.rest();
-    if bytes.is_empty() {
-        return Err(CodecError::Truncated("chunk"));
-    }
-    if bytes.len() > CHUNK_BYTES_MAX {
-        return Err(CodecError::TooLarge("chunk"));
-    }
-    Ok(SnapshotChunk {
-        transfer,
-        at,
-        bytes,
-    })
-}
-
-/// Encodes a whole finish request, envelope included.
-pub(crate) fn encode_finish(group: GroupId, transfer: TransferId) -> Bytes {
-    let mut out = request_header(RaftKind::SnapshotFinish as u8, group, 8);
-    out.put_u64(transfer.0);
-    out.freeze()
-}
-
-/// Decodes the body of a finish request.
-pub(crate) fn decode_finish(body: Bytes) -> Result<TransferId, CodecError> {
-    let mut reader = Reader::new(body);
-    let transfer = TransferId(reader.u64("transfer")?);
-    reader.finish()?;
-    Ok(transfer)
-}
-
-/// Encodes the body of a reply; a long reason is cut.
-pub(crate) fn encode_snapshot_reply(reply: &SnapshotReply) -> Bytes {
-    let mut out = BytesMut::with_capacity(32);
-    match reply {
-        SnapshotReply::Position(transfer, at) => {
-            out.put_u8(POSITION);
-            out.put_u64(transfer.0);
-            put_position(&mut out, *at);
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let vote = Vote::read(reader)?;
+        let features = reader.u32("features")?;
+        let last = LogId::read(reader)?;
+        let position = LogId::read(reader)?;
+        let membership = payload::decode_membership(read_bytes(reader, "membership")?)?;
+        let description = read_bytes(reader, "description")?;
+        if description.len() > DESCRIPTION_BYTES_MAX {
+            return Err(CodecError::TooLarge("description"));
         }
-        SnapshotReply::Vote(vote) => {
-            out.put_u8(VOTE);
-            put_vote(&mut out, vote);
-        }
-        SnapshotReply::Unknown => out.put_u8(UNKNOWN),
-        SnapshotReply::Working => out.put_u8(WORKING),
-        SnapshotReply::Failed(reason) => {
-            out.put_u8(FAILED);
-            let end = reason.floor_char_boundary(REASON_BYTES_MAX);
-            out.put_slice(&reason.as_bytes()[..end]);
+        Ok(Self {
+            vote,
+            features,
+            meta: SnapshotMeta {
+                last_log_id: Some(last),
+                last_membership: StoredMembership::new(Some(position), membership),
+            },
+            description,
+        })
+    }
+}
+
+impl Codec for SnapshotChunk {
+    fn put(&self, out: &mut BytesMut) {
+        self.transfer.put(out);
+        self.at.put(out);
+        out.put_slice(&self.bytes);
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        let chunk = Self {
+            transfer: TransferId::read(reader)?,
+            at: Position::read(reader)?,
+            bytes: reader.take_rest(),
+        };
+        match chunk.bytes.len() {
+            0 => Err(CodecError::Truncated("chunk")),
+            1..=CHUNK_BYTES_MAX => Ok(chunk),
+            _ => Err(CodecError::TooLarge("chunk")),
         }
     }
-    out.freeze()
+
+    fn capacity(&self) -> usize {
+        8 + 4 + 8 + self.bytes.len()
+    }
 }
 
-/// Decodes the body of a reply.
-pub(crate) fn decode_snapshot_reply(body: Bytes) -> Result<SnapshotReply, CodecError> {
-    let mut reader = Reader::new(body);
-    let reply = match reader.u8("snapshot outcome")? {
-        POSITION => {
-            let transfer = TransferId(reader.u64("transfer")?);
-            SnapshotReply::Position(transfer, read_position(&mut reader)?)
+impl Codec for SnapshotReply {
+    /// A long reason is cut.
+    fn put(&self, out: &mut BytesMut) {
+        match self {
+            Self::Position(transfer, at) => {
+                out.put_u8(POSITION);
+                transfer.put(out);
+                at.put(out);
+            }
+            Self::Vote(vote) => {
+                out.put_u8(VOTE);
+                vote.put(out);
+            }
+            Self::Unknown => out.put_u8(UNKNOWN),
+            Self::Working => out.put_u8(WORKING),
+            Self::Failed(reason) => {
+                out.put_u8(FAILED);
+                let end = reason.floor_char_boundary(REASON_BYTES_MAX);
+                out.put_slice(&reason.as_bytes()[..end]);
+            }
         }
-        VOTE => SnapshotReply::Vote(read_vote(&mut reader)?),
-        UNKNOWN => SnapshotReply::Unknown,
-        WORKING => SnapshotReply::Working,
-        FAILED => {
-            let count = reader.remaining();
-            if count > REASON_BYTES_MAX {
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(match reader.u8("snapshot outcome")? {
+            POSITION => Self::Position(TransferId::read(reader)?, Position::read(reader)?),
+            VOTE => Self::Vote(Vote::read(reader)?),
+            UNKNOWN => Self::Unknown,
+            WORKING => Self::Working,
+            FAILED if reader.remaining() > REASON_BYTES_MAX => {
                 return Err(CodecError::TooLarge("reason"));
             }
-            let bytes = reader.bytes(count, "reason")?;
-            let text = std::str::from_utf8(&bytes).map_err(|_| CodecError::NotText("reason"))?;
-            SnapshotReply::Failed(text.to_owned())
-        }
-        other => return Err(CodecError::undefined("snapshot outcome", other)),
-    };
-    reader.finish()?;
-    Ok(reply)
+            FAILED => {
+                let text = String::from_utf8(reader.take_rest().to_vec());
+                Self::Failed(text.map_err(|_| CodecError::NotText("reason"))?)
+            }
+            other => return Err(CodecError::undefined("snapshot outcome", other)),
+        })
+    }
 }
 
-fn put_position(out: &mut BytesMut, at: Position) {
-    out.put_u32(at.file);
-    out.put_u64(at.offset);
+impl Codec for TransferId {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u64(self.0);
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        reader.u64("transfer").map(Self)
+    }
 }
 
-fn read_position(reader: &mut Reader) -> Result<Position, CodecError> {
-    Ok(Position {
-        file: reader.u32("file")?,
-        offset: reader.u64("offset")?,
-    })
-}
+impl Codec for Position {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u32(self.file);
+        out.put_u64(self.offset);
+    }
 
-fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
-    out.put_u32(u32::try_from(bytes.len()).expect("both parts are bounded to a few megabytes"));
-    out.put_slice(bytes);
+    fn read(reader: &mut Reader) -> Result<Self, CodecError> {
+        Ok(Self {
+            file: reader.u32("file")?,
+            offset: reader.u64("offset")?,
+        })
+    }
 }
 
 fn read_bytes(reader: &mut Reader, field: &'static str) -> Result<Bytes, CodecError> {
-    let count = reader.u32(field)?;
-    let count = usize::try_from(count).map_err(|_| CodecError::TooLarge(field))?;
+    let count = reader.length(field)?;
     reader.bytes(count, field)
 }

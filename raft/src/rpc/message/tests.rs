@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
 use kelp_state::testing::golden;
 use kelp_state::{LogIndex, StampMillis, Term};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use proptest::prelude::*;
 
@@ -12,8 +13,9 @@ use super::*;
 use crate::base::type_config::{
     EntryBytes, LogPayload, MemberNode, Membership, RaftEntry, StoredMembership, TypeConfig,
 };
-use crate::rpc::message::ReadPoint;
 use crate::testing::{log_id, vote};
+
+type Append = AppendEntriesRequest<TypeConfig>;
 
 const GROUP: GroupId = GroupId::new(7);
 
@@ -35,7 +37,7 @@ fn membership() -> Membership {
     Membership::new(configs, nodes).unwrap()
 }
 
-fn append() -> AppendEntriesRequest<TypeConfig> {
+fn append() -> Append {
     let entry = |index, payload| RaftEntry {
         log_id: log_id(3, 2, index),
         payload,
@@ -55,21 +57,29 @@ fn append() -> AppendEntriesRequest<TypeConfig> {
     }
 }
 
-fn body(request: Bytes) -> Bytes {
-    PeerRequest::decode(request).unwrap().body
+/// Checks that a body survives the wire, alone and in a request.
+#[track_caller]
+fn check_round_trip<T: Codec + Debug + PartialEq>(body: &T) {
+    let request = PeerRequest::decode(encode_request(RaftKind::PreVote, GROUP, body)).unwrap();
+    assert_eq!(request.body, body.encode());
+    assert_eq!(T::decode(request.body).as_ref(), Ok(body));
+}
+
+#[track_caller]
+fn check_golden(name: &str, kind: RaftKind, body: &impl Codec) {
+    golden::check(name, &encode_request(kind, GROUP, body));
 }
 
 #[test]
 fn messages_keep_their_bytes() {
-    golden::check("peer_append.bin", &encode_append(GROUP, &append()));
-    let ask = VoteRequest {
+    check_golden("peer_append.bin", RaftKind::Append, &append());
+    let request = VoteRequest::<TypeConfig> {
         vote: vote(4, 3, false),
         last_log_id: Some(log_id(3, 2, 13)),
         leadership_transfer: true,
     };
-    golden::check("peer_vote.bin", &encode_vote(GROUP, RaftKind::Vote, &ask));
-    let transfer = TransferLeaderRequest::new(vote(3, 2, true), 1, Some(log_id(3, 2, 13)));
-    golden::check("peer_transfer.bin", &encode_transfer(GROUP, &transfer));
+    check_golden("peer_vote.bin", RaftKind::Vote, &request);
+    check_golden("peer_transfer.bin", RaftKind::Transfer, &transfer());
     let point = ReadPoint {
         term: Term::new(3),
         index: LogIndex::new(13),
@@ -78,15 +88,15 @@ fn messages_keep_their_bytes() {
     let reply = PeerReply {
         kind: RaftKind::ReadIndex as u8,
         wall: WallMillis::new(1_800_000_000_000),
-        body: encode_read_reply(&ReadIndexReply::Point(point)),
+        body: ReadIndexReply::Point(point).encode(),
     };
     golden::check("peer_read_reply.bin", &reply.encode());
-    golden::check("peer_confirm.bin", &encode_confirm(GROUP, &confirm()));
+    check_golden("peer_confirm.bin", RaftKind::Confirm, &confirm());
     let reply = ConfirmReply {
         round: 9,
         confirms: true,
     };
-    golden::check("peer_confirm_reply.bin", &encode_confirm_reply(&reply));
+    golden::check("peer_confirm_reply.bin", &reply.encode());
 }
 
 fn confirm() -> ConfirmRequest {
@@ -96,14 +106,15 @@ fn confirm() -> ConfirmRequest {
     }
 }
 
+fn transfer() -> TransferLeaderRequest<TypeConfig> {
+    TransferLeaderRequest::new(vote(3, 2, true), 1, Some(log_id(3, 2, 13)))
+}
+
 #[test]
 fn a_confirm_request_survives_the_wire() {
-    let encoded = encode_confirm(GROUP, &confirm());
-    assert_eq!(decode_confirm(body(encoded)).unwrap(), confirm());
+    check_round_trip(&confirm());
     for (round, confirms) in [(0, false), (u64::MAX, true)] {
-        let reply = ConfirmReply { round, confirms };
-        let decoded = decode_confirm_reply(encode_confirm_reply(&reply));
-        assert_eq!(decoded.unwrap(), reply);
+        check_round_trip(&ConfirmReply { round, confirms });
     }
 }
 
@@ -142,28 +153,26 @@ fn snapshot_replies() -> Vec<SnapshotReply> {
 
 #[test]
 fn messages_of_a_snapshot_keep_their_bytes() {
-    golden::check("peer_snapshot_begin.bin", &encode_begin(GROUP, &begin()));
-    golden::check("peer_snapshot_chunk.bin", &encode_chunk(GROUP, &chunk()));
-    let finish = encode_finish(GROUP, chunk().transfer);
-    golden::check("peer_snapshot_finish.bin", &finish);
-    let replies = golden::join(snapshot_replies().iter().map(encode_snapshot_reply));
+    check_golden("peer_snapshot_begin.bin", RaftKind::SnapshotBegin, &begin());
+    check_golden("peer_snapshot_chunk.bin", RaftKind::SnapshotChunk, &chunk());
+    let transfer = chunk().transfer;
+    check_golden(
+        "peer_snapshot_finish.bin",
+        RaftKind::SnapshotFinish,
+        &transfer,
+    );
+    let replies = golden::join(snapshot_replies().iter().map(Codec::encode));
     golden::check("peer_snapshot_replies.bin", &replies);
 }
 
 #[test]
 fn messages_of_a_snapshot_survive_the_wire() {
-    let encoded = encode_begin(GROUP, &begin());
-    assert_eq!(decode_begin(body(encoded)).unwrap(), begin());
-    let encoded = encode_chunk(GROUP, &chunk());
-    assert_eq!(decode_chunk(body(encoded)).unwrap(), chunk());
-    let encoded = encode_finish(GROUP, chunk().transfer);
-    assert_eq!(decode_finish(body(encoded)).unwrap(), chunk().transfer);
-    for reply in snapshot_replies() {
-        let decoded = decode_snapshot_reply(encode_snapshot_reply(&reply));
-        assert_eq!(decoded.unwrap(), reply);
-    }
+    check_round_trip(&begin());
+    check_round_trip(&chunk());
+    check_round_trip(&chunk().transfer);
+    snapshot_replies().iter().for_each(check_round_trip);
     let long = SnapshotReply::Failed("\u{e4}".repeat(400));
-    let cut = decode_snapshot_reply(encode_snapshot_reply(&long)).unwrap();
+    let cut = SnapshotReply::decode(long.encode()).unwrap();
     assert_eq!(cut, SnapshotReply::Failed("\u{e4}".repeat(256)));
 }
 
@@ -177,29 +186,24 @@ fn a_chunk_without_bytes_or_over_its_limit_is_refused() {
             bytes: Bytes::from(vec![1; count]),
             ..chunk()
         };
-        let decoded = decode_chunk(body(encode_chunk(GROUP, &wrong)));
-        assert_eq!(decoded.unwrap_err(), error);
+        assert_eq!(SnapshotChunk::decode(wrong.encode()), Err(error));
     }
 }
 
 #[test]
 fn an_append_request_survives_the_wire() {
-    let encoded = encode_append(GROUP, &append());
-    let decoded = decode_append(body(encoded.clone())).unwrap();
+    let decoded = Append::decode(append().encode()).unwrap();
     assert_eq!(decoded.entries, append().entries);
-    assert_eq!(encode_append(GROUP, &decoded), encoded);
+    assert_eq!(decoded.encode(), append().encode());
 }
 
 #[test]
 fn entries_with_a_gap_are_refused() {
-    let mut request = append();
-    let encoded = encode_append(GROUP, &request);
-    request.prev_log_id = None;
     // The entries start at 11, which does not follow "no entry": rewrite only the previous id.
-    let mut body = body(encoded).to_vec();
+    let mut body = append().encode().to_vec();
     body[VOTE_BYTES] = 0;
     body.drain(VOTE_BYTES + 1..VOTE_BYTES + LOG_ID_BYTES);
-    let error = decode_append(Bytes::from(body)).unwrap_err();
+    let error = Append::decode(Bytes::from(body)).unwrap_err();
     assert_eq!(error, CodecError::undefined("log index", 11_u8));
 }
 
@@ -208,7 +212,7 @@ fn entries_with_a_gap_are_refused() {
 fn entries_with_a_gap_are_never_sent() {
     let mut request = append();
     request.prev_log_id = None;
-    encode_append(GROUP, &request);
+    request.encode();
 }
 
 #[test]
@@ -220,37 +224,20 @@ fn append_replies_survive_the_wire() {
         AppendEntriesResponse::Conflict,
         AppendEntriesResponse::HigherVote(vote(9, 1, true)),
     ] {
-        assert_eq!(
-            decode_append_reply(encode_append_reply(&reply)).unwrap(),
-            reply
-        );
+        check_round_trip::<AppendEntriesResponse<TypeConfig>>(&reply);
     }
 }
 
 #[test]
 fn votes_survive_the_wire() {
-    let ask = VoteRequest {
-        vote: vote(4, 3, false),
-        last_log_id: None,
-        leadership_transfer: false,
-    };
-    let encoded = encode_vote(GROUP, RaftKind::PreVote, &ask);
-    assert_eq!(decode_vote(body(encoded)).unwrap(), ask);
-    let reply = VoteResponse {
-        vote: vote(4, 3, false),
-        vote_granted: true,
-        last_log_id: None,
-    };
-    assert_eq!(decode_vote_reply(encode_vote_reply(&reply)).unwrap(), reply);
+    let vote = vote(4, 3, false);
+    check_round_trip(&VoteRequest::<TypeConfig>::new(vote, None));
+    check_round_trip(&VoteResponse::<TypeConfig>::new(vote, None, true));
 }
 
 #[test]
 fn transfers_survive_the_wire() {
-    let ask = TransferLeaderRequest::new(vote(3, 2, true), 1, Some(log_id(3, 2, 13)));
-    assert_eq!(
-        decode_transfer(body(encode_transfer(GROUP, &ask))).unwrap(),
-        ask
-    );
+    check_round_trip(&transfer());
     for reply in [
         Ok(()),
         Err(TransferLeaderError::VoteChanged {
@@ -262,10 +249,7 @@ fn transfers_survive_the_wire() {
             actual: None,
         }),
     ] {
-        assert_eq!(
-            decode_transfer_reply(encode_transfer_reply(&reply)).unwrap(),
-            reply
-        );
+        check_round_trip::<TransferLeaderResponse<TypeConfig>>(&reply);
     }
 }
 
@@ -282,7 +266,7 @@ fn read_replies_survive_the_wire() {
         ReadIndexReply::NotLeader(Some(NodeId::new(3))),
         ReadIndexReply::NoQuorum,
     ] {
-        assert_eq!(decode_read_reply(encode_read_reply(&reply)).unwrap(), reply);
+        check_round_trip(&reply);
     }
 }
 
@@ -306,26 +290,26 @@ proptest! {
         let bytes = Bytes::from(bytes);
         let _ = PeerRequest::decode(bytes.clone());
         let _ = PeerReply::decode(bytes.clone());
-        let _ = decode_append(bytes.clone());
-        let _ = decode_append_reply(bytes.clone());
-        let _ = decode_vote(bytes.clone());
-        let _ = decode_vote_reply(bytes.clone());
-        let _ = decode_transfer(bytes.clone());
-        let _ = decode_transfer_reply(bytes.clone());
-        let _ = decode_read_reply(bytes.clone());
-        let _ = decode_begin(bytes.clone());
-        let _ = decode_chunk(bytes.clone());
-        let _ = decode_finish(bytes.clone());
-        let _ = decode_snapshot_reply(bytes);
+        let _ = Append::decode(bytes.clone());
+        let _ = AppendEntriesResponse::<TypeConfig>::decode(bytes.clone());
+        let _ = VoteRequest::<TypeConfig>::decode(bytes.clone());
+        let _ = VoteResponse::<TypeConfig>::decode(bytes.clone());
+        let _ = TransferLeaderRequest::<TypeConfig>::decode(bytes.clone());
+        let _ = TransferLeaderResponse::<TypeConfig>::decode(bytes.clone());
+        let _ = ReadIndexReply::decode(bytes.clone());
+        let _ = SnapshotBegin::decode(bytes.clone());
+        let _ = SnapshotChunk::decode(bytes.clone());
+        let _ = TransferId::decode(bytes.clone());
+        let _ = SnapshotReply::decode(bytes);
     }
 
     #[test]
     fn a_damaged_append_never_panics(position in 0_usize..300, value in any::<u8>()) {
-        let mut bytes = body(encode_append(GROUP, &append())).to_vec();
+        let mut bytes = append().encode().to_vec();
         let position = position % bytes.len();
         bytes[position] = value;
-        let _ = decode_append(Bytes::from(bytes.clone()));
+        let _ = Append::decode(Bytes::from(bytes.clone()));
         bytes.truncate(position);
-        prop_assert!(decode_append(Bytes::from(bytes)).is_err());
+        prop_assert!(Append::decode(Bytes::from(bytes)).is_err());
     }
 }

@@ -9,8 +9,11 @@ use kelp_seams::{Rng, SeededRng};
 use kelp_state::testing::KNOWN_FEATURES;
 
 use super::*;
+use crate::base::codec::Codec;
 use crate::base::type_config::LogId;
-use crate::rpc::message::{CHUNK_BYTES_MAX, PeerReply, SnapshotReply};
+use crate::rpc::message::{
+    CHUNK_BYTES_MAX, PeerReply, SnapshotBegin, SnapshotChunk, SnapshotReply,
+};
 use crate::testing::eventually;
 
 /// A state of several files, some of which take several chunks.
@@ -68,7 +71,7 @@ async fn bulky_left_behind(cluster: &mut Cluster) -> NodeId {
 fn chunk_at(request: &Bytes) -> Option<Position> {
     let request = PeerRequest::decode(request.clone()).ok()?;
     let is_chunk = RaftKind::from_u8(request.kind) == Some(RaftKind::SnapshotChunk);
-    let chunk = message::decode_chunk(request.body);
+    let chunk = SnapshotChunk::decode(request.body);
     chunk.ok().filter(|_| is_chunk).map(|chunk| chunk.at)
 }
 
@@ -167,7 +170,7 @@ async fn a_lost_last_reply_installs_nothing_twice() {
         if message.from == victim {
             let reply = PeerReply::decode(message.bytes.clone()).unwrap();
             let is_finish = RaftKind::from_u8(reply.kind) == Some(RaftKind::SnapshotFinish);
-            let answer = message::decode_snapshot_reply(reply.body);
+            let answer = SnapshotReply::decode(reply.body);
             if is_finish && matches!(answer, Ok(SnapshotReply::Vote(_))) {
                 *losing.lock().unwrap() += 1;
                 return Verdict::Lose;
@@ -236,10 +239,10 @@ async fn a_chunk_with_a_flipped_bit_is_never_installed() {
 async fn a_snapshot_with_a_wrong_log_position_is_refused() {
     change_once(RaftKind::SnapshotBegin, |request| {
         let envelope = PeerRequest::decode(request.clone()).unwrap();
-        let mut begin = message::decode_begin(envelope.body).unwrap();
+        let mut begin = SnapshotBegin::decode(envelope.body).unwrap();
         let last = begin.meta.last_log_id.unwrap();
         begin.meta.last_log_id = Some(LogId::new(last.leader_id, last.index + 1));
-        message::encode_begin(envelope.group, &begin)
+        message::encode_request(RaftKind::SnapshotBegin, envelope.group, &begin)
     })
     .await;
 }
@@ -257,9 +260,9 @@ async fn a_replica_that_cannot_read_the_snapshot_of_the_leader_ends_with_the_rea
         }
         Verdict::Change(|request| {
             let envelope = PeerRequest::decode(request.clone()).unwrap();
-            let mut begin = message::decode_begin(envelope.body).unwrap();
+            let mut begin = SnapshotBegin::decode(envelope.body).unwrap();
             begin.features = KNOWN_FEATURES.newest + 1;
-            message::encode_begin(envelope.group, &begin)
+            message::encode_request(RaftKind::SnapshotBegin, envelope.group, &begin)
         })
     });
     cluster.restart(victim).await;
