@@ -29,20 +29,18 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use kelp_seams::{Clock, Executor, JobHandle};
 use kelp_state::{
-    ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, Revision,
-    StateError,
+    ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, StateError,
 };
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
 use tokio::sync::{oneshot, watch};
 
-use crate::applier::integrity::Integrity;
 use crate::applier::observer::{ApplyObserver, ChangeListener};
 use crate::base::lock::Lock;
 
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;
+pub(crate) use published::Published;
 pub(crate) use read_ahead::ReadAhead;
-use slow_entries::SlowEntries;
 pub(crate) use unflushed::Unflushed;
 
 /// Apply progress, published to waiters.
@@ -89,8 +87,6 @@ struct Inbox {
     installed: Option<Result<(), StorageError>>,
     /// The job has stopped; new work is dropped.
     closed: bool,
-    large_replies: large_replies::LargeReplies,
-    write_volume: write_volume::WriteVolume,
 }
 
 /// The inbox with the job that it belongs to.
@@ -100,8 +96,6 @@ struct Mailbox {
     /// Whether a callback for the end of the write stall is registered.
     waits_for_stall_end: AtomicBool,
     job: OnceLock<JobHandle>,
-    throttle: throttle::Throttle,
-    access: published::PublishedAccess,
     listener: OnceLock<Weak<dyn ChangeListener>>,
 }
 
@@ -133,49 +127,32 @@ pub(crate) struct ApplierParts {
 #[derive(Clone)]
 pub(crate) struct Applier {
     mailbox: Arc<Mailbox>,
-    progress: watch::Receiver<Progress>,
-    integrity: Integrity,
-    read_ahead: ReadAhead,
-    slow_entries: Arc<SlowEntries>,
+    pub(crate) progress: watch::Receiver<Progress>,
+    pub(crate) published: Arc<Published>,
+    pub(crate) read_ahead: ReadAhead,
 }
 
 impl Applier {
     /// Spawns the job, which resumes after the last entry applied to `keyspace`.
     pub(crate) fn spawn(executor: &dyn Executor, parts: ApplierParts) -> Result<Self, StateError> {
-        let ApplierParts {
-            clock,
-            keyspace,
-            node,
-            observer,
-            unflushed,
-            changes,
-            known,
-        } = parts;
-        let entries = EntryApplier::load(&keyspace.view())?;
-        changes.restart(entries.last_revision());
+        let entries = EntryApplier::load(&parts.keyspace.view())?;
+        parts.changes.restart(entries.last_revision());
         let start = job::progress_of(&entries);
-        unflushed.written(start.applied);
-        unflushed.flushed(start.applied);
+        parts.unflushed.flushed(start.applied);
         let (sender, progress) = watch::channel(start);
         let mailbox = Arc::new(Mailbox::default());
-        mailbox.access.publish_table(&entries);
-        mailbox.access.publish_audit_end(&entries);
-        let integrity = Integrity::spawn(executor);
-        integrity.restarted(start.applied, start.chain);
-        let read_ahead = ReadAhead::spawn(executor, keyspace.clone(), Arc::clone(&unflushed));
-        let slow_entries = Arc::new(SlowEntries::new(clock));
+        let published = Arc::new(Published::spawn(executor, Arc::clone(&parts.clock)));
+        published.publish_table(&entries);
+        published.publish_audit_end(&entries);
+        published.chains.restart(start.applied, start.chain);
+        let unflushed = Arc::clone(&parts.unflushed);
+        let read_ahead = ReadAhead::spawn(executor, parts.keyspace.clone(), unflushed);
         let job = ApplierJob {
-            slow_entries: Arc::clone(&slow_entries),
+            parts,
             mailbox: Arc::clone(&mailbox),
+            published: Arc::clone(&published),
             entries,
-            keyspace,
-            node,
-            observer,
             progress: Arc::new(sender),
-            unflushed,
-            changes,
-            integrity: integrity.clone(),
-            known,
             installing: None,
             failed: false,
         };
@@ -184,9 +161,8 @@ impl Applier {
         Ok(Self {
             mailbox,
             progress,
-            integrity,
+            published,
             read_ahead,
-            slow_entries,
         })
     }
 
@@ -228,54 +204,13 @@ impl Applier {
         );
     }
 
-    pub(crate) fn published(&self) -> &published::PublishedAccess {
-        &self.mailbox.access
-    }
-
-    pub(crate) fn write_volume(&self) -> write_volume::WriteVolume {
-        self.mailbox.inbox.lock().write_volume
-    }
-
-    pub(crate) fn slow_entry_count(&self) -> u64 {
-        self.slow_entries.count()
-    }
-
-    pub(crate) fn take_pause(&self) -> Option<std::time::Duration> {
-        self.mailbox.throttle.take()
-    }
-
-    pub(crate) fn drop_unclaimed_replies(&self) {
-        self.mailbox.inbox.lock().large_replies.drop_unclaimed();
-    }
-
-    pub(crate) fn limit_unclaimed_replies(&self, bytes_max: usize) {
-        self.mailbox.inbox.lock().large_replies.bytes_max = Some(bytes_max);
-    }
-
-    pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {
-        self.mailbox.inbox.lock().large_replies.take(revision)
-    }
-
-    pub(crate) fn read_ahead(&self) -> ReadAhead {
-        self.read_ahead.clone()
-    }
-
-    pub(crate) fn progress(&self) -> watch::Receiver<Progress> {
-        self.progress.clone()
-    }
-
-    /// The hashes used to compare replicas.
-    pub(crate) fn integrity(&self) -> &Integrity {
-        &self.integrity
-    }
-
     /// Stops the job; queued and later chunks fail. Blocks on the running step, and so on the disk.
     pub(crate) fn stop(&self) {
         // The job stops first, because a running step may queue the rest of its chunk again.
         if let Some(job) = self.mailbox.job.get() {
             job.stop();
         }
-        self.integrity.stop();
+        self.published.ranges.stop();
         self.read_ahead.stop();
         let waiting = {
             let mut inbox = self.mailbox.inbox.lock();

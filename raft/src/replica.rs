@@ -37,7 +37,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError as OpenraftError};
 use tokio::sync::watch;
 
-use crate::applier::{Applier, Progress, Unflushed};
+use crate::applier::{Applier, Progress, Published, Unflushed};
 use crate::base::error::{RaftError, ReadError};
 use crate::base::type_config::{MemberNode, raft_node};
 use crate::log::sync_mode::LogSync;
@@ -79,6 +79,7 @@ struct Inner {
     executor: Arc<dyn Executor>,
     state: StateReader,
     applier: Applier,
+    published: Arc<Published>,
     progress: watch::Receiver<Progress>,
     unflushed: Arc<Unflushed>,
     changes: Changes,
@@ -151,11 +152,8 @@ impl Raft {
         let Some(ConfirmedPoint { asked, point }) = self.inner.reads.proved() else {
             return Ok(None);
         };
-        let age = self
-            .inner
-            .clock
-            .monotonic()
-            .saturating_duration_since(asked);
+        let now = self.inner.clock.monotonic();
+        let age = now.saturating_duration_since(asked);
         let is_fresh = age <= max_age || mutant!("stale_without_proof");
         if !is_fresh {
             return Ok(None);

@@ -8,15 +8,14 @@ use kelp_redis::Event;
 use kelp_seams::{Completion, Job, Next, Step};
 use kelp_state::internal::RedisEffects;
 use kelp_state::{
-    AppliedEntry, ApplyError, Changes, EntryApplier, KnownFeatures, NodeId, Revision, StateError,
-    StateView, UnknownFeatures,
+    AppliedEntry, ApplyError, Changes, EntryApplier, Revision, StateError, StateView,
+    UnknownFeatures,
 };
-use kelp_storage::{IndexedBatch, Keyspace, StagedVersion, StorageError};
+use kelp_storage::{IndexedBatch, StagedVersion, StorageError};
 use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 
-use super::{ApplyMode, Chunk, Mailbox, Progress, SlowEntries, Task, Ticket, Unflushed, Work};
-use crate::applier::integrity::Integrity;
+use super::{ApplierParts, ApplyMode, Chunk, Mailbox, Progress, Published, Task, Ticket, Work};
 use crate::applier::observer::{ApplyObserver, OwnSubBatch};
 use crate::base::error::chain;
 use crate::base::payload;
@@ -36,18 +35,11 @@ const WORK_PER_LOG_BYTE: u64 = 32;
 const STEP_WORK_MAX: u64 = 32 << 20;
 
 pub(super) struct ApplierJob {
+    pub(super) parts: ApplierParts,
     pub(super) mailbox: Arc<Mailbox>,
+    pub(super) published: Arc<Published>,
     pub(super) entries: EntryApplier,
-    pub(super) keyspace: Keyspace,
-    pub(super) node: NodeId,
-    pub(super) observer: Arc<dyn ApplyObserver>,
     pub(super) progress: Arc<watch::Sender<Progress>>,
-    pub(super) unflushed: Arc<Unflushed>,
-    pub(super) changes: Changes,
-    pub(super) integrity: Integrity,
-    pub(super) slow_entries: Arc<SlowEntries>,
-    /// The feature versions that this binary supports.
-    pub(super) known: KnownFeatures,
     /// The ticket of the running snapshot installation.
     pub(super) installing: Option<Ticket>,
     pub(super) failed: bool,
@@ -116,11 +108,9 @@ impl Job for ApplierJob {
                 Ok(done) => {
                     // The rest of the chunk keeps its place: entries are applied in log order.
                     let task = Task::Apply(chunk, apply_mode);
-                    self.mailbox
-                        .inbox
-                        .lock()
-                        .waiting
-                        .push_front(Work { task, ticket });
+                    let mut inbox = self.mailbox.inbox.lock();
+                    inbox.waiting.push_front(Work { task, ticket });
+                    drop(inbox);
                     more = true;
                     self.completion(done, None)
                 }
@@ -142,7 +132,7 @@ impl Job for ApplierJob {
 
 impl ApplierJob {
     fn is_quick(&self, chunk: &Chunk) -> bool {
-        let state = StateView::new(self.keyspace.view());
+        let state = StateView::new(self.parts.keyspace.view());
         chunk.bytes() <= INLINE_BYTES_MAX
             && chunk.entries.iter().all(|(entry, _)| {
                 matches!(&entry.payload, LogPayload::Normal(entry) if self.entries.is_quick(&entry.0, &state))
@@ -152,16 +142,13 @@ impl ApplierJob {
     /// Whether work must wait for a write stall to end. If so, registers a callback.
     fn is_write_stalled(&self) -> bool {
         let has_work = !self.mailbox.inbox.lock().waiting.is_empty();
-        if !has_work || self.keyspace.has_room() {
+        if !has_work || self.parts.keyspace.has_room() {
             return false;
         }
-        if !self
-            .mailbox
-            .waits_for_stall_end
-            .swap(true, Ordering::AcqRel)
-        {
+        let is_registered = &self.mailbox.waits_for_stall_end;
+        if !is_registered.swap(true, Ordering::AcqRel) {
             let mailbox = Arc::clone(&self.mailbox);
-            self.keyspace.on_room(Box::new(move || {
+            self.parts.keyspace.on_room(Box::new(move || {
                 mailbox.waits_for_stall_end.store(false, Ordering::Release);
                 mailbox.notify();
             }));
@@ -177,35 +164,34 @@ impl ApplierJob {
             mailbox.inbox.lock().installed = Some(result);
             mailbox.notify();
         };
-        self.keyspace.install(staged, Box::new(done));
+        self.parts.keyspace.install(staged, Box::new(done));
     }
 
     /// Reloads the job's cached state after a snapshot installation.
     fn installed(&mut self, result: Result<(), StorageError>, ticket: Ticket) -> Completion {
         let loaded = result.map_err(TaskError::from).and_then(|()| {
-            let entries = EntryApplier::load(&self.keyspace.view())?;
-            self.known.check(entries.features())?;
+            let entries = EntryApplier::load(&self.parts.keyspace.view())?;
+            self.parts.known.check(entries.features())?;
             Ok(entries)
         });
         match loaded {
             Ok(entries) => self.entries = entries,
             Err(error) => return self.fail(error, ticket),
         }
-        self.mailbox.access.publish_table(&self.entries);
-        self.mailbox.access.publish_audit_end(&self.entries);
+        self.published.publish_table(&self.entries);
+        self.published.publish_audit_end(&self.entries);
         let now = progress_of(&self.entries);
-        self.unflushed.set_bytes(0);
-        self.unflushed.written(now.applied);
-        self.unflushed.flushed(now.applied);
-        let own_last = self.entries.progress_of(self.node);
+        self.parts.unflushed.set_bytes(0);
+        self.parts.unflushed.flushed(now.applied);
+        let own_last = self.entries.progress_of(self.parts.node);
         let own_last = own_last.map(|own| (own.boot, own.last));
         let progress = Arc::clone(&self.progress);
-        let observer = Arc::clone(&self.observer);
-        let (changes, through) = (self.changes.clone(), self.entries.last_revision());
-        let (integrity, listener) = (self.integrity.clone(), self.mailbox.listener());
+        let observer = Arc::clone(&self.parts.observer);
+        let (changes, through) = (self.parts.changes.clone(), self.entries.last_revision());
+        let (published, listener) = (Arc::clone(&self.published), self.mailbox.listener());
         Box::new(move || {
             // As after a chunk: a waiter that the progress wakes must find no older hashes or changes.
-            integrity.restarted(now.applied, now.chain);
+            published.chains.restart(now.applied, now.chain);
             changes.restart(through);
             if let Some(listener) = listener {
                 listener.skipped();
@@ -239,9 +225,10 @@ impl ApplierJob {
         }
         let mut done = Vec::with_capacity(chunk.len());
         let mut applied_bytes = 0;
-        let mut before = self.keyspace.view();
+        let mut before = self.parts.keyspace.view();
         let mut batch = IndexedBatch::new();
-        let mut applied = Vec::new();
+        // The entries in `done` before this position are written.
+        let mut written = 0;
         let (mut entries, mut work) = (std::mem::take(&mut chunk.entries).into_iter(), 0);
         // A command may write far more than its own size, so the chunk size is no bound.
         while work < STEP_WORK_MAX
@@ -252,7 +239,8 @@ impl ApplierJob {
             let bytes = payload::encode(&entry.payload);
             applied_bytes += bytes.len();
             let mut effects = RedisEffects::default();
-            let entry = self.slow_entries.measure(position.index, &bytes, || {
+            let slow_entries = &self.published.slow_entries;
+            let applied = slow_entries.measure(position.index, &bytes, || {
                 self.entries
                     .apply_with_effects(position, &bytes, &before, &mut batch, &mut effects)
             })?;
@@ -262,85 +250,73 @@ impl ApplierJob {
             work += effects.work;
             applied_bytes +=
                 usize::try_from(effects.work / WORK_PER_LOG_BYTE).unwrap_or(usize::MAX);
-            applied.push((entry, effects, responder));
+            done.push(Done {
+                applied,
+                effects,
+                own: Vec::new(),
+                responder,
+            });
             if has_redis {
-                let (batch, applied) = (std::mem::take(&mut batch), std::mem::take(&mut applied));
-                self.write(batch, applied, apply_mode, &mut done)?;
+                self.write(std::mem::take(&mut batch), &mut done[written..], apply_mode)?;
+                written = done.len();
                 // The next entry reads the new batch and this view, which must hold the old batch.
-                before = self.keyspace.view();
+                before = self.parts.keyspace.view();
             }
         }
         chunk.entries = entries.collect();
-        if !applied.is_empty() {
-            self.write(batch, applied, apply_mode, &mut done)?;
+        if written < done.len() {
+            self.write(batch, &mut done[written..], apply_mode)?;
         }
-        if self.unflushed.applied(applied_bytes) {
-            self.keyspace.flush();
+        if self.parts.unflushed.applied(applied_bytes) {
+            self.parts.keyspace.flush();
         }
         Ok(done)
     }
 
-    /// Makes the entries of a batch visible together.
+    /// Makes `entries`, whose writes are in `batch`, visible together.
     fn write(
         &self,
         batch: IndexedBatch,
-        applied: Vec<(
-            AppliedEntry,
-            RedisEffects,
-            Option<ApplyResponder<TypeConfig>>,
-        )>,
+        entries: &mut [Done],
         apply_mode: ApplyMode,
-        done: &mut Vec<Done>,
     ) -> Result<(), TaskError> {
         // Before the write: a state of an unknown version must not become visible or be flushed.
-        self.known.check(self.entries.features())?;
-        let mut volume = self.mailbox.inbox.lock().write_volume;
+        self.parts.known.check(self.entries.features())?;
+        let mut volume = *self.published.write_volume.lock();
         volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
         volume.revision = self.entries.last_revision().get();
         let batch = batch.into_batch();
-        if applied.iter().any(|(_, effects, _)| effects.work > 0) {
-            self.mailbox.throttle.add(self.keyspace.write_delay(&batch));
+        if entries.iter().any(|done| done.effects.work > 0) {
+            let delay = self.parts.keyspace.write_delay(&batch);
+            self.published.throttle.add(delay);
         }
         // Rights are published before the data, so that no view is newer than the table that
         // guards it. The counters follow the data, because they promise that a view has it.
-        self.mailbox.access.publish_table(&self.entries);
-        let written = self.keyspace.write(batch)?;
-        self.mailbox.access.publish_audit_end(&self.entries);
-        self.mailbox.inbox.lock().write_volume = volume;
-        for (entry, ..) in &applied {
-            if let Some(range) = &entry.hash_range {
-                let index = entry.outcome.index;
-                self.integrity
-                    .hash(index, range.clone(), entry.view(&written));
+        self.published.publish_table(&self.entries);
+        let written = self.parts.keyspace.write(batch)?;
+        self.published.publish_audit_end(&self.entries);
+        *self.published.write_volume.lock() = volume;
+        for Done { applied, .. } in &*entries {
+            if let Some(range) = applied.hash_range.clone() {
+                let (index, view) = (applied.outcome.index, applied.view(&written));
+                self.published.ranges.push(index, range, view);
             }
         }
         let last = self.entries.applied().map(|position| position.index);
-        self.unflushed.written(last);
-        for (applied, mut effects, responder) in applied {
+        self.parts.unflushed.written(last);
+        let is_own = |node| node == self.parts.node && apply_mode == ApplyMode::Running;
+        for done in entries {
             // Kept before the progress is published, which is when the connection takes them.
-            for (node, revision, reply) in effects.large_replies.drain(..) {
-                if node == self.node && apply_mode == ApplyMode::Running {
-                    self.mailbox
-                        .inbox
-                        .lock()
-                        .large_replies
-                        .keep(revision, reply);
+            for (node, revision, reply) in done.effects.large_replies.drain(..) {
+                if is_own(node) {
+                    self.published.large_replies.lock().keep(revision, reply);
                 }
             }
-            let mut own = Vec::new();
-            if apply_mode == ApplyMode::Running {
-                for (position, sub_batch) in applied.sub_batches.iter().enumerate() {
-                    if sub_batch.id.node == self.node {
-                        own.push((position, sub_batch.view(&written)));
-                    }
+            for (position, sub_batch) in done.applied.sub_batches.iter().enumerate() {
+                if is_own(sub_batch.id.node) {
+                    done.own.push((position, sub_batch.view(&written)));
                 }
             }
-            done.push(Done {
-                applied,
-                effects,
-                own,
-                responder,
-            });
         }
         Ok(())
     }
@@ -349,13 +325,13 @@ impl ApplierJob {
     fn completion(&self, mut done: Vec<Done>, ticket: Option<Ticket>) -> Completion {
         let now = progress_of(&self.entries);
         let progress = Arc::clone(&self.progress);
-        let observer = Arc::clone(&self.observer);
-        let (changes, through) = (self.changes.clone(), self.entries.last_revision());
-        let (integrity, listener) = (self.integrity.clone(), self.mailbox.listener());
+        let observer = Arc::clone(&self.parts.observer);
+        let (changes, through) = (self.parts.changes.clone(), self.entries.last_revision());
+        let (published, listener) = (Arc::clone(&self.published), self.mailbox.listener());
         Box::new(move || {
             // Publish hashes and changes before waking waiters.
-            let chains = done.iter().map(|done| &done.applied);
-            integrity.applied(chains.map(|applied| (applied.outcome.index, applied.chain)));
+            let chain_of = |done: &Done| (done.applied.outcome.index, done.applied.chain);
+            published.chains.extend(done.iter().map(chain_of));
             if let Some(listener) = listener {
                 for done in &done {
                     listener.applied(&done.applied.changes, &done.effects.events);
@@ -363,17 +339,16 @@ impl ApplierJob {
             }
             publish_changes(&changes, &mut done, through);
             progress.send_replace(now);
-            for Done {
-                applied,
-                own,
-                responder,
-                ..
-            } in done
-            {
+            for done in done {
                 // The observer comes first: only it gets the views, which reads behind a write need.
-                notify_observer(&*observer, &applied, own, responder.is_some());
-                if let Some(responder) = responder {
-                    responder.send(applied.outcome);
+                notify_observer(
+                    &*observer,
+                    &done.applied,
+                    done.own,
+                    done.responder.is_some(),
+                );
+                if let Some(responder) = done.responder {
+                    responder.send(done.applied.outcome);
                 }
             }
             // The ticket comes last, so openraft reports an entry as applied only after all of the
@@ -386,10 +361,8 @@ impl ApplierJob {
 /// After a flush that does not list its keys, watchers must scan again.
 fn publish_changes(changes: &Changes, done: &mut [Done], through: Revision) {
     let unlisted = Event::Flushed { lists_keys: false };
-    if done
-        .iter()
-        .any(|done| done.effects.events.contains(&unlisted))
-    {
+    let has_unlisted = |done: &Done| done.effects.events.contains(&unlisted);
+    if done.iter().any(has_unlisted) {
         return changes.restart(through);
     }
     let mut typed = Vec::new();

@@ -12,11 +12,11 @@ const BYTES_MAX: usize = 384 << 20;
 const AGE_MAX: u64 = 1 << 30;
 
 #[derive(Default)]
-pub(super) struct LargeReplies {
+pub(crate) struct LargeReplies {
     replies: BTreeMap<Revision, Bytes>,
     bytes: usize,
     /// A limit of the node below [`BYTES_MAX`].
-    pub(super) bytes_max: Option<usize>,
+    pub(crate) bytes_max: Option<usize>,
     /// The newest reply at the last call of `drop_unclaimed`.
     seen: Option<Revision>,
 }
@@ -37,7 +37,7 @@ impl LargeReplies {
     }
 
     /// Drops the replies that were already here at the last call.
-    pub(super) fn drop_unclaimed(&mut self) {
+    pub(crate) fn drop_unclaimed(&mut self) {
         while let Some((&oldest, _)) = self.replies.first_key_value()
             && Some(oldest) <= self.seen
         {
@@ -46,7 +46,7 @@ impl LargeReplies {
         self.seen = self.replies.last_key_value().map(|(newest, _)| *newest);
     }
 
-    pub(super) fn take(&mut self, revision: Revision) -> Option<Bytes> {
+    pub(crate) fn take(&mut self, revision: Revision) -> Option<Bytes> {
         self.replies
             .remove(&revision)
             .inspect(|reply| self.bytes -= reply.len())

@@ -1,24 +1,51 @@
-//! The access state that the applier shares with the ports.
+//! What the applier publishes for the replica, besides its progress.
 
 use std::sync::Arc;
 
+use kelp_seams::{Clock, Executor};
 use kelp_state::EntryApplier;
 use kelp_state::access::AccessTable;
-
 use tokio::sync::watch;
 
-/// Channels that change only with their value, because every connection waits on the table.
-#[derive(Default)]
-pub(crate) struct PublishedAccess {
-    pub(crate) table: watch::Sender<Arc<AccessTable>>,
+use super::integrity::{Ranges, RecentChains};
+use super::large_replies::LargeReplies;
+use super::slow_entries::SlowEntries;
+use super::throttle::Throttle;
+use super::write_volume::WriteVolume;
+use crate::base::lock::Lock;
+
+/// The job writes each part, and the replica reads it.
+pub(crate) struct Published {
+    /// This channel changes only with its value, because every connection waits on it.
+    pub(crate) access_table: watch::Sender<Arc<AccessTable>>,
     pub(crate) audit_end: watch::Sender<u64>,
+    pub(crate) chains: RecentChains,
+    pub(crate) ranges: Ranges,
+    pub(crate) large_replies: Lock<LargeReplies>,
+    pub(crate) slow_entries: SlowEntries,
+    pub(crate) throttle: Throttle,
+    pub(crate) write_volume: Lock<WriteVolume>,
 }
 
-impl PublishedAccess {
+impl Published {
+    /// Starts empty and spawns the range hashing job.
+    pub(super) fn spawn(executor: &dyn Executor, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            access_table: watch::Sender::default(),
+            audit_end: watch::Sender::default(),
+            chains: RecentChains::default(),
+            ranges: Ranges::spawn(executor),
+            large_replies: Lock::default(),
+            slow_entries: SlowEntries::new(clock),
+            throttle: Throttle::default(),
+            write_volume: Lock::default(),
+        }
+    }
+
     /// Call it before a batch becomes visible, so that no view is newer than the table.
     pub(super) fn publish_table(&self, entries: &EntryApplier) {
-        if !Arc::ptr_eq(&self.table.borrow(), entries.access()) {
-            self.table.send_replace(Arc::clone(entries.access()));
+        if !Arc::ptr_eq(&self.access_table.borrow(), entries.access()) {
+            self.access_table.send_replace(Arc::clone(entries.access()));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Counts and logs the entries that take long to apply. All writes of the cluster wait for them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,12 +9,14 @@ use kelp_redis::{Request, table};
 use kelp_seams::{Clock, Monotonic};
 use kelp_state::{Entry, LogIndex, OperationRef};
 
+use crate::base::lock::Lock;
+
 /// Most of the time that a Redis client gives a command, and about what the work budget allows.
 const SLOW: Duration = Duration::from_secs(1);
 
-pub(super) struct SlowEntries {
+pub(crate) struct SlowEntries {
     clock: Arc<dyn Clock>,
-    state: Mutex<State>,
+    state: Lock<State>,
 }
 
 #[derive(Default)]
@@ -28,7 +30,7 @@ impl SlowEntries {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            state: Mutex::default(),
+            state: Lock::default(),
         }
     }
 
@@ -39,9 +41,9 @@ impl SlowEntries {
         payload: &Bytes,
         apply: impl FnOnce() -> T,
     ) -> T {
-        self.lock().started = Some(self.clock.monotonic());
+        self.state.lock().started = Some(self.clock.monotonic());
         let result = apply();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let elapsed = self.elapsed(state.started.take());
         if elapsed >= SLOW {
             state.finished_count += 1;
@@ -53,8 +55,8 @@ impl SlowEntries {
     }
 
     /// The slow entries so far. One that still runs counts, because it may never end.
-    pub(super) fn count(&self) -> u64 {
-        let state = self.lock();
+    pub(crate) fn count(&self) -> u64 {
+        let state = self.state.lock();
         state.finished_count + u64::from(self.elapsed(state.started) >= SLOW)
     }
 
@@ -62,10 +64,6 @@ impl SlowEntries {
         started.map_or(Duration::ZERO, |started| {
             self.clock.monotonic().saturating_duration_since(started)
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

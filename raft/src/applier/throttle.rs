@@ -12,7 +12,7 @@ const PAUSE_NANOS_MIN: u64 = 1_000_000;
 const PAUSE_NANOS_MAX: u64 = 250_000_000;
 
 #[derive(Default)]
-pub(super) struct Throttle {
+pub(crate) struct Throttle {
     nanos: AtomicU64,
 }
 
@@ -28,7 +28,7 @@ impl Throttle {
         }
     }
 
-    pub(super) fn take(&self) -> Option<Duration> {
+    pub(crate) fn take(&self) -> Option<Duration> {
         (self.nanos.load(Ordering::Relaxed) >= PAUSE_NANOS_MIN).then(|| {
             Duration::from_nanos(self.nanos.swap(0, Ordering::Relaxed).min(PAUSE_NANOS_MAX))
         })

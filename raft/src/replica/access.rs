@@ -13,12 +13,12 @@ impl Raft {
     /// The applied access table. A change is published before a read can wait for its entry, and
     /// before its writer is answered.
     pub fn access(&self) -> watch::Receiver<Arc<AccessTable>> {
-        self.inner.applier.published().table.subscribe()
+        self.inner.published.access_table.subscribe()
     }
 
     /// The number of the next audit record. A view that is taken later has all earlier ones.
     pub fn audit_end(&self) -> watch::Receiver<u64> {
-        self.inner.applier.published().audit_end.subscribe()
+        self.inner.published.audit_end.subscribe()
     }
 
     /// The applied feature version.

@@ -29,11 +29,11 @@ impl Raft {
         let applied = progress.wait_for(|progress| progress.applied >= Some(index));
         let applied = tokio::time::timeout(deadline, applied).await;
         applied.ok()?.ok()?;
-        self.inner.applier.integrity().chain_at(index)
+        self.inner.published.chains.at(index)
     }
 
     /// The recent results of [`HashAt`](crate::Operation::HashAt), oldest first.
     pub fn range_hashes(&self) -> watch::Receiver<VecDeque<RangeHash>> {
-        self.inner.applier.integrity().ranges()
+        self.inner.published.ranges.done.clone()
     }
 }

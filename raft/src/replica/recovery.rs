@@ -102,7 +102,7 @@ fn discard_log_behind_state(log: &Log, start: &Meta) -> Result<(), StartError> {
 
 /// The first entry that the state lacks.
 fn next_after(applier: &Applier) -> LogIndex {
-    let done = applier.progress().borrow().applied;
+    let done = applier.progress.borrow().applied;
     done.map_or(LogIndex::new(0), LogIndex::next)
 }
 

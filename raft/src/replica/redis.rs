@@ -26,7 +26,7 @@ impl Raft {
     /// How long the leader should propose nothing, so that compaction keeps up with Redis requests.
     /// Each pause is returned once.
     pub fn take_write_pause(&self) -> Option<Duration> {
-        self.inner.applier.take_pause()
+        self.inner.published.throttle.take()
     }
 
     /// The applied Redis settings; `None` while the feature version has no Redis requests.
@@ -37,23 +37,23 @@ impl Raft {
 
     /// The entries since the start whose apply took a second or more, including one that still runs.
     pub fn slow_apply_count(&self) -> u64 {
-        self.inner.applier.slow_entry_count()
+        self.inner.published.slow_entries.count()
     }
 
     /// What this replica has written. A view that is taken later contains all of it.
     pub fn write_volume(&self) -> crate::WriteVolume {
-        self.inner.applier.write_volume()
+        *self.inner.published.write_volume.lock()
     }
 
     /// Drops the large replies that have waited for [`Raft::whole_reply`] since the last call, such as
     /// those of closed connections. Apply and its outcomes do not depend on it.
     pub fn drop_unclaimed_replies(&self) {
-        self.inner.applier.drop_unclaimed_replies();
+        self.inner.published.large_replies.lock().drop_unclaimed();
     }
 
     /// Lowers the bytes of large replies that wait for [`Raft::whole_reply`]. The oldest give way.
     pub fn limit_unclaimed_replies(&self, bytes_max: usize) {
-        self.inner.applier.limit_unclaimed_replies(bytes_max);
+        self.inner.published.large_replies.lock().bytes_max = Some(bytes_max);
     }
 
     /// The RESP reply to a Redis request that this node sent and the entry at `index` answered.
@@ -63,6 +63,10 @@ impl Raft {
             return Some(reply.value.clone());
         }
         self.wait_applied(index, APPLY_TIME_MAX).await.ok()?;
-        self.inner.applier.take_large_reply(reply.revision)
+        self.inner
+            .published
+            .large_replies
+            .lock()
+            .take(reply.revision)
     }
 }

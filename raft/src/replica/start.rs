@@ -73,8 +73,8 @@ impl Raft {
         // Before openraft starts, which takes its applied position from the state.
         let opened = recovery::open_state(&options, &parts, &log, &store, counts, changes.clone());
         let (applier, state, start) = opened.await?;
-        let store = store.with_read_ahead(applier.read_ahead());
-        let progress = applier.progress();
+        let store = store.with_read_ahead(applier.read_ahead.clone());
+        let progress = applier.progress.clone();
         let keyspace = state.keyspace().clone();
         let executor = Arc::clone(&parts.seams.executor);
         let clock = Arc::clone(&parts.seams.clock);
@@ -147,6 +147,7 @@ impl Raft {
             clock,
             executor,
             state,
+            published: Arc::clone(&applier.published),
             applier,
             progress,
             unflushed,

@@ -1,9 +1,10 @@
 //! The chain hashes after the newest entries.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kelp_state::{ChainHash, LogIndex};
+
+use crate::base::lock::Lock;
 
 /// Entries whose hash is remembered: some seconds at full speed, in 64 KiB.
 const ENTRIES_MAX: usize = 4_096;
@@ -15,14 +16,13 @@ struct Recent {
     hashes: VecDeque<ChainHash>,
 }
 
-/// Clones share their state.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RecentChains(Arc<Mutex<Recent>>);
+#[derive(Debug, Default)]
+pub(crate) struct RecentChains(Lock<Recent>);
 
 impl RecentChains {
-    /// Drops all hashes except that of the last applied entry.
-    pub(super) fn restart(&self, applied: Option<LogIndex>, chain: ChainHash) {
-        let mut recent = self.lock();
+    /// Keeps only the hash of the last applied entry, after the state was loaded or replaced.
+    pub(crate) fn restart(&self, applied: Option<LogIndex>, chain: ChainHash) {
+        let mut recent = self.0.lock();
         recent.hashes.clear();
         recent.end = 0;
         if let Some(applied) = applied {
@@ -32,8 +32,8 @@ impl RecentChains {
     }
 
     /// Appends the hashes of the next entries.
-    pub(super) fn extend(&self, entries: impl Iterator<Item = (LogIndex, ChainHash)>) {
-        let mut recent = self.lock();
+    pub(crate) fn extend(&self, entries: impl Iterator<Item = (LogIndex, ChainHash)>) {
+        let mut recent = self.0.lock();
         for (index, chain) in entries {
             debug_assert_eq!(index.get(), recent.end, "entries are applied in order");
             if recent.hashes.len() == ENTRIES_MAX {
@@ -45,15 +45,11 @@ impl RecentChains {
     }
 
     /// The hash after the entry at `index`, if it is in the window.
-    pub(super) fn at(&self, index: LogIndex) -> Option<ChainHash> {
-        let recent = self.lock();
+    pub(crate) fn at(&self, index: LogIndex) -> Option<ChainHash> {
+        let recent = self.0.lock();
         let behind = recent.end.checked_sub(index.get())?;
         let behind = usize::try_from(behind).ok()?;
         let position = recent.hashes.len().checked_sub(behind)?;
         recent.hashes.get(position).copied()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recent> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::{Executor, Job, JobHandle, Next, Step};
@@ -10,6 +10,8 @@ use kelp_state::{HashRange, LogIndex};
 use kelp_storage::{Direction, ReadView, StorageError};
 use tokio::sync::watch;
 use xxhash_rust::xxh3::Xxh3;
+
+use crate::base::lock::Lock;
 
 /// The queue capacity. The leader requests one range at a time, so a replica with a full queue is
 /// far behind and may skip some.
@@ -30,78 +32,58 @@ pub struct RangeHash {
 }
 
 /// A range of the state after an entry.
-pub(super) struct RangeTask {
-    pub(super) index: LogIndex,
-    pub(super) range: HashRange,
-    pub(super) view: ReadView,
+struct RangeTask {
+    index: LogIndex,
+    range: HashRange,
+    view: ReadView,
 }
 
-#[derive(Default)]
-struct Inbox {
-    waiting: Mutex<VecDeque<RangeTask>>,
-    job: OnceLock<JobHandle>,
-}
-
-impl Inbox {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<RangeTask>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A handle to the range hashing job. Clones share the job.
-#[derive(Clone)]
-pub(super) struct Ranges {
-    inbox: Arc<Inbox>,
-    done: watch::Receiver<VecDeque<RangeHash>>,
+/// A handle to the range hashing job.
+pub(crate) struct Ranges {
+    waiting: Arc<Lock<VecDeque<RangeTask>>>,
+    job: JobHandle,
+    /// The newest hashes, oldest first.
+    pub(crate) done: watch::Receiver<VecDeque<RangeHash>>,
 }
 
 impl Ranges {
-    pub(super) fn spawn(executor: &dyn Executor) -> Self {
-        let inbox = Arc::<Inbox>::default();
+    pub(crate) fn spawn(executor: &dyn Executor) -> Self {
+        let waiting = Arc::default();
         let (sender, done) = watch::channel(VecDeque::new());
         let job = RangeJob {
-            inbox: Arc::clone(&inbox),
+            waiting: Arc::clone(&waiting),
             sender: Arc::new(sender),
         };
         let job = executor.spawn("range-hash", Box::new(job));
-        inbox.job.get_or_init(|| job);
-        Self { inbox, done }
+        Self { waiting, job, done }
     }
 
-    /// Queues a range, dropping the oldest if the queue is full.
-    pub(super) fn push(&self, task: RangeTask) {
-        let mut waiting = self.inbox.lock();
+    /// Queues a range of the state as of the entry at `index`. A full queue drops its oldest.
+    pub(crate) fn push(&self, index: LogIndex, range: HashRange, view: ReadView) {
+        let mut waiting = self.waiting.lock();
         if waiting.len() == WAITING_MAX {
             waiting.pop_front();
         }
-        waiting.push_back(task);
+        waiting.push_back(RangeTask { index, range, view });
         drop(waiting);
-        if let Some(job) = self.inbox.job.get() {
-            job.notify();
-        }
+        self.job.notify();
     }
 
-    pub(super) fn done(&self) -> watch::Receiver<VecDeque<RangeHash>> {
-        self.done.clone()
-    }
-
-    pub(super) fn stop(&self) {
-        if let Some(job) = self.inbox.job.get() {
-            job.stop();
-        }
-        self.inbox.lock().clear();
+    pub(crate) fn stop(&self) {
+        self.job.stop();
+        self.waiting.lock().clear();
     }
 }
 
 /// Hashes one range per step.
 struct RangeJob {
-    inbox: Arc<Inbox>,
+    waiting: Arc<Lock<VecDeque<RangeTask>>>,
     sender: Arc<watch::Sender<VecDeque<RangeHash>>>,
 }
 
 impl Job for RangeJob {
     fn step(&mut self) -> Step {
-        let Some(task) = self.inbox.lock().pop_front() else {
+        let Some(task) = self.waiting.lock().pop_front() else {
             return Step::then(Next::Idle);
         };
         let found = match hash(&task) {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_seams::{Clock, ManualClock, SteppedExecutor};
+use kelp_seams::{ManualClock, SteppedExecutor};
 use kelp_state::testing::keyspace;
+use kelp_state::{ChainHash, HashRange, LogIndex};
 use kelp_storage::{Keyspace, WriteBatch};
 
 use super::*;
@@ -30,10 +31,7 @@ fn filled(pairs: &[(&'static str, &'static str)]) -> Keyspace {
     let keyspace = keyspace();
     let mut batch = WriteBatch::new();
     for (key, value) in pairs {
-        batch.put(
-            Bytes::from_static(key.as_bytes()),
-            Bytes::from_static(value.as_bytes()),
-        );
+        batch.put(*key, *value);
     }
     keyspace.write(batch).unwrap();
     keyspace
@@ -41,9 +39,8 @@ fn filled(pairs: &[(&'static str, &'static str)]) -> Keyspace {
 
 /// Hashes all of a keyspace in ranges, one after the other.
 fn pass(keyspace: &Keyspace, bytes_max: u32) -> Vec<RangeHash> {
-    let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
-    let executor = SteppedExecutor::new(clock);
-    let integrity = Integrity::spawn(&executor);
+    let executor = SteppedExecutor::new(Arc::new(ManualClock::new()));
+    let ranges = Ranges::spawn(&executor);
     let mut from = Some(Bytes::new());
     let mut index = LogIndex::new(0);
     while let Some(start) = from {
@@ -51,14 +48,14 @@ fn pass(keyspace: &Keyspace, bytes_max: u32) -> Vec<RangeHash> {
             bytes_max,
             from: start,
         };
-        integrity.hash(index, range, keyspace.view());
+        ranges.push(index, range, keyspace.view());
         executor.run_until_idle();
-        let last = integrity.ranges().borrow().back().cloned();
+        let last = ranges.done.borrow().back().cloned();
         from = last.expect("it was hashed").next;
         index = index.next();
     }
-    let done = integrity.ranges().borrow().iter().cloned().collect();
-    integrity.stop();
+    let done = ranges.done.borrow().iter().cloned().collect();
+    ranges.stop();
     done
 }
 

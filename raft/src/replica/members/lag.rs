@@ -3,13 +3,13 @@
 //! A count of entries says nothing: under load, a link of 30 ms keeps hundreds of them in flight.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kelp_state::{LogIndex, NodeId};
 
 use tokio::time::Instant;
 
+use crate::base::lock::Lock;
 use crate::replica::RaftStatus;
 
 /// A learner that lacks an older entry has not caught up. As a voter it may delay commits by its
@@ -18,20 +18,16 @@ pub(super) const LAG_MAX: Duration = Duration::from_secs(1);
 
 /// Where the leader's log ended during the last [`LAG_MAX`], oldest first.
 #[derive(Default)]
-pub(in crate::replica) struct RecentLogEnds(Mutex<VecDeque<(Instant, Option<LogIndex>)>>);
+pub(in crate::replica) struct RecentLogEnds(Lock<VecDeque<(Instant, Option<LogIndex>)>>);
 
 impl RecentLogEnds {
     /// Records the end of the log now, and returns the entry that a learner must have.
     pub(super) fn required(&self, last_log: Option<LogIndex>) -> Option<LogIndex> {
         let now = Instant::now();
-        let mut ends = self.ends();
+        let mut ends = self.0.lock();
         ends.retain(|(at, _)| now.duration_since(*at) <= LAG_MAX);
         ends.push_back((now, last_log));
         ends.front().and_then(|(_, end)| *end)
-    }
-
-    fn ends(&self) -> MutexGuard<'_, VecDeque<(Instant, Option<LogIndex>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
