@@ -53,8 +53,8 @@ impl Network {
         Self {
             links,
             shipping,
-            sole_voter: store.sole_voter(),
-            term_boundaries: store.term_boundaries(),
+            sole_voter: Arc::clone(&store.sole_voter),
+            term_boundaries: Arc::clone(&store.term_boundaries),
         }
     }
 

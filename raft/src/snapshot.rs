@@ -25,6 +25,7 @@ mod sender;
 mod shipping;
 pub(crate) mod state_machine;
 
+pub(crate) use followers::Followers;
 pub(crate) use image::{Image, Snapshot, bytes_of, pinned, read_meta};
 pub(crate) use receiver::{Receiver, ReceiverParts};
 pub(crate) use sender::send;

@@ -125,6 +125,10 @@ pub(crate) fn position_of(id: &LogId) -> LogPosition {
     }
 }
 
+pub(crate) fn index_of(id: LogId) -> LogIndex {
+    LogIndex::new(id.index)
+}
+
 /// A log id from storage.
 pub(crate) fn log_id_of(position: LogPosition) -> LogId {
     LogId::new(leader_of(position.term), position.index.get())

@@ -23,6 +23,7 @@ use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
 use crate::applier::ReadAhead;
+use crate::base::codec::CodecError;
 use crate::base::payload;
 use crate::base::type_config::{
     LogId, RaftEntry, TypeConfig, Vote, leader_of, log_id_of, position_of, term_of,
@@ -39,24 +40,23 @@ pub(crate) const READ_BYTES_MAX: usize = 2 << 20;
 /// The log of one replica, as openraft sees it; also its own reader.
 #[derive(Clone)]
 pub(crate) struct LogStore {
-    log: Log,
+    pub(crate) log: Log,
     executor: Arc<dyn Executor>,
-    submitted_vote: Arc<SubmittedVote>,
-    sole_voter: Arc<SoleVoter>,
-    term_boundaries: Arc<TermBoundaries>,
-    sync: Arc<LogSync>,
-    read_ahead: Option<ReadAhead>,
+    /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
+    pub(crate) submitted_vote: Arc<SubmittedVote>,
+    pub(crate) sole_voter: Arc<SoleVoter>,
+    pub(crate) term_boundaries: Arc<TermBoundaries>,
+    pub(crate) sync: Arc<LogSync>,
+    /// Receives the appended entries.
+    pub(crate) read_ahead: Option<ReadAhead>,
 }
 
 impl LogStore {
     /// `directory` is that of the log's database.
     pub(crate) fn new(log: Log, seams: &Seams, directory: &Path) -> Self {
+        let sync = LogSync::new(log.clone(), seams.clone(), directory.to_owned());
         Self {
-            sync: Arc::new(LogSync::new(
-                log.clone(),
-                seams.clone(),
-                directory.to_owned(),
-            )),
+            sync: Arc::new(sync),
             log,
             executor: Arc::clone(&seams.executor),
             submitted_vote: Arc::default(),
@@ -64,29 +64,6 @@ impl LogStore {
             term_boundaries: Arc::default(),
             read_ahead: None,
         }
-    }
-
-    /// Reports appended entries to `read_ahead`.
-    pub(crate) fn with_read_ahead(mut self, read_ahead: ReadAhead) -> Self {
-        self.read_ahead = Some(read_ahead);
-        self
-    }
-
-    pub(crate) fn sync(&self) -> Arc<LogSync> {
-        Arc::clone(&self.sync)
-    }
-
-    pub(crate) fn sole_voter(&self) -> Arc<SoleVoter> {
-        Arc::clone(&self.sole_voter)
-    }
-
-    pub(crate) fn term_boundaries(&self) -> Arc<TermBoundaries> {
-        Arc::clone(&self.term_boundaries)
-    }
-
-    /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
-    pub(crate) fn submitted_vote(&self) -> Arc<SubmittedVote> {
-        Arc::clone(&self.submitted_vote)
     }
 
     /// Reads entries from the start of `range` until `bytes_max`, at least one if there is one.
@@ -107,7 +84,7 @@ impl LogStore {
             kelp_seams::blocking(&*self.executor, move || log.read(range, bytes_max))
                 .await
                 .map_err(io::Error::other)?
-                .map_err(storage_error)?
+                .map_err(io::Error::other)?
         };
         let first = entries.first().map_or(start, |entry| entry.index.get());
         let mut decoded = Vec::with_capacity(entries.len());
@@ -133,27 +110,21 @@ impl LogStore {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
-        let present_end = self
-            .log
-            .last()
-            .map_or(0, |last| last.index.get().saturating_add(1));
-        let present_start = self
-            .log
-            .first()
-            .map_or(present_end, |first| first.index.get());
+        let (last, first) = (self.log.last(), self.log.first());
+        let present_end = last.map_or(0, |last| last.index.get().saturating_add(1));
+        let present_start = first.map_or(present_end, |first| first.index.get());
         start.max(present_start)..end.min(present_end)
     }
 }
 
 fn decode_entry(entry: LogEntry) -> Result<RaftEntry, io::Error> {
     let log_id = LogId::new(leader_of(entry.term), entry.index.get());
-    let payload = payload::decode(entry.payload)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    let payload = payload::decode(entry.payload).map_err(invalid_data)?;
     Ok(RaftEntry { log_id, payload })
 }
 
-fn storage_error(error: StorageError) -> io::Error {
-    io::Error::other(error)
+fn invalid_data(error: CodecError) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
@@ -169,8 +140,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let Some(bytes) = self.log.vote() else {
             return Ok(None);
         };
-        let vote = vote_record::decode(bytes)
-            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        let vote = vote_record::decode(bytes).map_err(invalid_data)?;
         self.submitted_vote.note(&vote);
         Ok(Some(vote))
     }
@@ -248,13 +218,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let on_durable = Box::new(move |result| drop(done.send(result)));
         self.log
             .put_vote(&record, on_durable)
-            .map_err(storage_error)?;
+            .map_err(io::Error::other)?;
         // openraft grants or uses the vote when this returns. A node that lost the vote in a power
         // loss could vote twice in one term.
         let result = durable
             .await
             .map_err(|_| io::Error::other("database is closed"))?;
-        result.map_err(storage_error)
+        result.map_err(io::Error::other)
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
@@ -265,7 +235,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // without them, and a node that loses it learns the index from the leader again.
         self.log
             .put_committed(position_of(&committed))
-            .map_err(storage_error)
+            .map_err(io::Error::other)
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
@@ -291,10 +261,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .collect();
         // Before the append: entries are readable at once, so replication could send them, and a
         // new member could acknowledge a write that a read without a round has not seen.
-        if entries
-            .iter()
-            .any(|entry| payload::is_membership(&entry.payload))
-        {
+        let is_membership = |entry: &LogEntry| payload::is_membership(&entry.payload);
+        if entries.iter().any(is_membership) {
             self.sole_voter.revoke();
         }
         if let Some(last) = entries.last() {
@@ -307,9 +275,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         // openraft counts this node towards a commit only after the callback.
         let on_durable = Box::new(move |result: Result<(), StorageError>| {
-            callback.io_completed(result.map_err(storage_error));
+            callback.io_completed(result.map_err(io::Error::other));
         });
-        self.sync.append(entries, on_durable).map_err(storage_error)
+        self.sync
+            .append(entries, on_durable)
+            .map_err(io::Error::other)
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
@@ -320,7 +290,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         self.log
             .truncate_suffix(LogIndex::new(from))
-            .map_err(storage_error)
+            .map_err(io::Error::other)
     }
 
     async fn purge(&mut self, through: LogId) -> Result<(), io::Error> {
@@ -328,7 +298,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.term_boundaries.note_discard(&self.log, through.index);
         // openraft purges only up to its snapshot, which is the flushed state, so a restart needs
         // none of these entries.
-        self.log.discard_prefix(through).map_err(storage_error)
+        self.log.discard_prefix(through).map_err(io::Error::other)
     }
 }
 

@@ -57,7 +57,7 @@ impl Failover {
             raft: raft.clone(),
             links: Arc::clone(links),
             contact: Arc::clone(contact),
-            submitted_vote: store.submitted_vote(),
+            submitted_vote: Arc::clone(&store.submitted_vote),
             clock: Arc::clone(clock),
             ended_lease: Lock::default(),
         });

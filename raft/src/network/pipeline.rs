@@ -31,6 +31,7 @@ use crate::base::type_config::{LogId, TypeConfig};
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, decode_reply};
 use crate::rpc::message::{self, RaftKind};
+use crate::snapshot::Followers;
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
@@ -98,11 +99,8 @@ where
         let in_flight_bytes = self.in_flight_bytes;
         let previous = request.prev_log_id;
         self.next.get_or_insert_with(|| index_after(previous));
-        let last = request
-            .entries
-            .last()
-            .map(|entry| entry.log_id)
-            .or(previous);
+        let last = request.entries.last().map(|entry| entry.log_id);
+        let last = last.or(previous);
         let target = self.client.target;
         let mut class = self.client.append_class;
         let mut deadline = self.client.append_deadline(self.in_flight_bytes);
@@ -129,15 +127,16 @@ where
     fn receive(&mut self, sent: Sent) -> AppendResult {
         self.in_flight_bytes -= sent.bytes;
         self.update_window(&sent);
+        let last = sent.last;
         let result = self.interpret(sent);
-        if let Ok((Ok(matching), _)) = &result {
-            self.acknowledged(*matching);
-        }
-        match &result {
-            Ok((Ok(_), Complete::Yes)) => {}
+        match result {
+            Ok(Ok(matching)) => {
+                self.acknowledged(matching);
+                self.ended = matching != last;
+            }
             _ => self.ended = true,
         }
-        result.map(|(result, _)| result)
+        result
     }
 
     /// Updates the window and the follower's connection state from a reply.
@@ -156,10 +155,7 @@ where
             Err(CallError::Bus(BusError::Unreachable(_) | BusError::Lost(_)))
         );
         if is_gone {
-            self.client
-                .shipping
-                .followers
-                .disconnected(self.client.target);
+            self.followers().disconnected(self.client.target);
         }
     }
 
@@ -167,11 +163,12 @@ where
         let next = index_after(matching);
         self.next = Some(next);
         if self.sends_entries() {
-            self.client
-                .shipping
-                .followers
-                .acknowledged(self.client.target, next);
+            self.followers().acknowledged(self.client.target, next);
         }
+    }
+
+    fn followers(&self) -> &Followers {
+        &self.client.shipping.followers
     }
 
     /// Whether this is the stream of entries to a follower, not one of a heartbeat.
@@ -185,14 +182,11 @@ where
         let Some(next) = self.next.filter(|_| self.sends_entries()) else {
             return false;
         };
-        let (followers, target) = (&self.client.shipping.followers, self.client.target);
+        let (followers, target) = (self.followers(), self.client.target);
         !self.input_ended && !followers.may_stream(target, next, context.waker())
     }
 
-    fn interpret(
-        &self,
-        sent: Sent,
-    ) -> Result<(StreamAppendResult<TypeConfig>, Complete), RPCError<TypeConfig>> {
+    fn interpret(&self, sent: Sent) -> AppendResult {
         let body = sent.reply.map_err(|error| {
             let deadline = self.client.append_deadline(sent.bytes);
             let action = RPCTypes::AppendEntries;
@@ -201,30 +195,18 @@ where
                 .rpc_error(error, self.client.target, action, deadline)
         })?;
         let reply: AppendEntriesResponse<TypeConfig> = decode_reply(body)?;
-        let complete = match &reply {
-            AppendEntriesResponse::PartialSuccess(matching) if *matching != sent.last => {
-                Complete::No
-            }
-            _ => Complete::Yes,
-        };
+
         if matches!(reply, AppendEntriesResponse::Conflict) && sent.previous.is_none() {
             let error = NetworkError::from_string("conflict before the first entry");
             return Err(RPCError::Network(error));
         }
-        Ok((reply.into_stream_result(sent.previous, sent.last), complete))
+        Ok(reply.into_stream_result(sent.previous, sent.last))
     }
 }
 
 /// The index of the entry after `last`.
 fn index_after(last: Option<LogId>) -> LogIndex {
     last.map_or(LogIndex::new(0), |last| LogIndex::new(last.index).next())
-}
-
-/// Whether a reply covers all entries of its request.
-#[derive(PartialEq, Eq)]
-enum Complete {
-    Yes,
-    No,
 }
 
 impl<S> Stream for Pipeline<'_, S>

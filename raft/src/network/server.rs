@@ -10,13 +10,13 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::Clock;
-use kelp_state::{GroupId, KnownFeatures, LogIndex, NodeId};
+use kelp_state::{GroupId, KnownFeatures, NodeId};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
 use crate::base::codec::Codec;
-use crate::base::type_config::{TypeConfig, Vote, node_of};
+use crate::base::type_config::{TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
@@ -59,12 +59,8 @@ impl PeerHandler for Server {
         let clock = Arc::clone(&self.clock);
         async move {
             let body = answer.await?;
-            Ok(PeerReply {
-                kind: kind as u8,
-                wall: clock.wall(),
-                body,
-            }
-            .encode())
+            let (kind, wall) = (kind as u8, clock.wall());
+            Ok(PeerReply { kind, wall, body }.encode())
         }
         .boxed()
     }
@@ -105,12 +101,12 @@ impl Server {
         check_sender(from, &request.vote)?;
         self.conflicts.append(&request)?;
         let previous = request.prev_log_id;
-        let last_before = previous.map(|previous| LogIndex::new(previous.index));
+        let last_before = previous.map(index_of);
         let is_refused = !request.entries.is_empty() && self.backlog.is_full_after(last_before);
         if is_refused {
             request.entries.clear();
         }
-        let committed = request.leader_commit.map(|id| LogIndex::new(id.index));
+        let committed = request.leader_commit.map(index_of);
         let raft = self.raft.clone();
         let contact = Arc::clone(&self.contact);
         let clock = Arc::clone(&self.clock);

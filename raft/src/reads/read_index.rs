@@ -108,8 +108,8 @@ impl ReadIndex {
             raft,
             links,
             time,
-            submitted_vote: store.submitted_vote(),
-            sole_voter: store.sole_voter(),
+            submitted_vote: Arc::clone(&store.submitted_vote),
+            sole_voter: Arc::clone(&store.sole_voter),
             round: AtomicU64::new(0),
             confirmed: Lock::default(),
             local: Lock::default(),
@@ -244,12 +244,8 @@ impl ReadIndex {
             Verdict::Leads => {
                 self.note_confirmed(asked);
                 let LogId { leader_id, index } = leading.position;
-                if leading
-                    .voters
-                    .iter()
-                    .flatten()
-                    .all(|voter| *voter == self.links.node)
-                {
+                let mut voters = leading.voters.iter().flatten();
+                if voters.all(|voter| *voter == self.links.node) {
                     self.sole_voter.grant(revocations, LogIndex::new(index));
                 }
                 self.point_when_known(Term::new(leader_id.term), LogIndex::new(index))

@@ -3,14 +3,14 @@
 use std::sync::atomic::Ordering;
 
 use kelp_state::{LogIndex, Term};
-use kelp_storage::{EntryTerm, LogEntry, LogPosition};
+use kelp_storage::{LogEntry, LogPosition};
 use openraft::async_runtime::WatchReceiver;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Raft;
 use crate::base::payload;
 use crate::base::type_config::{
-    LogPayload, Membership, Vote, node_of, position_of, term_of, voter_sets,
+    LogPayload, Membership, Vote, index_of, node_of, position_of, term_of, voter_sets,
 };
 use crate::log::vote_record;
 use crate::replica::inspection::{
@@ -51,11 +51,7 @@ impl Raft {
             stamp: progress.time.clock,
             flushed: inner.unflushed.flushed_through(),
             snapshot: core.snapshot.as_ref().map(position_of),
-            membership: core
-                .membership_config
-                .log_id()
-                .as_ref()
-                .map(|id| LogIndex::new(id.index)),
+            membership: core.membership_config.log_id().map(index_of),
         }
     }
 
@@ -76,7 +72,7 @@ impl Raft {
     pub fn inspect_membership(&self) -> InspectedMembership {
         let metrics = self.inner.raft.metrics();
         let stored = metrics.borrow_watched().membership_config.clone();
-        let index = stored.log_id().as_ref().map(|id| LogIndex::new(id.index));
+        let index = stored.log_id().map(index_of);
         inspected_membership(index, stored.membership())
     }
 
@@ -118,9 +114,8 @@ impl Raft {
 }
 
 fn inspected_vote(vote: Vote) -> InspectedVote {
-    let leader: EntryTerm = term_of(&vote.leader_id);
     InspectedVote {
-        leader,
+        leader: term_of(&vote.leader_id),
         committed: vote.committed,
     }
 }

@@ -45,7 +45,7 @@ impl Raft {
     /// Nothing was changed, except with [`MemberError::Unfinished`] and [`MemberError::Stopped`].
     pub async fn change_members(
         &self,
-        change: MemberChange,
+        mut change: MemberChange,
         expected: Option<LogIndex>,
         deadline: Duration,
     ) -> Result<MemberChanged, MemberError> {
@@ -53,7 +53,7 @@ impl Raft {
         let _turn = turn.map_err(|_| MemberError::Busy)?;
         self.catch_up(deadline).await?;
         let mut status = self.status_as_leader()?;
-        let found = status.members_since.ok_or(MemberError::NoQuorum)?;
+        let mut found = status.members_since.ok_or(MemberError::NoQuorum)?;
         if let Some(expected) = expected.filter(|expected| *expected != found) {
             return Err(MemberError::Changed { expected, found });
         }
@@ -72,29 +72,20 @@ impl Raft {
                 Err(error) => MemberError::Invalid(format!("it leads, and {error}")),
             });
         }
-        let MemberChange::Renew {
+        if let MemberChange::Renew {
             node,
             directory,
             boot,
             member,
-        } = change
-        else {
-            return self.change_from(&status, found, change, deadline).await;
-        };
-        let renewal = renewal::Renewal {
-            node,
-            directory,
-            boot,
-        };
-        let removed = self.remove_for_renewal(&mut status, found, renewal, deadline);
-        let (found, known) = removed.await?;
-        let back = MemberChange::Renew {
-            node,
-            directory,
-            boot,
-            member: known.unwrap_or(member),
-        };
-        self.change_from(&status, found, back, deadline).await
+        } = &mut change
+        {
+            self.check_renewal(*node, *directory, *boot)?;
+            let removed = self.remove_for_renewal(&mut status, found, *node, deadline);
+            if let Some((since, former)) = removed.await? {
+                (found, *member) = (since, former);
+            }
+        }
+        self.change_from(&status, found, change, deadline).await
     }
 
     /// Applies a change to the membership at index `found`.
@@ -215,7 +206,7 @@ impl Raft {
             MemberChange::Add { node, mut member } => {
                 let newest = self.inner.state.view().newest_node();
                 let newest = newest.map_err(|error| MemberError::Invalid(error.to_string()))?;
-                let node = free_id(node, newest.max(newest_of(known)))?;
+                let node = free_id(node, known.keys().copied().fold(newest, NodeId::max))?;
                 if known.len() >= MEMBERS_MAX {
                     return Err(MemberError::Full(known.len()));
                 }
@@ -274,11 +265,8 @@ impl Raft {
         found: LogIndex,
         deadline: Duration,
     ) -> Result<LogIndex, MemberError> {
-        let stored = {
-            let metrics = self.inner.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            metrics.membership_config.log_id().as_ref().copied()
-        };
+        let metrics = self.inner.raft.metrics();
+        let stored = *metrics.borrow_watched().membership_config.log_id();
         let Some(last) = stored.filter(|id: &LogId| id.index == found.get()) else {
             return Err(MemberError::Busy);
         };
@@ -286,10 +274,8 @@ impl Raft {
             last_membership_log_id: Some(last),
         };
         // `false`: removed voters are not retained as learners.
-        let changed = self
-            .inner
-            .raft
-            .change_membership_if(change, false, [unchanged]);
+        let raft = &self.inner.raft;
+        let changed = raft.change_membership_if(change, false, [unchanged]);
         match tokio::time::timeout(deadline, changed).await {
             Ok(Ok(response)) => Ok(LogIndex::new(response.log_id.index)),
             Ok(Err(OpenraftError::APIError(error))) => {
@@ -415,14 +401,6 @@ fn check_member(
         node: *other,
         address: address.clone(),
     })
-}
-
-fn newest_of(members: &BTreeMap<NodeId, Member>) -> NodeId {
-    members
-        .keys()
-        .next_back()
-        .copied()
-        .unwrap_or(NodeId::new(0))
 }
 
 /// Returns the wanted id, or else the next one. It must be above `newest`.

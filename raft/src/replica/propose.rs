@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use kelp_state::{Entry, EntryBuilder, EntryOutcome};
@@ -54,10 +54,8 @@ impl Raft {
     async fn enqueue(&self, entry: Bytes) -> Result<Proposal, ProposeError> {
         let (responder, outcome) = ProgressResponder::complete_only();
         // Bypass tokio's cooperative budget: the first poll must fix the order in the log.
-        let queued = self
-            .inner
-            .raft
-            .client_write_ff(EntryBytes(entry), Some(responder));
+        let raft = &self.inner.raft;
+        let queued = raft.client_write_ff(EntryBytes(entry), Some(responder));
         let queued = tokio::task::unconstrained(queued).await;
         queued.map_err(|_| ProposeError::Stopped)?;
         Ok(Proposal { outcome })
@@ -68,10 +66,7 @@ impl Future for Proposal {
     type Output = Result<EntryOutcome, ProposeError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let result = match Pin::new(&mut self.outcome).poll(context) {
-            Poll::Pending => return Poll::Pending,
-            Poll::Ready(result) => result,
-        };
+        let result = ready!(Pin::new(&mut self.outcome).poll(context));
         Poll::Ready(match result {
             Ok(Ok(response)) => Ok(response.data),
             Ok(Err(ClientWriteError::ForwardToLeader(ForwardToLeader { leader_id, .. }))) => {

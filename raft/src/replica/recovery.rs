@@ -26,7 +26,6 @@ use crate::snapshot::read_meta;
 pub(crate) async fn open_state(
     options: &RaftOptions,
     parts: &RaftParts,
-    log: &Log,
     store: &LogStore,
     unflushed: Arc<Unflushed>,
     changes: Changes,
@@ -52,17 +51,17 @@ pub(crate) async fn open_state(
     let applier = Applier::spawn(&*parts.seams.executor, applier_parts).map_err(state_error)?;
     // Replay comes first, because the other steps need the final position of the state.
     let start = async {
-        catch_up(log, store, &applier).await?;
+        catch_up(store, &applier).await?;
         let start = read_meta(&reader.view()).map_err(state_error)?;
-        discard_log_behind_state(log, &start)?;
-        if !store.sync().is_marked()? {
+        discard_log_behind_state(&store.log, &start)?;
+        if !store.sync.is_marked()? {
             return Ok(start);
         }
-        unsynced::skip_lost_indexes(log, store, &start, options.node).await?;
+        unsynced::skip_lost_indexes(store, &start, options.node).await?;
         // This syncs the blank entries and only then removes the marker, so a crash repeats the
         // skip. They are applied after the sync: the state must never be ahead of the log.
-        store.sync().set(SyncMode::Always).await?;
-        replay(log, store, &applier).await?;
+        store.sync.set(SyncMode::Always).await?;
+        replay(store, &applier).await?;
         // A watcher may have seen lost changes, so it must read its keys again.
         changes.restart(changes.through());
         read_meta(&reader.view()).map_err(state_error)
@@ -76,13 +75,13 @@ pub(crate) async fn open_state(
     }
 }
 
-async fn catch_up(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), StartError> {
+async fn catch_up(store: &LogStore, applier: &Applier) -> Result<(), StartError> {
     let needed = next_after(applier);
-    let purged = log.purged().map(|purged| purged.index);
+    let purged = store.log.purged().map(|purged| purged.index);
     if let Some(first) = purged.map(LogIndex::next).filter(|first| *first > needed) {
         return Err(StartError::LogGap { needed, first });
     }
-    replay(log, store, applier).await
+    replay(store, applier).await
 }
 
 /// Empties a log that ends before the state, as after a power loss between installing a snapshot
@@ -106,8 +105,8 @@ fn next_after(applier: &Applier) -> LogIndex {
     done.map_or(LogIndex::new(0), LogIndex::next)
 }
 
-async fn replay(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), StartError> {
-    let Some(committed) = log.committed() else {
+async fn replay(store: &LogStore, applier: &Applier) -> Result<(), StartError> {
+    let Some(committed) = store.log.committed() else {
         return Ok(());
     };
     let mut next = next_after(applier).get();
@@ -115,7 +114,7 @@ async fn replay(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), St
     if next >= end {
         return Ok(());
     }
-    let last = log.last().map(|last| last.index);
+    let last = store.log.last().map(|last| last.index);
     if last < Some(committed.index) {
         return Err(StartError::Corrupt(format!(
             "entry {} was committed, but the log ends before it",

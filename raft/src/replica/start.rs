@@ -65,15 +65,15 @@ impl Raft {
         // First, so that the log and the vote of another node are never touched.
         bind_owner(&parts.database, &options)?;
         let log = parts.database.log(LogNumber::new(options.group.get()))?;
-        let store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
+        let mut store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
         let unflushed = Arc::new(Unflushed::new(options.retention.flush_bytes));
         let changes = Changes::new(options.changes_bytes_max);
-        let conflicts = ConflictCheck::new(&log, store.submitted_vote())?;
+        let conflicts = ConflictCheck::new(&log, Arc::clone(&store.submitted_vote))?;
         let counts = Arc::clone(&unflushed);
         // Before openraft starts, which takes its applied position from the state.
-        let opened = recovery::open_state(&options, &parts, &log, &store, counts, changes.clone());
+        let opened = recovery::open_state(&options, &parts, &store, counts, changes.clone());
         let (applier, state, start) = opened.await?;
-        let store = store.with_read_ahead(applier.read_ahead.clone());
+        store.read_ahead = Some(applier.read_ahead.clone());
         let progress = applier.progress.clone();
         let keyspace = state.keyspace().clone();
         let executor = Arc::clone(&parts.seams.executor);
@@ -119,7 +119,7 @@ impl Raft {
             snapshots: Arc::new(snapshots),
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
-            submitted_vote: store.submitted_vote(),
+            submitted_vote: Arc::clone(&store.submitted_vote),
             failover: Failover::spawn(&raft, &links, &contact, &store, &clock),
             known: options.features,
         });
@@ -139,7 +139,7 @@ impl Raft {
             raft,
             links,
             log,
-            sync: store.sync(),
+            sync: Arc::clone(&store.sync),
             shipping,
             reads,
             server,
@@ -219,15 +219,9 @@ async fn open_raft(
     machine: StateMachine,
 ) -> Result<OpenRaft, StartError> {
     let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
-    OpenRaft::new(
-        raft_node(options.node),
-        config,
-        network,
-        store.clone(),
-        machine,
-    )
-    .await
-    .map_err(|error| StartError::Raft(error.to_string()))
+    let node = raft_node(options.node);
+    let opened = OpenRaft::new(node, config, network, store.clone(), machine).await;
+    opened.map_err(|error| StartError::Raft(error.to_string()))
 }
 
 /// Counts changes of role, leader, term and membership until the core ends.

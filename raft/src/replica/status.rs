@@ -12,7 +12,9 @@ use openraft::{Instant, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use super::Raft;
-use crate::base::type_config::{LogId, MemberNode, NO_NODE, StoredMembership, TypeConfig, node_of};
+use crate::base::type_config::{
+    LogId, MemberNode, NO_NODE, StoredMembership, TypeConfig, index_of, node_of,
+};
 use crate::log::conflict::COMMITTED_ELSEWHERE;
 use crate::snapshot::SnapshotTransfer;
 
@@ -168,16 +170,13 @@ impl Raft {
             leader,
             leader_contact,
             last_log: metrics.last_log_index.map(LogIndex::new),
-            committed: metrics.local_committed.map(|id| LogIndex::new(id.index)),
+            committed: metrics.local_committed.map(index_of),
             applied: self.inner.progress.borrow().applied,
             members: members(&metrics.membership_config),
-            members_since: metrics
-                .membership_config
-                .log_id()
-                .map(|id| LogIndex::new(id.index)),
+            members_since: metrics.membership_config.log_id().map(index_of),
             members_are_changing: is_joint(&metrics.membership_config),
             replication: replication
-                .map(|(peer, id)| (node_of(peer), id.map(|id| LogIndex::new(id.index))))
+                .map(|(peer, id)| (node_of(peer), id.map(index_of)))
                 .collect(),
             snapshots,
         }
@@ -226,11 +225,11 @@ impl Raft {
 
     fn snapshot_status(&self, snapshot: Option<LogId>, purged: Option<LogId>) -> SnapshotStatus {
         let counters = &self.inner.shipping.counters;
-        let index = |id: LogId| LogIndex::new(id.index);
+
         SnapshotStatus {
             sending: self.inner.shipping.running(),
-            snapshot: snapshot.map(index),
-            purged: purged.map(index),
+            snapshot: snapshot.map(index_of),
+            purged: purged.map(index_of),
             log_bytes: self.inner.log.bytes(),
             sent: counters.sent.load(Ordering::Relaxed),
             installed: counters.installed.load(Ordering::Relaxed),
@@ -261,14 +260,9 @@ impl Raft {
     async fn core_stopped(&self) -> StopReason {
         // Wait on `status_changes`, which closes with the core: the metrics change with every entry.
         let mut status_changes = self.inner.status_changes.clone();
+        let metrics = self.inner.raft.metrics();
         loop {
-            let running = self
-                .inner
-                .raft
-                .metrics()
-                .borrow_watched()
-                .running_state
-                .clone();
+            let running = metrics.borrow_watched().running_state.clone();
             if let Err(fatal) = running {
                 return stop_reason(&fatal);
             }

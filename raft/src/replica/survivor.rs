@@ -10,7 +10,7 @@ use std::sync::mpsc;
 
 use kelp_seams::mutant;
 use kelp_state::{
-    ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader,
+    ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader, StateView,
 };
 use kelp_storage::{
     Database, EntryTerm, IndexedBatch, Keyspace, Log, LogNumber, LogPosition, StorageError,
@@ -19,7 +19,7 @@ use kelp_storage::{
 use crate::base::codec::CodecError;
 use crate::base::error::chain;
 use crate::base::payload;
-use crate::base::type_config::{LeaderId, Membership, Vote, node_of, raft_node};
+use crate::base::type_config::{Membership, Vote, node_of, raft_node};
 use crate::log::store::READ_BYTES_MAX;
 use crate::log::vote_record;
 use crate::replica::decode_owner;
@@ -79,12 +79,11 @@ pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, Recover
     let (node, cluster) = decode_owner(owner)?;
     let log = database.log(LogNumber::new(group.get()))?;
     // An installed snapshot may be ahead of the log.
-    let applied = StateReader::open(database, group)?
-        .view()
-        .applied_position()?;
+    let state = StateReader::open(database, group)?.view();
+    let applied = state.applied_position()?;
     let last = log.last().or(log.purged()).max(applied);
     let last = last.ok_or(RecoverError::NoMember)?;
-    let membership = newest_membership(database, group, &log)?.ok_or(RecoverError::NoMember)?;
+    let membership = newest_membership(&state, &log)?.ok_or(RecoverError::NoMember)?;
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     if voters.len() == 1 && voters.contains(&raft_node(node)) {
         return Err(RecoverError::Alone(node));
@@ -140,24 +139,16 @@ pub fn recover(
         ),
     };
     let newest = state.view().newest_node()?;
-    Ok(bootstrap_from_state(
-        keyspace,
-        &first_member,
-        newest,
-        applier.chain_hash(),
-    )?)
+    bootstrap_from_state(keyspace, &first_member, newest, applier.chain_hash())?;
+    Ok(())
 }
 
 /// Applies all unapplied log entries.
 fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverError> {
     let mut applier = EntryApplier::load(&keyspace.view())?;
-    let end = log
-        .last()
-        .map_or(LogIndex::new(0), |last| last.index.next());
-    let next = |applier: &EntryApplier| {
-        let last = applier.applied();
-        last.map_or(LogIndex::new(0), |last| last.index.next())
-    };
+    let after = |last: Option<LogPosition>| last.map_or(LogIndex::new(0), |last| last.index.next());
+    let end = after(log.last());
+    let next = |applier: &EntryApplier| after(applier.applied());
     while next(&applier) < end && !mutant!("recover_without_log") {
         let entries = log.read(next(&applier)..end, READ_BYTES_MAX)?;
         if entries.is_empty() {
@@ -177,13 +168,7 @@ fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverErro
 
 /// Votes for `node` in `term`, durable when this returns.
 fn save_vote(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
-    let vote = Vote {
-        leader_id: LeaderId {
-            term,
-            node_id: node,
-        },
-        committed: false,
-    };
+    let vote = Vote::new(term, node);
     let (sender, durable) = mpsc::channel();
     let on_durable = Box::new(move |result| drop(sender.send(result)));
     log.put_vote(&vote_record::encode(&vote), on_durable)?;
@@ -191,12 +176,7 @@ fn save_vote(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
 }
 
 /// The last membership in the log, else that of the state.
-fn newest_membership(
-    database: &Database,
-    group: GroupId,
-    log: &Log,
-) -> Result<Option<Membership>, RecoverError> {
-    let state = StateReader::open(database, group)?.view();
+fn newest_membership(state: &StateView, log: &Log) -> Result<Option<Membership>, RecoverError> {
     let record = state.membership()?;
     let known = record.map(|record| payload::decode_membership(record.payload));
     let mut newest = known.transpose()?;

@@ -141,17 +141,12 @@ impl Receiver {
             self.outdated.send_replace(Some(unknown));
             return SnapshotReply::Failed(unknown.to_string());
         }
-        let SnapshotBegin {
-            vote,
-            features: _,
-            meta,
-            description,
-        } = begin;
+        let vote = begin.vote;
         let wanted = Identity {
             from,
             vote,
-            meta,
-            description: xxh3_128(&description),
+            meta: begin.meta,
+            description: xxh3_128(&begin.description),
         };
         let mut incoming = self.incoming.lock().await;
         let begin_action = incoming.as_ref().map_or(BeginAction::Start, |running| {
@@ -164,7 +159,7 @@ impl Receiver {
             BeginAction::Resume => {}
             BeginAction::Start => {
                 let replaced = incoming.take();
-                let staged = self.stage(replaced, description).await;
+                let staged = self.stage(replaced, begin.description).await;
                 let staging = match staged {
                     Ok(staging) => staging,
                     Err(reason) => return SnapshotReply::Failed(reason),

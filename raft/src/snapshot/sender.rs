@@ -87,7 +87,7 @@ struct Sender<'a> {
 
 impl Sender<'_> {
     async fn run(&self) -> Result<Vote, Failure> {
-        let mut reply = self.ask_begin().await?;
+        let mut reply = self.send_begin().await?;
         // Do not hold the log until the receiver has replied.
         let mut shipment: Option<Shipment> = None;
         let mut best = None;
@@ -110,11 +110,11 @@ impl Sender<'_> {
                         return Err(self.unreachable("receiver keeps dropping the transfer"));
                     }
                     best = None;
-                    self.ask_begin().await?
+                    self.send_begin().await?
                 }
                 SnapshotReply::Working => {
                     tokio::time::sleep(BEGIN_PAUSE).await;
-                    self.ask_begin().await?
+                    self.send_begin().await?
                 }
                 SnapshotReply::Position(transfer, at) => {
                     no_progress = if Some(at) > best { 0 } else { no_progress + 1 };
@@ -148,7 +148,7 @@ impl Sender<'_> {
     ) -> Result<SnapshotReply, Failure> {
         let file = usize::try_from(at.file).unwrap_or(usize::MAX);
         if file >= self.pinned.file_count() {
-            return self.ask_finish(transfer).await;
+            return self.send_finish(transfer).await;
         }
         let left = self.pinned.file_bytes(file).checked_sub(at.offset);
         let Some(left @ 1..) = left else {
@@ -178,12 +178,12 @@ impl Sender<'_> {
         Ok(reply)
     }
 
-    async fn ask_begin(&self) -> Result<SnapshotReply, Failure> {
+    async fn send_begin(&self) -> Result<SnapshotReply, Failure> {
         self.call(RaftKind::SnapshotBegin, &self.begin).await
     }
 
     /// Asks until the receiver has installed the snapshot or says what it lacks.
-    async fn ask_finish(&self, transfer: TransferId) -> Result<SnapshotReply, Failure> {
+    async fn send_finish(&self, transfer: TransferId) -> Result<SnapshotReply, Failure> {
         loop {
             match self.call(RaftKind::SnapshotFinish, &transfer).await? {
                 SnapshotReply::Working => tokio::time::sleep(FINISH_PAUSE).await,

@@ -122,7 +122,7 @@ async fn a_replica_that_was_asked_to_save_a_vote_confirms_no_earlier_leader() {
     let vote = |term| vote(term, 1, true);
     let engine = Engine::open(&disk);
     let mut store = engine.store();
-    let given = store.submitted_vote();
+    let given = Arc::clone(&store.submitted_vote);
     assert!(given.confirms(&vote(2)));
     let newer = vote(3);
     let saving = store.save_vote(&newer);
@@ -133,7 +133,7 @@ async fn a_replica_that_was_asked_to_save_a_vote_confirms_no_earlier_leader() {
     // Nor does it after a restart.
     let mut store = Engine::open(&disk.crash_clone(&SeededRng::new(1))).store();
     store.read_vote().await.unwrap();
-    let given = store.submitted_vote();
+    let given = Arc::clone(&store.submitted_vote);
     assert!(!given.confirms(&vote(2)) && given.confirms(&newer));
 }
 

@@ -16,28 +16,14 @@ use kelp_storage::DatabaseId;
 use crate::replica::member_change::{MemberChange, MemberError};
 use crate::replica::{Raft, RaftStatus};
 
-/// The node that asks to rejoin, and the proof that it is the former member.
-pub(super) struct Renewal {
-    pub(super) node: NodeId,
-    pub(super) directory: DatabaseId,
-    pub(super) boot: Boot,
-}
-
 impl Raft {
-    /// Removes the node from the membership at index `found`, and from `status`, if it is a member.
-    /// Returns the index of the membership without it, and its former member record.
-    pub(super) async fn remove_for_renewal(
+    /// Checks that the node which asks to rejoin is the former member, and that it is not running.
+    pub(super) fn check_renewal(
         &self,
-        status: &mut RaftStatus,
-        found: LogIndex,
-        renewal: Renewal,
-        deadline: Duration,
-    ) -> Result<(LogIndex, Option<Member>), MemberError> {
-        let Renewal {
-            node,
-            directory,
-            boot,
-        } = renewal;
+        node: NodeId,
+        directory: DatabaseId,
+        boot: Boot,
+    ) -> Result<(), MemberError> {
         let known = self.state().view().directory_of(node);
         let known = known.map_err(|error| MemberError::Invalid(error.to_string()))?;
         if known != Some(directory) {
@@ -53,6 +39,18 @@ impl Raft {
         if progress.is_some_and(|progress| progress.boot > boot) {
             return Err(MemberError::OldCopy(node));
         }
+        Ok(())
+    }
+
+    /// Removes the node from the membership at index `found`, and from `status`, if it is a member.
+    /// Then returns the index of the membership without it, and its former member record.
+    pub(super) async fn remove_for_renewal(
+        &self,
+        status: &mut RaftStatus,
+        found: LogIndex,
+        node: NodeId,
+        deadline: Duration,
+    ) -> Result<Option<(LogIndex, Member)>, MemberError> {
         let Some(member) = status.members.get(&node).cloned() else {
             // A voter that lacks the removal may still count this node and its log in a quorum.
             let voters = status.members.iter().filter(|(_, member)| member.voter);
@@ -61,7 +59,7 @@ impl Raft {
             if let Some((voter, _)) = others.find(|(voter, _)| matched(voter) < Some(found)) {
                 return Err(MemberError::Unheard { node, by: *voter });
             }
-            return Ok((found, None));
+            return Ok(None);
         };
         let removal = MemberChange::Remove { node, force: false };
         let removed = self.change_from(status, found, removal, deadline).await?;
@@ -82,6 +80,6 @@ impl Raft {
             join_by: None,
             ..member
         };
-        Ok((removed.since, Some(member)))
+        Ok(Some((removed.since, member)))
     }
 }

@@ -2,7 +2,7 @@
 
 use kelp_state::{LogIndex, NodeId};
 
-use kelp_storage::{Log, LogEntry};
+use kelp_storage::LogEntry;
 
 use crate::base::error::StartError;
 use crate::base::payload;
@@ -14,11 +14,11 @@ use crate::rpc::message::Meta;
 /// Fills all indexes that lost entries may have had with blank entries, and commits the log, which
 /// its only member may do by itself. The caller syncs it.
 pub(super) async fn skip_lost_indexes(
-    log: &Log,
     store: &LogStore,
     state: &Meta,
     own: NodeId,
 ) -> Result<(), StartError> {
+    let log = &store.log;
     let Some(last) = log.last().or(log.purged()) else {
         return Ok(());
     };
