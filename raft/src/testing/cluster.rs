@@ -3,34 +3,36 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_seams::{Clock, MachineBoot, Rng, SeededRng, SteppedExecutor};
-use kelp_state::testing::{KNOWN_FEATURES, commands, id};
+use kelp_seams::{Clock, MachineBoot, Rng, SeededRng};
+use kelp_state::testing::{KNOWN_FEATURES, id};
 use kelp_state::{
-    BatchNumber, ChainHash, EntryBuilder, EntryOutcome, KnownFeatures, LogIndex, Member, NodeId,
-    Operation, SubBatch, SubBatchId, SubBatchOutcome,
+    BatchNumber, ChainHash, EntryOutcome, KnownFeatures, LogIndex, Member, NodeId, Operation,
+    SubBatch, SubBatchOutcome,
 };
 use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
 use tokio::time::Instant;
 
-use super::stepping::{stepping, wait_unless};
-use super::{LocalNetwork, Recorder, VirtualClock, eventually, within_timeout};
+use super::pumps::Pumps;
+use super::{
+    LocalNetwork, Part, Recorder, VirtualClock, attempt, eventually, member, propose, put,
+    raft_options, stepping, sub_batch, within_timeout,
+};
 use crate::applier::observer::ApplyObserver;
 use crate::base::timing::Timing;
 use crate::replica::options::{FixedOptions, RaftOptions, RaftParts};
 use crate::replica::{Proposal, Raft, RaftStatus, Role};
 use crate::snapshot::retention::LogRetention;
-use crate::testing::raft_options;
 
 /// How long the tasks of a dead process may take to end, in virtual time.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long one attempt of a client may take, in virtual time.
-const ATTEMPT: Duration = Duration::from_secs(2);
+/// The id under which the tests' client numbers its sub-batches.
+const CLIENT: u16 = 1;
 
 pub(crate) struct ClusterOptions {
     pub(crate) node_count: u16,
@@ -54,22 +56,6 @@ impl ClusterOptions {
         }
     }
 }
-
-/// The part of a node that an executor drives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
-    /// The flusher of the write-ahead log.
-    Disk,
-    /// The applier, and reads of the log.
-    Work,
-}
-
-struct Pump {
-    executor: Arc<SteppedExecutor>,
-    paused: bool,
-}
-
-type Pumps = Arc<Mutex<BTreeMap<(NodeId, Part), Pump>>>;
 
 /// A running node.
 pub(crate) struct Node {
@@ -97,7 +83,7 @@ pub(crate) struct Cluster {
     /// How often all machines have rebooted.
     pub(crate) machine_starts: u8,
     rng: SeededRng,
-    pumps: Pumps,
+    pumps: Arc<Pumps>,
     batch: BatchNumber,
     /// The number of snapshots installed, across restarts.
     installs: Arc<AtomicU64>,
@@ -121,8 +107,8 @@ impl Cluster {
 
     /// Starts the nodes on disks that they left. Needs tokio's paused clock.
     pub(crate) async fn resume(options: ClusterOptions, disks: BTreeMap<NodeId, MemFs>) -> Self {
-        let pumps = Pumps::default();
-        tokio::spawn(pump(Arc::clone(&pumps)));
+        let pumps = Arc::<Pumps>::default();
+        tokio::spawn(Arc::clone(&pumps).run());
         let mut cluster = Self {
             network: LocalNetwork::default(),
             nodes: BTreeMap::new(),
@@ -209,15 +195,7 @@ impl Cluster {
         let machine = MachineBoot::new([self.machine_starts; 16]);
         let clock = Arc::new(VirtualClock::new(self.start, machine));
         clock.skew(self.skews.get(&node).copied().unwrap_or_default());
-        let executor = |part| {
-            let executor = Arc::new(SteppedExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>));
-            let pump = Pump {
-                executor: Arc::clone(&executor),
-                paused: false,
-            };
-            self.pumps.lock().unwrap().insert((node, part), pump);
-            executor
-        };
+        let executor = |part| self.pumps.add(node, part, clock.clone());
         let (flushing, working) = (executor(Part::Disk), executor(Part::Work));
         let faults = FaultFs::new(Arc::new(disk.clone()));
         let seams = Seams {
@@ -281,10 +259,8 @@ impl Cluster {
         } = self.nodes.remove(&node).unwrap();
         self.disks.insert(node, disk.crash_clone(&self.rng));
         self.network.detach(node);
-        let mut pumps = self.pumps.lock().unwrap();
-        let work = pumps.remove(&(node, Part::Work)).unwrap().executor;
-        pumps.remove(&(node, Part::Disk));
-        drop(pumps);
+        let work = self.pumps.remove(node, Part::Work);
+        self.pumps.remove(node, Part::Disk);
         // The dead process's tasks only have to go away; they reach neither disk nor peers. Those that
         // wait for the disk never end.
         tokio::spawn(async move {
@@ -311,12 +287,7 @@ impl Cluster {
 
     /// Stops or resumes a part of a node, as a disk that hangs does.
     pub(crate) fn pause(&self, node: NodeId, part: Part, paused: bool) {
-        self.pumps
-            .lock()
-            .unwrap()
-            .get_mut(&(node, part))
-            .unwrap()
-            .paused = paused;
+        self.pumps.pause(node, part, paused);
     }
 
     /// Waits for a leader that a majority has acknowledged, so that it accepts writes.
@@ -384,7 +355,7 @@ impl Cluster {
     /// Proposes a put on `raft` without waiting for its outcome.
     pub(crate) async fn propose(&mut self, raft: &Raft, key: &str, value: &str) -> Proposal {
         let sub_batch = self.sub_batch(&[put(key, value)]);
-        raft.propose(entry(raft, &sub_batch)).await.unwrap()
+        propose(raft, &sub_batch).await.unwrap()
     }
 
     /// Proposes `sub_batch`, again and again, until it is executed.
@@ -463,59 +434,5 @@ impl Cluster {
         for (node, found) in contents {
             assert!(found == expected, "node {node} holds other bytes");
         }
-    }
-}
-
-pub(crate) fn member(number: u16) -> Member {
-    Member {
-        name: format!("n{number}"),
-        peer: format!("10.0.0.{number}:4801"),
-        client: format!("10.0.0.{number}:4800"),
-        http: format!("10.0.0.{number}:4802"),
-        voter: true,
-        ..Member::default()
-    }
-}
-
-/// The id under which the tests' client numbers its sub-batches.
-pub(crate) const CLIENT: u16 = 1;
-
-pub(crate) fn put(key: &str, value: &str) -> Operation {
-    Operation::put(
-        Bytes::copy_from_slice(key.as_bytes()),
-        Bytes::copy_from_slice(value.as_bytes()),
-    )
-}
-
-pub(crate) fn sub_batch(id: SubBatchId, operations: &[Operation]) -> SubBatch {
-    kelp_state::testing::sub_batch(id, 1, &commands(operations))
-}
-
-pub(crate) fn entry(raft: &Raft, sub_batch: &SubBatch) -> Bytes {
-    let mut builder = EntryBuilder::new();
-    builder.push(sub_batch.clone()).unwrap();
-    builder.finish(raft.now_stamp())
-}
-
-/// Proposes once; `None` when there is no outcome in time.
-pub(crate) async fn attempt(raft: &Raft, sub_batch: &SubBatch) -> Option<EntryOutcome> {
-    raft.clock_known().await;
-    let proposal = raft.propose(entry(raft, sub_batch)).await.ok()?;
-    tokio::time::timeout(ATTEMPT, proposal).await.ok()?.ok()
-}
-
-/// Steps everything that is ready, and lets time pass only when nothing is.
-async fn pump(pumps: Pumps) {
-    loop {
-        let ready: Vec<Arc<SteppedExecutor>> = {
-            let pumps = pumps.lock().unwrap();
-            pumps
-                .values()
-                .filter(|pump| !pump.paused)
-                .map(|pump| Arc::clone(&pump.executor))
-                .collect()
-        };
-        let steps: usize = ready.iter().map(|executor| executor.run_until_idle()).sum();
-        wait_unless(steps > 0).await;
     }
 }

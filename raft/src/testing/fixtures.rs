@@ -1,7 +1,7 @@
-//! Options, votes and log ids for tests.
+//! Options, members, votes and log ids for tests.
 
 use kelp_state::testing::KNOWN_FEATURES;
-use kelp_state::{ClusterId, GroupId, NodeId};
+use kelp_state::{ClusterId, GroupId, Member, NodeId};
 
 use crate::base::timing::Timing;
 use crate::base::type_config::{LeaderId, LogId, Vote};
@@ -20,6 +20,17 @@ pub(crate) fn raft_options(node: u16, cluster: u8) -> RaftOptions {
         append_entries_max: APPEND_ENTRIES_MAX,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         features: KNOWN_FEATURES,
+    }
+}
+
+pub(crate) fn member(number: u16) -> Member {
+    Member {
+        name: format!("n{number}"),
+        peer: format!("10.0.0.{number}:4801"),
+        client: format!("10.0.0.{number}:4800"),
+        http: format!("10.0.0.{number}:4802"),
+        voter: true,
+        ..Member::default()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Power cuts: nothing acknowledged is lost and no replica differs.
 
-use crate::testing::{Cluster, ClusterOptions, entry, put};
+use crate::testing::{Cluster, ClusterOptions, propose, put};
 
 /// Each seed picks a different set of unsynced writes that survive.
 const SEEDS: std::ops::Range<u64> = 0..6;
@@ -71,8 +71,8 @@ async fn a_power_cut_while_proposals_are_in_flight_keeps_what_was_acknowledged()
         for number in 0..50 {
             let key = format!("key-{number}");
             let sub_batch = cluster.sub_batch(&[put(&key, "value")]);
-            let entry = entry(&raft, &sub_batch);
-            proposals.push((key, sub_batch, raft.propose(entry).await.unwrap()));
+            let proposal = propose(&raft, &sub_batch).await.unwrap();
+            proposals.push((key, sub_batch, proposal));
         }
         // Wait for only some of them, then cut the power on all nodes.
         let mut acknowledged = Vec::new();

@@ -5,7 +5,7 @@ use kelp_state::SubBatchOutcome;
 
 use super::*;
 use crate::base::error::ProposeError;
-use crate::testing::{Cluster, ClusterOptions, Part, entry, eventually, put};
+use crate::testing::{Cluster, ClusterOptions, Part, eventually, propose, put};
 
 fn is_executed(outcome: &kelp_state::EntryOutcome) -> bool {
     matches!(outcome.sub_batches[..], [SubBatchOutcome::Executed(_)])
@@ -78,12 +78,7 @@ async fn a_follower_refuses_a_proposal_and_names_the_leader() {
     .await;
     let sub_batch = cluster.sub_batch(&[put("key", "value")]);
     let raft = cluster.raft(follower);
-    let error = raft
-        .propose(entry(raft, &sub_batch))
-        .await
-        .unwrap()
-        .await
-        .unwrap_err();
+    let error = propose(raft, &sub_batch).await.unwrap().await.unwrap_err();
     assert_eq!(
         error,
         ProposeError::NotLeader {
@@ -135,15 +130,10 @@ async fn a_proposal_of_a_leader_that_was_cut_off_is_discarded_and_executed_elsew
     let old = cluster.raft(former).clone();
     cluster.network.isolate(&[former]);
     let sub_batch = cluster.sub_batch(&[put("key", "value")]);
-    let lost = old.propose(entry(&old, &sub_batch)).await.unwrap();
+    let lost = propose(&old, &sub_batch).await.unwrap();
     let leader = cluster.leader_other_than(Some(former)).await;
     let raft = cluster.raft(leader).clone();
-    let outcome = raft
-        .propose(entry(&raft, &sub_batch))
-        .await
-        .unwrap()
-        .await
-        .unwrap();
+    let outcome = propose(&raft, &sub_batch).await.unwrap().await.unwrap();
     assert!(is_executed(&outcome));
     cluster.network.heal();
     assert_eq!(lost.await.unwrap_err(), ProposeError::Discarded);

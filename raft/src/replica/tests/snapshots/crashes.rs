@@ -9,7 +9,7 @@ use kelp_state::{GroupId, StateReader};
 use kelp_storage::MemFs;
 
 use super::*;
-use crate::testing::entry;
+use crate::testing::propose;
 
 type Disks = BTreeMap<NodeId, MemFs>;
 
@@ -38,7 +38,7 @@ async fn overtaken(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
     let raft = cluster.raft(former).clone();
     let vain = cluster.sub_batch(&[put("never", "committed")]);
     for _ in 0..TAIL {
-        drop(raft.propose(entry(&raft, &vain)).await.unwrap());
+        drop(propose(&raft, &vain).await.unwrap());
     }
     eventually("a tail", || {
         let tail = raft.status().last_log.map(|tail| tail.get() + 1);
