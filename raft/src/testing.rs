@@ -16,9 +16,9 @@ mod virtual_time;
 
 pub(crate) use cluster::{Cluster, ClusterOptions};
 pub(crate) use fixtures::{log_id, member, raft_options, vote};
-pub(crate) use local_bus::{LocalNetwork, Verdict};
+pub(crate) use local_bus::{LocalNetwork, Message, Verdict};
 pub(crate) use pumps::Part;
 pub(crate) use recorder::{Recorder, applier_parts};
 pub(crate) use requests::{attempt, propose, put, sub_batch};
 pub(crate) use stepping::stepping;
-pub(crate) use virtual_time::{VirtualClock, eventually, within_timeout};
+pub(crate) use virtual_time::{VirtualClock, eventually, until, within_timeout};

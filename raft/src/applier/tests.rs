@@ -96,20 +96,20 @@ fn chunk_waits_until_a_flush_ends_the_write_stall() {
 
 #[test]
 fn stalled_wait_ends_when_the_applier_or_database_stops() {
-    let full = Full::new();
-    let mut done = Box::pin(full.applier.apply(Chunk::default(), ApplyMode::Running));
-    assert!(done.as_mut().now_or_never().is_none());
-    full.executor.run_until_idle();
-    full.applier.stop();
-    assert!(done.now_or_never().expect("it was answered").is_err());
-
-    let full = Full::new();
-    let mut done = Box::pin(full.applier.apply(Chunk::default(), ApplyMode::Running));
-    assert!(done.as_mut().now_or_never().is_none());
-    full.executor.run_until_idle();
-    full.database.close();
-    full.executor.run_until_idle();
-    assert!(done.now_or_never().expect("it was answered").is_ok());
+    let result_after = |stop: fn(&Full)| {
+        let full = Full::new();
+        let mut done = Box::pin(full.applier.apply(Chunk::default(), ApplyMode::Running));
+        assert!(done.as_mut().now_or_never().is_none());
+        full.executor.run_until_idle();
+        stop(&full);
+        done.now_or_never().expect("it was answered")
+    };
+    assert!(result_after(|full| full.applier.stop()).is_err());
+    let closed = result_after(|full| {
+        full.database.close();
+        full.executor.run_until_idle();
+    });
+    assert!(closed.is_ok());
 }
 
 /// An entry of one sub-batch of node 1.
@@ -134,18 +134,12 @@ fn chunk_with_large_writes_is_split_at_entry_boundaries() {
     let applier = Applier::spawn(&executor, parts).unwrap();
     let key = Bytes::from_static(b"k");
     let large = Bytes::from(vec![1; VALUE_BYTES_MAX - 100]);
-    let (append, byte) = (
-        |value| Operation::Append {
-            key: key.clone(),
-            value,
-        },
-        "x",
-    );
-    let chunk_of = [
-        vec![append(large)],
-        vec![append(byte.into()); 8],
-        vec![append(byte.into())],
-    ];
+    let append = |value| Operation::Append {
+        key: key.clone(),
+        value,
+    };
+    let small = |count| vec![append("x".into()); count];
+    let chunk_of = [vec![append(large)], small(8), small(1)];
     let mut chunk = Chunk::default();
     for (index, operations) in (0..).zip(&chunk_of) {
         chunk.push(entry_of(index, operations), 0, None);

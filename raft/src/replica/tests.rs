@@ -17,4 +17,15 @@ mod start;
 mod sync_modes;
 mod time;
 
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+
 use super::*;
+use crate::rpc::bus::PeerClass;
+use crate::rpc::message::{self, RaftKind};
+use crate::snapshot::retention::LogRetention;
+use crate::testing::{
+    Cluster, ClusterOptions, Part, Verdict, attempt, eventually, propose, put, sub_batch, until,
+};
+
+const FIRST: NodeId = NodeId::new(1);

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use kelp_seams::{Clock, MachineBoot, Rng, SeededRng};
 use kelp_state::testing::{KNOWN_FEATURES, id};
 use kelp_state::{
-    BatchNumber, ChainHash, EntryOutcome, KnownFeatures, LogIndex, Member, NodeId, Operation,
-    SubBatch, SubBatchOutcome,
+    ChainHash, EntryOutcome, KnownFeatures, LogIndex, Member, NodeId, Operation, SubBatch,
+    SubBatchOutcome,
 };
 use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
 use tokio::time::Instant;
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::pumps::Pumps;
 use super::{
     LocalNetwork, Part, Recorder, VirtualClock, attempt, eventually, member, propose, put,
-    raft_options, stepping, sub_batch, within_timeout,
+    raft_options, stepping, sub_batch, until, within_timeout,
 };
 use crate::applier::observer::ApplyObserver;
 use crate::base::timing::Timing;
@@ -84,7 +84,8 @@ pub(crate) struct Cluster {
     pub(crate) machine_starts: u8,
     rng: SeededRng,
     pumps: Arc<Pumps>,
-    batch: BatchNumber,
+    /// The number of the next sub-batch of the tests' client.
+    batch: u64,
     /// The number of snapshots installed, across restarts.
     installs: Arc<AtomicU64>,
 }
@@ -95,13 +96,17 @@ impl Cluster {
         let nodes = (1..=options.node_count).map(NodeId::new);
         let disks = nodes.map(|node| (node, MemFs::new())).collect();
         let cluster = Self::resume(options, disks).await;
-        let first = NodeId::new(1);
-        cluster
-            .raft(first)
-            .initialize(cluster.members())
-            .await
-            .unwrap();
+        let first = cluster.raft(NodeId::new(1));
+        first.initialize(cluster.members()).await.unwrap();
         cluster.leader().await;
+        cluster
+    }
+
+    /// Like `start`; all nodes have applied a first write.
+    pub(crate) async fn settled(options: ClusterOptions) -> Self {
+        let mut cluster = Self::start(options).await;
+        cluster.put("before", "1").await;
+        cluster.settle().await;
         cluster
     }
 
@@ -120,7 +125,7 @@ impl Cluster {
             options,
             installed: BTreeMap::new(),
             pumps,
-            batch: BatchNumber::FIRST,
+            batch: 1,
             installs: Arc::default(),
         };
         for node in cluster.down() {
@@ -159,7 +164,7 @@ impl Cluster {
         self.nodes.keys().copied().collect()
     }
 
-    pub(crate) fn down(&self) -> Vec<NodeId> {
+    fn down(&self) -> Vec<NodeId> {
         self.disks.keys().copied().collect()
     }
 
@@ -167,6 +172,10 @@ impl Cluster {
     pub(crate) fn followers(&self, leader: NodeId) -> Vec<NodeId> {
         let nodes = self.nodes.keys().copied();
         nodes.filter(|node| *node != leader).collect()
+    }
+
+    pub(crate) fn status(&self, node: NodeId) -> RaftStatus {
+        self.raft(node).status()
     }
 
     pub(crate) fn statuses(&self) -> Vec<RaftStatus> {
@@ -229,35 +238,28 @@ impl Cluster {
             .await
             .unwrap();
         self.network.attach(node, raft.handler());
-        self.nodes.insert(
-            node,
-            Node {
-                raft,
-                clock,
-                observer,
-                disk,
-                faults,
-                database,
-            },
-        );
+        let running = Node {
+            raft,
+            clock,
+            observer,
+            disk,
+            faults,
+            database,
+        };
+        self.nodes.insert(node, running);
     }
 
     /// Restarts a node with other supported feature versions.
     pub(crate) async fn install(&mut self, node: NodeId, features: KnownFeatures) {
         self.installed.insert(node, features);
-        self.crash(node);
-        self.restart(node).await;
+        self.power_cycle(node).await;
     }
 
     /// Simulates a power loss: some or all unsynced writes are lost.
     pub(crate) fn crash(&mut self, node: NodeId) {
-        let Node {
-            raft,
-            disk,
-            database,
-            ..
-        } = self.nodes.remove(&node).unwrap();
-        self.disks.insert(node, disk.crash_clone(&self.rng));
+        let dead = self.nodes.remove(&node).unwrap();
+        self.disks.insert(node, dead.disk.crash_clone(&self.rng));
+        let (raft, database) = (dead.raft, dead.database);
         self.network.detach(node);
         let work = self.pumps.remove(node, Part::Work);
         self.pumps.remove(node, Part::Disk);
@@ -267,6 +269,12 @@ impl Cluster {
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, stepping(&work, raft.shutdown())).await;
             let _held_until_here = database;
         });
+    }
+
+    /// Cuts the power of a node, and starts it again.
+    pub(crate) async fn power_cycle(&mut self, node: NodeId) {
+        self.crash(node);
+        self.restart(node).await;
     }
 
     /// Cuts the power of all running nodes at once, and starts them again.
@@ -281,8 +289,7 @@ impl Cluster {
 
     /// Waits until `node` has installed a snapshot.
     pub(crate) async fn wait_for_install(&self, node: NodeId) {
-        let installed = || self.raft(node).status().snapshots.installed;
-        eventually("an install", || (installed() > 0).then_some(())).await;
+        until("an install", || self.status(node).snapshots.installed > 0).await;
     }
 
     /// Stops or resumes a part of a node, as a disk that hangs does.
@@ -293,6 +300,12 @@ impl Cluster {
     /// Waits for a leader that a majority has acknowledged, so that it accepts writes.
     pub(crate) async fn leader(&self) -> NodeId {
         self.leader_other_than(None).await
+    }
+
+    /// Waits for a leader, and returns it with the first other node.
+    pub(crate) async fn leader_and_follower(&self) -> (NodeId, NodeId) {
+        let leader = self.leader().await;
+        (leader, self.followers(leader)[0])
     }
 
     /// Waits for a leader that is not `former`.
@@ -320,16 +333,14 @@ impl Cluster {
 
     /// The next sub-batch of the test's own client, which counts as a node.
     pub(crate) fn sub_batch(&mut self, operations: &[Operation]) -> SubBatch {
-        let id = id(CLIENT, 1, self.batch.get());
-        self.batch = self.batch.next();
+        let id = id(CLIENT, 1, self.batch);
+        self.batch += 1;
         sub_batch(id, operations)
     }
 
     /// Leaves out numbers that the test's client used before.
     pub(crate) fn skip_batches(&mut self, count: usize) {
-        for _ in 0..count {
-            self.batch = self.batch.next();
-        }
+        self.batch += count as u64;
     }
 
     /// Writes until it is acknowledged, wherever the leader is.
@@ -376,12 +387,8 @@ impl Cluster {
 
     /// Reads `key` from the local state of `node`.
     pub(crate) fn read(&self, node: NodeId, key: &str) -> Option<Bytes> {
-        let record = self
-            .raft(node)
-            .state()
-            .view()
-            .get(0, key.as_bytes())
-            .unwrap();
+        let view = self.raft(node).state().view();
+        let record = view.get(0, key.as_bytes()).unwrap();
         record.map(|record| record.value)
     }
 
@@ -389,12 +396,9 @@ impl Cluster {
     pub(crate) async fn settle(&self) -> Vec<(NodeId, Option<(LogIndex, ChainHash)>)> {
         let leader = self.leader().await;
         let settled = within_timeout(|| {
-            let last = self.raft(leader).status().last_log;
-            let all = self
-                .nodes
-                .values()
-                .all(|node| node.raft.status().applied == last);
-            all.then_some(())
+            let last = self.status(leader).last_log;
+            let has_all = |node: &NodeId| self.status(*node).applied == last;
+            self.nodes.keys().all(has_all).then_some(())
         })
         .await;
         assert!(settled.is_some(), "never settled: {:#?}", self.statuses());

@@ -5,7 +5,8 @@
 //! decides whether it passes, is lost or is late.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +17,9 @@ use kelp_state::NodeId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::base::lock::Lock;
 use crate::rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
+use crate::rpc::message::RaftKind;
 
 /// What happens to a message.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +40,14 @@ pub(crate) struct Message<'a> {
     pub(crate) to: NodeId,
     pub(crate) class: PeerClass,
     pub(crate) bytes: &'a Bytes,
+    is_request: bool,
+}
+
+impl Message<'_> {
+    /// Whether it is a request of this kind. A reply carries the same kind.
+    pub(crate) fn is_request(&self, kind: RaftKind) -> bool {
+        self.is_request && self.bytes[1] == kind as u8
+    }
 }
 
 type Filter = Box<dyn FnMut(Message<'_>) -> Verdict + Send>;
@@ -44,7 +55,7 @@ type Filter = Box<dyn FnMut(Message<'_>) -> Verdict + Send>;
 /// The network between all nodes.
 #[derive(Clone, Default)]
 pub(crate) struct LocalNetwork {
-    state: Arc<Mutex<State>>,
+    state: Arc<Lock<State>>,
 }
 
 #[derive(Default)]
@@ -68,7 +79,7 @@ struct Delivery {
 impl LocalNetwork {
     /// A bus for the next incarnation of `node`; earlier buses stop working.
     pub(crate) fn bus(&self, node: NodeId) -> Arc<dyn PeerBus> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let incarnation = state.started.entry(node).or_default();
         *incarnation += 1;
         Arc::new(LocalBus {
@@ -80,14 +91,14 @@ impl LocalNetwork {
 
     /// Lets `handler` receive what is sent to `node`.
     pub(crate) fn attach(&self, node: NodeId, handler: Arc<dyn PeerHandler>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let incarnation = state.started[&node];
         state.nodes.insert(node, (incarnation, handler));
     }
 
     /// Makes `node` unreachable, as when its process dies.
     pub(crate) fn detach(&self, node: NodeId) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.nodes.remove(&node);
         *state.started.entry(node).or_default() += 1;
         // Break its connections, which also fails pending calls.
@@ -98,17 +109,13 @@ impl LocalNetwork {
 
     /// Tells `to` that the process of `peer` has ended, whether or not that is true.
     pub(crate) fn report_end(&self, to: NodeId, peer: NodeId) {
-        self.lock()
-            .watchers
-            .remove(&(to, peer))
-            .unwrap()
-            .send(())
-            .unwrap();
+        let watcher = self.state.lock().watchers.remove(&(to, peer));
+        watcher.unwrap().send(()).unwrap();
     }
 
     /// Asks `filter` about every message from now on.
     pub(crate) fn filter(&self, filter: impl FnMut(Message<'_>) -> Verdict + Send + 'static) {
-        self.lock().filter = Some(Box::new(filter));
+        self.state.lock().filter = Some(Box::new(filter));
     }
 
     /// Loses every message between `nodes` and all others, both ways.
@@ -119,37 +126,52 @@ impl LocalNetwork {
 
     /// Loses the messages that `is_lost` selects, from now on.
     pub(crate) fn lose(&self, is_lost: impl Fn(Message<'_>) -> bool + Send + 'static) {
-        self.filter(move |message| {
-            if is_lost(message) {
-                Verdict::Lose
-            } else {
-                Verdict::Pass
-            }
-        });
+        self.apply(Verdict::Lose, is_lost);
     }
 
     /// Disconnects `node` from all others; calls in both directions fail immediately.
     pub(crate) fn cut_off(&self, node: NodeId) {
+        self.apply(Verdict::Refuse, move |message| {
+            message.from == node || message.to == node
+        });
+    }
+
+    /// Gives `verdict` to the messages that `selects` selects, from now on. The others pass.
+    pub(crate) fn apply(
+        &self,
+        verdict: Verdict,
+        mut selects: impl FnMut(Message<'_>) -> bool + Send + 'static,
+    ) {
         self.filter(move |message| {
-            if message.from == node || message.to == node {
-                Verdict::Refuse
+            if selects(message) {
+                verdict
             } else {
                 Verdict::Pass
             }
         });
     }
 
+    /// Lets all messages pass, and counts those that `selects` selects.
+    pub(crate) fn count<F>(&self, selects: F) -> impl Fn() -> usize + use<F>
+    where
+        F: Fn(Message<'_>) -> bool + Send + 'static,
+    {
+        let count = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&count);
+        self.filter(move |message| {
+            counted.fetch_add(usize::from(selects(message)), Ordering::Relaxed);
+            Verdict::Pass
+        });
+        move || count.load(Ordering::Relaxed)
+    }
+
     /// Takes the filter away.
     pub(crate) fn heal(&self) {
-        self.lock().filter = None;
+        self.state.lock().filter = None;
     }
 
     fn handler(&self, node: NodeId) -> Option<(u64, Arc<dyn PeerHandler>)> {
-        self.lock().nodes.get(&node).cloned()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock().nodes.get(&node).cloned()
     }
 }
 
@@ -171,10 +193,8 @@ struct LocalBus {
 impl PeerBus for LocalBus {
     fn process_ended(&self, peer: NodeId) -> BoxFuture<'static, ()> {
         let (report, reported) = oneshot::channel();
-        self.network
-            .lock()
-            .watchers
-            .insert((self.node, peer), report);
+        let mut state = self.network.state.lock();
+        state.watchers.insert((self.node, peer), report);
         async move {
             if reported.await.is_err() {
                 std::future::pending::<()>().await;
@@ -190,46 +210,38 @@ impl PeerBus for LocalBus {
         request: Bytes,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Bytes, BusError>> {
-        let (reply, answer) = oneshot::channel();
-        {
-            let mut state = self.network.lock();
-            let current = state.started.get(&self.node) == Some(&self.incarnation);
-            if !current || !state.nodes.contains_key(&peer) {
-                let error = BusError::Unreachable("nobody listens".to_owned());
-                return std::future::ready(Err(error)).boxed();
-            }
-            let bytes = &request;
-            let verdict = state.verdict(Message {
-                from: self.node,
-                to: peer,
-                class,
-                bytes,
-            });
-            if matches!(verdict, Verdict::Refuse) {
-                let error = BusError::Unreachable("no way".to_owned());
-                return std::future::ready(Err(error)).boxed();
-            }
-            let sent = Instant::now();
-            let key = (self.node, self.incarnation, peer, class);
-            let link = state.links.entry(key).or_insert_with(|| {
-                let (sender, receiver) = mpsc::unbounded_channel();
-                tokio::spawn(deliver(
-                    self.network.clone(),
-                    self.node,
-                    peer,
-                    class,
-                    receiver,
-                ));
-                sender
-            });
-            link.send(Delivery {
-                request,
-                verdict,
-                sent,
-                reply,
-            })
-            .unwrap();
+        let mut state = self.network.state.lock();
+        let unreachable = |reason: &str| {
+            std::future::ready(Err(BusError::Unreachable(reason.to_owned()))).boxed()
+        };
+        let from = self.node;
+        if state.started.get(&from) != Some(&self.incarnation) || !state.nodes.contains_key(&peer) {
+            return unreachable("nobody listens");
         }
+        let verdict = state.verdict(Message {
+            from,
+            to: peer,
+            class,
+            bytes: &request,
+            is_request: true,
+        });
+        if matches!(verdict, Verdict::Refuse) {
+            return unreachable("no way");
+        }
+        let link = state.links.entry((from, self.incarnation, peer, class));
+        let link = link.or_insert_with(|| {
+            let (sender, receiver) = mpsc::unbounded_channel();
+            tokio::spawn(deliver(self.network.clone(), from, peer, class, receiver));
+            sender
+        });
+        let (reply, answer) = oneshot::channel();
+        let delivery = Delivery {
+            request,
+            verdict,
+            sent: Instant::now(),
+            reply,
+        };
+        link.send(delivery).unwrap();
         async move {
             match tokio::time::timeout(deadline, answer).await {
                 Ok(Ok(reply)) => Ok(reply),
@@ -302,8 +314,9 @@ async fn deliver(
                 if !alive {
                     continue;
                 }
-                let message = Message { from: to, to: from, class, bytes: &answer };
-                let verdict = network.lock().verdict(message);
+                let (bytes, is_request) = (&answer, false);
+                let message = Message { from: to, to: from, class, bytes, is_request };
+                let verdict = network.state.lock().verdict(message);
                 match verdict {
                     Verdict::Pass => drop(reply.send(answer)),
                     Verdict::Change(change) => drop(reply.send(change(&answer))),

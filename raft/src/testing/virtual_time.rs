@@ -48,11 +48,8 @@ impl Clock for VirtualClock {
     fn wall(&self) -> WallMillis {
         let elapsed = Instant::now().duration_since(self.start).as_millis();
         let truth = WALL_START_MILLIS + u64::try_from(elapsed).unwrap();
-        WallMillis::new(
-            truth
-                .checked_add_signed(self.skew_millis.load(Ordering::Relaxed))
-                .unwrap(),
-        )
+        let skew = self.skew_millis.load(Ordering::Relaxed);
+        WallMillis::new(truth.checked_add_signed(skew).unwrap())
     }
 }
 
@@ -65,6 +62,11 @@ pub(crate) async fn eventually<T>(what: &str, condition: impl FnMut() -> Option<
     within_timeout(condition)
         .await
         .unwrap_or_else(|| panic!("never happened: {what}"))
+}
+
+/// Like [`eventually`], for a condition without a value.
+pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    eventually(what, || condition().then_some(())).await;
 }
 
 /// Advances virtual time until `condition` returns `Some`; `None` after a minute.

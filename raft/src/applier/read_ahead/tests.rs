@@ -32,11 +32,8 @@ fn cold() -> (FlushedState, ReadAhead) {
 }
 
 fn spawn(state: &FlushedState) -> ReadAhead {
-    ReadAhead::spawn(
-        &*state.executor,
-        state.keyspace.clone(),
-        Arc::new(Unflushed::new(1)),
-    )
+    let unflushed = Arc::new(Unflushed::new(1));
+    ReadAhead::spawn(&*state.executor, state.keyspace.clone(), unflushed)
 }
 
 /// Runs the job, and returns its number of file operations.
@@ -77,10 +74,8 @@ fn only_redis_requests_on_tables_are_queued_and_applied_ones_are_dropped() {
     assert_eq!(ahead.shared.queue.lock().len(), 0);
 
     let (state, ahead) = cold();
-    ahead.appended(
-        NEXT,
-        &entry_of(2, 1, &[Operation::Delete { key: "l".into() }]),
-    );
+    let delete = Operation::Delete { key: "l".into() };
+    ahead.appended(NEXT, &entry_of(2, 1, &[delete]));
     assert_eq!(ahead.shared.queue.lock().len(), 0);
     for _ in 0..2 * QUEUE_COUNT_MAX {
         ahead.appended(NEXT, &payload);

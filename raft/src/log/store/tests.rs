@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::StreamExt;
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
 use kelp_storage::{Database, DatabaseOptions, LogNumber, MemFs, Seams};
 use openraft::type_config::TypeConfigExt;
@@ -78,6 +79,15 @@ fn normal(index: u64, bytes: usize) -> RaftEntry {
     }
 }
 
+/// Appends entries of these sizes from `first` on, without waiting for the disk.
+async fn append(store: &mut LogStore, first: u64, sizes: &[usize]) {
+    let entries = (first..)
+        .zip(sizes)
+        .map(|(index, bytes)| normal(index, *bytes));
+    let entries: Vec<_> = entries.collect();
+    store.append(entries, IOFlushed::noop()).await.unwrap();
+}
+
 #[tokio::test]
 async fn an_append_is_readable_before_it_is_durable_and_its_callback_waits_for_the_sync() {
     let engine = Engine::open(&MemFs::new());
@@ -144,23 +154,16 @@ async fn reads_are_cut_by_bytes_but_never_empty() {
     let half = READ_BYTES_MAX / 2;
     let sizes = [half, half, half, READ_BYTES_MAX + 1, 10];
     for (index, bytes) in (0..).zip(sizes) {
-        store
-            .append([normal(index, bytes)], IOFlushed::noop())
-            .await
-            .unwrap();
+        append(&mut store, index, &[bytes]).await;
         engine.executor.run_until_idle();
     }
     let mut counts = Vec::new();
     let mut next = 0;
     while next < 5 {
-        let read = engine
-            .drive(store.limited_get_log_entries(next, 5))
-            .await
-            .unwrap();
-        let bytes: usize = read
-            .iter()
-            .map(|entry| payload::encode(&entry.payload).len())
-            .sum();
+        let read = engine.drive(store.limited_get_log_entries(next, 5)).await;
+        let read = read.unwrap();
+        let bytes_of = |entry: &RaftEntry| payload::entry_bytes(&entry.payload);
+        let bytes: usize = read.iter().map(bytes_of).sum();
         assert!(
             read.len() == 1 || bytes <= READ_BYTES_MAX,
             "{bytes} bytes at once"
@@ -174,9 +177,7 @@ async fn reads_are_cut_by_bytes_but_never_empty() {
     assert_eq!(all.len(), 5);
     let mut entries = Box::pin(engine.drive(store.entries_stream(1..5)).await);
     for index in 1..5 {
-        let entry = engine
-            .drive(futures_util::StreamExt::next(&mut entries))
-            .await;
+        let entry = engine.drive(entries.next()).await;
         assert_eq!(entry.unwrap().unwrap().log_id.index, index);
     }
 }
@@ -186,10 +187,7 @@ async fn committed_is_written_behind_and_never_ahead_of_the_log() {
     let disk = MemFs::new();
     let engine = Engine::open(&disk);
     let mut store = engine.store();
-    store
-        .append([normal(0, 10), normal(1, 10)], IOFlushed::noop())
-        .await
-        .unwrap();
+    append(&mut store, 0, &[10, 10]).await;
     store.save_committed(Some(log_id(1, 1, 1))).await.unwrap();
     engine.executor.run_until_idle();
     for seed in 0..16 {
@@ -204,12 +202,7 @@ async fn committed_is_written_behind_and_never_ahead_of_the_log() {
 async fn committed_entries_are_never_replaced() {
     let engine = Engine::open(&MemFs::new());
     let mut store = engine.store();
-    let entries = (0..4).map(|index| normal(index, 10));
-    let (flushed, _) = TypeConfig::oneshot();
-    store
-        .append(entries, IOFlushed::signal(flushed))
-        .await
-        .unwrap();
+    append(&mut store, 0, &[10; 4]).await;
     let id = |index| log_id(1, 1, index);
     store.save_committed(Some(id(1))).await.unwrap();
     store.truncate_after(Some(id(2))).await.unwrap();

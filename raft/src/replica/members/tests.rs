@@ -4,7 +4,7 @@ mod cut_off;
 mod late_learner;
 
 use super::*;
-use crate::testing::{Cluster, ClusterOptions, eventually, member};
+use crate::testing::{Cluster, ClusterOptions, member, until};
 
 const DEADLINE: Duration = Duration::from_secs(5);
 
@@ -26,11 +26,19 @@ fn add(number: u16) -> MemberChange {
     }
 }
 
-fn remove(number: u16) -> MemberChange {
-    MemberChange::Remove {
-        node: node(number),
-        force: false,
-    }
+/// Adds the fourth learner under the id `number`.
+fn add_as(number: u16) -> MemberChange {
+    let (node, member) = (Some(node(number)), learner(4));
+    MemberChange::Add { node, member }
+}
+
+fn id_used(number: u16, next: u16) -> MemberError {
+    let (node, next) = (node(number), node(next));
+    MemberError::IdUsed { node, next }
+}
+
+fn remove(node: NodeId) -> MemberChange {
+    MemberChange::Remove { node, force: false }
 }
 
 /// Retries on the current leader until the change succeeds or is definitely refused.
@@ -46,17 +54,22 @@ async fn change(cluster: &Cluster, change: MemberChange) -> Result<MemberChanged
     }
 }
 
-/// Waits until the leader reports these voters and no change in progress.
-async fn voters_are(cluster: &Cluster, expected: &[u16]) {
-    let expected: Vec<NodeId> = expected.iter().copied().map(node).collect();
-    eventually("the expected voters", || {
+/// Waits until the status of a leader has no change in progress and meets `condition`.
+async fn wait_for_members(cluster: &Cluster, condition: impl Fn(&RaftStatus) -> bool) {
+    until("the expected members", || {
         let statuses = cluster.statuses();
-        let leader = statuses.iter().find(|status| status.role == Role::Leader)?;
-        let voters = leader.members.iter().filter(|(_, member)| member.voter);
-        let voters: Vec<NodeId> = voters.map(|(node, _)| *node).collect();
-        (voters == expected && !leader.members_are_changing).then_some(())
+        let leader = statuses.iter().find(|status| status.role == Role::Leader);
+        leader.is_some_and(|leader| !leader.members_are_changing && condition(leader))
     })
     .await;
+}
+
+async fn voters_are(cluster: &Cluster, expected: &[u16]) {
+    let has_voters = |status: &RaftStatus| {
+        let voters = status.members.iter().filter(|(_, member)| member.voter);
+        voters.map(|(node, _)| node.get()).collect::<Vec<_>>() == expected
+    };
+    wait_for_members(cluster, has_voters).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,12 +79,12 @@ async fn a_new_node_catches_up_votes_and_takes_the_place_of_another() {
     let added = change(&cluster, add(4)).await.unwrap();
     assert_eq!(added.node, node(4));
     let leader = cluster.leader().await;
-    let status = cluster.raft(leader).status();
+    let status = cluster.status(leader);
     assert!(!status.members[&node(4)].voter, "it has nothing yet");
     cluster.join(node(4)).await;
     voters_are(&cluster, &[1, 2, 3, 4]).await;
     let gone = if leader == node(1) { 2 } else { 1 };
-    change(&cluster, remove(gone)).await.unwrap();
+    change(&cluster, remove(node(gone))).await.unwrap();
     let left: Vec<u16> = (1..=4).filter(|other| *other != gone).collect();
     voters_are(&cluster, &left).await;
     cluster.crash(node(gone));
@@ -83,7 +96,7 @@ async fn a_new_node_catches_up_votes_and_takes_the_place_of_another() {
 async fn a_removed_leader_transfers_leadership_first() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let removal = remove(leader.get());
+    let removal = remove(leader);
     let raft = cluster.raft(leader).clone();
     let refused = raft.change_members(removal.clone(), None, DEADLINE).await;
     let Err(MemberError::NotLeader { leader: Some(next) }) = refused else {
@@ -100,17 +113,8 @@ async fn a_removed_leader_transfers_leadership_first() {
 async fn no_id_is_given_twice() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     assert_eq!(change(&cluster, add(4)).await.unwrap().node, node(4));
-    change(&cluster, remove(4)).await.unwrap();
-    let again = MemberChange::Add {
-        node: Some(node(4)),
-        member: learner(4),
-    };
-    let refused = change(&cluster, again).await.unwrap_err();
-    let expected = MemberError::IdUsed {
-        node: node(4),
-        next: node(5),
-    };
-    assert_eq!(refused, expected);
+    change(&cluster, remove(node(4))).await.unwrap();
+    assert_eq!(change(&cluster, add_as(4)).await, Err(id_used(4, 5)));
     assert_eq!(change(&cluster, add(5)).await.unwrap().node, node(5));
 }
 
@@ -121,17 +125,8 @@ async fn invalid_changes_get_specific_errors() {
     let refused = [
         (promote(9), MemberError::NotMember(node(9))),
         (promote(2), MemberError::VotesAlready(node(2))),
-        (remove(9), MemberError::NotMember(node(9))),
-        (
-            MemberChange::Add {
-                node: Some(node(2)),
-                member: learner(4),
-            },
-            MemberError::IdUsed {
-                node: node(2),
-                next: node(4),
-            },
-        ),
+        (remove(node(9)), MemberError::NotMember(node(9))),
+        (add_as(2), id_used(2, 4)),
         (
             add(3),
             MemberError::AddressTaken {
@@ -203,7 +198,7 @@ async fn a_removal_that_would_stop_the_others_is_refused_with_the_numbers() {
     cluster.crash(dead);
     let silent = Duration::from_secs(2);
     tokio::time::sleep(silent).await;
-    let refused = change(&cluster, remove(alive.get())).await;
+    let refused = change(&cluster, remove(alive)).await;
     let expected = MemberError::LosesQuorum {
         node: alive,
         voters: 2,
@@ -211,10 +206,10 @@ async fn a_removal_that_would_stop_the_others_is_refused_with_the_numbers() {
         answering: 1,
     };
     assert_eq!(refused, Err(expected));
-    change(&cluster, remove(dead.get())).await.unwrap();
-    let alone = change(&cluster, remove(alive.get())).await;
+    change(&cluster, remove(dead)).await.unwrap();
+    let alone = change(&cluster, remove(alive)).await;
     alone.unwrap();
-    let last = change(&cluster, remove(leader.get())).await;
+    let last = change(&cluster, remove(leader)).await;
     assert_eq!(last, Err(MemberError::OnlyVoter(leader)));
     cluster.put("alone", "1").await;
 }
@@ -222,28 +217,19 @@ async fn a_removal_that_would_stop_the_others_is_refused_with_the_numbers() {
 #[tokio::test(start_paused = true)]
 async fn a_change_whose_leader_is_lost_half_way_is_finished_by_the_next() {
     let mut cluster = Cluster::start(ClusterOptions::new(5)).await;
-    let leader = cluster.leader().await;
-    let gone = cluster.live().into_iter().find(|other| *other != leader);
-    let removal = remove(gone.unwrap().get());
+    let (leader, gone) = cluster.leader_and_follower().await;
+    let removal = remove(gone);
     let raft = cluster.raft(leader).clone();
     let asked = tokio::spawn(async move { raft.change_members(removal, None, DEADLINE).await });
-    eventually("a follower that has the first half", || {
-        let statuses = cluster.statuses();
-        let mut followers = statuses.iter().filter(|status| status.node != leader);
-        followers
-            .find(|status| status.members_are_changing)
-            .map(drop)
+    let has_half = |status: &RaftStatus| status.node != leader && status.members_are_changing;
+    until("a follower that has the first half", || {
+        cluster.statuses().iter().any(has_half)
     })
     .await;
     cluster.crash(leader);
     assert!(asked.await.unwrap().is_err(), "it was not finished there");
     cluster.leader_other_than(Some(leader)).await;
-    eventually("members that do not change any more", || {
-        let statuses = cluster.statuses();
-        let leader = statuses.iter().find(|status| status.role == Role::Leader)?;
-        (!leader.members_are_changing).then_some(())
-    })
-    .await;
+    wait_for_members(&cluster, |_| true).await;
     cluster.put("after", "1").await;
 }
 
@@ -261,11 +247,7 @@ async fn a_node_that_never_started_is_removed_at_its_join_deadline() {
     };
     change(&cluster, invited).await.unwrap();
     assert!(raft.status().members.contains_key(&node(4)));
-    eventually("three members again", || {
-        let members = raft.status().members;
-        (members.len() == 3).then_some(())
-    })
-    .await;
+    until("three members again", || raft.status().members.len() == 3).await;
     assert!(raft.now_stamp() >= soon, "it had until then");
 }
 
@@ -281,7 +263,7 @@ async fn nodes_that_exchanged_their_addresses_say_so_one_after_the_other() {
     assert!(second.since > first.since);
     let again = change(&cluster, at(3, 2)).await.unwrap();
     assert_eq!(again.since, second.since, "what is known needs no entry");
-    let members = cluster.raft(cluster.leader().await).status().members;
+    let members = cluster.status(cluster.leader().await).members;
     assert_eq!(members[&node(2)].peer, member(3).peer);
     assert_eq!(members[&node(3)].peer, member(2).peer);
 }

@@ -1,16 +1,11 @@
 //! Leader confirmation for reads.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering as AtomicOrdering};
+use std::sync::atomic::AtomicBool;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use kelp_state::testing::KNOWN_FEATURES;
-use tokio::time::Instant;
 
 use super::*;
-use crate::rpc::bus::PeerClass;
-use crate::rpc::message::RaftKind;
-use crate::testing::{Cluster, ClusterOptions, Part, Verdict};
 
 const DEADLINE: Duration = Duration::from_secs(1);
 
@@ -29,18 +24,10 @@ async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
 }
 
 /// Counts confirmation requests from now on.
-fn count_confirm_requests(cluster: &Cluster) -> Arc<AtomicUsize> {
-    let questions = Arc::new(AtomicUsize::new(0));
-    let counted = Arc::clone(&questions);
-    cluster.network.filter(move |message| {
-        // Replies carry the same kind, and come from the node that was asked.
-        let is_request = message.bytes.len() == 6 + 19;
-        if is_request && message.bytes[1] == RaftKind::Confirm as u8 {
-            counted.fetch_add(1, AtomicOrdering::Relaxed);
-        }
-        Verdict::Pass
-    });
-    questions
+fn count_confirm_requests(cluster: &Cluster) -> impl Fn() -> usize + use<> {
+    cluster
+        .network
+        .count(|message| message.is_request(RaftKind::Confirm))
 }
 
 /// A follower's replies to two appends take 1.7 s, by which time it follows a new leader. No other
@@ -50,15 +37,14 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "old").await;
     cluster.settle().await;
-    let former = cluster.leader().await;
-    let witness = cluster.followers(former)[0];
+    let (former, witness) = cluster.leader_and_follower().await;
     let is_cut_off = Arc::new(AtomicBool::new(false));
     let cut = Arc::clone(&is_cut_off);
     let mut late = 0;
     cluster.network.filter(move |message| {
         let is_append = message.class == PeerClass::Append;
         let is_elsewhere = message.from != former && message.to != former;
-        let is_cut_off = cut.load(AtomicOrdering::Relaxed);
+        let is_cut_off = cut.load(Ordering::Relaxed);
         if is_elsewhere || (message.from == former && is_append && !is_cut_off) {
             Verdict::Pass
         } else if message.from == witness && is_append && late < 2 {
@@ -75,9 +61,9 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
     let mut proposals = Vec::new();
     for key in ["first", "second"] {
         proposals.push(cluster.propose(&raft, key, &large).await);
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        sleep(Duration::from_millis(10)).await;
     }
-    is_cut_off.store(true, AtomicOrdering::Relaxed);
+    is_cut_off.store(true, Ordering::Relaxed);
     cluster.leader_other_than(Some(former)).await;
     cluster.put("key", "new").await;
     assert!(
@@ -88,7 +74,7 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
         if let Some(found) = read(&cluster, former).await {
             assert_eq!(found, "new", "after {:?}", sent.elapsed());
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        sleep(Duration::from_millis(5)).await;
     }
     cluster.network.heal();
     cluster.settle().await;
@@ -118,7 +104,7 @@ async fn reads_continue_while_follower_disks_stall() {
                     found.is_some() && took <= READ_TIME_MAX,
                     "read {number} of stall {stall}, disks paused {paused}: {found:?} after {took:?}"
                 );
-                tokio::time::sleep(Duration::from_millis(25)).await;
+                sleep(Duration::from_millis(25)).await;
             }
         }
     }
@@ -132,7 +118,7 @@ async fn reads_on_the_leader_share_one_request_per_voter() {
     let questions = count_confirm_requests(&cluster);
     let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
     assert!(reads.iter().all(Result::is_ok));
-    let count = questions.load(AtomicOrdering::Relaxed);
+    let count = questions();
     // The first read may have begun a round of its own.
     assert!([2, 4].contains(&count), "{count} questions");
 }
@@ -152,31 +138,22 @@ async fn reads_commit_an_entry_until_a_majority_supports_confirmation() {
         }
         let leader = cluster.leader().await;
         let questions = count_confirm_requests(&cluster);
-        let before = cluster.raft(leader).status().last_log.unwrap().get();
+        let before = cluster.status(leader).last_log.unwrap().get();
         let raft = cluster.raft(leader);
         let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
         assert!(reads.iter().all(Result::is_ok), "{upgraded}: {reads:?}");
         for node in cluster.live() {
-            assert_eq!(
-                read(&cluster, node).await.unwrap(),
-                "value",
-                "on node {node}"
-            );
+            let found = read(&cluster, node).await;
+            assert_eq!(found.unwrap(), "value", "on node {node}");
         }
-        let entries = cluster.raft(leader).status().last_log.unwrap().get() - before;
-        let asked = questions.load(AtomicOrdering::Relaxed);
+        let entries = cluster.status(leader).last_log.unwrap().get() - before;
+        let asked = questions();
         // The leader itself need not be asked.
         let knowing = (1..=upgraded).filter(|node| *node != leader.get()).count();
-        if knowing == 0 {
-            assert!(
-                (1..=5).contains(&entries) && asked == 0,
-                "{entries} entries, {asked} questions"
-            );
-        } else {
-            assert!(
-                entries == 0 && asked > 0,
-                "{entries} entries, {asked} questions"
-            );
-        }
+        let is_expected = match knowing {
+            0 => (1..=5).contains(&entries) && asked == 0,
+            _ => entries == 0 && asked > 0,
+        };
+        assert!(is_expected, "{entries} entries, {asked} questions");
     }
 }

@@ -1,20 +1,19 @@
 //! Power cuts: nothing acknowledged is lost and no replica differs.
 
-use crate::testing::{Cluster, ClusterOptions, propose, put};
+use super::*;
 
 /// Each seed picks a different set of unsynced writes that survive.
 const SEEDS: std::ops::Range<u64> = 0..6;
 
-fn cluster(seed: u64) -> ClusterOptions {
-    ClusterOptions {
-        seed,
-        ..ClusterOptions::new(3)
-    }
+async fn start(seed: u64) -> Cluster {
+    let mut options = ClusterOptions::new(3);
+    options.seed = seed;
+    Cluster::start(options).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn three_nodes_elect_a_leader_and_hold_the_same() {
-    let mut cluster = Cluster::start(cluster(1)).await;
+    let mut cluster = start(1).await;
     let keys = cluster.put_many("key", "value", 30).await;
     cluster.assert_present(&keys).await;
     let members = cluster.members();
@@ -27,14 +26,10 @@ async fn three_nodes_elect_a_leader_and_hold_the_same() {
 #[tokio::test(start_paused = true)]
 async fn a_power_cut_of_any_one_node_loses_nothing() {
     for seed in SEEDS {
-        let mut cluster = Cluster::start(cluster(seed)).await;
+        let mut cluster = start(seed).await;
         let mut keys = cluster.put_many("before", "value", 10).await;
-        let leader = cluster.leader().await;
-        let victim = if seed % 2 == 0 {
-            leader
-        } else {
-            cluster.followers(leader)[0]
-        };
+        let (leader, follower) = cluster.leader_and_follower().await;
+        let victim = if seed % 2 == 0 { leader } else { follower };
         cluster.crash(victim);
         keys.extend(cluster.put_many("during", "value", 10).await);
         cluster.restart(victim).await;
@@ -46,14 +41,11 @@ async fn a_power_cut_of_any_one_node_loses_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_power_cut_of_all_nodes_loses_nothing() {
     for seed in SEEDS {
-        let mut cluster = Cluster::start(cluster(seed)).await;
+        let mut cluster = start(seed).await;
         let mut keys = Vec::new();
         for round in 0..3 {
-            keys.extend(
-                cluster
-                    .put_many(&format!("round{round}"), "value", 10)
-                    .await,
-            );
+            let prefix = format!("round{round}");
+            keys.extend(cluster.put_many(&prefix, "value", 10).await);
             cluster.restart_all().await;
         }
         keys.extend(cluster.put_many("after", "value", 3).await);
@@ -64,7 +56,7 @@ async fn a_power_cut_of_all_nodes_loses_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_power_cut_while_proposals_are_in_flight_keeps_what_was_acknowledged() {
     for seed in SEEDS {
-        let mut cluster = Cluster::start(cluster(seed)).await;
+        let mut cluster = start(seed).await;
         let leader = cluster.leader().await;
         let raft = cluster.raft(leader).clone();
         let mut proposals = Vec::new();
@@ -87,8 +79,7 @@ async fn a_power_cut_while_proposals_are_in_flight_keeps_what_was_acknowledged()
             }
         }
         for node in cluster.live() {
-            cluster.crash(node);
-            cluster.restart(node).await;
+            cluster.power_cycle(node).await;
         }
         // Those without an answer are sent again, unchanged: each is executed once.
         for (key, sub_batch) in unknown {

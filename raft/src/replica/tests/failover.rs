@@ -1,10 +1,7 @@
 //! Early pre-votes. All times are virtual.
 
-use tokio::time::{Instant, sleep};
-
 use super::*;
 use crate::base::timing::Timing;
-use crate::testing::{Cluster, ClusterOptions};
 
 /// A cluster that has just committed a write, its leader and its followers.
 async fn start(node_count: u16) -> (Cluster, NodeId, Vec<NodeId>) {
@@ -31,10 +28,8 @@ async fn a_leader_whose_process_ended_is_replaced_before_any_election_timeout() 
         }
         cluster.put("after", "value").await;
         assert!(crashed.elapsed() < Timing::default().election_min);
-        assert_eq!(
-            cluster.read(cluster.leader().await, "key").unwrap(),
-            "newer"
-        );
+        let leader = cluster.leader().await;
+        assert_eq!(cluster.read(leader, "key").unwrap(), "newer");
     }
 }
 
@@ -45,17 +40,14 @@ async fn a_silent_leader_is_replaced_after_the_lease_and_before_the_timer_of_ope
     let (crashed, timing) = (Instant::now(), Timing::default());
     cluster.put("after", "value").await;
     let expected = timing.election_max..timing.election_max + timing.election_min;
-    assert!(
-        expected.contains(&crashed.elapsed()),
-        "{:?}",
-        crashed.elapsed()
-    );
+    let elapsed = crashed.elapsed();
+    assert!(expected.contains(&elapsed), "{elapsed:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_wrong_report_does_not_unseat_a_leader_that_a_majority_hears() {
     let (cluster, leader, followers) = start(3).await;
-    let term = cluster.raft(leader).status().term;
+    let term = cluster.status(leader).term;
     cluster.network.report_end(followers[0], leader);
     sleep(Duration::from_secs(2)).await;
     // That follower's lease has ended. It must still refuse the other one, which hears no leader.

@@ -1,12 +1,8 @@
 //! Replica inspection.
 
-use kelp_storage::DatabaseOptions;
-
 use super::*;
 use crate::base::payload;
 use crate::replica::inspection::{EntrySource, InspectedPayload};
-use crate::snapshot::retention::LogRetention;
-use crate::testing::{Cluster, ClusterOptions, Part, eventually};
 
 #[tokio::test(start_paused = true)]
 async fn marks_agree_with_the_status_and_stay_in_order() {
@@ -24,7 +20,7 @@ async fn marks_agree_with_the_status_and_stay_in_order() {
     }
     cluster.assert_agreement().await;
     for node in cluster.live() {
-        let (status, now) = (cluster.raft(node).status(), cluster.raft(node).inspect());
+        let (status, now) = (cluster.status(node), cluster.raft(node).inspect());
         assert!(now.reported);
         assert_eq!((now.node, now.role), (node, status.role));
         assert_eq!((now.term, now.leader), (status.term, status.leader));
@@ -47,8 +43,7 @@ async fn an_entry_is_durable_only_when_the_disk_has_it() {
     cluster.pause(node, Part::Disk, true);
     let raft = cluster.raft(node).clone();
     let proposal = cluster.propose(&raft, "second", "value").await;
-    let appended = || (raft.inspect().last > before.last).then_some(());
-    eventually("an entry is appended", appended).await;
+    until("an entry is appended", || raft.inspect().last > before.last).await;
     assert_eq!(raft.inspect().durable, before.durable);
     cluster.pause(node, Part::Disk, false);
     proposal.await.unwrap();
@@ -84,15 +79,9 @@ async fn entries_are_shown_as_they_are_in_the_log() {
 
 #[tokio::test(start_paused = true)]
 async fn what_was_flushed_is_known_before_the_log_is_discarded() {
-    let options = ClusterOptions {
-        retention: LogRetention {
-            kept_bytes: 1 << 10,
-            flush_bytes: 2 << 10,
-            ..LogRetention::default()
-        },
-        database: DatabaseOptions::for_tests(),
-        ..ClusterOptions::new(1)
-    };
+    let mut options = ClusterOptions::new(1);
+    options.retention.kept_bytes = 1 << 10;
+    options.retention.flush_bytes = 2 << 10;
     let mut cluster = Cluster::start(options).await;
     let node = cluster.leader().await;
     for number in 0..200 {
@@ -107,8 +96,7 @@ async fn what_was_flushed_is_known_before_the_log_is_discarded() {
     eventually("the log is purged", || raft.inspect().purged).await;
     let flushed = raft.inspect().flushed;
     drop(raft);
-    cluster.crash(node);
-    cluster.restart(node).await;
+    cluster.power_cycle(node).await;
     let now = cluster.raft(node).inspect();
     assert!(now.flushed >= flushed && now.written >= now.flushed);
 }

@@ -4,51 +4,31 @@
 //! loses it in a power loss, it must not resume its term: it would write a different entry with the
 //! same log id, and Raft would not detect that.
 
-use bytes::Bytes;
-use kelp_state::NodeId;
-
-use crate::replica::options::{FixedOptions, LeaderRestore};
-use crate::testing::{Cluster, ClusterOptions, Part, put, sub_batch};
+use super::*;
+use crate::replica::options::LeaderRestore;
 
 /// Commits OLD without the leader's disk, cuts the leader's power, restarts it before an election
 /// starts, and commits NEW.
 async fn lose_the_tail_of_the_leader(restore: LeaderRestore) -> Cluster {
-    let fixed = FixedOptions {
-        restore,
-        ..FixedOptions::default()
-    };
-    let options = ClusterOptions {
-        fixed,
-        ..ClusterOptions::new(3)
-    };
-    let mut cluster = Cluster::start(options).await;
-    cluster.put("before", "1").await;
-    cluster.settle().await;
+    let mut options = ClusterOptions::new(3);
+    options.fixed.restore = restore;
+    let mut cluster = Cluster::settled(options).await;
     let leader = cluster.leader().await;
     cluster.pause(leader, Part::Disk, true);
     cluster.put("key", "OLD").await;
-    cluster.crash(leader);
-    cluster.restart(leader).await;
+    cluster.power_cycle(leader).await;
     // Use another sender: a gap in the sub-batch numbers would reveal the lost entry.
     let id = kelp_state::testing::id(9, 1, 1);
     cluster.submit(&sub_batch(id, &[put("key", "NEW")])).await;
     cluster
 }
 
-fn values_of(cluster: &Cluster, key: &str) -> Vec<(NodeId, Option<Bytes>)> {
-    cluster
-        .live()
-        .into_iter()
-        .map(|node| (node, cluster.read(node, key)))
-        .collect()
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_restarted_leader_that_lost_its_tail_does_not_rewrite_it() {
     let cluster = lose_the_tail_of_the_leader(LeaderRestore::Never).await;
     cluster.assert_agreement().await;
-    for (node, value) in values_of(&cluster, "key") {
-        assert_eq!(value.as_deref(), Some(&b"NEW"[..]), "on node {node}");
+    for node in cluster.live() {
+        assert_eq!(cluster.read(node, "key").unwrap(), "NEW", "on node {node}");
     }
 }
 

@@ -1,11 +1,9 @@
 //! Proposals: order, outcomes, and sub-batches that are sent twice.
 
-use bytes::Bytes;
-use kelp_state::SubBatchOutcome;
+use kelp_state::{BatchNumber, SubBatchOutcome};
 
 use super::*;
 use crate::base::error::ProposeError;
-use crate::testing::{Cluster, ClusterOptions, Part, eventually, propose, put};
 
 fn is_executed(outcome: &kelp_state::EntryOutcome) -> bool {
     matches!(outcome.sub_batches[..], [SubBatchOutcome::Executed(_)])
@@ -23,25 +21,17 @@ async fn proposals_enter_the_log_in_call_order() {
     for proposal in proposals {
         let outcome = proposal.await.unwrap();
         assert!(is_executed(&outcome));
-        assert!(
-            Some(outcome.index) > last,
-            "entry {} came out of order",
-            outcome.index
-        );
-        last = Some(outcome.index);
+        let index = outcome.index;
+        assert!(Some(index) > last, "entry {index} came out of order");
+        last = Some(index);
     }
-    assert_eq!(
-        cluster.read(raft.status().node, "key"),
-        Some(Bytes::from_static(b"199"))
-    );
+    assert_eq!(cluster.read(raft.status().node, "key").unwrap(), "199");
     cluster.assert_agreement().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn proposals_are_committed_while_the_applier_stands_still() {
-    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
-    cluster.put("before", "1").await;
-    cluster.settle().await;
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
     let raft = cluster.raft(leader).clone();
     let before = raft.status();
@@ -51,8 +41,8 @@ async fn proposals_are_committed_while_the_applier_stands_still() {
         proposals.push(cluster.propose(&raft, "key", &number.to_string()).await);
     }
     let last = before.last_log.map(|last| last.get() + 100);
-    eventually("all proposals are committed", || {
-        (raft.status().committed.map(LogIndex::get) == last).then_some(())
+    until("all proposals are committed", || {
+        raft.status().committed.map(LogIndex::get) == last
     })
     .await;
     assert_eq!(raft.status().applied, before.applied);
@@ -66,32 +56,20 @@ async fn proposals_are_committed_while_the_applier_stands_still() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_refuses_a_proposal_and_names_the_leader() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
-    let leader = cluster.leader().await;
-    let follower = cluster.followers(leader)[0];
-    eventually("the follower knows the leader", || {
-        cluster
-            .raft(follower)
-            .status()
-            .leader
-            .filter(|known| *known == leader)
-    })
-    .await;
+    let (leader, follower) = cluster.leader_and_follower().await;
+    let knows_leader = || cluster.status(follower).leader == Some(leader);
+    until("the follower knows the leader", knows_leader).await;
     let sub_batch = cluster.sub_batch(&[put("key", "value")]);
-    let raft = cluster.raft(follower);
-    let error = propose(raft, &sub_batch).await.unwrap().await.unwrap_err();
-    assert_eq!(
-        error,
-        ProposeError::NotLeader {
-            leader: Some(leader)
-        }
-    );
+    let proposal = propose(cluster.raft(follower), &sub_batch).await.unwrap();
+    let leader = Some(leader);
+    assert_eq!(proposal.await, Err(ProposeError::NotLeader { leader }));
     cluster.submit(&sub_batch).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn propose_refuses_an_invalid_entry() {
     let cluster = Cluster::start(ClusterOptions::new(1)).await;
-    let raft = cluster.raft(NodeId::new(1));
+    let raft = cluster.raft(FIRST);
     for bytes in [&b""[..], b"\x40", b"\x41", b"\x01", b"\x02rest"] {
         let result = raft.propose(Bytes::copy_from_slice(bytes)).await;
         assert!(
@@ -132,9 +110,8 @@ async fn a_proposal_of_a_leader_that_was_cut_off_is_discarded_and_executed_elsew
     let sub_batch = cluster.sub_batch(&[put("key", "value")]);
     let lost = propose(&old, &sub_batch).await.unwrap();
     let leader = cluster.leader_other_than(Some(former)).await;
-    let raft = cluster.raft(leader).clone();
-    let outcome = propose(&raft, &sub_batch).await.unwrap().await.unwrap();
-    assert!(is_executed(&outcome));
+    let proposal = propose(cluster.raft(leader), &sub_batch).await.unwrap();
+    assert!(is_executed(&proposal.await.unwrap()));
     cluster.network.heal();
     assert_eq!(lost.await.unwrap_err(), ProposeError::Discarded);
     cluster.put("after", "1").await;
@@ -155,13 +132,8 @@ async fn the_observer_hears_of_own_sub_batches_with_the_state_right_after_them()
     let expected: Vec<_> = (1..)
         .zip(&outcomes)
         .map(|(batch, outcome)| {
-            let batch = kelp_state::BatchNumber::new(batch);
-            (
-                outcome.index,
-                batch,
-                outcome.sub_batches[0].clone(),
-                Some(outcome.index),
-            )
+            let (index, batch) = (outcome.index, BatchNumber::new(batch));
+            (index, batch, outcome.sub_batches[0].clone(), Some(index))
         })
         .collect();
     assert_eq!(seen(1), expected);

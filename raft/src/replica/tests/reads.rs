@@ -1,12 +1,8 @@
 //! Reads, stamps, roles and identity.
 
-use std::sync::atomic::{AtomicUsize, Ordering as AtomicOrdering};
-
 use futures_util::future::join_all;
 
 use super::*;
-use crate::rpc::message::RaftKind;
-use crate::testing::{Cluster, ClusterOptions, Verdict};
 
 const DEADLINE: Duration = Duration::from_secs(5);
 
@@ -46,21 +42,14 @@ async fn a_leader_that_was_cut_off_gives_no_read_point() {
 #[tokio::test(start_paused = true)]
 async fn reads_on_a_follower_share_a_request() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
-    let leader = cluster.leader().await;
-    let follower = cluster.followers(leader)[0];
-    let questions = Arc::new(AtomicUsize::new(0));
-    let counted = Arc::clone(&questions);
-    cluster.network.filter(move |message| {
-        let kind = RaftKind::ReadIndex as u8;
-        if message.from == follower && message.bytes.get(1) == Some(&kind) {
-            counted.fetch_add(1, AtomicOrdering::Relaxed);
-        }
-        Verdict::Pass
-    });
+    let (_, follower) = cluster.leader_and_follower().await;
+    let questions = cluster
+        .network
+        .count(move |message| message.from == follower && message.is_request(RaftKind::ReadIndex));
     let raft = cluster.raft(follower);
     let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
     assert!(reads.iter().all(Result::is_ok));
-    let count = questions.load(AtomicOrdering::Relaxed);
+    let count = questions();
     assert!(
         (1..=2).contains(&count),
         "{count} questions for 100 reads at once"
@@ -70,26 +59,23 @@ async fn reads_on_a_follower_share_a_request() {
 #[tokio::test(start_paused = true)]
 async fn a_read_waits_no_longer_than_its_deadline() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
-    let leader = cluster.leader().await;
-    let follower = cluster.followers(leader)[0];
+    let (_, follower) = cluster.leader_and_follower().await;
     cluster.network.isolate(&[follower]);
     let raft = cluster.raft(follower);
-    let start = tokio::time::Instant::now();
+    let start = Instant::now();
     let deadline = Duration::from_millis(30);
     assert_eq!(raft.read_index(deadline).await, Err(ReadError::Timeout));
     assert!(start.elapsed() < deadline + Duration::from_millis(5));
     let far = LogIndex::new(1_000_000);
-    assert_eq!(
-        raft.wait_applied(far, deadline).await,
-        Err(ReadError::Timeout)
-    );
+    let waited = raft.wait_applied(far, deadline).await;
+    assert_eq!(waited, Err(ReadError::Timeout));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_single_voter_leads_reads_and_writes_alone() {
     let mut cluster = Cluster::start(ClusterOptions::new(1)).await;
     let outcome = cluster.put("key", "value").await;
-    let raft = cluster.raft(NodeId::new(1));
+    let raft = cluster.raft(FIRST);
     let point = raft.read_index(DEADLINE).await.unwrap();
     assert!(point.index >= outcome.index);
     assert!(raft.now_stamp() > StampMillis::new(0));
@@ -99,16 +85,12 @@ async fn a_single_voter_leads_reads_and_writes_alone() {
 async fn leadership_is_transferred_to_the_target() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "value").await;
-    let leader = cluster.leader().await;
-    let target = cluster.followers(leader)[0];
+    let (leader, target) = cluster.leader_and_follower().await;
     let mut status_changes = cluster.raft(target).status_watch();
     status_changes.mark_unchanged();
-    assert_eq!(
-        cluster.raft(target).transfer_leader(leader).await,
-        Err(RaftError::NotLeader {
-            leader: Some(leader)
-        })
-    );
+    let refused = cluster.raft(target).transfer_leader(leader).await;
+    let known = Some(leader);
+    assert_eq!(refused, Err(RaftError::NotLeader { leader: known }));
     cluster.raft(leader).transfer_leader(target).await.unwrap();
     assert_eq!(cluster.leader_other_than(Some(leader)).await, target);
     assert!(status_changes.has_changed().unwrap());
@@ -134,18 +116,14 @@ async fn contact_with_the_leader_is_measured() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "value").await;
     let leader = cluster.leader().await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    sleep(Duration::from_millis(500)).await;
     for status in cluster.statuses() {
         let contact = status.leader_contact.unwrap();
-        assert!(
-            contact < Duration::from_millis(200),
-            "node {}: {contact:?}",
-            status.node
-        );
+        assert!(contact < Duration::from_millis(200), "{status:?}");
     }
-    let replication = cluster.raft(leader).status().replication;
+    let replication = cluster.status(leader).replication;
     assert_eq!(replication.len(), 2);
-    let last = cluster.raft(leader).status().last_log;
+    let last = cluster.status(leader).last_log;
     assert!(replication.values().all(|matched| *matched == last));
 }
 
@@ -158,8 +136,7 @@ async fn a_group_is_initialized_once() {
         assert_eq!(again, Err(RaftError::AlreadyInitialized));
     }
     let node = NodeId::new(2);
-    cluster.crash(node);
-    cluster.restart(node).await;
+    cluster.power_cycle(node).await;
     let again = cluster.raft(node).initialize(members).await;
     assert_eq!(again, Err(RaftError::AlreadyInitialized));
 }
@@ -168,13 +145,13 @@ async fn a_group_is_initialized_once() {
 async fn a_node_that_is_cut_off_does_not_raise_the_term() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
-    let term = cluster.raft(leader).status().term;
+    let term = cluster.status(leader).term;
     let lonely = cluster.followers(leader)[0];
     cluster.network.isolate(&[lonely]);
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    sleep(Duration::from_secs(10)).await;
     cluster.network.heal();
     cluster.put("key", "value").await;
     cluster.settle().await;
     assert_eq!(cluster.leader().await, leader);
-    assert_eq!(cluster.raft(leader).status().term, term);
+    assert_eq!(cluster.status(leader).term, term);
 }

@@ -1,27 +1,22 @@
 //! Replication over links that are slow, silent or one-way.
 
 use super::*;
-use crate::rpc::bus::PeerClass;
-use crate::testing::{Cluster, ClusterOptions, Part, Verdict, eventually};
 
 #[tokio::test(start_paused = true)]
 async fn append_requests_do_not_wait_for_the_replies_before_them() {
     const ONE_WAY: Duration = Duration::from_millis(50);
     const INTERVAL: Duration = Duration::from_millis(5);
     const COUNT: u32 = 40;
-    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
-    cluster.put("before", "1").await;
-    cluster.settle().await;
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await).clone();
-    cluster.network.filter(|message| match message.class {
-        PeerClass::Append => Verdict::Delay(ONE_WAY),
-        _ => Verdict::Pass,
+    cluster.network.apply(Verdict::Delay(ONE_WAY), |message| {
+        message.class == PeerClass::Append
     });
-    let start = tokio::time::Instant::now();
+    let start = Instant::now();
     let mut proposals = Vec::new();
     for number in 0..COUNT {
         proposals.push(cluster.propose(&raft, "key", &number.to_string()).await);
-        tokio::time::sleep(INTERVAL).await;
+        sleep(INTERVAL).await;
     }
     for proposal in proposals {
         proposal.await.unwrap();
@@ -38,13 +33,12 @@ async fn append_requests_do_not_wait_for_the_replies_before_them() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_whose_append_link_fell_silent_catches_up_once_it_is_back() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
-    let leader = cluster.leader().await;
-    let deaf = cluster.followers(leader)[0];
+    let (leader, deaf) = cluster.leader_and_follower().await;
     cluster
         .network
         .lose(move |message| message.class == PeerClass::Append && message.to == deaf);
     cluster.put_many("key", "value", 30).await;
-    assert!(cluster.raft(deaf).status().applied < cluster.raft(leader).status().applied);
+    assert!(cluster.status(deaf).applied < cluster.status(leader).applied);
     assert_eq!(
         cluster.leader().await,
         leader,
@@ -61,10 +55,9 @@ async fn a_connected_majority_elects_although_the_old_leader_still_reaches_one_o
     let former = cluster.leader().await;
     let others = cluster.followers(former);
     let (bridge, lonely) = (others[0], others[1]);
-    cluster.network.filter(move |message| {
+    cluster.network.lose(move |message| {
         let ends = [message.from, message.to];
-        let cut = ends.contains(&lonely) || (ends.contains(&former) && !ends.contains(&bridge));
-        if cut { Verdict::Lose } else { Verdict::Pass }
+        ends.contains(&lonely) || (ends.contains(&former) && !ends.contains(&bridge))
     });
     let leader = cluster.leader_other_than(Some(former)).await;
     let raft = cluster.raft(leader).clone();
@@ -77,25 +70,19 @@ async fn a_connected_majority_elects_although_the_old_leader_still_reaches_one_o
 #[tokio::test(start_paused = true)]
 async fn a_large_backlog_is_sent_in_bounded_pieces() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
-    let leader = cluster.leader().await;
-    let late = cluster.followers(leader)[0];
+    let (leader, late) = cluster.leader_and_follower().await;
     cluster.network.isolate(&[late]);
     let value = "v".repeat(700 << 10);
     cluster.put_many("key", &value, 12).await;
-    let largest = Arc::new(AtomicU64::new(0));
-    let seen = Arc::clone(&largest);
-    cluster.network.filter(move |message| {
-        let bytes = u64::try_from(message.bytes.len()).unwrap();
-        seen.fetch_max(bytes, Ordering::Relaxed);
-        Verdict::Pass
-    });
-    let last = cluster.raft(leader).status().last_log;
-    eventually("the late node catches up", || {
-        (cluster.raft(late).status().applied >= last).then_some(())
+    let large = cluster
+        .network
+        .count(|message| message.bytes.len() >= 3 << 20);
+    let last = cluster.status(leader).last_log;
+    until("the late node catches up", || {
+        cluster.status(late).applied >= last
     })
     .await;
-    let largest = largest.load(Ordering::Relaxed);
-    assert!(largest < 3 << 20, "a message of {largest} bytes");
+    assert_eq!(large(), 0, "messages of 3 MiB or more");
     cluster.assert_agreement().await;
 }
 
@@ -103,9 +90,7 @@ async fn a_large_backlog_is_sent_in_bounded_pieces() {
 async fn a_follower_that_cannot_apply_for_long_still_acknowledges_what_is_in_its_log() {
     // A few seconds of writes, each an entry of its own.
     const COUNT: u32 = 1_500;
-    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
-    cluster.put("before", "1").await;
-    cluster.settle().await;
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
     let others = cluster.followers(leader);
     cluster.network.cut_off(others[0]);

@@ -4,9 +4,8 @@ use kelp_seams::SeededRng;
 
 use super::snapshots::{PURGE_PAUSE, minimal_retention};
 use super::*;
-use crate::testing::{Cluster, put, sub_batch};
 
-const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+const NODES: [NodeId; 3] = [FIRST, NodeId::new(2), NodeId::new(3)];
 const KEEPER: NodeId = NODES[2];
 
 /// Enough writes to discard the log with `minimal_retention`.
@@ -59,7 +58,7 @@ async fn write(cluster: &Cluster, value: &str, count: usize) {
         id.batch = id.batch.next();
     }
     if count == MANY {
-        tokio::time::sleep(PURGE_PAUSE * 2).await;
+        sleep(PURGE_PAUSE * 2).await;
     }
 }
 
@@ -77,7 +76,7 @@ async fn check(leaders: Leaders, lost: usize, written: usize) {
     // The sync of one more entry also makes the commit index durable.
     cluster.put("other", "value").await;
     cluster.settle().await;
-    let kept = cluster.raft(KEEPER).status();
+    let kept = cluster.status(KEEPER);
     assert!(lost < MANY || kept.snapshots.purged.is_some(), "{case}");
     crash_all(&mut cluster);
 
@@ -88,8 +87,8 @@ async fn check(leaders: Leaders, lost: usize, written: usize) {
     write(&cluster, "new", written).await;
     // openraft builds an append before its backoff. One from before the first commit shows no
     // conflict to a node with a greater vote, which would then cause an election.
-    tokio::time::sleep(BACKOFF_MAX).await;
-    let leader = cluster.raft(leaders.after).status();
+    sleep(BACKOFF_MAX).await;
+    let leader = cluster.status(leaders.after);
     assert_eq!(leader.term, kept.term, "{case}");
     let needs_snapshot = leader.snapshots.purged > kept.last_log;
     assert_eq!(needs_snapshot, written == MANY, "{case}");
@@ -103,9 +102,9 @@ async fn check(leaders: Leaders, lost: usize, written: usize) {
             "{case}: {reason:?}"
         );
         // The process takes some time to exit.
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        sleep(Duration::from_millis(200)).await;
         assert_eq!(cluster.read(KEEPER, "key").unwrap(), "lost", "{case}");
-        assert_eq!(cluster.raft(KEEPER).status().last_log, kept.last_log);
+        assert_eq!(cluster.status(KEEPER).last_log, kept.last_log);
         cluster.crash(KEEPER);
     }
     assert_eq!(cluster.leader().await, leaders.after, "{case}");

@@ -1,11 +1,6 @@
 //! Lagging followers get entries or a snapshot, whichever is smaller, and the log stays bounded.
 
-use tokio::time::Instant;
-
 use super::*;
-use crate::rpc::bus::PeerClass;
-use crate::snapshot::retention::LogRetention;
-use crate::testing::{Cluster, ClusterOptions, Verdict, eventually};
 
 /// Bytes of the values that are written, keys that they go to in turn, and writes per second.
 const VALUE_BYTES: u64 = 1 << 10;
@@ -46,9 +41,7 @@ struct Group {
 
 impl Group {
     async fn start(scale: u64) -> Self {
-        let mut cluster = Cluster::start(options(scale)).await;
-        cluster.put("before", "1").await;
-        cluster.settle().await;
+        let cluster = Cluster::settled(options(scale)).await;
         let leader = cluster.leader().await;
         let others = cluster.followers(leader);
         Self {
@@ -97,22 +90,22 @@ impl Group {
     }
 
     fn log_bytes(&self, node: NodeId) -> u64 {
-        self.cluster.raft(node).status().snapshots.log_bytes
+        self.cluster.status(node).snapshots.log_bytes
     }
 
     fn installed(&self, node: NodeId) -> u64 {
-        self.cluster.raft(node).status().snapshots.installed
+        self.cluster.status(node).snapshots.installed
     }
 
     fn applied(&self, node: NodeId) -> Option<LogIndex> {
-        self.cluster.raft(node).status().applied
+        self.cluster.status(node).applied
     }
 
     /// Waits until the slow follower has all that the leader has now.
     async fn caught_up(&self) {
         let last = self.applied(self.leader);
-        eventually("the slow follower has all", || {
-            (self.applied(self.slow) >= last).then_some(())
+        until("the slow follower has all", || {
+            self.applied(self.slow) >= last
         })
         .await;
     }
@@ -153,12 +146,9 @@ async fn a_follower_that_lags_by_less_than_is_kept_gets_entries() {
     let mut group = Group::start(1).await;
     // Each entry comes late, but not later than the ones before it.
     let (leader, slow) = (group.leader, group.slow);
-    group.cluster.network.filter(move |message| {
-        let is_late = message.from == leader && message.to == slow;
-        if is_late && message.class == PeerClass::Append {
-            return Verdict::Delay(Duration::from_millis(40));
-        }
-        Verdict::Pass
+    let delay = Verdict::Delay(Duration::from_millis(40));
+    group.cluster.network.apply(delay, move |message| {
+        message.from == leader && message.to == slow && message.class == PeerClass::Append
     });
     group.write_for(Duration::from_secs(5)).await;
     group.caught_up().await;

@@ -4,14 +4,10 @@ mod broken;
 mod crashes;
 
 use kelp_state::ScanRange;
-
-use kelp_storage::{DatabaseOptions, Fault, FaultOperation, FaultRule};
+use kelp_state::testing::keyspace;
+use kelp_storage::{Fault, FaultOperation, FaultRule};
 
 use super::*;
-use crate::rpc::bus::PeerClass;
-use crate::rpc::message::{self, PeerRequest, Position, RaftKind};
-use crate::snapshot::retention::LogRetention;
-use crate::testing::{Cluster, ClusterOptions, Part, Verdict, attempt, eventually, put};
 
 /// Values that fill a memtable of the tests in a few hundred writes.
 const VALUE: &str = "a value of some length, so that a few hundred of them are many tables";
@@ -26,15 +22,10 @@ const ENOSPC: i32 = 28;
 
 /// A group with minimal log retention.
 pub(super) fn minimal_retention(node_count: u16) -> ClusterOptions {
-    ClusterOptions {
-        retention: LogRetention {
-            kept_bytes: 2 << 10,
-            flush_bytes: 4 << 10,
-            ..LogRetention::default()
-        },
-        database: DatabaseOptions::for_tests(),
-        ..ClusterOptions::new(node_count)
-    }
+    let mut options = ClusterOptions::new(node_count);
+    options.retention.kept_bytes = 2 << 10;
+    options.retention.flush_bytes = 4 << 10;
+    options
 }
 
 /// Writes until the leader has discarded the entry after `last`; returns the keys.
@@ -45,16 +36,11 @@ async fn write_until_purged(
 ) -> Vec<String> {
     let mut keys = Vec::new();
     for round in 0..20 {
-        keys.extend(
-            cluster
-                .put_many(&format!("{prefix}{round}"), VALUE, 20)
-                .await,
-        );
+        let prefix = format!("{prefix}{round}");
+        keys.extend(cluster.put_many(&prefix, VALUE, 20).await);
         let leader = cluster.leader().await;
-        let purged = eventually("a purge", || {
-            let purged = cluster.raft(leader).status().snapshots.purged;
-            (purged > last.map(LogIndex::next)).then_some(())
-        });
+        let is_purged = || cluster.status(leader).snapshots.purged > last.map(LogIndex::next);
+        let purged = until("a purge", is_purged);
         if tokio::time::timeout(PURGE_PAUSE, purged).await.is_ok() {
             return keys;
         }
@@ -62,15 +48,15 @@ async fn write_until_purged(
     panic!("the log was never purged: {:#?}", cluster.statuses());
 }
 
-/// Takes a follower away until its next entry is gone everywhere.
-async fn left_behind(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
+/// A group whose follower is down until its next entry is gone everywhere; that follower; the keys.
+async fn left_behind(options: ClusterOptions) -> (Cluster, NodeId, Vec<String>) {
+    let mut cluster = Cluster::start(options).await;
     let mut keys = cluster.put_many("before", VALUE, 10).await;
-    let leader = cluster.leader().await;
-    let victim = cluster.followers(leader)[0];
-    let last = cluster.raft(victim).status().last_log;
+    let (_, victim) = cluster.leader_and_follower().await;
+    let last = cluster.status(victim).last_log;
     cluster.crash(victim);
-    keys.extend(write_until_purged(cluster, "away", last).await);
-    (victim, keys)
+    keys.extend(write_until_purged(&mut cluster, "away", last).await);
+    (cluster, victim, keys)
 }
 
 #[tokio::test(start_paused = true)]
@@ -90,21 +76,19 @@ async fn the_log_is_discarded_behind_the_flushes_and_a_restart_still_knows_all()
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_away_while_the_log_was_purged_catches_up_under_load() {
-    let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let (victim, mut keys) = left_behind(&mut cluster).await;
+    let (mut cluster, victim, mut keys) = left_behind(minimal_retention(3)).await;
     cluster.restart(victim).await;
     keys.extend(cluster.put_many("load", VALUE, 100).await);
     cluster.assert_present(&keys).await;
-    let status = cluster.raft(victim).status();
+    let status = cluster.status(victim);
     assert_eq!(status.snapshots.installed, 1, "{:?}", status.snapshots);
     assert!(status.snapshots.received_bytes > 0);
-    let leader = cluster.raft(cluster.leader().await).status();
+    let leader = cluster.status(cluster.leader().await);
     assert!(leader.snapshots.sent >= 1 && leader.snapshots.sent_bytes > 0);
     let observer = Arc::clone(&cluster.node(victim).observer);
     assert_eq!(observer.installed.lock().unwrap().len(), 1);
     // It continues as a full member, also after a power loss.
-    cluster.crash(victim);
-    cluster.restart(victim).await;
+    cluster.power_cycle(victim).await;
     keys.extend(cluster.put_many("after", VALUE, 10).await);
     cluster.assert_present(&keys).await;
 }
@@ -140,15 +124,14 @@ async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() {
-    let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let (victim, keys) = left_behind(&mut cluster).await;
+    let (mut cluster, victim, keys) = left_behind(minimal_retention(3)).await;
     // No entry follows the snapshot.
     cluster
         .network
         .lose(move |message| message.to == victim && message.class == PeerClass::Append);
     cluster.restart(victim).await;
     let leader = cluster.leader().await;
-    let point = cluster.raft(leader).status().snapshots.purged.unwrap();
+    let point = cluster.status(leader).snapshots.purged.unwrap();
     let waited = cluster
         .raft(victim)
         .wait_applied(point, Duration::from_secs(30));
@@ -159,25 +142,23 @@ async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() 
 
 #[tokio::test(start_paused = true)]
 async fn log_held_for_a_transfer_is_purged_even_without_writes() {
-    let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let (victim, keys) = left_behind(&mut cluster).await;
+    let (mut cluster, victim, keys) = left_behind(minimal_retention(3)).await;
     let leader = cluster.leader().await;
     cluster.restart(victim).await;
     // These writes come after the snapshot.
     let written = cluster.put_many("held", VALUE, 100).await;
     cluster.settle().await;
-    assert!(cluster.raft(victim).status().snapshots.installed > 0);
-    let log_bytes = || cluster.raft(leader).status().snapshots.log_bytes;
+    assert!(cluster.status(victim).snapshots.installed > 0);
+    let log_bytes = || cluster.status(leader).snapshots.log_bytes;
     assert!(log_bytes() > 8 << 10, "nothing is held: {}", log_bytes());
-    tokio::time::sleep(Duration::from_secs(75)).await;
+    sleep(Duration::from_secs(75)).await;
     assert!(log_bytes() < 3 << 10, "still held: {}", log_bytes());
     cluster.assert_present(&[keys, written].concat()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
-    let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let (victim, keys) = left_behind(&mut cluster).await;
+    let (mut cluster, victim, keys) = left_behind(minimal_retention(3)).await;
     cluster.restart(victim).await;
     cluster.node(victim).faults.add(FaultRule {
         name: Some("*.sst".to_owned()),
@@ -186,8 +167,8 @@ async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
     });
     cluster.wait_for_install(victim).await;
     cluster.assert_present(&keys).await;
-    let status = cluster.raft(victim).status();
-    let leader = cluster.raft(cluster.leader().await).status();
+    let status = cluster.status(victim);
+    let leader = cluster.status(cluster.leader().await);
     assert!(
         leader.snapshots.sent_bytes > status.snapshots.received_bytes,
         "nothing was sent in vain"
@@ -196,47 +177,36 @@ async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_and_entries_continue_during_a_snapshot_transfer() {
-    let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let (victim, mut keys) = left_behind(&mut cluster).await;
+    let (mut cluster, victim, mut keys) = left_behind(minimal_retention(3)).await;
     let leader = cluster.leader().await;
-    let term = cluster.raft(leader).status().term;
+    let term = cluster.status(leader).term;
     // Every message of the transfer takes longer than an election.
-    cluster.network.filter(|message| match message.class {
-        PeerClass::Snapshot => Verdict::Delay(Duration::from_millis(700)),
-        _ => Verdict::Pass,
-    });
+    let delay = Verdict::Delay(Duration::from_millis(700));
+    cluster
+        .network
+        .apply(delay, |message| message.class == PeerClass::Snapshot);
     cluster.restart(victim).await;
     keys.extend(cluster.put_many("load", VALUE, 100).await);
-    let installed = eventually("an install", || {
-        let status = cluster.raft(victim).status();
-        (status.snapshots.installed > 0).then_some(status)
-    });
-    assert_eq!(
-        installed.await.term,
-        term,
-        "the transfer cost the leader its leadership"
-    );
+    cluster.wait_for_install(victim).await;
+    let now = cluster.status(victim).term;
+    assert_eq!(now, term, "the transfer cost the leader its leadership");
     cluster.network.heal();
     cluster.assert_present(&keys).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending() {
-    let mut cluster = Cluster::start(minimal_retention(3)).await;
-    let (victim, keys) = left_behind(&mut cluster).await;
+    let (mut cluster, victim, keys) = left_behind(minimal_retention(3)).await;
     cluster.network.filter(|_| Verdict::Lose);
     cluster.restart(victim).await;
     // An interrupted transfer from the time when this node led.
     let shipping = Arc::clone(&cluster.raft(victim).inner.shipping);
-    let (meta, pinned) = (
-        openraft::SnapshotMeta::default(),
-        kelp_state::testing::keyspace().pin(),
-    );
+    let (meta, pinned) = (message::Meta::default(), keyspace().pin());
     drop(shipping.start(cluster.followers(victim)[0], &meta, &pinned));
     assert!(shipping.resumable_snapshot().is_some());
     cluster.network.heal();
     cluster.assert_present(&keys).await;
-    assert_eq!(cluster.raft(victim).status().snapshots.installed, 1);
+    assert_eq!(cluster.status(victim).snapshots.installed, 1);
     assert!(shipping.resumable_snapshot().is_none());
 }
 
@@ -244,23 +214,17 @@ async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending
 async fn a_snapshot_of_committed_entries_is_acknowledged_only_when_they_are_durable() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.settle().await;
-    let leader = cluster.leader().await;
-    let receiver = cluster.followers(leader)[0];
+    let (leader, receiver) = cluster.leader_and_follower().await;
     cluster.pause(receiver, Part::Disk, true);
     cluster.put("key", "value").await;
-    let status = || cluster.raft(receiver).status();
-    let last = cluster.raft(leader).status().last_log;
-    eventually("the commit", || (status().committed == last).then_some(())).await;
+    let status = || cluster.status(receiver);
+    let last = cluster.status(leader).last_log;
+    until("the commit", || status().committed == last).await;
 
     let raft = cluster.raft(leader);
     raft.pin_applied_state(PURGE_PAUSE).await.unwrap();
-    let Inner {
-        links,
-        shipping,
-        executor,
-        ..
-    } = &*raft.inner;
-    let pinned = crate::snapshot::pinned(&**executor, raft.inner.state.keyspace());
+    let (links, shipping) = (&raft.inner.links, &raft.inner.shipping);
+    let pinned = crate::snapshot::pinned(&*raft.inner.executor, raft.inner.state.keyspace());
     let (snapshot, never) = (pinned.await.unwrap().unwrap(), std::future::pending());
     let vote = raft.inner.server.submitted_vote.get().unwrap();
     let sent = crate::snapshot::send(links, shipping, receiver, vote, snapshot, never);

@@ -2,9 +2,8 @@
 
 use super::*;
 use crate::replica::member_change::{MemberChange, MemberChanged, MemberError};
-use crate::testing::{Cluster, ClusterOptions, Part, member};
+use crate::testing::member;
 
-pub(super) const FIRST: NodeId = NodeId::new(1);
 const DEADLINE: Duration = Duration::from_secs(5);
 
 pub(super) async fn add_learner(raft: &Raft) -> Result<MemberChanged, MemberError> {
@@ -45,11 +44,8 @@ async fn a_sole_voter_needs_a_round_while_its_learner_is_ahead() {
 
     cluster.pause(FIRST, Part::Work, true);
     let proposal = cluster.propose(&raft, "key", "new").await;
-    cluster
-        .raft(learner)
-        .wait_applied(next, DEADLINE)
-        .await
-        .unwrap();
+    let ahead = cluster.raft(learner);
+    ahead.wait_applied(next, DEADLINE).await.unwrap();
     assert_eq!(cluster.read(FIRST, "key").unwrap(), "old");
     assert!(raft.view_alone().is_none());
 

@@ -2,7 +2,6 @@
 
 use std::task::Poll;
 
-use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::SteppedExecutor;
@@ -20,62 +19,59 @@ use crate::base::payload;
 use crate::base::type_config::{LogPayload, RaftEntry, TypeConfig, empty_append};
 use crate::replica::options::{FixedOptions, RaftParts, raft_config};
 use crate::rpc::bus::{BusError, PeerBus, PeerClass};
-use crate::rpc::message::{self, RaftKind};
-use crate::testing::{
-    Cluster, ClusterOptions, LocalNetwork, Recorder, log_id, raft_options, stepping, vote,
-};
+use crate::testing::{LocalNetwork, Recorder, log_id, raft_options, stepping, vote};
 
 /// Parts of a replica whose jobs run only when the executor is stepped.
-fn parts_on(disk: &MemFs) -> (RaftParts, Arc<SteppedExecutor>) {
-    let opened = SteppedDatabase::on(disk.clone());
+fn empty_parts() -> (RaftParts, Arc<SteppedExecutor>) {
+    let opened = SteppedDatabase::on(MemFs::new());
     let parts = RaftParts {
         database: opened.database,
         seams: opened.seams,
         // No other node is attached to this network.
-        bus: LocalNetwork::default().bus(NodeId::new(1)),
+        bus: LocalNetwork::default().bus(FIRST),
         observer: Arc::new(Recorder::default()),
     };
     (parts, opened.executor)
 }
 
+/// Starts node 1 of cluster 7.
+async fn start(parts: RaftParts) -> Result<Raft, StartError> {
+    Raft::start(raft_options(1, 7), parts).await
+}
+
 /// An empty replica of node 1 that has no peers.
 async fn start_empty() -> (Raft, Arc<SteppedExecutor>) {
-    let (parts, executor) = parts_on(&MemFs::new());
-    let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
+    let (parts, executor) = empty_parts();
+    let raft = start(parts).await.unwrap();
     (raft, executor)
 }
 
 #[tokio::test]
 async fn data_of_another_node_or_cluster_is_refused() {
-    let disk = MemFs::new();
-    let (parts, executor) = parts_on(&disk);
-    let raft = Raft::start(raft_options(1, 7), parts.clone())
-        .await
-        .unwrap();
+    let (parts, executor) = empty_parts();
+    let raft = start(parts.clone()).await.unwrap();
     stepping(&executor, raft.shutdown()).await;
     for (node, cluster) in [(2, 7), (1, 8)] {
         let error = Raft::start(raft_options(node, cluster), parts.clone())
             .await
-            .err()
-            .unwrap();
-        let StartError::ForeignData { node, cluster } = error else {
+            .err();
+        let Some(StartError::ForeignData { node, cluster }) = error else {
             panic!("{error:?}")
         };
-        assert_eq!((node, cluster), (NodeId::new(1), ClusterId::new([7; 16])));
+        assert_eq!((node, cluster), (FIRST, ClusterId::new([7; 16])));
     }
-    let again = Raft::start(raft_options(1, 7), parts).await.unwrap();
+    let again = start(parts).await.unwrap();
     stepping(&executor, again.shutdown()).await;
 }
 
 #[tokio::test]
 async fn a_log_that_begins_after_the_state_ends_is_refused() {
-    let disk = MemFs::new();
-    let (parts, executor) = parts_on(&disk);
+    let (parts, executor) = empty_parts();
     let log = parts.database.log(LogNumber::new(0)).unwrap();
     let through = position(1, 1, 41);
     log.discard_prefix(through).unwrap();
     executor.run_until_idle();
-    let refused = Raft::start(raft_options(1, 7), parts).await.err().unwrap();
+    let refused = start(parts).await.err().unwrap();
     let StartError::LogGap { needed, first } = refused else {
         panic!("{refused:?}")
     };
@@ -84,7 +80,7 @@ async fn a_log_that_begins_after_the_state_ends_is_refused() {
 
 #[tokio::test]
 async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
-    let (parts, executor) = parts_on(&MemFs::new());
+    let (parts, executor) = empty_parts();
     let log = parts.database.log(LogNumber::new(0)).unwrap();
     // An isolated leader wrote this entry, and a later leader had only entries of an earlier term.
     // That leader's snapshot was installed here, and power was lost before the log was discarded.
@@ -104,7 +100,7 @@ async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
     let state = StateReader::open(&parts.database, GroupId::new(0)).unwrap();
     state.keyspace().write(batch).unwrap();
     executor.run_until_idle();
-    let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
+    let raft = start(parts).await.unwrap();
     assert_eq!((log.purged(), log.last()), (Some(installed), None));
     stepping(&executor, raft.shutdown()).await;
 }
@@ -119,11 +115,9 @@ async fn a_replica_that_was_shut_down_answers_nothing() {
     let read = raft.read_index(Duration::from_secs(1)).await;
     assert!(read.is_err());
     let request = message::request_header(5, GroupId::new(0), 0).freeze();
-    drop(
-        raft.handler()
-            .handle(NodeId::new(2), PeerClass::Control, request)
-            .await,
-    );
+    let handler = raft.handler();
+    let reply = handler.handle(NodeId::new(2), PeerClass::Control, request);
+    drop(reply.await);
 }
 
 #[tokio::test]
@@ -151,8 +145,8 @@ async fn members_are_checked_before_they_are_written() {
     };
     let long = "n".repeat(kelp_state::internal::STRING_BYTES_MAX + 1);
     for members in [
-        BTreeMap::from([(NodeId::new(1), member("one", false))]),
-        BTreeMap::from([(NodeId::new(1), member(&long, true))]),
+        BTreeMap::from([(FIRST, member("one", false))]),
+        BTreeMap::from([(FIRST, member(&long, true))]),
         BTreeMap::from([(NodeId::new(2), member("two", true))]),
     ] {
         let result = raft.initialize(members).await;
@@ -181,20 +175,18 @@ async fn a_failed_sync_stops_the_replica_for_good() {
     const EIO: i32 = 5;
     let mut cluster = Cluster::start(ClusterOptions::new(1)).await;
     cluster.put("key", "value").await;
-    let node = NodeId::new(1);
-    let raft = cluster.raft(node).clone();
+    let raft = cluster.raft(FIRST).clone();
     let rule = FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(EIO));
-    cluster.node(node).faults.add(rule);
+    cluster.node(FIRST).faults.add(rule);
     let proposal = cluster.propose(&raft, "key", "lost").await;
     assert_eq!(proposal.await.unwrap_err(), ProposeError::Stopped);
     let reason = raft.stopped().await;
     assert!(matches!(reason, StopReason::Storage(_)), "{reason:?}");
     assert_eq!(raft.status().role, Role::Stopped);
     // After a restart, the acknowledged writes are still there.
-    cluster.crash(node);
-    cluster.restart(node).await;
+    cluster.power_cycle(FIRST).await;
     cluster.leader().await;
-    assert!(cluster.read(node, "key").is_some());
+    assert!(cluster.read(FIRST, "key").is_some());
 }
 
 #[tokio::test]
@@ -252,9 +244,9 @@ impl PeerBus for Panicking {
 
 #[tokio::test]
 async fn a_read_round_panic_is_reported_and_releases_waiters() {
-    let (mut parts, executor) = parts_on(&MemFs::new());
+    let (mut parts, executor) = empty_parts();
     parts.bus = Arc::new(Panicking);
-    let raft = Raft::start(raft_options(1, 7), parts).await.unwrap();
+    let raft = start(parts).await.unwrap();
     let request = empty_append(vote(5, 2, true), None);
     let bytes = message::encode_request(RaftKind::Append, GroupId::new(0), &request);
     let handler = raft.handler();
@@ -274,7 +266,7 @@ async fn a_read_round_panic_is_reported_and_releases_waiters() {
 #[tokio::test(start_paused = true)]
 async fn a_core_panic_is_reported() {
     let cluster = Cluster::start(ClusterOptions::new(1)).await;
-    let raft = cluster.raft(NodeId::new(1)).clone();
+    let raft = cluster.raft(FIRST).clone();
     let planted = raft.inner.raft.with_raft_state(|_| panic!("planted")).await;
     assert!(planted.is_err());
     assert_eq!(raft.stopped().await, StopReason::Panicked);

@@ -1,33 +1,22 @@
 //! What a relaxed sync mode may lose, and what it may not.
 
-use bytes::Bytes;
 use kelp_state::{EntryBuilder, Watched};
 use kelp_storage::DatabaseOptions;
-use tokio::time::sleep;
 
-use super::sole_voter::{FIRST, add_learner};
+use super::sole_voter::add_learner;
 use super::*;
 use crate::log::sync_mode::{SYNCED_EVERY, SyncMode, SyncModeError};
-use crate::testing::{Cluster, ClusterOptions};
 
 /// One node, whose files and memtables are so large that they cause no sync.
 async fn start(mode: SyncMode) -> Cluster {
-    let database = DatabaseOptions {
+    let mut options = ClusterOptions::new(1);
+    options.database = DatabaseOptions {
         wal_file_bytes: 4 << 20,
         ..DatabaseOptions::default()
     };
-    let cluster = Cluster::start(ClusterOptions {
-        database,
-        ..ClusterOptions::new(1)
-    })
-    .await;
+    let cluster = Cluster::start(options).await;
     cluster.raft(FIRST).set_sync_mode(mode).await.unwrap();
     cluster
-}
-
-async fn power_cut(cluster: &mut Cluster) {
-    cluster.crash(FIRST);
-    cluster.restart(FIRST).await;
 }
 
 fn is_synced(cluster: &Cluster) -> bool {
@@ -47,11 +36,8 @@ async fn each_mode_syncs_when_it_says() {
         let at_reply = is_synced(&cluster);
         sleep(Duration::from_millis(1_010)).await;
         assert_eq!([at_reply, is_synced(&cluster)], expected, "{mode}");
-        cluster
-            .raft(FIRST)
-            .set_sync_mode(SyncMode::Always)
-            .await
-            .unwrap();
+        let raft = cluster.raft(FIRST);
+        raft.set_sync_mode(SyncMode::Always).await.unwrap();
         assert!(is_synced(&cluster));
     }
 }
@@ -63,12 +49,9 @@ async fn revisions_after_a_power_cut_are_above_those_of_lost_writes() {
         cluster.put("key", &number.to_string()).await;
     }
     let issued = cluster.raft(FIRST).state().view().revision().unwrap();
-    power_cut(&mut cluster).await;
-    assert_ne!(
-        cluster.read(FIRST, "key"),
-        Some(Bytes::from("99")),
-        "nothing was lost"
-    );
+    cluster.power_cycle(FIRST).await;
+    let kept = cluster.read(FIRST, "key");
+    assert_ne!(kept, Some(Bytes::from("99")), "nothing was lost");
     let raft = cluster.raft(cluster.leader().await);
     assert!(raft.state().view().revision().unwrap() > issued);
     let watched = Watched {
@@ -79,7 +62,7 @@ async fn revisions_after_a_power_cut_are_above_those_of_lost_writes() {
     assert!(raft.changes().read(&watched, issued, 1).is_err());
 
     // The mode is `Always` again, so another start skips no indexes.
-    power_cut(&mut cluster).await;
+    cluster.power_cycle(FIRST).await;
     assert!(cluster.raft(FIRST).inspect().applied < Some(LogIndex::new(SYNCED_EVERY + 10)));
 }
 
@@ -92,13 +75,8 @@ async fn the_entry_that_bounds_the_lost_indexes_is_synced() {
         last = Some(raft.propose_built(EntryBuilder::new()).await.unwrap());
     }
     last.unwrap().await.unwrap();
-    let bound = raft
-        .propose_built(EntryBuilder::new())
-        .await
-        .unwrap()
-        .await
-        .unwrap();
-    assert_eq!(bound.index.get(), SYNCED_EVERY);
+    let bound = raft.propose_built(EntryBuilder::new()).await.unwrap();
+    assert_eq!(bound.await.unwrap().index.get(), SYNCED_EVERY);
     assert!(is_synced(&cluster));
 }
 
@@ -107,7 +85,7 @@ async fn a_shutdown_loses_nothing_and_skips_no_indexes() {
     let mut cluster = start(SyncMode::No).await;
     cluster.put("key", "value").await;
     cluster.raft(FIRST).shutdown().await;
-    power_cut(&mut cluster).await;
+    cluster.power_cycle(FIRST).await;
     assert!(cluster.put("other", "value").await.index.get() < 10);
     assert_eq!(cluster.read(FIRST, "key").unwrap(), "value");
 }
@@ -120,13 +98,11 @@ async fn a_relaxed_mode_and_a_second_member_exclude_each_other() {
     assert!(refusal.contains("the sync mode is everysec"), "{refusal}");
     raft.set_sync_mode(SyncMode::Always).await.unwrap();
     add_learner(raft).await.unwrap();
-    assert!(matches!(
-        raft.set_sync_mode(SyncMode::No).await,
-        Err(SyncModeError::NotAlone)
-    ));
+    let refused = raft.set_sync_mode(SyncMode::No).await;
+    assert!(matches!(refused, Err(SyncModeError::NotAlone)));
 
     // A marker that an older release left behind must not change a replicated log.
     raft.inner.sync.set(SyncMode::No).await.unwrap();
-    power_cut(&mut cluster).await;
+    cluster.power_cycle(FIRST).await;
     assert!(cluster.put("key", "value").await.index.get() < 10);
 }

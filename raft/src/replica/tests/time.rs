@@ -1,10 +1,11 @@
 //! TTL accuracy across wall clock changes, leader changes and restarts.
 
-use std::time::Duration;
+use kelp_state::internal::DATES;
+use kelp_state::testing::id;
+use kelp_state::{Deadline, Expiry};
 
-use bytes::Bytes;
-use kelp_seams::Clock;
-use tokio::time::{Instant, sleep};
+use super::*;
+use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
 
 const SECOND: i64 = 1_000;
 const HOUR: i64 = 3_600 * SECOND;
@@ -39,12 +40,6 @@ enum Event {
     /// All machines reboot.
     AllMachinesStart,
 }
-use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
-use kelp_state::internal::DATES;
-use kelp_state::testing::id;
-use kelp_state::{Deadline, Expiry, NodeId, Operation, StampMillis};
-
-use crate::testing::{Cluster, ClusterOptions, sub_batch};
 
 /// A cluster whose nodes log their clock offsets.
 struct Fixture {
@@ -66,9 +61,9 @@ impl Fixture {
         fixture
     }
 
-    async fn happen(&mut self, event: Event) {
+    async fn cause(&mut self, event: Event) {
         match event {
-            SetOne(millis) => self.set(&[NodeId::new(1)], millis),
+            SetOne(millis) => self.set(&[FIRST], millis),
             SetAll(millis) => self.set(&self.cluster.live(), millis),
             LeaderStarts => {
                 let leader = self.cluster.leader().await;
@@ -139,13 +134,11 @@ impl Fixture {
             sleep(Duration::from_millis(100)).await;
         }
     }
-}
 
-impl Fixture {
     /// Checks how long a key lives that is written between these events.
     async fn check(&mut self, before: &[Event], meanwhile: &[Event]) {
         for event in before {
-            self.happen(*event).await;
+            self.cause(*event).await;
         }
         let is_set = |event: &Event| matches!(event, SetOne(_) | SetAll(_));
         let ttl = if meanwhile.iter().all(is_set) {
@@ -158,7 +151,7 @@ impl Fixture {
         let deadline = self.put(Expiry::After(millis)).await;
         for event in meanwhile {
             sleep(Duration::from_millis(500)).await;
-            self.happen(*event).await;
+            self.cause(*event).await;
         }
         self.wait_until(deadline).await;
         let lived = begun.elapsed();
@@ -240,11 +233,11 @@ async fn a_date_follows_the_wall_clocks_of_a_majority() {
         let mut fixture = Fixture::new(3).await;
         let leader = fixture.cluster.leader().await;
         let (begun, wall) = (Instant::now(), fixture.cluster.node(leader).clock.wall());
-        fixture.happen(before).await;
+        fixture.cause(before).await;
         let date = wall.get() + 12_000;
         let deadline = fixture.put(Expiry::At(StampMillis::new(date))).await;
         assert_eq!(deadline, Deadline::Date(date));
-        fixture.happen(after).await;
+        fixture.cause(after).await;
         fixture.wait_until(deadline).await;
         let apart = begun.elapsed().abs_diff(Duration::from_secs(expected));
         assert!(apart <= EXACT, "{apart:?} off: {before:?}, then {after:?}");

@@ -4,10 +4,6 @@ use kelp_seams::ManualClock;
 
 use super::*;
 
-fn node(id: u16) -> NodeId {
-    NodeId::new(id)
-}
-
 fn voters(ids: &[u16]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId::new).collect()
 }
@@ -15,7 +11,7 @@ fn voters(ids: &[u16]) -> BTreeSet<NodeId> {
 fn clocks(observed: &[(u16, u64)]) -> MemberClocks {
     let clocks = MemberClocks::new(Arc::new(ManualClock::new()));
     for (member, wall) in observed {
-        clocks.observe(node(*member), WallMillis::new(*wall));
+        clocks.observe(NodeId::new(*member), WallMillis::new(*wall));
     }
     clocks
 }
@@ -86,12 +82,12 @@ fn a_joint_membership_needs_both_majorities() {
 fn clocks_advance_between_replies_even_during_suspend() {
     let time = Arc::new(ManualClock::new());
     let clocks = MemberClocks::new(Arc::clone(&time) as Arc<dyn Clock>);
-    clocks.observe(node(1), WallMillis::new(1_000));
+    clocks.observe(NodeId::new(1), WallMillis::new(1_000));
     time.advance(Duration::from_millis(20));
     time.suspend(Duration::from_millis(300));
     let majority = || clocks.majority(&[voters(&[1])]);
     assert_eq!(majority(), Some(WallMillis::new(1_320)));
     // A clock change is accepted, even backwards: only dates depend on it.
-    clocks.observe(node(1), WallMillis::new(5));
+    clocks.observe(NodeId::new(1), WallMillis::new(5));
     assert_eq!(majority(), Some(WallMillis::new(5)));
 }

@@ -1,5 +1,6 @@
 use openraft::SnapshotMeta;
 
+use super::BeginAction::{Outvoted, Resume, Start, Wait};
 use super::*;
 use crate::base::type_config::StoredMembership;
 use crate::testing::{log_id, vote};
@@ -17,18 +18,19 @@ fn running() -> Identity {
     }
 }
 
+/// What a request for `wanted` does to the running transfer, while it receives and installs.
+fn actions(wanted: &Identity) -> [BeginAction; 2] {
+    [false, true].map(|finishing| running().begin_action(wanted, finishing))
+}
+
 #[test]
-fn the_same_leader_resumes_with_the_same_files() {
-    assert_eq!(
-        running().begin_action(&running(), false),
-        BeginAction::Resume
-    );
+fn the_same_leader_resumes_but_an_installation_answers_only_to_its_own_vote() {
+    assert_eq!(actions(&running()), [Resume, Resume]);
     let elected_again = Identity {
         vote: vote(8, 2, true),
         ..running()
     };
-    let begin_action = running().begin_action(&elected_again, false);
-    assert_eq!(begin_action, BeginAction::Resume);
+    assert_eq!(actions(&elected_again), [Resume, Wait]);
 }
 
 #[test]
@@ -43,8 +45,7 @@ fn other_files_or_a_newer_leader_take_the_place() {
         ..running()
     };
     for wanted in [other_files, newer] {
-        assert_eq!(running().begin_action(&wanted, false), BeginAction::Start);
-        assert_eq!(running().begin_action(&wanted, true), BeginAction::Wait);
+        assert_eq!(actions(&wanted), [Start, Wait]);
     }
 }
 
@@ -55,22 +56,6 @@ fn an_older_leader_receives_the_newer_vote() {
         vote: vote(4, 1, true),
         ..running()
     };
-    for finishing in [false, true] {
-        let begin_action = running().begin_action(&older, finishing);
-        assert_eq!(begin_action, BeginAction::Outvoted(vote(5, 2, true)));
-    }
-}
-
-#[test]
-fn an_installation_answers_only_to_the_vote_that_it_was_begun_with() {
-    let elected_again = Identity {
-        vote: vote(8, 2, true),
-        ..running()
-    };
-    assert_eq!(
-        running().begin_action(&running(), true),
-        BeginAction::Resume
-    );
-    let begin_action = running().begin_action(&elected_again, true);
-    assert_eq!(begin_action, BeginAction::Wait);
+    let newer = vote(5, 2, true);
+    assert_eq!(actions(&older), [Outvoted(newer), Outvoted(newer)]);
 }

@@ -55,16 +55,8 @@ fn a_follower_that_answers_is_sent_entries_up_to_a_limit() {
 
 #[test]
 fn the_first_entry_may_be_the_first_to_stay() {
-    let kept_from = at(0);
-    let purged = None;
-    assert_eq!(
-        purge_through(LogNeeds {
-            purged,
-            kept_from,
-            ..needs()
-        }),
-        None
-    );
+    let through = purge_with(|needs| (needs.purged, needs.kept_from) = (None, at(0)));
+    assert_eq!(through, None);
 }
 
 proptest! {

@@ -15,7 +15,7 @@ async fn a_leader_that_was_cut_off_refuses_a_change_for_want_of_a_quorum() {
         node: others[0],
         force: true,
     };
-    let asked = [remove(others[0].get()), forced, add(4)];
+    let asked = [remove(others[0]), forced, add(4)];
     let asked = asked.map(|change| stale.change_members(change, None, DEADLINE));
     // One after the other, all before it gives up its leadership.
     for asked in asked {

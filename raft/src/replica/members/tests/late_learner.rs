@@ -9,12 +9,8 @@ async fn votes_under_load(delay: Duration, write_pause: Duration) -> bool {
     let mut cluster = Cluster::start(ClusterOptions::new(1)).await;
     cluster.put("before", "1").await;
     change(&cluster, add(2)).await.unwrap();
-    cluster.network.filter(move |message| {
-        if message.to == node(2) && message.class == PeerClass::Append {
-            Verdict::Delay(delay)
-        } else {
-            Verdict::Pass
-        }
+    cluster.network.apply(Verdict::Delay(delay), |message| {
+        message.to == node(2) && message.class == PeerClass::Append
     });
     cluster.join(node(2)).await;
     let until = tokio::time::Instant::now() + Duration::from_secs(4);

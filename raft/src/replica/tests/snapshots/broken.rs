@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
-use bytes::Bytes;
 use kelp_seams::{Rng, SeededRng};
 use kelp_state::testing::KNOWN_FEATURES;
+use kelp_storage::DatabaseOptions;
 
 use super::*;
 use crate::base::codec::Codec;
-use crate::base::type_config::LogId;
 use crate::rpc::message::{
-    CHUNK_BYTES_MAX, PeerReply, SnapshotBegin, SnapshotChunk, SnapshotReply,
+    CHUNK_BYTES_MAX, PeerReply, PeerRequest, Position, SnapshotBegin, SnapshotChunk, SnapshotReply,
 };
-use crate::testing::eventually;
+use crate::testing::Message;
 
 /// A state of several files, some of which take several chunks.
 fn bulky() -> ClusterOptions {
@@ -46,11 +45,11 @@ fn incompressible(seed: u64) -> String {
     value
 }
 
-/// A follower that misses a bulky state.
-async fn bulky_left_behind(cluster: &mut Cluster) -> NodeId {
-    let leader = cluster.leader().await;
-    let victim = cluster.followers(leader)[0];
-    let last = cluster.raft(victim).status().last_log;
+/// A group whose follower misses a bulky state, and that follower.
+async fn bulky_left_behind() -> (Cluster, NodeId) {
+    let mut cluster = Cluster::start(bulky()).await;
+    let (_, victim) = cluster.leader_and_follower().await;
+    let last = cluster.status(victim).last_log;
     cluster.crash(victim);
     let mut number = 0;
     loop {
@@ -59,41 +58,56 @@ async fn bulky_left_behind(cluster: &mut Cluster) -> NodeId {
         cluster.put(&format!("key-{number}"), &value).await;
         number += 1;
         let leader = cluster.leader().await;
-        let purged = cluster.raft(leader).status().snapshots.purged;
+        let purged = cluster.status(leader).snapshots.purged;
         if number > 150 && purged > last.map(LogIndex::next) {
-            return victim;
+            return (cluster, victim);
         }
         assert!(number < 1_000, "the log was never purged");
     }
 }
 
 /// Where the chunk in a request starts, if it is one.
-fn chunk_at(request: &Bytes) -> Option<Position> {
-    let request = PeerRequest::decode(request.clone()).ok()?;
-    let is_chunk = RaftKind::from_u8(request.kind) == Some(RaftKind::SnapshotChunk);
-    let chunk = SnapshotChunk::decode(request.body);
-    chunk.ok().filter(|_| is_chunk).map(|chunk| chunk.at)
+fn chunk_at(message: Message<'_>) -> Option<Position> {
+    let body = || PeerRequest::decode(message.bytes.clone()).unwrap().body;
+    let is_chunk = message.is_request(RaftKind::SnapshotChunk);
+    is_chunk.then(|| SnapshotChunk::decode(body()).unwrap().at)
+}
+
+/// A begin request after `change`.
+fn changed_begin(request: &Bytes, change: fn(&mut SnapshotBegin)) -> Bytes {
+    let envelope = PeerRequest::decode(request.clone()).unwrap();
+    let mut begin = SnapshotBegin::decode(envelope.body).unwrap();
+    change(&mut begin);
+    message::encode_request(RaftKind::SnapshotBegin, envelope.group, &begin)
+}
+
+/// Like `Cluster::wait_for_install`, for a transfer that may take many timeouts.
+async fn wait_long_for_install(cluster: &Cluster, node: NodeId) {
+    let deadline = Instant::now() + Duration::from_secs(1_000);
+    while cluster.status(node).snapshots.installed == 0 {
+        assert!(Instant::now() < deadline, "never installed");
+        sleep(Duration::from_millis(100)).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_transfer_resumes_within_the_file() {
-    let mut cluster = Cluster::start(bulky()).await;
-    let victim = bulky_left_behind(&mut cluster).await;
+    let (mut cluster, victim) = bulky_left_behind().await;
     let arrived = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&arrived);
-    // The fifth, tenth and so on chunk is lost, with all that follows for a while.
+    // Every third chunk is lost, with all that follows for a while.
     let mut count = 0;
-    let mut silent_until = tokio::time::Instant::now();
+    let mut silent_until = Instant::now();
     cluster.network.filter(move |message| {
         if message.class != PeerClass::Snapshot {
             return Verdict::Pass;
         }
-        let now = tokio::time::Instant::now();
+        let now = Instant::now();
         if now < silent_until {
             return Verdict::Lose;
         }
         if message.to == victim
-            && let Some(at) = chunk_at(message.bytes)
+            && let Some(at) = chunk_at(message)
         {
             count += 1;
             if count % 3 == 0 {
@@ -105,12 +119,7 @@ async fn an_interrupted_transfer_resumes_within_the_file() {
         Verdict::Pass
     });
     cluster.restart(victim).await;
-    let mut waited = 0;
-    while cluster.raft(victim).status().snapshots.installed == 0 {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        waited += 1;
-        assert!(waited < 1_000, "never installed");
-    }
+    wait_long_for_install(&cluster, victim).await;
     cluster.network.heal();
     cluster.assert_agreement().await;
     let arrived = arrived.lock().unwrap().clone();
@@ -130,14 +139,13 @@ async fn an_interrupted_transfer_resumes_within_the_file() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_takes_the_place_of_the_one_that_died_while_sending() {
-    let mut cluster = Cluster::start(bulky()).await;
-    let victim = bulky_left_behind(&mut cluster).await;
+    let (mut cluster, victim) = bulky_left_behind().await;
     let leader = cluster.leader().await;
     let chunks = Arc::new(Mutex::new(0));
     let seen = Arc::clone(&chunks);
     cluster.network.filter(move |message| {
         let stuck = message.from == leader && message.to == victim;
-        if stuck && chunk_at(message.bytes).is_some() {
+        if stuck && chunk_at(message).is_some() {
             *seen.lock().unwrap() += 1;
             if *seen.lock().unwrap() > 3 {
                 return Verdict::Lose;
@@ -146,7 +154,7 @@ async fn a_new_leader_takes_the_place_of_the_one_that_died_while_sending() {
         Verdict::Pass
     });
     cluster.restart(victim).await;
-    eventually("a transfer", || (*chunks.lock().unwrap() > 3).then_some(())).await;
+    until("a transfer", || *chunks.lock().unwrap() > 3).await;
     cluster.crash(leader);
     cluster.network.heal();
     let next = cluster.leader_other_than(Some(leader)).await;
@@ -159,8 +167,7 @@ async fn a_new_leader_takes_the_place_of_the_one_that_died_while_sending() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_last_reply_installs_nothing_twice() {
-    let mut cluster = Cluster::start(bulky()).await;
-    let victim = bulky_left_behind(&mut cluster).await;
+    let (mut cluster, victim) = bulky_left_behind().await;
     let (lost, begun) = (Arc::new(Mutex::new(0)), Arc::new(Mutex::new(0)));
     let (losing, counting) = (Arc::clone(&lost), Arc::clone(&begun));
     cluster.network.filter(move |message| {
@@ -175,17 +182,14 @@ async fn a_lost_last_reply_installs_nothing_twice() {
                 *losing.lock().unwrap() += 1;
                 return Verdict::Lose;
             }
-        } else {
-            let request = PeerRequest::decode(message.bytes.clone()).unwrap();
-            if RaftKind::from_u8(request.kind) == Some(RaftKind::SnapshotBegin) {
-                *counting.lock().unwrap() += 1;
-            }
+        } else if message.is_request(RaftKind::SnapshotBegin) {
+            *counting.lock().unwrap() += 1;
         }
         Verdict::Pass
     });
     cluster.restart(victim).await;
     cluster.settle().await;
-    let status = cluster.raft(victim).status();
+    let status = cluster.status(victim);
     assert_eq!(status.snapshots.installed, 1);
     assert_eq!((*lost.lock().unwrap(), *begun.lock().unwrap()), (1, 2));
     cluster.assert_agreement().await;
@@ -193,33 +197,23 @@ async fn a_lost_last_reply_installs_nothing_twice() {
 
 /// Lets `change` alter the first message of `kind` to `victim`, then waits until it is caught up.
 async fn change_once(kind: RaftKind, change: fn(&Bytes) -> Bytes) {
-    let mut cluster = Cluster::start(bulky()).await;
-    let victim = bulky_left_behind(&mut cluster).await;
+    let (mut cluster, victim) = bulky_left_behind().await;
     let changed = Arc::new(Mutex::new(false));
     let done = Arc::clone(&changed);
-    cluster.network.filter(move |message| {
-        let request = PeerRequest::decode(message.bytes.clone());
-        let wanted = message.class == PeerClass::Snapshot
-            && message.to == victim
-            && request.is_ok_and(|request| RaftKind::from_u8(request.kind) == Some(kind));
-        if wanted && !std::mem::replace(&mut *done.lock().unwrap(), true) {
-            return Verdict::Change(change);
-        }
-        Verdict::Pass
-    });
+    cluster
+        .network
+        .apply(Verdict::Change(change), move |message| {
+            let is_wanted = message.to == victim && message.is_request(kind);
+            is_wanted && !std::mem::replace(&mut *done.lock().unwrap(), true)
+        });
     cluster.restart(victim).await;
-    let before = cluster.raft(victim).status().applied;
-    let mut waited = 0;
-    while cluster.raft(victim).status().snapshots.installed == 0 {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        waited += 1;
-        assert!(waited < 10_000, "never installed after a damaged transfer");
-    }
+    let before = cluster.status(victim).applied;
+    wait_long_for_install(&cluster, victim).await;
     assert!(*changed.lock().unwrap());
-    assert!(cluster.raft(victim).status().applied > before);
-    let received = cluster.raft(victim).status().snapshots.received_bytes;
+    assert!(cluster.status(victim).applied > before);
+    let received = cluster.status(victim).snapshots.received_bytes;
     let leader = cluster.leader().await;
-    let sent = cluster.raft(leader).status().snapshots.sent_bytes;
+    let sent = cluster.status(leader).snapshots.sent_bytes;
     cluster.assert_agreement().await;
     assert!(sent > received / 2, "{sent} {received}");
 }
@@ -238,32 +232,21 @@ async fn a_chunk_with_a_flipped_bit_is_never_installed() {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_with_a_wrong_log_position_is_refused() {
     change_once(RaftKind::SnapshotBegin, |request| {
-        let envelope = PeerRequest::decode(request.clone()).unwrap();
-        let mut begin = SnapshotBegin::decode(envelope.body).unwrap();
-        let last = begin.meta.last_log_id.unwrap();
-        begin.meta.last_log_id = Some(LogId::new(last.leader_id, last.index + 1));
-        message::encode_request(RaftKind::SnapshotBegin, envelope.group, &begin)
+        changed_begin(request, |begin| {
+            begin.meta.last_log_id.as_mut().unwrap().index += 1;
+        })
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_cannot_read_the_snapshot_of_the_leader_ends_with_the_reason() {
-    let mut cluster = Cluster::start(bulky()).await;
-    let victim = bulky_left_behind(&mut cluster).await;
-    cluster.network.filter(move |message| {
-        let request = PeerRequest::decode(message.bytes.clone());
-        let begins = request
-            .is_ok_and(|request| RaftKind::from_u8(request.kind) == Some(RaftKind::SnapshotBegin));
-        if !(begins && message.to == victim) {
-            return Verdict::Pass;
-        }
-        Verdict::Change(|request| {
-            let envelope = PeerRequest::decode(request.clone()).unwrap();
-            let mut begin = SnapshotBegin::decode(envelope.body).unwrap();
-            begin.features = KNOWN_FEATURES.newest + 1;
-            message::encode_request(RaftKind::SnapshotBegin, envelope.group, &begin)
-        })
+    let (mut cluster, victim) = bulky_left_behind().await;
+    let too_new = Verdict::Change(|request| {
+        changed_begin(request, |begin| begin.features = KNOWN_FEATURES.newest + 1)
+    });
+    cluster.network.apply(too_new, move |message| {
+        message.to == victim && message.is_request(RaftKind::SnapshotBegin)
     });
     cluster.restart(victim).await;
     let reason = cluster.raft(victim).stopped().await;
@@ -271,6 +254,6 @@ async fn a_replica_that_cannot_read_the_snapshot_of_the_leader_ends_with_the_rea
         matches!(&reason, StopReason::Features(unknown) if unknown.used > KNOWN_FEATURES.newest),
         "{reason:?}"
     );
-    let status = cluster.raft(victim).status().snapshots;
+    let status = cluster.status(victim).snapshots;
     assert_eq!((status.received_bytes, status.installed), (0, 0));
 }

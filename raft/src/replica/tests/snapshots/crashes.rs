@@ -1,15 +1,14 @@
 //! Power loss on all nodes while a snapshot is received and installed.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use kelp_seams::SeededRng;
+use kelp_state::GroupId;
 use kelp_state::testing::SteppedDatabase;
-use kelp_state::{GroupId, StateReader};
 use kelp_storage::MemFs;
 
 use super::*;
-use crate::testing::propose;
 
 type Disks = BTreeMap<NodeId, MemFs>;
 
@@ -29,26 +28,25 @@ enum Receiver {
 }
 
 /// Cuts the leader off, lets it fill its log, and writes elsewhere until its next entry is gone.
-async fn overtaken(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
+async fn overtaken(options: ClusterOptions) -> (Cluster, NodeId, Vec<String>) {
+    let mut cluster = Cluster::start(options).await;
     let mut keys = cluster.put_many("before", VALUE, 10).await;
     let former = cluster.leader().await;
     cluster.settle().await;
-    let last = cluster.raft(former).status().last_log;
+    let last = cluster.status(former).last_log;
     cluster.network.cut_off(former);
     let raft = cluster.raft(former).clone();
     let vain = cluster.sub_batch(&[put("never", "committed")]);
     for _ in 0..TAIL {
         drop(propose(&raft, &vain).await.unwrap());
     }
-    eventually("a tail", || {
-        let tail = raft.status().last_log.map(|tail| tail.get() + 1);
-        (tail >= last.map(|last| last.get() + TAIL)).then_some(())
-    })
-    .await;
+    let end = last.map(|last| last.get() + TAIL);
+    let has_tail = || raft.status().last_log.map(|tail| tail.get() + 1) >= end;
+    until("a tail", has_tail).await;
     cluster.submit(&vain).await;
     keys.push("never".to_owned());
-    keys.extend(write_until_purged(cluster, "away", last).await);
-    (former, keys)
+    keys.extend(write_until_purged(&mut cluster, "away", last).await);
+    (cluster, former, keys)
 }
 
 /// All disks as a power cut at each sync of the receiver would leave them.
@@ -57,10 +55,9 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
         seed,
         ..minimal_retention(3)
     };
-    let mut cluster = Cluster::start(options).await;
-    let (victim, keys) = match receiver {
-        Receiver::Away => left_behind(&mut cluster).await,
-        Receiver::FormerLeader => overtaken(&mut cluster).await,
+    let (mut cluster, victim, keys) = match receiver {
+        Receiver::Away => left_behind(options).await,
+        Receiver::FormerLeader => overtaken(options).await,
     };
     let crash_points = Arc::new(Mutex::new(Vec::new()));
     let taken = Arc::clone(&crash_points);
@@ -89,7 +86,7 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
     }
     cluster.wait_for_install(victim).await;
     if receiver == Receiver::FormerLeader {
-        let covered = cluster.raft(victim).status().snapshots.snapshot;
+        let covered = cluster.status(victim).snapshots.snapshot;
         assert!(
             covered.map(LogIndex::get) < Some(TAIL),
             "the tail is too short"
