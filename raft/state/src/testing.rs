@@ -1,6 +1,8 @@
 //! Fixtures for the tests of this crate and of `kelp-raft`.
 
 pub mod golden;
+#[cfg(test)]
+pub(crate) mod operations;
 pub mod redis;
 
 use std::path::Path;

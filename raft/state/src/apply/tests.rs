@@ -22,21 +22,23 @@ use bytes::Bytes;
 use kelp_storage::Direction;
 
 use super::*;
+use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::*;
 use crate::state::StateKey;
+use crate::testing::operations::{
+    announce, append, batch, clock, delete_range, expire, get, increment, raise, remove, set,
+    set_expiring, swap, sweep, transaction,
+};
+use crate::testing::redis::{operation_of, redis, request, split};
 use crate::testing::{entry, id, sub_batch};
-use replica::{Replica, position};
+use replica::{NOW, Replica, position};
 
 fn put(key: &[u8], value: &[u8]) -> Command {
-    let [key, value] = [key, value].map(Bytes::copy_from_slice);
-    Operation::put(key, value).command(0)
+    set(key.to_vec(), value.to_vec()).command(0)
 }
 
 fn delete(key: &[u8]) -> Command {
-    Operation::Delete {
-        key: Bytes::copy_from_slice(key),
-    }
-    .command(0)
+    remove(key.to_vec()).command(0)
 }
 
 /// A membership of these voters, as the log holds it.
@@ -57,6 +59,10 @@ fn done(index: u64, position: u64) -> CommandReply {
 
 fn status(status: ReplyStatus) -> CommandReply {
     CommandReply::of(status)
+}
+
+fn statuses(replies: &[CommandReply]) -> Vec<ReplyStatus> {
+    replies.iter().map(|reply| reply.status).collect()
 }
 
 /// The replies of a sub-batch that must have been executed.

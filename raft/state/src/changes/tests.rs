@@ -28,6 +28,11 @@ fn exactly(key: &[u8]) -> Watched {
     }
 }
 
+fn push(changes: &Changes, written: impl IntoIterator<Item = Change>, through: u64) {
+    let typed = written.into_iter().map(|change| (change, None));
+    changes.push(typed.collect(), Revision::new(through));
+}
+
 /// Returns the revisions of the changes, and `through`.
 fn read(
     changes: &Changes,
@@ -46,33 +51,23 @@ fn a_watcher_gets_complete_revisions_in_order_and_resumes_after_them() {
     let changes = Changes::new(1 << 20);
     let written = [(1, "a"), (2, "b"), (2, "a"), (2, "a"), (3, "ab")];
     let written = written.map(|(revision, key)| change(revision, key.as_bytes()));
-    changes.push(
-        written.map(|change| (change, None)).into(),
-        Revision::new(10),
-    );
-    assert_eq!(
-        read(&changes, &prefix(b""), 0, usize::MAX),
-        Ok((vec![1, 2, 2, 2, 3], 10))
-    );
-    assert_eq!(read(&changes, &prefix(b"a"), 1, 1), Ok((vec![2, 2], 2)));
-    assert_eq!(read(&changes, &prefix(b"a"), 2, 1), Ok((vec![3], 10)));
-    assert_eq!(
-        read(&changes, &exactly(b"a"), 0, usize::MAX),
-        Ok((vec![1, 2, 2], 10))
-    );
-    assert_eq!(
-        read(&changes, &prefix(b"x"), 0, usize::MAX),
-        Ok((vec![], 10))
-    );
-    assert_eq!(
-        read(&changes, &prefix(b""), 99, usize::MAX),
-        Ok((vec![], 99))
-    );
+    push(&changes, written, 10);
     let other = Watched {
         database: 1,
         ..prefix(b"")
     };
-    assert_eq!(read(&changes, &other, 0, usize::MAX), Ok((vec![], 10)));
+    for (watched, after, bytes_max, expected) in [
+        (prefix(b""), 0, usize::MAX, (vec![1, 2, 2, 2, 3], 10)),
+        (prefix(b"a"), 1, 1, (vec![2, 2], 2)),
+        (prefix(b"a"), 2, 1, (vec![3], 10)),
+        (exactly(b"a"), 0, usize::MAX, (vec![1, 2, 2], 10)),
+        (prefix(b"x"), 0, usize::MAX, (vec![], 10)),
+        (prefix(b""), 99, usize::MAX, (vec![], 99)),
+        (other, 0, usize::MAX, (vec![], 10)),
+    ] {
+        let found = read(&changes, &watched, after, bytes_max);
+        assert_eq!(found, Ok(expected), "{watched:?} after {after}");
+    }
 }
 
 #[test]
@@ -80,28 +75,20 @@ fn trimmed_changes_are_reported() {
     let one = bytes_of(&change(1, b"a"));
     let changes = Changes::new(2 * one);
     let written = [1, 2, 2, 3].map(|revision| change(revision, b"a"));
-    changes.push(
-        written.map(|change| (change, None)).into(),
-        Revision::new(3),
-    );
+    push(&changes, written, 3);
+    let all_after = |after| read(&changes, &prefix(b""), after, usize::MAX);
     // The second revision was dropped entirely.
-    assert_eq!(read(&changes, &prefix(b""), 1, usize::MAX), Err(2));
-    assert_eq!(
-        read(&changes, &prefix(b""), 2, usize::MAX),
-        Ok((vec![3], 3))
-    );
+    assert_eq!(all_after(1), Err(2));
+    assert_eq!(all_after(2), Ok((vec![3], 3)));
     changes.restart(Revision::new(50));
-    assert_eq!(read(&changes, &prefix(b""), 49, usize::MAX), Err(50));
-    assert_eq!(
-        read(&changes, &prefix(b""), 50, usize::MAX),
-        Ok((vec![], 50))
-    );
+    assert_eq!(all_after(49), Err(50));
+    assert_eq!(all_after(50), Ok((vec![], 50)));
 }
 
 #[test]
 fn wait_returns_at_once_for_existing_changes_or_on_shutdown() {
     let changes = Changes::new(1 << 20);
-    changes.push(vec![(change(1, b"a"), None)], Revision::new(1));
+    push(&changes, [change(1, b"a")], 1);
     let late = changes.wait(&prefix(b"a"), Revision::new(0));
     assert_eq!(late.now_or_never(), Some(()));
     let mut waiting = Box::pin(changes.wait(&prefix(b"a"), Revision::new(1)));
@@ -155,7 +142,7 @@ proptest! {
                 (watched, waiting)
             })
             .collect();
-        changes.push(vec![(change.clone(), None)], Revision::new(1));
+        push(&changes, [change.clone()], 1);
         for (watched, waiting) in waiting {
             let woken = waiting.now_or_never().is_some();
             prop_assert_eq!(woken, watched.includes(&change), "{:?}", watched);
@@ -168,16 +155,12 @@ fn an_abandoned_wait_leaves_nothing_behind() {
     let changes = Changes::new(1 << 20);
     let mut kept = Box::pin(changes.wait(&exactly(b"a"), Revision::ABSENT));
     for watched in [exactly(b"a"), exactly(b"b"), prefix(b"c")] {
-        assert!(
-            changes
-                .wait(&watched, Revision::ABSENT)
-                .now_or_never()
-                .is_none()
-        );
+        let waiting = changes.wait(&watched, Revision::ABSENT);
+        assert!(waiting.now_or_never().is_none());
     }
     let counts: Vec<_> = changes.lock().waiting.values().map(BTreeMap::len).collect();
     assert_eq!(counts, [1]);
     assert!(kept.as_mut().now_or_never().is_none());
-    changes.push(vec![(change(1, b"a"), None)], Revision::new(1));
+    push(&changes, [change(1, b"a")], 1);
     assert!(kept.now_or_never().is_some());
 }

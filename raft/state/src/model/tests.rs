@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use super::*;
 use crate::testing::id;
-
-fn put(key: &'static [u8], value: &'static [u8]) -> Operation {
-    Operation::put(Bytes::from_static(key), Bytes::from_static(value))
-}
+use crate::testing::operations::{
+    announce, append, batch, clock, delete_range, expire, get, increment, remove, set,
+    set_expiring, swap, sweep, transaction,
+};
 
 fn sub_batch(id: SubBatchId, commands: &[Command]) -> SubBatch {
     crate::testing::sub_batch(id, 1, commands)

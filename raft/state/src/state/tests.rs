@@ -8,3 +8,4 @@ use kelp_storage::WriteBatch;
 use super::*;
 use crate::model::*;
 use crate::testing::keyspace;
+use crate::testing::operations::clock;

@@ -27,10 +27,18 @@ pub fn split(line: &str) -> Vec<Bytes> {
     arguments.from(0).map(Bytes::copy_from_slice).collect()
 }
 
+/// The request of a command line, in RESP2.
+pub fn request(line: &str) -> Request {
+    Request::command(split(line), RespVersion::V2)
+}
+
+pub fn operation_of(request: &Request) -> Operation {
+    let request = request.encode();
+    Operation::Redis { request }
+}
+
 pub fn redis(line: &str) -> Operation {
-    Operation::Redis {
-        request: Request::command(split(line), RespVersion::V2).encode(),
-    }
+    operation_of(&request(line))
 }
 
 /// Enables Redis requests and creates keys of all types, with at least `count` elements each.

@@ -2,13 +2,11 @@
 
 use std::fmt::Write;
 
-use kelp_redis::Request;
-use kelp_wire::RespVersion;
 use proptest::prelude::*;
 
 use super::*;
 use crate::access::*;
-use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
+use crate::testing::golden;
 
 const APP: Credential = Credential::Password {
     user: UserId(3),
@@ -27,20 +25,15 @@ impl Cluster {
             replica: Replica::new(),
             log: Vec::new(),
         };
-        cluster.run(
-            Credential::Anonymous,
-            &Operation::RaiseFeatures { version }.command(0),
-        );
+        cluster.run(Credential::Anonymous, &raise(version).command(0));
         cluster
     }
 
     /// With the user of [`APP`], who may use the keys that start with `a`.
     fn with_app() -> Self {
         let mut cluster = Self::at(ACCESS_FEATURES);
-        assert_eq!(
-            cluster.change(set_user("app", "+@all ~a*")),
-            ReplyStatus::Ok
-        );
+        let status = cluster.change(set_user("app", "+@all ~a*"));
+        assert_eq!(status, ReplyStatus::Ok);
         cluster
     }
 
@@ -50,10 +43,8 @@ impl Cluster {
         credential.attach(&mut encoded, 0);
         let command = Command::decode(&encoded.freeze()).unwrap();
         let batch = self.replica.next_index() + 1;
-        self.log.push(entry(
-            1_000,
-            vec![sub_batch(id(1, 1, batch), batch, &[command])],
-        ));
+        let own = sub_batch(id(1, 1, batch), batch, &[command]);
+        self.log.push(entry(1_000, vec![own]));
         let mut outcome = self.replica.apply(self.log.last().unwrap()).outcome;
         executed(outcome.sub_batches.remove(0)).remove(0)
     }
@@ -120,10 +111,8 @@ fn revoke(serial: u8, not_after: u64) -> AccessChange {
     AccessChange::Revoke(Revocation { serial, not_after })
 }
 
-fn redis(arguments: &[&'static str]) -> Command {
-    let arguments = arguments.iter().map(|word| Bytes::from(*word)).collect();
-    let request = Request::command(arguments, RespVersion::V2).encode();
-    Operation::Redis { request }.command(0)
+fn redis_command(line: &str) -> Command {
+    redis(line).command(0)
 }
 
 #[test]
@@ -133,24 +122,23 @@ fn rules_of_release_0_3_wait_for_its_feature_version() {
     assert_eq!(cluster.change(scoped()), ReplyStatus::Malformed);
     let unscoped = set_user("app", "+@all ~* -select");
     assert_eq!(cluster.change(unscoped), ReplyStatus::Ok);
-    let select = redis(&["select", "1"]);
+    let select = redis_command("select 1");
     cluster.check(APP, &select, ReplyStatus::Ok);
 
-    let version = RELEASE_0_3_FEATURES;
-    let raise = Operation::RaiseFeatures { version }.command(0);
+    let raise = raise(RELEASE_0_3_FEATURES).command(0);
     cluster.run(Credential::Anonymous, &raise);
     cluster.check(APP, &select, ReplyStatus::Forbidden);
     assert_eq!(cluster.change(scoped()), ReplyStatus::Ok);
-    let delete = Operation::Delete { key: "k".into() };
+    let delete = remove("k");
     for (command, expected) in [
         (delete.command(0), ReplyStatus::Forbidden),
         (delete.command(1), ReplyStatus::NotFound),
         (Operation::OpenSession.command(0), ReplyStatus::Ok),
-        (redis(&["del", "k"]), ReplyStatus::Forbidden),
-        (redis(&["publish", "b:1", "m"]), ReplyStatus::Forbidden),
-        (redis(&["publish", "a:1", "m"]), ReplyStatus::Ok),
+        (redis_command("del k"), ReplyStatus::Forbidden),
+        (redis_command("publish b:1 m"), ReplyStatus::Forbidden),
+        (redis_command("publish a:1 m"), ReplyStatus::Ok),
     ] {
-        assert_eq!(cluster.run(APP, &command), expected, "{command:?}");
+        cluster.check(APP, &command, expected);
     }
 }
 
@@ -158,9 +146,8 @@ fn rules_of_release_0_3_wait_for_its_feature_version() {
 fn a_user_with_channels_and_databases_has_its_golden_encoding() {
     let scoped = user("app", "+@all -select ~a* &a:* &b db=1,200");
     // The value of its row after its length, as the fuzzer takes its seeds.
-    let length = u32::try_from(1 + scoped.encode().len()).unwrap();
-    let seed = [&length.to_be_bytes()[..], &[1], &scoped.encode()].concat();
-    crate::testing::golden::check("state_scoped_user.bin", &seed);
+    let seed = golden::join([[&[1], &scoped.encode()[..]].concat()]);
+    golden::check("state_scoped_user.bin", &seed);
     assert_eq!(User::decode(&scoped.encode()).unwrap(), scoped);
     // Release 0.2.0 refuses any bytes after a user.
     let empty_list = [&user("app", "").encode()[..], &[0, 0]].concat();
@@ -185,16 +172,13 @@ fn a_command_is_checked_on_the_table_at_its_place_in_the_log() {
     ];
     for change in changes {
         let mut cluster = Cluster::with_app();
-        for command in [put(b"a", b"1"), redis(&["sadd", "a2", "m"])] {
+        for command in [put(b"a", b"1"), redis_command("sadd a2 m")] {
             cluster.check(APP, &command, ReplyStatus::Ok);
         }
         assert_eq!(cluster.change(change.clone()), ReplyStatus::Ok);
-        for command in [put(b"a", b"2"), delete(b"a"), redis(&["del", "a"])] {
-            assert_eq!(
-                cluster.run(APP, &command),
-                ReplyStatus::Forbidden,
-                "{change:?}"
-            );
+        for command in [put(b"a", b"2"), delete(b"a"), redis_command("del a")] {
+            let status = cluster.run(APP, &command);
+            assert_eq!(status, ReplyStatus::Forbidden, "{change:?}");
         }
         assert_eq!(cluster.replica.value(b"a").unwrap(), "1");
     }
@@ -224,7 +208,7 @@ fn the_switch_refuses_clients_that_no_record_names_and_not_the_cluster_itself() 
     assert_eq!(allowed(&mut cluster), [true, true, false, true, true]);
     cluster.change(AccessChange::Enable);
     assert_eq!(allowed(&mut cluster), [false, false, false, true, true]);
-    let raise = Operation::RaiseFeatures { version: 1 }.command(0);
+    let raise = raise(1).command(0);
     cluster.check(Credential::Anonymous, &raise, ReplyStatus::Ok);
     cluster.change(AccessChange::Disable);
     cluster.change(revoke(1, u64::MAX));
@@ -248,11 +232,8 @@ fn a_change_from_an_older_table_or_against_an_invariant_is_not_made() {
             ..user("other", "")
         }),
     ] {
-        assert_eq!(
-            cluster.change(change.clone()),
-            ReplyStatus::OutOfRange,
-            "{change:?}"
-        );
+        let status = cluster.change(change.clone());
+        assert_eq!(status, ReplyStatus::OutOfRange, "{change:?}");
     }
     assert_eq!(cluster.replica.applier.access().revision(), 1);
 }
@@ -265,7 +246,7 @@ fn before_the_feature_version_credentials_and_changes_are_unknown() {
     cluster.check(Credential::Anonymous, &enable, ReplyStatus::UnknownOpcode);
     cluster.run(
         Credential::Anonymous,
-        &redis(&["eval", "redis.call('flushall')", "0"]),
+        &redis_command("eval \"redis.call('flushall')\" 0"),
     );
     assert_eq!(cluster.replica.view().audit_records(0, 9).unwrap(), []);
 }
@@ -324,17 +305,14 @@ fn deletions_displace_only_the_records_of_deletions() {
         .replica
         .send(sub_batch(id(1, 1, batch), batch, &notes));
     cluster.replica.restart();
-    let script = redis(&["eval", "redis.call('flushdb')", "0"]);
+    let script = redis_command("eval \"redis.call('flushdb')\" 0");
     cluster.run(Credential::Node, &script);
     cluster.change(AccessChange::Enable);
     cluster.run(APP, &deletion);
     let numbers = |first, count_max| -> Vec<u64> {
         let records = cluster.replica.view().audit_records(first, count_max);
-        records
-            .unwrap()
-            .iter()
-            .map(|record| record.number)
-            .collect()
+        let records = records.unwrap().into_iter();
+        records.map(|record| record.number).collect()
     };
     // The three oldest deletions had the numbers 1, 3 and 4.
     assert_eq!(numbers(0, 4), [0, 2, 5, 6]);
@@ -347,11 +325,9 @@ fn deletions_displace_only_the_records_of_deletions() {
 #[test]
 fn a_fixed_log_leaves_the_recorded_state() {
     let mut cluster = Cluster::with_app();
-    let certificate_bytes = Bytes::from_static(b"der");
     let authority = |is_trusted| {
-        let certificate = certificate_bytes.clone();
         AccessChange::SetAuthority(Authority {
-            certificate,
+            certificate: "der".into(),
             is_trusted,
         })
     };
@@ -369,27 +345,19 @@ fn a_fixed_log_leaves_the_recorded_state() {
     cluster.run(certificate("b", 1, false), &put(b"a", b"2"));
     cluster.run(
         Credential::Node,
-        &redis(&["eval", "redis.call('flushdb')", "0"]),
+        &redis_command("eval \"redis.call('flushdb')\" 0"),
     );
     cluster.run(APP, &access(None, AccessChange::NoteDeletion));
-    let hex = |bytes: &[u8]| {
-        bytes
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect::<Vec<_>>()
-            .concat()
-    };
-    let (mut text, mut seeds) = (String::new(), Vec::new());
+    let (mut text, rows) = (String::new(), cluster.replica.dump());
     for payload in &cluster.log {
-        writeln!(text, "entry {}", hex(payload)).unwrap();
+        writeln!(text, "entry {payload:x}").unwrap();
     }
-    for (key, value) in cluster.replica.dump() {
-        writeln!(text, "{} {}", hex(&key), hex(&value)).unwrap();
-        seeds.extend(u32::try_from(value.len()).unwrap().to_be_bytes());
-        seeds.extend(value);
+    for (key, value) in &rows {
+        writeln!(text, "{key:x} {value:x}").unwrap();
     }
-    crate::testing::golden::check_text("applied_access.txt", &text);
-    crate::testing::golden::check("state_access.bin", &seeds);
+    let seeds = golden::join(rows.iter().map(|(_, value)| value));
+    golden::check_text("applied_access.txt", &text);
+    golden::check("state_access.bin", &seeds);
     let records = cluster.replica.view().audit_records(7, 9).unwrap();
     assert_eq!(records[0].command, "flush or swap of databases in a script");
     assert_eq!(cluster.replica.applier.access().trust().revoked.len(), 1);

@@ -29,18 +29,11 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             .prop_filter("it says nothing", |it| it.borrow().head(0).flags != 8),
         1 => (0..30_u64, any::<bool>(), 0..4_u32).prop_map(|(from, of_dates, count_max)| {
             let from = if from > 20 { 0 } else { from };
-            let from = if of_dates {
-                Deadline::Date(from)
-            } else {
-                Deadline::Clock(StampMillis::new(from))
-            };
-            Operation::Sweep { from, count_max }
+            sweep(if of_dates { Deadline::Date(from) } else { clock(from) }, count_max)
         }),
         1 => (-9..9_i64).prop_map(|millis| Operation::SetUnixOffset { millis }),
-        2 => key.clone().prop_map(|key| Operation::Delete { key }),
-        1 => (0..2_u8).prop_map(|number| Operation::Announce {
-            directory: DatabaseId::from_bytes([number; 16]),
-        }),
+        2 => key.clone().prop_map(remove),
+        1 => (0..2_u8).prop_map(announce),
         2 => (key.clone(), condition.clone(), prop::option::of(value.clone()), expiries()).prop_map(
             |(key, condition, value, expiry)| Operation::CompareAndSwap {
                 key,
@@ -52,9 +45,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         2 => (key.clone(), delta, expiries())
             .prop_map(|(key, delta, expiry)| Operation::Increment { key, delta, expiry }),
         2 => (key.clone(), value.clone()).prop_map(|(key, value)| Operation::Append { key, value }),
-        1 => (0..4_u32, key.clone(), key.clone()).prop_map(|(count_max, first, end)| {
-            Operation::DeleteRange { count_max, first, end }
-        }),
+        1 => (0..4_u32, key.clone(), key.clone())
+            .prop_map(|(count_max, first, end)| delete_range(count_max, first, end)),
         1 => vec((key.clone(), prop::option::of(value.clone())), 1..4)
             .prop_map(|parts| batch(&parts)),
         3 => transactions(key, value, condition),
@@ -105,11 +97,7 @@ fn transactions(
     value: impl Strategy<Value = Bytes> + Clone,
     condition: impl Strategy<Value = Condition>,
 ) -> impl Strategy<Value = Operation> {
-    let range = (key.clone(), key.clone()).prop_map(|(first, end)| Operation::DeleteRange {
-        count_max: 1_000,
-        first,
-        end,
-    });
+    let range = (key.clone(), key.clone()).prop_map(|(first, end)| delete_range(1_000, first, end));
     let operation = prop_oneof![
         (key.clone(), value, expiries()).prop_map(|(key, value, expiry)| Operation::Put {
             key,
@@ -136,18 +124,6 @@ fn transactions(
         }
         Operation::Transaction(transaction.finish())
     })
-}
-
-/// Puts, and deletes where there is no value.
-fn batch(parts: &[(Bytes, Option<Bytes>)]) -> Operation {
-    let mut batch = BatchBuilder::new();
-    for (key, value) in parts {
-        match value {
-            Some(value) => batch.put(key, value, Expiry::Never).unwrap(),
-            None => batch.delete(key).unwrap(),
-        }
-    }
-    Operation::Batch(batch.finish().expect("it has parts"))
 }
 
 /// A sub-batch with an id near the expected one, to exercise every rule.
@@ -182,7 +158,7 @@ proptest! {
         let mut model = ReferenceModel::default();
         let mut executed = BTreeSet::new();
         // Revision 0 means "absent".
-        let raise = Operation::RaiseFeatures { version }.command(0);
+        let raise = raise(version).command(0);
         let first = sub_batch(id(9, 1, 1), 1, &[raise]);
         model.apply(0, &first, |_| ());
         replica.apply(&entry(0, vec![first]));

@@ -1,17 +1,7 @@
 //! Effects and replies of single commands.
 
-use kelp_storage::WriteBatch;
-
 use super::*;
-use crate::state::{Record, encode_revision_base};
-
-/// Writes directly to the state, in place of a future log command.
-fn write(replica: &mut Replica, key: &StateKey, value: Bytes) {
-    let mut batch = WriteBatch::new();
-    batch.put(key.encode(), value);
-    replica.keyspace.write(batch).unwrap();
-    replica.applier = EntryApplier::load(&replica.keyspace.view()).unwrap();
-}
+use crate::state::encode_revision_base;
 
 #[test]
 fn command_sees_those_before_it_in_the_same_entry() {
@@ -30,20 +20,14 @@ fn command_sees_those_before_it_in_the_same_entry() {
         status(ReplyStatus::NotFound),
         done(0, 4),
     ];
-    assert_eq!(replica.execute(1, &commands), expected);
-    let record = replica.view().get(0, b"a").unwrap().unwrap();
-    assert_eq!(
-        (record.revision, record.value),
-        (Revision::new(4), Bytes::from_static(b"2"))
-    );
+    assert_eq!(replica.execute(&commands), expected);
+    let record = replica.record(b"a");
+    assert_eq!((record.revision.get(), record.value), (4, "2".into()));
 }
 
 #[test]
 fn first_announced_directory_of_a_node_is_its_own_for_ever() {
-    let announce = |number| {
-        let directory = DatabaseId::from_bytes([number; 16]);
-        Operation::Announce { directory }.command(0)
-    };
+    let announce = |byte| announce(byte).command(0);
     let mut replica = Replica::new();
     let known = |replica: &Replica, node| {
         let node = NodeId::new(node);
@@ -52,25 +36,22 @@ fn first_announced_directory_of_a_node_is_its_own_for_ever() {
     let refused = status(ReplyStatus::Forbidden);
     let commands = [announce(7), announce(7), announce(8)];
     let expected = [done(0, 0), done(0, 1), refused.clone()];
-    assert_eq!(replica.execute(1, &commands), expected);
-    assert_eq!(replica.execute(2, &[announce(8)]), [refused]);
+    assert_eq!(replica.execute(&commands), expected);
+    assert_eq!(replica.execute(&[announce(8)]), [refused]);
     assert_eq!(known(&replica, 1), Some(DatabaseId::from_bytes([7; 16])));
     assert_eq!(known(&replica, 2), None, "each node has its own");
 
     let mut short = announce(7);
     short.body.truncate(15);
-    assert_eq!(
-        replica.execute(3, &[short]),
-        [status(ReplyStatus::Malformed)]
-    );
+    assert_eq!(replica.execute(&[short]), [status(ReplyStatus::Malformed)]);
 }
 
 #[test]
 fn delete_of_an_absent_key_writes_nothing() {
     let mut replica = Replica::new();
-    replica.execute(1, &[put(b"a", b"1")]);
+    replica.execute(&[put(b"a", b"1")]);
     let before = replica.keyspace.view().sequence();
-    replica.execute(2, &[delete(b"b"), delete(b"c")]);
+    replica.execute(&[delete(b"b"), delete(b"c")]);
     let after = replica.keyspace.view().sequence();
     let bookkeeping = 4; // applied, result, progress, chain
     assert_eq!(after.get() - before.get(), bookkeeping);
@@ -92,7 +73,7 @@ fn empty_values_and_keys_of_any_bytes_are_kept() {
     let mut replica = Replica::new();
     let keys: [&[u8]; 5] = [b"\x00", b"\x00\x00", b"\xFF", b"\xFF\xFF", b"\x00\xFF\x01"];
     let commands: Vec<_> = keys.iter().map(|key| put(key, b"")).collect();
-    replica.execute(1, &commands);
+    replica.execute(&commands);
     for key in keys {
         assert_eq!(replica.value(key), Some(Bytes::new()), "{key:?}");
     }
@@ -103,14 +84,11 @@ fn largest_key_and_value_are_kept_and_larger_ones_refused() {
     let mut replica = Replica::new();
     let key = vec![0xFF; KEY_BYTES_MAX];
     let large = vec![1; VALUE_BYTES_MAX];
-    assert_eq!(replica.execute(1, &[put(&key, &large)]), [done(0, 0)]);
-    assert_eq!(
-        replica.value(&key).map(|value| value.len()),
-        Some(VALUE_BYTES_MAX)
-    );
+    assert_eq!(replica.execute(&[put(&key, &large)]), [done(0, 0)]);
+    assert_eq!(replica.record(&key).value.len(), VALUE_BYTES_MAX);
 
     let too_large = vec![1; VALUE_BYTES_MAX + 1];
-    let refused = replica.execute(2, &[put(b"a", &too_large)]);
+    let refused = replica.execute(&[put(b"a", &too_large)]);
     assert_eq!(refused, [status(ReplyStatus::ValueTooLarge)]);
     let too_long = vec![1; KEY_BYTES_MAX + 1];
     let mut long_put = put(b"a", b"");
@@ -123,7 +101,7 @@ fn largest_key_and_value_are_kept_and_larger_ones_refused() {
         status(ReplyStatus::KeyEmpty),
         status(ReplyStatus::KeyEmpty),
     ];
-    assert_eq!(replica.execute(3, &commands), expected);
+    assert_eq!(replica.execute(&commands), expected);
     assert_eq!(replica.value(b"a"), None);
 }
 
@@ -134,11 +112,7 @@ fn limits_of_the_state_replace_the_defaults() {
         key_bytes_max: 2,
         value_bytes_max: 3,
     };
-    write(
-        &mut replica,
-        &StateKey::Meta(MetaKey::Limits),
-        limits.encode(),
-    );
+    replica.write(&StateKey::Meta(MetaKey::Limits), limits.encode());
     let commands = [
         put(b"ab", b"123"),
         put(b"abc", b""),
@@ -151,28 +125,21 @@ fn limits_of_the_state_replace_the_defaults() {
         status(ReplyStatus::ValueTooLarge),
         status(ReplyStatus::KeyTooLong),
     ];
-    assert_eq!(replica.execute(1, &commands), expected);
+    assert_eq!(replica.execute(&commands), expected);
 }
 
 #[test]
 fn bad_opcodes_flags_and_bodies_are_refused_and_other_commands_run() {
     let mut replica = Replica::new();
-    let reserved = Command {
-        opcode: CommandOpcode::RENAME,
-        ..put(b"a", b"1")
+    let changed = |change: fn(&mut Command)| {
+        let mut command = put(b"a", b"1");
+        change(&mut command);
+        command
     };
-    let unknown = Command {
-        opcode: CommandOpcode::new(0xFF),
-        ..put(b"a", b"1")
-    };
-    let flagged = Command {
-        flags: 0x40,
-        ..put(b"a", b"1")
-    };
-    let bad = Command {
-        body: Bytes::from_static(&[0xFF]),
-        ..put(b"a", b"1")
-    };
+    let reserved = changed(|command| command.opcode = CommandOpcode::RENAME);
+    let unknown = changed(|command| command.opcode = CommandOpcode::new(0xFF));
+    let flagged = changed(|command| command.flags = 0x40);
+    let bad = changed(|command| command.body = Bytes::from_static(&[0xFF]));
     let expected = [
         status(ReplyStatus::UnknownOpcode),
         status(ReplyStatus::UnknownOpcode),
@@ -181,7 +148,7 @@ fn bad_opcodes_flags_and_bodies_are_refused_and_other_commands_run() {
         done(0, 4),
     ];
     let commands = [reserved, unknown, flagged, bad, put(b"b", b"1")];
-    assert_eq!(replica.execute(1, &commands), expected);
+    assert_eq!(replica.execute(&commands), expected);
     assert_eq!(replica.value(b"a"), None);
 }
 
@@ -202,23 +169,9 @@ fn commands_that_cannot_be_read_are_refused_up_to_the_promised_count() {
 fn deadline_hides_a_record_from_delete_once_the_stamp_reaches_it() {
     for (stamp, expected) in [(99, done(0, 0)), (100, status(ReplyStatus::NotFound))] {
         let mut replica = Replica::new();
-        let mortal = Record {
-            revision: Revision::new(1),
-            expire_at: Some(Deadline::Clock(StampMillis::new(100))),
-            value: Bytes::new(),
-        };
-        let key = StateKey::Record {
-            database: 0,
-            key: Bytes::from_static(b"a"),
-        };
-        write(&mut replica, &key, mortal.encode());
-        let payload = entry(stamp, vec![sub_batch(id(1, 1, 1), 0, &[delete(b"a")])]);
-        let outcome = replica.apply(&payload).outcome.sub_batches.remove(0);
-        assert_eq!(
-            outcome,
-            SubBatchOutcome::Executed(vec![expected]),
-            "at {stamp}"
-        );
+        replica.write_expiring("a", "", 100);
+        let replies = replica.run_at(stamp, &[remove("a")]);
+        assert_eq!(replies, [expected], "at {stamp}");
     }
 }
 
@@ -226,33 +179,29 @@ fn deadline_hides_a_record_from_delete_once_the_stamp_reaches_it() {
 fn revision_base_is_added_to_every_revision() {
     let mut replica = Replica::new();
     let base = Revision::new(1 << 60);
-    write(
-        &mut replica,
+    replica.write(
         &StateKey::Meta(MetaKey::RevisionBase),
         encode_revision_base(base),
     );
-    let reply = replica.execute(1, &[put(b"a", b"1")]).remove(0);
+    let reply = replica.execute(&[put(b"a", b"1")]).remove(0);
     assert_eq!(reply.revision, base);
-    let reply = replica.execute(2, &[put(b"a", b"1")]).remove(0);
+    let reply = replica.execute(&[put(b"a", b"1")]).remove(0);
     assert_eq!(reply.revision, Revision::new((1 << 60) + (1 << 16)));
 }
 
 #[test]
 fn a_command_of_a_newer_feature_version_is_refused_until_the_group_has_it() {
     let mut replica = Replica::new();
-    let hash = Operation::HashAt {
-        bytes_max: 100,
-        from: Bytes::from_static(b"k"),
-    };
-    let raise = |version| Operation::RaiseFeatures { version }.command(0);
+    let (bytes_max, from) = (100, "k".into());
+    let hash = Operation::HashAt { bytes_max, from };
     let refused = status(ReplyStatus::UnknownOpcode);
-    assert_eq!(replica.execute(1, &[hash.command(0)]), [refused]);
+    assert_eq!(replica.run(std::slice::from_ref(&hash)), [refused]);
     assert_eq!(replica.view().features().unwrap(), 1);
     assert_eq!(replica.view().hash_pass().unwrap(), None);
 
-    let commands = [raise(2), hash.command(0), raise(1)];
+    let operations = [raise(2), hash, raise(1)];
     let expected = [done(1, 0), done(1, 1), done(1, 2)];
-    assert_eq!(replica.execute(2, &commands), expected);
+    assert_eq!(replica.run(&operations), expected);
     assert_eq!(replica.view().features().unwrap(), 2, "it never goes back");
     let pass = replica.view().hash_pass().unwrap();
     assert_eq!(pass.map(|pass| pass.from), Some(Bytes::from_static(b"k")));

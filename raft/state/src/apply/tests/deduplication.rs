@@ -1,14 +1,15 @@
 //! Each rule of deduplication by itself.
 
 use super::*;
-use crate::state::{NodeProgress, StateKey};
 
 fn one_put(node: u16, boot: u64, batch: u64, floor: u64) -> SubBatch {
-    sub_batch(
-        id(node, boot, batch),
-        floor,
-        &[put(b"key", &batch.to_be_bytes())],
-    )
+    let command = put(b"key", &batch.to_be_bytes());
+    sub_batch(id(node, boot, batch), floor, &[command])
+}
+
+/// The outcome of a put that is executed at this position of the entry at `index`.
+fn written(index: u64, position: u64) -> SubBatchOutcome {
+    SubBatchOutcome::Executed(vec![done(index, position)])
 }
 
 fn gap(expected: u64) -> SubBatchOutcome {
@@ -34,37 +35,21 @@ fn kept_results(replica: &Replica) -> Vec<(u64, u64)> {
 #[test]
 fn repeated_sub_batch_is_answered_with_its_first_replies_and_changes_nothing() {
     let mut replica = Replica::new();
-    assert_eq!(
-        replica.send(one_put(1, 1, 1, 0)),
-        SubBatchOutcome::Executed(vec![done(0, 0)])
-    );
+    assert_eq!(replica.send(one_put(1, 1, 1, 0)), written(0, 0));
     replica.send(one_put(1, 1, 2, 0));
     let repeated = replica.send(one_put(1, 1, 1, 0));
     assert_eq!(repeated, SubBatchOutcome::ExecutedEarlier(vec![done(0, 0)]));
-    let record = replica.view().get(0, b"key").unwrap().unwrap();
+    let record = replica.record(b"key");
     assert_eq!(record.value, 2_u64.to_be_bytes()[..]);
 }
 
 #[test]
 fn sub_batch_repeated_within_one_entry_is_executed_once() {
     let mut replica = Replica::new();
-    let twice = entry(
-        1,
-        vec![
-            one_put(1, 1, 1, 0),
-            one_put(1, 1, 1, 0),
-            one_put(1, 1, 2, 0),
-        ],
-    );
+    let twice = entry(1, [1, 1, 2].map(|batch| one_put(1, 1, batch, 0)).into());
     let outcomes = replica.apply(&twice).outcome.sub_batches;
-    assert_eq!(
-        outcomes,
-        [
-            SubBatchOutcome::Executed(vec![done(0, 0)]),
-            SubBatchOutcome::ExecutedEarlier(vec![done(0, 0)]),
-            SubBatchOutcome::Executed(vec![done(0, 2)]),
-        ]
-    );
+    let earlier = SubBatchOutcome::ExecutedEarlier(vec![done(0, 0)]);
+    assert_eq!(outcomes, [written(0, 0), earlier, written(0, 2)]);
 }
 
 #[test]
@@ -86,10 +71,8 @@ fn results_below_the_floor_are_dropped_and_their_sub_batches_stay_executed() {
     assert_eq!(kept_results(&replica), [(1, 1), (1, 2), (1, 3), (1, 4)]);
     replica.send(one_put(1, 1, 5, 4));
     assert_eq!(kept_results(&replica), [(1, 4), (1, 5)]);
-    assert_eq!(
-        replica.send(one_put(1, 1, 3, 1)),
-        SubBatchOutcome::ExecutedForgotten
-    );
+    let dropped = replica.send(one_put(1, 1, 3, 1));
+    assert_eq!(dropped, SubBatchOutcome::ExecutedForgotten);
     let kept = replica.send(one_put(1, 1, 4, 1));
     assert_eq!(kept, SubBatchOutcome::ExecutedEarlier(vec![done(3, 0)]));
 }
@@ -113,15 +96,10 @@ fn newer_boot_drops_the_results_of_the_older_one_and_fences_it() {
     replica.send(one_put(1, 9, 1, 0));
     assert_eq!(kept_results(&replica), [(9, 1)]);
     for batch in [1, 3, 4] {
-        assert_eq!(
-            replica.send(one_put(1, 5, batch, 0)),
-            SubBatchOutcome::StaleBoot
-        );
+        let outcome = replica.send(one_put(1, 5, batch, 0));
+        assert_eq!(outcome, SubBatchOutcome::StaleBoot);
     }
-    assert_eq!(
-        replica.send(one_put(1, 9, 2, 0)),
-        SubBatchOutcome::Executed(vec![done(7, 0)])
-    );
+    assert_eq!(replica.send(one_put(1, 9, 2, 0)), written(7, 0));
 }
 
 #[test]
@@ -129,10 +107,7 @@ fn newer_boot_with_a_gap_leaves_the_older_one_as_it_is() {
     let mut replica = Replica::new();
     replica.send(one_put(1, 1, 1, 0));
     assert_eq!(replica.send(one_put(1, 2, 2, 0)), gap(1));
-    assert_eq!(
-        replica.send(one_put(1, 1, 2, 0)),
-        SubBatchOutcome::Executed(vec![done(2, 0)])
-    );
+    assert_eq!(replica.send(one_put(1, 1, 2, 0)), written(2, 0));
 }
 
 #[test]

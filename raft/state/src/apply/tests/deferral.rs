@@ -1,9 +1,7 @@
 //! The order of a node's commands when an entry runs out of work budget.
 
 use super::*;
-use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::reference::ReferenceModel;
-use crate::testing::redis::redis;
 
 /// Nine appends to a value of this length use up an entry's budget.
 const LONG: usize = VALUE_BYTES_MAX - 100;
@@ -14,7 +12,7 @@ struct Pair(Replica, ReferenceModel);
 impl Pair {
     fn new(version: u32) -> Self {
         let mut pair = Self(Replica::new(), ReferenceModel::default());
-        let raise = Operation::RaiseFeatures { version }.command(0);
+        let raise = raise(version).command(0);
         for (batch, command) in (1..).zip([raise, put(b"long", &vec![1; LONG])]) {
             pair.apply(vec![sub_batch(id(9, 1, batch), batch, &[command])]);
         }
@@ -53,19 +51,14 @@ fn letters(outcome: &SubBatchOutcome) -> String {
 }
 
 fn appends(count: usize, last: Command) -> Vec<Command> {
-    let (key, value) = ("long".into(), "x".into());
-    let mut commands = vec![Operation::Append { key, value }.command(0); count];
+    let mut commands = vec![append("long", "x").command(0); count];
     commands.push(last);
     commands
 }
 
 /// A transaction that reads the long value `count` times.
 fn comparisons(count: usize) -> Command {
-    let mut builder = TransactionBuilder::new();
-    for _ in 0..count {
-        builder.compare(b"long", &ConditionRef::Exists).unwrap();
-    }
-    Operation::Transaction(builder.finish()).command(0)
+    transaction(&vec![(&b"long"[..], ConditionRef::Exists); count], &[], &[]).command(0)
 }
 
 #[test]

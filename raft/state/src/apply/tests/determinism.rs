@@ -62,10 +62,7 @@ fn log_of_version_1_leaves_its_golden_state() {
         delete(b"a"),
         delete(b"a"),
         put(b"b", b""),
-        Operation::Announce {
-            directory: DatabaseId::from_bytes([3; 16]),
-        }
-        .command(0),
+        announce(3).command(0),
     ];
     let sub_batches: Vec<Vec<SubBatch>> = (1..=12_u8)
         .map(|number| {
@@ -89,48 +86,15 @@ fn log_of_version_1_leaves_its_golden_state() {
 #[test]
 fn operations_of_version_1_leave_their_golden_state() {
     let mut replica = Replica::new();
-    let [key, number] = [b"a", b"n"].map(|key| Bytes::from_static(key));
-    let mut batch = BatchBuilder::new();
-    batch.put(b"b", b"1", Expiry::Never).unwrap();
-    batch.delete(b"absent").unwrap();
     let operations = [
-        Operation::Increment {
-            key: number.clone(),
-            delta: i64::MAX,
-            expiry: Expiry::Never,
-        },
-        Operation::Increment {
-            key: number.clone(),
-            delta: 1,
-            expiry: Expiry::Never,
-        },
-        Operation::Append {
-            key: number.clone(),
-            value: key.clone(),
-        },
-        Operation::Increment {
-            key: number,
-            delta: 1,
-            expiry: Expiry::Never,
-        },
-        Operation::CompareAndSwap {
-            key: key.clone(),
-            condition: Condition::Absent,
-            value: Some(key.clone()),
-            expiry: Expiry::Never,
-        },
-        Operation::CompareAndSwap {
-            key: key.clone(),
-            condition: Condition::Revision(Revision::new(9)),
-            value: None,
-            expiry: Expiry::Never,
-        },
-        Operation::Batch(batch.finish().expect("it has parts")),
-        Operation::DeleteRange {
-            count_max: 1,
-            first: Bytes::new(),
-            end: Bytes::new(),
-        },
+        increment("n", i64::MAX, Expiry::Never),
+        increment("n", 1, Expiry::Never),
+        append("n", "a"),
+        increment("n", 1, Expiry::Never),
+        swap("a", Condition::Absent, Some("a".into())),
+        swap("a", Condition::Revision(Revision::new(9)), None),
+        batch(&[("b", Some("1")), ("absent", None)]),
+        delete_range(1, "", ""),
     ];
     let commands = operations.map(|operation| operation.command(1));
     let payload = entry(1, vec![sub_batch(id(1, 1, 1), 0, &commands)]);
@@ -150,11 +114,10 @@ fn chain_hash_depends_on_entries_replies_and_order() {
     };
     let [first, second] =
         [1, 2].map(|node| entry(1, vec![sub_batch(id(node, 1, 1), 0, &[put(b"a", b"b")])]));
-    let blank = BLANK;
     let hashes = [
         hash_of(&[]),
-        hash_of(std::slice::from_ref(&blank)),
-        hash_of(&[blank.clone(), blank]),
+        hash_of(&[BLANK]),
+        hash_of(&[BLANK, BLANK]),
         hash_of(std::slice::from_ref(&first)),
         hash_of(&[first.clone(), first.clone()]),
         hash_of(&[first.clone(), second.clone()]),

@@ -1,16 +1,13 @@
 //! Per-entry bookkeeping and invalid payloads.
 
 use super::*;
-use crate::state::{ChainRecord, MembershipRecord};
 
-fn apply_error(replica: &mut Replica, index: u64, payload: &Bytes) -> ApplyError {
+fn apply_error(replica: &Replica, index: u64, payload: &Bytes) -> ApplyError {
     let view = replica.keyspace.view();
     let mut batch = IndexedBatch::new();
-    replica
-        .applier
-        .clone()
-        .apply(position(index), payload, &view, &mut batch)
-        .unwrap_err()
+    let mut applier = replica.applier.clone();
+    let applied = applier.apply(position(index), payload, &view, &mut batch);
+    applied.unwrap_err()
 }
 
 #[test]
@@ -27,13 +24,8 @@ fn blank_moves_applied_position_and_chain_hash_and_nothing_else() {
     assert_eq!(view.clock().unwrap(), StampMillis::new(50));
     assert_ne!(view.chain_hash().unwrap(), before);
     let hash = replica.applier.chain_hash();
-    assert_eq!(
-        view.chain_record().unwrap(),
-        Some(ChainRecord {
-            index: LogIndex::new(1),
-            hash
-        })
-    );
+    let chain = view.chain_record().unwrap().unwrap();
+    assert_eq!((chain.index.get(), chain.hash), (1, hash));
     assert_eq!(replica.dump().len(), 2);
 }
 
@@ -74,33 +66,24 @@ fn view_within_an_entry_has_its_position_and_time_and_the_hash_before_it() {
     let mut replica = Replica::new();
     replica.apply(&entry(1, vec![]));
     let hash = replica.applier.chain_hash();
-    let applied = replica.apply(&entry(
-        9,
-        vec![sub_batch(id(1, 1, 1), 0, &[put(b"a", b"")])],
-    ));
+    let own = sub_batch(id(1, 1, 1), 0, &[put(b"a", b"")]);
+    let applied = replica.apply(&entry(9, vec![own]));
     let view = &applied.views[0];
     assert_eq!(view.applied().unwrap(), Some(LogIndex::new(1)));
     assert_eq!(view.clock().unwrap(), StampMillis::new(9));
-    assert_eq!(
-        view.chain_record().unwrap(),
-        Some(ChainRecord {
-            index: LogIndex::new(0),
-            hash
-        })
-    );
+    let chain = view.chain_record().unwrap().unwrap();
+    assert_eq!((chain.index.get(), chain.hash), (0, hash));
 }
 
 #[test]
 fn entry_that_is_not_the_next_one_is_refused() {
     let mut replica = Replica::new();
     let payload = entry(1, vec![]);
-    assert!(matches!(
-        apply_error(&mut replica, 1, &payload),
-        ApplyError::OutOfOrder { .. }
-    ));
+    let error = apply_error(&replica, 1, &payload);
+    assert!(matches!(error, ApplyError::OutOfOrder { .. }), "{error}");
     replica.apply(&payload);
     for index in [0, 2] {
-        let error = apply_error(&mut replica, index, &payload);
+        let error = apply_error(&replica, index, &payload);
         assert!(
             matches!(error, ApplyError::OutOfOrder { .. }),
             "{index}: {error}"
@@ -110,7 +93,7 @@ fn entry_that_is_not_the_next_one_is_refused() {
 
 #[test]
 fn payload_that_is_corrupt_or_newer_is_refused() {
-    let mut replica = Replica::new();
+    let replica = Replica::new();
     let whole = entry(1, vec![]);
     let payloads: [&[u8]; 5] = [
         &[],
@@ -120,7 +103,7 @@ fn payload_that_is_corrupt_or_newer_is_refused() {
         &whole[..whole.len() - 1],
     ];
     for payload in payloads {
-        let error = apply_error(&mut replica, 0, &Bytes::copy_from_slice(payload));
+        let error = apply_error(&replica, 0, &Bytes::copy_from_slice(payload));
         assert!(
             matches!(error, ApplyError::Payload { .. }),
             "{payload:?}: {error}"
@@ -137,7 +120,7 @@ fn index_without_revisions_is_refused() {
     };
     replica.applier.applied = Some(first);
     replica.apply(&entry(1, vec![]));
-    let error = apply_error(&mut replica, 1 << 48, &entry(1, vec![]));
+    let error = apply_error(&replica, 1 << 48, &entry(1, vec![]));
     assert!(
         matches!(error, ApplyError::RevisionsExhausted { .. }),
         "{error}"

@@ -1,49 +1,14 @@
 //! Edge cases of conditional writes, increments, appends, batches and range deletes.
 
-use kelp_storage::WriteBatch;
-
 use super::*;
-use crate::state::Record;
 
-pub(super) fn run(
-    replica: &mut Replica,
-    batch: u64,
-    operations: &[Operation],
-) -> Vec<CommandReply> {
-    replica.execute(batch, &crate::testing::commands(operations))
+/// Deletes the first keys of the database from `first` on.
+fn flush(count_max: u32, first: &'static str) -> Operation {
+    delete_range(count_max, first, "")
 }
 
-pub(super) fn set(key: &'static str, value: &'static str) -> Operation {
-    Operation::put(
-        Bytes::from_static(key.as_bytes()),
-        Bytes::from_static(value.as_bytes()),
-    )
-}
-
-fn increment(key: &'static str, delta: i64) -> Operation {
-    let key = Bytes::from_static(key.as_bytes());
-    Operation::Increment {
-        key,
-        delta,
-        expiry: Expiry::Never,
-    }
-}
-
-fn append(key: &'static str, value: Bytes) -> Operation {
-    let key = Bytes::from_static(key.as_bytes());
-    Operation::Append { key, value }
-}
-
-fn flush(count_max: u32, first: Bytes) -> Operation {
-    Operation::DeleteRange {
-        count_max,
-        first,
-        end: Bytes::new(),
-    }
-}
-
-fn statuses(replies: &[CommandReply]) -> Vec<ReplyStatus> {
-    replies.iter().map(|reply| reply.status).collect()
+fn add(key: &'static str, delta: i64) -> Operation {
+    increment(key, delta, Expiry::Never)
 }
 
 /// Count and next key of a removed range.
@@ -53,50 +18,21 @@ fn removed(reply: &CommandReply) -> (u32, Bytes) {
     (count, reply.value.slice(4..))
 }
 
-/// Puts a record that expires at `deadline`.
-fn put_expiring(replica: &mut Replica, key: &'static [u8], value: &'static [u8], deadline: u64) {
-    let record = Record {
-        revision: Revision::new(1),
-        expire_at: Some(Deadline::Clock(StampMillis::new(deadline))),
-        value: Bytes::from_static(value),
-    };
-    let key = StateKey::Record {
-        database: 0,
-        key: Bytes::from_static(key),
-    };
-    let mut batch = WriteBatch::new();
-    batch.put(key.encode(), record.encode());
-    replica.keyspace.write(batch).unwrap();
-}
-
 #[test]
 fn numbers_are_added_up_within_the_range_and_refused_beyond() {
     let mut replica = Replica::new();
-    let replies = run(
-        &mut replica,
-        1,
-        &[
-            increment("n", 5),
-            increment("n", -7),
-            set("max", "9223372036854775807"),
-            increment("max", 1),
-            increment("max", 0),
-            set("word", "1x"),
-            increment("word", 1),
-        ],
-    );
-    assert_eq!(
-        statuses(&replies),
-        [
-            ReplyStatus::Ok,
-            ReplyStatus::Ok,
-            ReplyStatus::Ok,
-            ReplyStatus::OutOfRange,
-            ReplyStatus::Ok,
-            ReplyStatus::Ok,
-            ReplyStatus::NotANumber,
-        ]
-    );
+    let cases = [
+        (add("n", 5), ReplyStatus::Ok),
+        (add("n", -7), ReplyStatus::Ok),
+        (set("max", "9223372036854775807"), ReplyStatus::Ok),
+        (add("max", 1), ReplyStatus::OutOfRange),
+        (add("max", 0), ReplyStatus::Ok),
+        (set("word", "1x"), ReplyStatus::Ok),
+        (add("word", 1), ReplyStatus::NotANumber),
+    ];
+    let (operations, expected): (Vec<_>, Vec<_>) = cases.into_iter().unzip();
+    let replies = replica.run(&operations);
+    assert_eq!(statuses(&replies), expected);
     assert_eq!(replies[1].value, "-2");
     assert_eq!(replica.value(b"n").unwrap(), "-2");
     assert_eq!(replica.value(b"max").unwrap(), "9223372036854775807");
@@ -106,13 +42,13 @@ fn numbers_are_added_up_within_the_range_and_refused_beyond() {
 #[test]
 fn deadline_stays_with_a_number_and_with_appended_bytes_and_goes_with_a_put() {
     let mut replica = Replica::new();
-    for key in [&b"n"[..], b"a", b"p"] {
-        put_expiring(&mut replica, Box::leak(key.into()), b"1", 100);
+    for key in ["n", "a", "p"] {
+        replica.write_expiring(key, "1", 100);
     }
-    let operations = [increment("n", 1), append("a", "2".into()), set("p", "2")];
-    run(&mut replica, 1, &operations);
-    let deadline = |key: &[u8]| replica.view().get(0, key).unwrap().unwrap().expire_at;
-    let expected = Some(Deadline::Clock(StampMillis::new(100)));
+    let operations = [add("n", 1), append("a", "2"), set("p", "2")];
+    replica.run(&operations);
+    let deadline = |key: &[u8]| replica.record(key).expire_at;
+    let expected = Some(clock(100));
     assert_eq!((deadline(b"n"), deadline(b"a")), (expected, expected));
     assert_eq!(deadline(b"p"), None);
 }
@@ -121,21 +57,16 @@ fn deadline_stays_with_a_number_and_with_appended_bytes_and_goes_with_a_put() {
 fn a_key_whose_deadline_has_passed_counts_as_absent() {
     let mut replica = Replica::new();
     for key in ["n", "a", "x", "y"] {
-        put_expiring(&mut replica, key.as_bytes(), b"7", 1);
+        replica.write_expiring(key, "7", 1);
     }
-    let conditional = |key: &'static str, condition| Operation::CompareAndSwap {
-        key: Bytes::from_static(key.as_bytes()),
-        condition,
-        value: Some(Bytes::from_static(b"new")),
-        expiry: Expiry::Never,
-    };
+
     let operations = [
-        increment("n", 1),
-        append("a", "2".into()),
-        conditional("x", Condition::Absent),
-        conditional("y", Condition::Exists),
+        add("n", 1),
+        append("a", "2"),
+        swap("x", Condition::Absent, Some("new".into())),
+        swap("y", Condition::Exists, Some("new".into())),
     ];
-    let replies = run(&mut replica, 1, &operations);
+    let replies = replica.run(&operations);
     assert_eq!(replica.value(b"n").unwrap(), "1");
     assert_eq!(replica.value(b"a").unwrap(), "2");
     assert_eq!(replica.value(b"x").unwrap(), "new");
@@ -145,22 +76,15 @@ fn a_key_whose_deadline_has_passed_counts_as_absent() {
 #[test]
 fn a_batch_is_atomic_and_has_one_revision() {
     let mut replica = Replica::new();
-    let mut batch = BatchBuilder::new();
-    batch.put(b"a", b"1", Expiry::Never).unwrap();
-    batch.put(b"b", b"2", Expiry::Never).unwrap();
-    batch.delete(b"c").unwrap();
-    let batch = batch.finish().unwrap();
-    let replies = run(&mut replica, 1, &[set("c", "0"), Operation::Batch(batch)]);
+    let sound = batch(&[("a", Some("1")), ("b", Some("2")), ("c", None)]);
+    let replies = replica.run(&[set("c", "0"), sound]);
     assert_eq!(replies[1], done(0, 1));
-    let revision = |key: &[u8]| replica.view().get(0, key).unwrap().unwrap().revision;
+    let revision = |key: &[u8]| replica.record(key).revision;
     assert_eq!(revision(b"a"), revision(b"b"));
     assert_eq!(replica.value(b"c"), None);
 
-    let mut broken = BatchBuilder::new();
-    broken.put(b"d", b"1", Expiry::Never).unwrap();
-    broken.delete(b"").unwrap();
-    let broken = Operation::Batch(broken.finish().unwrap());
-    let replies = run(&mut replica, 2, &[broken]);
+    let broken = batch(&[("d", Some("1")), ("", None)]);
+    let replies = replica.run(&[broken]);
     assert_eq!(replies, [status(ReplyStatus::KeyEmpty)]);
     assert_eq!(replica.value(b"d"), None);
 }
@@ -168,16 +92,8 @@ fn a_batch_is_atomic_and_has_one_revision() {
 #[test]
 fn parts_of_a_batch_see_those_before_them() {
     let mut replica = Replica::new();
-    let mut batch = BatchBuilder::new();
-    batch.delete(b"a").unwrap();
-    batch.put(b"a", b"1", Expiry::Never).unwrap();
-    batch.delete(b"a").unwrap();
-    batch.delete(b"a").unwrap();
-    let replies = run(
-        &mut replica,
-        1,
-        &[Operation::Batch(batch.finish().unwrap())],
-    );
+    let parts = [None, Some("1"), None, None].map(|value| ("a", value));
+    let replies = replica.run(&[batch(&parts)]);
     let [ok, absent] = [ReplyStatus::Ok, ReplyStatus::NotFound].map(ReplyStatus::get);
     assert_eq!(replies[0].value[..], [absent, ok, ok, absent]);
 }
@@ -185,25 +101,19 @@ fn parts_of_a_batch_see_those_before_them() {
 #[test]
 fn a_range_is_removed_piece_by_piece_with_what_the_same_entry_wrote_in_it() {
     let mut replica = Replica::new();
-    run(&mut replica, 1, &[set("a", ""), set("c", ""), set("e", "")]);
-    let delete = |key: &'static str| Operation::Delete {
-        key: Bytes::from_static(key.as_bytes()),
-    };
-    let replies = run(
-        &mut replica,
-        2,
-        &[
-            set("b", ""),
-            set("d", ""),
-            delete("d"),
-            delete("a"),
-            flush(2, Bytes::new()),
-        ],
-    );
+    replica.run(&[set("a", ""), set("c", ""), set("e", "")]);
+
+    let replies = replica.run(&[
+        set("b", ""),
+        set("d", ""),
+        remove("d"),
+        remove("a"),
+        flush(2, ""),
+    ]);
     assert_eq!(removed(&replies[4]), (2, Bytes::from_static(b"e")));
-    let replies = run(&mut replica, 3, &[flush(2, Bytes::from_static(b"e"))]);
+    let replies = replica.run(&[flush(2, "e")]);
     assert_eq!(removed(&replies[0]), (1, Bytes::new()));
-    let replies = run(&mut replica, 4, &[flush(2, Bytes::new())]);
+    let replies = replica.run(&[flush(2, "")]);
     assert_eq!(removed(&replies[0]), (0, Bytes::new()));
 }
 
@@ -213,8 +123,8 @@ fn a_range_ends_with_its_database() {
     let mut commands: Vec<_> = [0, 1, 2]
         .map(|database| set("k", "").command(database))
         .into();
-    commands.push(flush(9, Bytes::new()).command(1));
-    replica.send(sub_batch(id(1, 1, 1), 0, &commands));
+    commands.push(flush(9, "").command(1));
+    replica.execute(&commands);
     let held = [0, 1, 2].map(|database| replica.view().get(database, b"k").unwrap().is_some());
     assert_eq!(held, [true, false, true]);
 }
@@ -226,8 +136,8 @@ fn one_command_removes_a_bounded_number_of_keys() {
     let puts: Vec<_> = (0..total)
         .map(|number| put(&number.to_be_bytes(), b""))
         .collect();
-    replica.send(sub_batch(id(1, 1, 1), 0, &puts));
-    let replies = run(&mut replica, 2, &[flush(u32::MAX, Bytes::new())]);
+    replica.execute(&puts);
+    let replies = replica.run(&[flush(u32::MAX, "")]);
     let last = Bytes::copy_from_slice(&(total - 1).to_be_bytes());
     assert_eq!(removed(&replies[0]), (total - 1, last));
 }
@@ -236,16 +146,15 @@ fn one_command_removes_a_bounded_number_of_keys() {
 fn the_work_limit_applies_per_entry() {
     let mut replica = Replica::new();
     let large = Bytes::from(vec![1; VALUE_BYTES_MAX - 100]);
-    run(&mut replica, 1, &[append("a", large.clone())]);
-    let byte = Bytes::from_static(b"x");
-    let replies = run(&mut replica, 2, &vec![append("a", byte.clone()); 20]);
+    replica.run(&[append("a", large.clone())]);
+    let replies = replica.run(&vec![append("a", "x"); 20]);
     let done = replies
         .iter()
         .filter(|reply| reply.status == ReplyStatus::Ok);
     let done = done.count();
     assert_eq!(done, ENTRY_WORK_MAX / large.len() + 1);
     assert_eq!(replies[done], status(ReplyStatus::TryAgain));
-    let replies = run(&mut replica, 3, &[append("a", byte)]);
+    let replies = replica.run(&[append("a", "x")]);
     assert_eq!(replies[0].value, (large.len() + done + 1).to_string());
 }
 
@@ -253,12 +162,9 @@ fn the_work_limit_applies_per_entry() {
 fn a_value_is_not_appended_to_beyond_its_limit() {
     let mut replica = Replica::new();
     let longest = Bytes::from(vec![1; VALUE_BYTES_MAX]);
-    run(&mut replica, 1, &[append("a", longest)]);
-    let operations = [
-        append("a", Bytes::from_static(b"x")),
-        append("a", Bytes::new()),
-    ];
-    let replies = run(&mut replica, 2, &operations);
+    replica.run(&[append("a", longest)]);
+    let operations = [append("a", "x"), append("a", "")];
+    let replies = replica.run(&operations);
     assert_eq!(replies[0], status(ReplyStatus::ValueTooLarge));
     assert_eq!(replies[1].value, VALUE_BYTES_MAX.to_string());
 }
@@ -267,9 +173,9 @@ fn a_value_is_not_appended_to_beyond_its_limit() {
 fn resume_keys_of_ranges_count_as_work() {
     const COUNT: usize = 3_000;
     let mut replica = Replica::new();
-    let long = Operation::put(vec![b'k'; KEY_BYTES_MAX].into(), Bytes::new());
-    run(&mut replica, 1, &[long]);
-    let replies = run(&mut replica, 2, &vec![flush(0, Bytes::new()); COUNT]);
+    let long = set(vec![b'k'; KEY_BYTES_MAX], "");
+    replica.run(&[long]);
+    let replies = replica.run(&vec![flush(0, ""); COUNT]);
     assert_eq!(removed(&replies[0]), (0, vec![b'k'; KEY_BYTES_MAX].into()));
     assert_eq!(replies[COUNT - 1].status, ReplyStatus::TryAgain);
     let bytes: usize = replies.iter().map(|reply| reply.value.len()).sum();

@@ -14,9 +14,6 @@ fn only_new_entries_with_bounded_work_are_quick() {
     assert!(is_quick(2, &vec![put(b"a", b"1"); 100]));
     assert!(!is_quick(2, &vec![delete(b"key"); 100]));
     assert!(!is_quick(1, &[put(b"key", b"1")]), "its reply must be read");
-    let sweep = Operation::Sweep {
-        from: Deadline::Date(0),
-        count_max: 1,
-    };
+    let sweep = sweep(Deadline::Date(0), 1);
     assert!(!is_quick(2, &[put(b"a", b"1"), sweep.command(0)]));
 }

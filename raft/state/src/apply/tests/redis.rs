@@ -3,77 +3,29 @@
 use kelp_redis::Request;
 use kelp_redis::layout::{ELEMENT, RECORD, owner_of};
 use kelp_storage::{Fault, FaultOperation, FaultRule};
-use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::operations::set;
 use super::*;
 use crate::features::REDIS_FEATURES;
-use crate::testing::redis::{FlushedState, entry_of, fixture, redis, split};
+use crate::testing::redis::{FlushedState, entry_of, fixture};
 
-pub(super) const NOW: u64 = 1_800_000_000_000;
-/// With this many elements a collection is apart.
+/// With this many elements a collection has a row for each.
 pub(super) const LARGE: usize = 140;
 
 pub(super) fn filled(mut replica: Replica, count: usize) -> Replica {
-    run(&mut replica, NOW, &[]);
-    for reply in run(&mut replica, NOW, &fixture(count)) {
+    replica.run_at(NOW, &[]);
+    for reply in replica.run_at(NOW, &fixture(count)) {
         assert!(!reply.value.starts_with(b"-"), "{reply:?}");
     }
     replica
 }
 
-pub(super) fn run(
-    replica: &mut Replica,
-    stamp: u64,
-    operations: &[Operation],
-) -> Vec<CommandReply> {
-    replies(
-        replica
-            .apply(&entry_of(replica.next_index(), stamp, operations))
-            .outcome,
-    )
-}
-
-/// Applies an entry without writing its batch.
-pub(super) fn trial(
-    replica: &Replica,
-    operations: &[Operation],
-) -> (Vec<CommandReply>, IndexedBatch, RedisEffects) {
-    let (index, view) = (replica.next_index(), replica.keyspace.view());
-    let (mut batch, mut effects) = (IndexedBatch::new(), RedisEffects::default());
-    let payload = entry_of(index, NOW, operations);
-    let applied = replica.applier.clone().apply_with_effects(
-        position(index),
-        &payload,
-        &view,
-        &mut batch,
-        &mut effects,
-    );
-    (replies(applied.unwrap().outcome), batch, effects)
-}
-
-pub(super) fn delete_range(first: &'static str, end: &'static str) -> Operation {
-    Operation::DeleteRange {
-        count_max: 100,
-        first: first.into(),
-        end: end.into(),
-    }
-}
-
 pub(super) fn sweeps() -> [Operation; 2] {
-    [Deadline::Clock(StampMillis::new(0)), Deadline::Date(0)].map(|from| Operation::Sweep {
-        from,
-        count_max: 100,
-    })
-}
-
-fn replies(mut outcome: EntryOutcome) -> Vec<CommandReply> {
-    executed(outcome.sub_batches.remove(0))
+    [clock(0), Deadline::Date(0)].map(|from| sweep(from, 100))
 }
 
 fn ask(replica: &Replica, line: &str) -> Bytes {
-    trial(replica, &[redis(line)]).0.remove(0).value
+    replica.trial(&[redis(line)]).0.remove(0).value
 }
 
 fn row_count(replica: &Replica, key: &str) -> usize {
@@ -87,7 +39,6 @@ fn row_count(replica: &Replica, key: &str) -> usize {
 
 #[test]
 fn request_is_refused_below_its_feature_version_or_if_malformed() {
-    let raise = |version| Operation::RaiseFeatures { version };
     let malformed = Operation::Redis {
         request: "\0\0\x05".into(),
     };
@@ -98,7 +49,7 @@ fn request_is_refused_below_its_feature_version_or_if_malformed() {
         malformed,
         redis("incr n"),
     ];
-    let replies = run(&mut Replica::new(), NOW, &operations);
+    let replies = Replica::new().run_at(NOW, &operations);
     assert_eq!(replies[1], status(ReplyStatus::UnknownOpcode));
     assert_eq!(replies[3], status(ReplyStatus::Malformed));
     assert_eq!(replies[4].value, ":1\r\n");
@@ -107,33 +58,15 @@ fn request_is_refused_below_its_feature_version_or_if_malformed() {
 #[test]
 fn opcodes_that_read_a_value_refuse_a_collection() {
     let mut replica = filled(Replica::new(), LARGE);
-    let (key, expiry) = (Bytes::from("l"), Expiry::Never);
-    let mut transaction = TransactionBuilder::new();
-    transaction
-        .then(&OperationRef::Delete { key: b"l" })
-        .unwrap();
-    transaction.then(&OperationRef::Get { key: b"h" }).unwrap();
     let operations = [
         redis("dump l"),
-        Operation::Increment {
-            key: key.clone(),
-            delta: 1,
-            expiry,
-        },
-        Operation::Append {
-            key: key.clone(),
-            value: "x".into(),
-        },
-        Operation::CompareAndSwap {
-            key,
-            condition: Condition::Value("x".into()),
-            value: None,
-            expiry,
-        },
-        Operation::Transaction(transaction.finish()),
+        increment("l", 1, Expiry::Never),
+        append("l", "x"),
+        swap("l", Condition::Value("x".into()), None),
+        transaction(&[], &[remove("l"), get("h")], &[]),
         redis("dump l"),
     ];
-    let replies = run(&mut replica, NOW, &operations);
+    let replies = replica.run_at(NOW, &operations);
     let refusal = CommandReply {
         value: "list".into(),
         ..status(ReplyStatus::WrongType)
@@ -148,27 +81,13 @@ fn opcodes_that_read_a_value_refuse_a_collection() {
 fn opcodes_that_remove_a_collection_remove_its_rows() {
     let mut replica = filled(Replica::new(), LARGE);
     for (key, operation) in [
-        ("l", Operation::Delete { key: "l".into() }),
-        ("x", delete_range("x", "y")),
-        (
-            "z",
-            Operation::Expire {
-                key: "z".into(),
-                expiry: Expiry::At(StampMillis::new(1)),
-            },
-        ),
-        (
-            "h",
-            Operation::CompareAndSwap {
-                key: "h".into(),
-                condition: Condition::Exists,
-                value: None,
-                expiry: Expiry::Never,
-            },
-        ),
+        ("l", remove("l")),
+        ("x", delete_range(100, "x", "y")),
+        ("z", expire("z", Expiry::At(StampMillis::new(1)))),
+        ("h", swap("h", Condition::Exists, None)),
     ] {
         assert!(row_count(&replica, key) >= LARGE);
-        run(&mut replica, NOW, &[operation]);
+        replica.run_at(NOW, &[operation]);
         assert_eq!(row_count(&replica, key), 0, "{key}");
         assert_eq!(ask(&replica, &format!("exists {key}")), ":0\r\n");
     }
@@ -177,8 +96,7 @@ fn opcodes_that_remove_a_collection_remove_its_rows() {
 #[test]
 fn rows_that_a_put_leaves_belong_to_no_later_collection() {
     let mut replica = filled(Replica::new(), LARGE);
-    run(
-        &mut replica,
+    replica.run_at(
         NOW,
         &[
             set("x", "blind"),
@@ -194,19 +112,12 @@ fn rows_that_a_put_leaves_belong_to_no_later_collection() {
 #[test]
 fn sweep_removes_expired_collections_and_hash_fields() {
     let mut replica = filled(Replica::new(), LARGE);
-    run(
-        &mut replica,
-        NOW,
-        &[Operation::Expire {
-            key: "z".into(),
-            expiry: Expiry::After(3_000),
-        }],
-    );
+    replica.run_at(NOW, &[expire("z", Expiry::After(3_000))]);
     let before = ["z", "h"].map(|key| row_count(&replica, key));
-    run(&mut replica, NOW + 2_999, &sweeps());
+    replica.run_at(NOW + 2_999, &sweeps());
     assert_eq!(ask(&replica, "type z"), "+zset\r\n");
     assert_eq!(["z", "h"].map(|key| row_count(&replica, key)), before);
-    run(&mut replica, NOW + 3_000, &sweeps());
+    replica.run_at(NOW + 3_000, &sweeps());
     // Two fields, each with a row for its deadline.
     assert_eq!(
         ["z", "h"].map(|key| row_count(&replica, key)),
@@ -217,33 +128,24 @@ fn sweep_removes_expired_collections_and_hash_fields() {
 #[test]
 fn range_delete_after_a_flush_sees_only_later_keys() {
     let mut replica = filled(Replica::new(), 1);
-    let puts =
-        (0..20_000).map(|number| Operation::put(Bytes::from(format!("k{number}")), Bytes::new()));
-    run(&mut replica, NOW, &puts.collect::<Vec<_>>());
+    let puts = (0..20_000).map(|number| set(format!("k{number}"), ""));
+    replica.run_at(NOW, &puts.collect::<Vec<_>>());
     let operations = [
         set("a", ""),
         redis("flushdb"),
         set("k7", ""),
         redis("xadd x 1 f v"),
-        delete_range("", ""),
+        delete_range(100, "", ""),
         redis("dbsize"),
     ];
-    assert!(
-        trial(&replica, &operations)
-            .1
-            .deleted_ranges()
-            .iter()
-            .any(|(_, range)| range.start[0] == RECORD)
-    );
-    let replies = run(&mut replica, NOW, &operations);
+    let (_, batch, _) = replica.trial(&operations);
+    let mut deleted = batch.deleted_ranges().iter();
+    assert!(deleted.any(|(_, range)| range.start[0] == RECORD));
+    let replies = replica.run_at(NOW, &operations);
     assert_eq!(replies[4].value[..], 2_u32.to_be_bytes());
     assert_eq!(replies[5].value, ":0\r\n");
-    assert!(
-        !replica
-            .dump()
-            .iter()
-            .any(|(key, _)| matches!(key[0], RECORD | ELEMENT))
-    );
+    let is_data = |(key, _): &(Bytes, Bytes)| matches!(key[0], RECORD | ELEMENT);
+    assert!(!replica.dump().iter().any(is_data));
 }
 
 #[test]
@@ -251,7 +153,7 @@ fn long_replies_become_digests() {
     let mut operations = vec![redis("setrange d 70000 x"), redis("get d")];
     operations.extend(vec![redis("getrange d 1 60000"); 70]);
     operations.push(redis("get s"));
-    let (replies, _, effects) = trial(&filled(Replica::new(), 1), &operations);
+    let (replies, _, effects) = filled(Replica::new(), 1).trial(&operations);
     let digests: Vec<_> = (0..replies.len())
         .filter(|at| is_digest(&replies[*at]))
         .collect();
@@ -271,8 +173,7 @@ fn long_replies_become_digests() {
 fn requests_beyond_the_work_limit_of_an_entry_must_be_sent_again() {
     let mut replica = filled(Replica::new(), 1);
     let huge = redis("srandmember e -1000000000");
-    let replies = run(
-        &mut replica,
+    let replies = replica.run_at(
         NOW,
         &[
             huge.clone(),
@@ -282,16 +183,18 @@ fn requests_beyond_the_work_limit_of_an_entry_must_be_sent_again() {
             set("a", ""),
         ],
     );
-    let statuses: Vec<_> = replies.iter().map(|reply| reply.status).collect();
     let (over, ok) = (ReplyStatus::TransactionTooLarge, ReplyStatus::Ok);
-    assert_eq!(statuses, [over, ok, over, ReplyStatus::TryAgain, ok]);
+    assert_eq!(
+        statuses(&replies),
+        [over, ok, over, ReplyStatus::TryAgain, ok]
+    );
     assert_eq!(ask(&replica, "incr n"), ":12\r\n");
 }
 
 #[test]
 fn a_thousand_pushes_write_the_record_once() {
     let replica = filled(Replica::new(), LARGE);
-    let writes = |count| trial(&replica, &vec![redis("lpush k x"); count]).1.len();
+    let writes = |count| replica.trial(&vec![redis("lpush k x"); count]).1.len();
     assert_eq!(writes(1_000) - writes(0), 1_001);
 }
 
@@ -299,22 +202,13 @@ fn a_thousand_pushes_write_the_record_once() {
 fn descriptions_and_node_commands_of_the_table_do_not_reach_the_log() {
     let replica = filled(Replica::new(), 1);
     let script = |line| {
-        ask(
-            &replica,
-            &format!("eval 'return redis.pcall(unpack(ARGV))' 0 {line}"),
-        )
+        let call = "return redis.pcall(unpack(ARGV))";
+        ask(&replica, &format!("eval '{call}' 0 {line}"))
     };
     for line in ["command", "command count", "object help"] {
-        let request = Request {
-            is_transaction: true,
-            ..Request::command(split(line), RespVersion::V2)
-        };
-        let (replies, ..) = trial(
-            &replica,
-            &[Operation::Redis {
-                request: request.encode(),
-            }],
-        );
+        let mut request = request(line);
+        request.is_transaction = true;
+        let (replies, ..) = replica.trial(&[operation_of(&request)]);
         assert!(
             replies[0].value.starts_with(b"*1\r\n-ERR COMMAND and HELP"),
             "{line}"
@@ -344,29 +238,17 @@ fn failed_disk_read_is_fatal_and_never_a_reply() {
     let state = state.reopened();
     let (view, mut batch) = (state.keyspace.view(), IndexedBatch::new());
     let mut applier = EntryApplier::load(&view).unwrap();
-    let script = |key| {
-        redis(&format!(
-            "eval \"pcall(redis.pcall, 'hgetall', KEYS[1])\" 1 {key}"
-        ))
+    let mut apply = |index, key| {
+        let line = format!("eval \"pcall(redis.pcall, 'hgetall', KEYS[1])\" 1 {key}");
+        let payload = entry_of(index, NOW, &[redis(&line)]);
+        applier.apply(position(index), &payload, &view, &mut batch)
     };
-    applier
-        .apply(
-            position(index),
-            &entry_of(index, NOW, &[script("s")]),
-            &view,
-            &mut batch,
-        )
-        .unwrap();
+    apply(index, "s").unwrap();
     state.disk.add(FaultRule {
         count: 1_000,
         ..FaultRule::once(Some(FaultOperation::Read), 0, Fault::Errno(5))
     });
-    let result = applier.apply(
-        position(index + 1),
-        &entry_of(index + 1, NOW, &[script("h")]),
-        &view,
-        &mut batch,
-    );
+    let result = apply(index + 1, "h");
     assert!(matches!(result, Err(ApplyError::State(_))), "{result:?}");
 }
 
@@ -379,30 +261,26 @@ fn absent_watched_key_that_came_and_went_after_the_nodes_check_is_noticed() {
             key: "lock".into(),
             revision: 0,
         };
-        let request = Request {
+        operation_of(&Request {
             watches: vec![watch],
             absent_through,
-            ..Request::command(vec!["ping".into()], RespVersion::V2)
-        };
-        Operation::Redis {
-            request: request.encode(),
-        }
+            ..request("ping")
+        })
     };
-    let first = run(&mut replica, NOW, &[exec(1)]).remove(0);
+    let first = replica.run_at(NOW, &[exec(1)]).remove(0);
     assert_eq!(
         first.status,
         ReplyStatus::ConditionFalse,
         "recording starts"
     );
     let checked = first.revision.get();
-    let replies = run(
-        &mut replica,
+    let replies = replica.run_at(
         NOW,
         &[
             redis("del l"),
             exec(checked),
             redis("set lock 1"),
-            Operation::Delete { key: "lock".into() },
+            remove("lock"),
             exec(checked),
         ],
     );

@@ -7,13 +7,9 @@ use kelp_redis::table::{self, Flag, Handler};
 use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::operations::set;
-use super::redis::{LARGE, NOW, delete_range, filled, run, sweeps, trial};
+use super::redis::{LARGE, filled, sweeps};
 use super::*;
-use crate::features::RELEASE_0_3_FEATURES;
-use crate::testing::redis::{
-    EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture, redis, split,
-};
+use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
 
 fn hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
     parts
@@ -27,11 +23,15 @@ fn writes_hash(batch: &IndexedBatch) -> u64 {
         .operations()
         .flat_map(|(key, value)| [Some(key), value])
         .flatten();
-    hash(
-        points
-            .chain(batch.deleted_ranges().iter().map(|(_, range)| &range.end))
-            .map(|part| &part[..]),
-    )
+    let ends = batch.deleted_ranges().iter().map(|(_, range)| &range.end);
+    hash(points.chain(ends).map(|part| &part[..]))
+}
+
+/// A line of a golden file: the hash of the writes, the work, and the start of the reply.
+fn result_line(writes: u64, work: u64, reply: &[u8]) -> String {
+    let reply = reply.escape_ascii().to_string().replace("\\r\\n", " ");
+    let reply = format!("{reply:.60}");
+    format!("  writes {writes:016x} work {work} {}\n", reply.trim_end())
 }
 
 /// After a release, a difference here needs a new feature version, not a new golden file.
@@ -59,44 +59,21 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
         for (line, command) in examples {
             writeln!(golden, "{line:.80} | arity {} {flags:?}", spec.arity).unwrap();
             for replica in &replicas {
-                let [(replies, two, effects), (_, three, _)] = [RespVersion::V2, RespVersion::V3]
-                    .map(|version| {
-                        trial(
-                            replica,
-                            &[Operation::Redis {
-                                request: Request::command(command.clone(), version).encode(),
-                            }],
-                        )
-                    });
-                let reply = replies[0]
-                    .value
-                    .escape_ascii()
-                    .to_string()
-                    .replace("\\r\\n", " ");
-                let (writes, reply) = (
-                    writes_hash(&two) ^ writes_hash(&three),
-                    format!("{reply:.60}"),
-                );
-                writeln!(
-                    golden,
-                    "  writes {writes:016x} work {} {}",
-                    effects.work,
-                    reply.trim_end()
-                )
-                .unwrap();
+                let trial = |version| {
+                    replica.trial(&[operation_of(&Request::command(command.clone(), version))])
+                };
+                let (replies, two, effects) = trial(RespVersion::V2);
+                let writes = writes_hash(&two) ^ writes_hash(&trial(RespVersion::V3).1);
+                golden += &result_line(writes, effects.work, &replies[0].value);
             }
         }
     }
     for replica in &mut replicas {
         for (stamp, operation) in (NOW..).step_by(20).zip(logged_examples()) {
-            run(replica, stamp, &[operation]);
+            replica.run_at(stamp, &[operation]);
         }
-        let state = hash(
-            replica
-                .dump()
-                .iter()
-                .flat_map(|(key, value)| [&key[..], &value[..]]),
-        );
+        let rows = replica.dump();
+        let state = hash(rows.iter().flat_map(|(key, value)| [&key[..], &value[..]]));
         writeln!(golden, "state after all in sequence {state:016x}").unwrap();
     }
     crate::testing::golden::check_text("applied_redis.txt", &golden);
@@ -106,12 +83,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
 #[test]
 fn version_9_has_its_golden_replies_work_and_writes() {
     let mut replicas = [(); 2].map(|()| filled(Replica::new(), LARGE));
-    let version = RELEASE_0_3_FEATURES;
-    run(
-        &mut replicas[1],
-        NOW,
-        &[Operation::RaiseFeatures { version }],
-    );
+    replicas[1].run_at(NOW, &[raise(RELEASE_0_3_FEATURES)]);
     let changed = [
         "sscan e 0",
         "scan 0 count 2",
@@ -122,16 +94,8 @@ fn version_9_has_its_golden_replies_work_and_writes() {
     for line in NEW_EXAMPLES.lines().chain(changed) {
         writeln!(golden, "{line}").unwrap();
         for replica in &replicas {
-            let (replies, batch, effects) = trial(replica, &[redis(line)]);
-            let reply = replies[0].value.escape_ascii().to_string();
-            let reply = format!("{:.60}", reply.replace("\\r\\n", " "));
-            let (writes, work) = (writes_hash(&batch), effects.work);
-            writeln!(
-                golden,
-                "  writes {writes:016x} work {work} {}",
-                reply.trim_end()
-            )
-            .unwrap();
+            let (replies, batch, effects) = replica.trial(&[redis(line)]);
+            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
         }
     }
     crate::testing::golden::check_text("applied_redis_9.txt", &golden);
@@ -158,8 +122,8 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     operations.extend(NEW_EXAMPLES.lines().map(redis));
     operations.extend([
         set("k", "blind"),
-        delete_range("x", "z"),
-        Operation::Delete { key: "e".into() },
+        delete_range(100, "x", "z"),
+        remove("e"),
         redis("flushdb"),
     ]);
     operations.extend([sweeps(), sweeps(), sweeps()].concat());
@@ -168,9 +132,7 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     let log: Vec<_> = (0..400)
         .map(|index| {
             let commands = match index % 80 {
-                _ if index == 200 => vec![Operation::RaiseFeatures {
-                    version: RELEASE_0_3_FEATURES,
-                }],
+                _ if index == 200 => vec![raise(RELEASE_0_3_FEATURES)],
                 0 => vec![redis("flushall")],
                 1 => fixture(LARGE),
                 _ => (0..below(8))
@@ -186,15 +148,10 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
         let mut replica = Replica::on(state.keyspace.clone());
         let (mut rest, mut results) = (&log[..], Vec::new());
         while !rest.is_empty() {
-            let chunk = rest
-                .split_off(..rest.len().min(1 + below(length_max)))
-                .unwrap();
-            results.extend(
-                replica
-                    .apply_together(chunk)
-                    .into_iter()
-                    .map(|applied| (applied.outcome, applied.changes)),
-            );
+            let length = rest.len().min(1 + below(length_max));
+            for applied in replica.apply_together(rest.split_off(..length).unwrap()) {
+                results.push((applied.outcome, applied.changes));
+            }
             if length_max > 1 && below(2) == 0 {
                 state.flush();
                 replica.restart();

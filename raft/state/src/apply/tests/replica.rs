@@ -2,12 +2,16 @@
 
 use std::ops::Bound;
 
-use kelp_storage::Keyspace;
+use kelp_storage::{Keyspace, WriteBatch};
 
 use super::*;
 use crate::changes::Change;
-use crate::state::{StateReader, StateView};
-use crate::testing::keyspace;
+use crate::state::{Record, StateView};
+use crate::testing::redis::entry_of;
+use crate::testing::{commands, keyspace};
+
+/// The stamp of entries with Redis requests.
+pub(super) const NOW: u64 = 1_800_000_000_000;
 
 /// A position of term 1.
 pub(super) fn position(index: u64) -> LogPosition {
@@ -41,28 +45,20 @@ impl Replica {
     pub(super) fn apply_together(&mut self, payloads: &[Bytes]) -> Vec<Applied> {
         let view = self.keyspace.view();
         let mut batch = IndexedBatch::new();
-        let entries: Vec<_> = payloads
-            .iter()
-            .map(|payload| {
-                let position = position(self.next_index());
-                self.applier
-                    .apply(position, payload, &view, &mut batch)
-                    .unwrap()
-            })
-            .collect();
+        let mut entries = Vec::new();
+        for payload in payloads {
+            let position = position(self.next_index());
+            let applied = self.applier.apply(position, payload, &view, &mut batch);
+            entries.push(applied.unwrap());
+        }
         let written = self.keyspace.write(batch.into_batch()).unwrap();
-        entries
-            .into_iter()
-            .map(|entry| Applied {
-                views: entry
-                    .sub_batches
-                    .iter()
-                    .map(|own| own.view(&written))
-                    .collect(),
-                outcome: entry.outcome,
-                changes: entry.changes,
-            })
-            .collect()
+        let view_of = |own: &AppliedSubBatch| own.view(&written);
+        let applied = entries.into_iter().map(|entry| Applied {
+            views: entry.sub_batches.iter().map(view_of).collect(),
+            outcome: entry.outcome,
+            changes: entry.changes,
+        });
+        applied.collect()
     }
 
     /// Applies one payload as the next entry.
@@ -72,15 +68,64 @@ impl Replica {
 
     /// Applies an entry with one sub-batch and returns its outcome.
     pub(super) fn send(&mut self, sub_batch: SubBatch) -> SubBatchOutcome {
-        self.apply(&entry(1, vec![sub_batch]))
-            .outcome
-            .sub_batches
-            .remove(0)
+        let mut applied = self.apply(&entry(1, vec![sub_batch]));
+        applied.outcome.sub_batches.remove(0)
     }
 
-    /// Executes `commands` as the sub-batch `batch` of node 1.
-    pub(super) fn execute(&mut self, batch: u64, commands: &[Command]) -> Vec<CommandReply> {
+    /// Executes `commands` as the next sub-batch of node 1.
+    pub(super) fn execute(&mut self, commands: &[Command]) -> Vec<CommandReply> {
+        let progress = self.applier.progress_of(NodeId::new(1));
+        let batch = progress.map_or(1, |progress| progress.last.get() + 1);
         executed(self.send(sub_batch(id(1, 1, batch), 0, commands)))
+    }
+
+    /// Like `execute`, in database 0.
+    pub(super) fn run(&mut self, operations: &[Operation]) -> Vec<CommandReply> {
+        self.execute(&commands(operations))
+    }
+
+    /// Applies an entry with this stamp. Each earlier entry must have been a sub-batch of node 1.
+    pub(super) fn run_at(&mut self, stamp: u64, operations: &[Operation]) -> Vec<CommandReply> {
+        let mut applied = self.apply(&entry_of(self.next_index(), stamp, operations));
+        executed(applied.outcome.sub_batches.remove(0))
+    }
+
+    /// Like `run_at` [`NOW`], without writing the batch.
+    pub(super) fn trial(
+        &self,
+        operations: &[Operation],
+    ) -> (Vec<CommandReply>, IndexedBatch, RedisEffects) {
+        let (index, view) = (self.next_index(), self.keyspace.view());
+        let (mut batch, mut effects) = (IndexedBatch::new(), RedisEffects::default());
+        let (mut applier, payload) = (self.applier.clone(), entry_of(index, NOW, operations));
+        let applied =
+            applier.apply_with_effects(position(index), &payload, &view, &mut batch, &mut effects);
+        let replies = executed(applied.unwrap().outcome.sub_batches.remove(0));
+        (replies, batch, effects)
+    }
+
+    /// Writes directly to the state, in place of a log command.
+    pub(super) fn write(&mut self, key: &StateKey, value: Bytes) {
+        let mut batch = WriteBatch::new();
+        batch.put(key.encode(), value);
+        self.keyspace.write(batch).unwrap();
+        self.applier = EntryApplier::load(&self.keyspace.view()).unwrap();
+    }
+
+    /// Writes a record of database 0 that expires at `deadline`, without an index entry.
+    pub(super) fn write_expiring(&mut self, key: &'static str, value: &'static str, deadline: u64) {
+        let record = Record {
+            revision: Revision::new(1),
+            expire_at: Some(clock(deadline)),
+            value: value.into(),
+        };
+        let key = key.into();
+        self.write(&StateKey::Record { database: 0, key }, record.encode());
+    }
+
+    /// The record of a key in database 0, which must exist.
+    pub(super) fn record(&self, key: &[u8]) -> Record {
+        self.view().get(0, key).unwrap().unwrap()
     }
 
     /// The plain value of a key in database 0.
@@ -102,22 +147,18 @@ impl Replica {
     }
 
     pub(super) fn next_index(&self) -> u64 {
-        self.applier
-            .applied()
-            .map_or(0, |position| position.index.get() + 1)
+        let applied = self.applier.applied();
+        applied.map_or(0, |position| position.index.get() + 1)
     }
 
     pub(super) fn view(&self) -> StateView {
-        StateReader::new(self.keyspace.clone()).view()
+        StateView::new(self.keyspace.view())
     }
 
     /// Every key and value.
     pub(super) fn dump(&self) -> Vec<(Bytes, Bytes)> {
         let everything = (Bound::Unbounded, Bound::Unbounded);
-        self.keyspace
-            .view()
-            .range(everything, Direction::Forward)
-            .map(|entry| entry.unwrap())
-            .collect()
+        let rows = self.keyspace.view().range(everything, Direction::Forward);
+        rows.map(Result::unwrap).collect()
     }
 }

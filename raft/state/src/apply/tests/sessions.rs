@@ -13,21 +13,9 @@ fn identified(operation: &Operation, session: SessionId, sequence: u64, floor: u
     }
 }
 
-fn open(replica: &mut Replica, batch: u64) -> SessionId {
-    let replies = replica.execute(batch, &[Operation::OpenSession.command(0)]);
+fn open(replica: &mut Replica) -> SessionId {
+    let replies = replica.run(&[Operation::OpenSession]);
     SessionId::new(replies[0].revision.get())
-}
-
-fn append(value: &[u8]) -> Operation {
-    Operation::Append {
-        key: Bytes::from_static(b"k"),
-        value: Bytes::copy_from_slice(value),
-    }
-}
-
-fn get(key: &'static [u8]) -> Operation {
-    let key = Bytes::from_static(key);
-    Operation::Get { key }
 }
 
 /// Keys of sessions and of their replies.
@@ -39,36 +27,36 @@ fn kept(replica: &Replica) -> usize {
 #[test]
 fn copies_of_a_command_are_executed_once_also_after_a_restart() {
     let mut replica = Replica::new();
-    replica.execute(1, &[]);
-    let session = open(&mut replica, 2);
-    let command = identified(&append(b"x"), session, 1, 1);
-    let first = replica.execute(3, &[command.clone(), command.clone()]);
+    replica.execute(&[]);
+    let session = open(&mut replica);
+    let command = identified(&append("k", "x"), session, 1, 1);
+    let first = replica.execute(&[command.clone(), command.clone()]);
     assert_eq!(first[0], first[1]);
     assert_eq!(first[0].value, "1");
     replica.restart();
-    assert_eq!(replica.execute(4, &[command])[0], first[0]);
+    assert_eq!(replica.execute(&[command])[0], first[0]);
 }
 
 #[test]
 fn replies_are_kept_until_the_client_has_them() {
     let mut replica = Replica::new();
-    replica.execute(1, &[]);
-    let session = open(&mut replica, 2);
+    replica.execute(&[]);
+    let session = open(&mut replica);
     for sequence in 1..=10 {
-        let command = identified(&append(b"x"), session, sequence, 1);
-        replica.execute(2 + sequence, &[command]);
+        let command = identified(&append("k", "x"), session, sequence, 1);
+        replica.execute(&[command]);
     }
     assert_eq!(kept(&replica), 1 + 10);
-    let command = identified(&append(b"x"), session, 11, 10);
-    replica.execute(13, &[command]);
+    let command = identified(&append("k", "x"), session, 11, 10);
+    replica.execute(&[command]);
     assert_eq!(kept(&replica), 1 + 2);
-    let late = identified(&append(b"x"), session, 9, 9);
-    let replies = replica.execute(14, &[late]);
+    let late = identified(&append("k", "x"), session, 9, 9);
+    let replies = replica.execute(&[late]);
     assert_eq!(replies, [status(ReplyStatus::ExecutedForgotten)]);
     let close = Operation::CloseSession { session };
-    replica.execute(15, &[close.command(0)]);
+    replica.execute(&[close.command(0)]);
     assert_eq!(kept(&replica), 0);
-    let replies = replica.execute(16, &[identified(&append(b"x"), session, 12, 12)]);
+    let replies = replica.execute(&[identified(&append("k", "x"), session, 12, 12)]);
     assert_eq!(replies, [status(ReplyStatus::SessionExpired)]);
 }
 
@@ -76,58 +64,50 @@ fn replies_are_kept_until_the_client_has_them() {
 fn long_answers_are_kept_within_limits_and_the_others_as_done() {
     let mut replica = Replica::new();
     let value = vec![1; SESSION_REPLY_BYTES_MAX];
-    replica.execute(
-        1,
-        &[
-            put(b"long", &value),
-            put(b"longer", &[&value[..], b"x"].concat()),
-        ],
-    );
-    let session = open(&mut replica, 2);
-    let longer = identified(&get(b"longer"), session, 1, 1);
-    let replies = replica.execute(3, &[longer.clone(), longer]);
+    let one_more = [&value[..], b"x"].concat();
+    replica.run(&[set("long", value), set("longer", one_more)]);
+    let session = open(&mut replica);
+    let longer = identified(&get("longer"), session, 1, 1);
+    let replies = replica.execute(&[longer.clone(), longer]);
     assert_eq!(replies[0].value.len(), SESSION_REPLY_BYTES_MAX + 1);
     assert_eq!(replies[1].status, ReplyStatus::ExecutedForgotten);
 
     let fit = u64::from(SESSION_LONG_BYTES_MAX) / 4_096;
     let gets: Vec<_> = (2..=fit + 2)
-        .map(|sequence| identified(&get(b"long"), session, sequence, 2))
+        .map(|sequence| identified(&get("long"), session, sequence, 2))
         .collect();
-    replica.execute(4, &gets);
-    let again = replica.execute(5, &gets);
-    let statuses: Vec<_> = again.iter().map(|reply| reply.status).collect();
+    replica.execute(&gets);
+    let again = replica.execute(&gets);
+    let statuses = statuses(&again);
     let (last, before) = statuses.split_last().unwrap();
     assert_eq!(*last, ReplyStatus::ExecutedForgotten);
     assert!(before.iter().all(|status| *status == ReplyStatus::Ok));
 
     // Acknowledged replies free the budget.
-    let next = identified(&get(b"long"), session, fit + 3, fit + 3);
-    let replies = replica.execute(6, &[next.clone(), next]);
+    let next = identified(&get("long"), session, fit + 3, fit + 3);
+    let replies = replica.execute(&[next.clone(), next]);
     assert_eq!(replies[0], replies[1]);
 }
 
 #[test]
 fn the_least_recently_used_session_is_evicted() {
     let mut replica = Replica::new();
-    replica.execute(1, &[]);
-    let [oldest, used] = [2, 3].map(|batch| open(&mut replica, batch));
+    replica.execute(&[]);
+    let [oldest, used] = [(); 2].map(|()| open(&mut replica));
     let more = vec![Operation::OpenSession.command(0); SESSIONS_MAX / 2 - 1];
-    replica.execute(4, &more);
-    let touch = |sequence| identified(&append(b"x"), used, sequence, sequence);
-    replica.execute(5, &[touch(1)]);
-    replica.execute(6, &more);
-    assert_eq!(replica.execute(7, &[touch(2)])[0].status, ReplyStatus::Ok);
-    let replies = replica.execute(8, &[identified(&append(b"x"), oldest, 1, 1)]);
+    replica.execute(&more);
+    let touch = |sequence| identified(&append("k", "x"), used, sequence, sequence);
+    replica.execute(&[touch(1)]);
+    replica.execute(&more);
+    assert_eq!(replica.execute(&[touch(2)])[0].status, ReplyStatus::Ok);
+    let replies = replica.execute(&[identified(&append("k", "x"), oldest, 1, 1)]);
     assert_eq!(replies[0].status, ReplyStatus::Ok, "all of them just fit");
     let one_more = Operation::OpenSession.command(0);
-    replica.execute(9, &[one_more]);
+    replica.execute(&[one_more]);
     assert_eq!(kept(&replica), SESSIONS_MAX + 2);
     replica.restart();
-    for (batch, session) in [(10, oldest), (11, used)] {
-        let command = identified(&append(b"x"), session, 3, 3);
-        assert_eq!(
-            replica.execute(batch, &[command])[0].status,
-            ReplyStatus::Ok
-        );
+    for session in [oldest, used] {
+        let command = identified(&append("k", "x"), session, 3, 3);
+        assert_eq!(replica.execute(&[command])[0].status, ReplyStatus::Ok);
     }
 }

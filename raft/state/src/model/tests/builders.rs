@@ -3,7 +3,7 @@
 use super::*;
 
 fn value(bytes: usize) -> Operation {
-    Operation::put(Bytes::from_static(b"k"), Bytes::from(vec![7; bytes]))
+    set("k", vec![7; bytes])
 }
 
 #[test]
@@ -17,7 +17,7 @@ fn borrowed_operation_is_encoded_like_an_owned_command() {
         identity,
         ..CommandHead::new(CommandOpcode::PUT, 1)
     };
-    let operation = put(b"key", b"value");
+    let operation = set("key", "value");
     let owned = Command {
         identity,
         ..operation.command(1)
@@ -53,10 +53,7 @@ fn command_over_the_limit_is_refused_for_good() {
 #[test]
 fn sub_batch_takes_as_many_commands_as_an_entry_has_positions() {
     let mut builder = SubBatchBuilder::new();
-    let delete = Operation::Delete {
-        key: Bytes::from_static(b"k"),
-    }
-    .command(0);
+    let delete = remove("k").command(0);
     for position in 0..ENTRY_COMMANDS_MAX {
         assert_eq!(builder.append(&delete), Ok(position));
     }
@@ -65,8 +62,8 @@ fn sub_batch_takes_as_many_commands_as_an_entry_has_positions() {
 
 #[test]
 fn entry_builder_equals_the_entry_that_it_builds() {
-    let first = sub_batch(id(1, 1, 1), &[put(b"a", b"1").command(0)]);
-    let second = sub_batch(id(2, 5, 9), &[put(b"b", b"2").command(0)]);
+    let first = sub_batch(id(1, 1, 1), &[set("a", "1").command(0)]);
+    let second = sub_batch(id(2, 5, 9), &[set("b", "2").command(0)]);
     let mut builder = EntryBuilder::new();
     builder.push(first.clone()).unwrap();
     builder.push(second.clone()).unwrap();
@@ -91,7 +88,7 @@ fn entry_is_full_at_its_target() {
 
 #[test]
 fn entry_is_full_at_its_last_position() {
-    let delete = Operation::Delete { key: Bytes::new() }.command(0);
+    let delete = remove("").command(0);
     let with = |count| sub_batch(id(1, 1, 1), &vec![delete.clone(); count]);
     let mut builder = EntryBuilder::new();
     builder.push(with(ENTRY_COMMANDS_MAX - 1)).unwrap();

@@ -14,26 +14,18 @@ fn sample_entry() -> Entry {
             sequence: u64::from_be_bytes(*b"89abcdef"),
             floor: 0x0102_0304_0506_0708,
         }),
-        ..put(b"key", b"value").command(3)
+        ..set("key", "value").command(3)
     };
-    let unknown = Command {
-        flags: 0x7F,
-        ..Command::new(
-            CommandHead::new(CommandOpcode::new(0xEE), 255),
-            Bytes::from_static(b"body"),
-        )
-    };
-    let delete = Operation::Delete {
-        key: Bytes::from_static(b"\x00\xFF"),
-    }
-    .command(0);
+    let mut unknown = Command::new(
+        CommandHead::new(CommandOpcode::new(0xEE), 255),
+        "body".into(),
+    );
+    unknown.flags = 0x7F;
+    let delete = remove(&b"\x00\xFF"[..]).command(0);
     Entry {
         stamp: StampMillis::new(1_700_000_000_123),
         sub_batches: vec![
-            sub_batch(
-                id(1, 2, 3),
-                &[put(b"a", b"").command(0), delete, identified],
-            ),
+            sub_batch(id(1, 2, 3), &[set("a", "").command(0), delete, identified]),
             sub_batch(id(0xFFFE, 1, u64::MAX), &[]),
             sub_batch(id(2, 1, 1), &[unknown]),
         ],
@@ -115,7 +107,7 @@ fn every_reply_status_has_a_number_of_its_own() {
 
 #[test]
 fn command_without_identity_costs_seven_bytes_and_its_body() {
-    let command = put(b"key", b"value").command(0);
+    let command = set("key", "value").command(0);
     let mut out = BytesMut::new();
     command.encode_into(&mut out);
     assert_eq!(out.len(), 7 + 2 + 3 + 5);
@@ -155,14 +147,14 @@ fn batch_number_zero_is_refused() {
 
 #[test]
 fn command_count_that_the_bytes_cannot_hold_is_refused() {
-    let mut lying = sub_batch(id(1, 1, 1), &[put(b"a", b"b").command(0)]);
+    let mut lying = sub_batch(id(1, 1, 1), &[set("a", "b").command(0)]);
     lying.command_count = 2;
     assert!(SubBatch::decode(&lying.encode()).is_err());
 }
 
 #[test]
 fn sub_batch_with_a_wrong_count_fails_validation() {
-    let long = put(b"key", b"a long value in which two heads have room").command(0);
+    let long = set("key", "a long value in which two heads have room").command(0);
     let mut lying = sub_batch(id(1, 1, 1), &[long]);
     assert_eq!(lying.check_commands(), Ok(()));
     lying.command_count = 2;
@@ -172,7 +164,7 @@ fn sub_batch_with_a_wrong_count_fails_validation() {
 
 #[test]
 fn entry_with_more_commands_than_positions_is_refused() {
-    let command = Operation::Delete { key: Bytes::new() }.command(0);
+    let command = remove("").command(0);
     let half = sub_batch(id(1, 1, 1), &vec![command.clone(); ENTRY_COMMANDS_MAX / 2]);
     let mut entry = Entry {
         stamp: StampMillis::new(0),
@@ -201,13 +193,13 @@ fn identity_flag_without_identity_is_refused() {
 
 #[test]
 fn unknown_opcode_flags_and_bad_body_are_distinct_errors() {
-    let command = put(b"a", b"b").command(0);
+    let command = set("a", "b").command(0);
     let with = |change: fn(&mut Command)| {
         let mut command = command.clone();
         change(&mut command);
         Operation::decode(&command)
     };
-    assert_eq!(with(|_| ()), Ok(put(b"a", b"b")));
+    assert_eq!(with(|_| ()), Ok(set("a", "b")));
     assert_eq!(
         with(|command| command.opcode = CommandOpcode::RENAME),
         Err(OperationError::Opcode(CommandOpcode::RENAME))
@@ -224,77 +216,46 @@ fn unknown_opcode_flags_and_bad_body_are_distinct_errors() {
 
 /// Every operation that version 1 executes, in each of its forms.
 fn sample_operations() -> Vec<Operation> {
-    let key = Bytes::from_static(b"key");
-    let conditions = [
-        Condition::Revision(Revision::new(0x0102_0304)),
-        Condition::Value(Bytes::from_static(b"old")),
-        Condition::Exists,
-        Condition::Absent,
-    ];
-    let mut operations = vec![
-        put(b"key", b"value"),
-        Operation::Delete { key: key.clone() },
-        Operation::Announce {
-            directory: DatabaseId::from_bytes([7; 16]),
+    let (session, revision) = (SessionId::new(65_536), Revision::new(0x0102_0304));
+    let (date, ttl) = (1_700_000_000_000, Expiry::After(5_000));
+    let comparisons = [ConditionRef::Exists, ConditionRef::Value(b"old")];
+    let comparisons = comparisons.map(|condition| (&b"key"[..], condition));
+    let then = [set("key", "new"), delete_range(1_000, "a", "b")];
+    vec![
+        set("key", "value"),
+        remove("key"),
+        announce(7),
+        increment("key", -2, Expiry::Never),
+        append("key", "more"),
+        delete_range(1_000, "a", "b"),
+        sample_batch(),
+        swap("key", Condition::Revision(revision), Some("new".into())),
+        swap("key", Condition::Value("old".into()), None),
+        swap("key", Condition::Exists, Some("new".into())),
+        swap("key", Condition::Absent, None),
+        Operation::OpenSession,
+        Operation::CloseSession { session },
+        get("key"),
+        transaction(&comparisons, &then, &[get("key")]),
+        set_expiring("key", ttl),
+        set_expiring("key", Expiry::At(StampMillis::new(date))),
+        set_expiring("key", Expiry::Keep),
+        Operation::CompareAndSwap {
+            key: "key".into(),
+            condition: Condition::Absent,
+            value: Some("value".into()),
+            expiry: ttl,
         },
-        Operation::Increment {
-            key: key.clone(),
-            delta: -2,
-            expiry: Expiry::Never,
-        },
-        Operation::Append {
-            key: key.clone(),
-            value: Bytes::from_static(b"more"),
-        },
-        Operation::DeleteRange {
-            count_max: 1_000,
-            first: Bytes::from_static(b"a"),
-            end: Bytes::from_static(b"b"),
-        },
-        Operation::Batch(sample_batch()),
-    ];
-    for (number, condition) in conditions.into_iter().enumerate() {
-        operations.push(Operation::CompareAndSwap {
-            key: key.clone(),
-            condition,
-            value: (number % 2 == 0).then(|| Bytes::from_static(b"new")),
-            expiry: Expiry::Never,
-        });
-    }
-    let session = SessionId::new(65_536);
-    operations.push(Operation::OpenSession);
-    operations.push(Operation::CloseSession { session });
-    operations.push(Operation::Get { key: key.clone() });
-    operations.push(Operation::Transaction(sample_transaction()));
-    let deadline = StampMillis::new(1_700_000_000_000);
-    let expiries = [Expiry::After(5_000), Expiry::At(deadline), Expiry::Keep];
-    operations.extend(expiries.map(|expiry| Operation::Put {
-        key: key.clone(),
-        value: Bytes::from_static(b"value"),
-        expiry,
-    }));
-    operations.push(Operation::CompareAndSwap {
-        key: key.clone(),
-        condition: Condition::Absent,
-        value: Some(Bytes::from_static(b"value")),
-        expiry: Expiry::After(5_000),
-    });
-    operations.push(Operation::Increment {
-        key: key.clone(),
-        delta: 1,
-        expiry: Expiry::After(5_000),
-    });
-    operations.extend(
-        [Expiry::Never, Expiry::After(5_000)].map(|expiry| Operation::Expire {
-            key: key.clone(),
-            expiry,
-        }),
-    );
-    operations.push(Operation::Sweep {
-        from: Deadline::Clock(deadline),
-        count_max: 1_000,
-    });
-    operations
+        increment("key", 1, ttl),
+        expire("key", Expiry::Never),
+        expire("key", ttl),
+        sweep(clock(date), 1_000),
+    ]
+}
+
+/// Decodes `command` with another body.
+fn decode_with(command: &Command, body: Bytes) -> Result<Operation, OperationError> {
+    Operation::decode(&Command::new(command.head(), body))
 }
 
 #[test]
@@ -305,10 +266,7 @@ fn operations_about_clocks_have_their_golden_bytes_and_read_back() {
         ahead_millis: -3,
     };
     let operations = [
-        Operation::Sweep {
-            from: Deadline::Date(1_700_000_000_000),
-            count_max: 1_000,
-        },
+        sweep(Deadline::Date(1_700_000_000_000), 1_000),
         Operation::SetUnixOffset { millis: -2 },
         Operation::NoteMachine { clock },
     ];
@@ -316,12 +274,8 @@ fn operations_about_clocks_have_their_golden_bytes_and_read_back() {
         let command = operation.command(0);
         assert_eq!(command.body.len(), operation.borrow().body_bytes());
         for length in 0..command.body.len() {
-            let body = command.body.slice(..length);
-            let cut = Command {
-                body,
-                ..command.clone()
-            };
-            assert_eq!(Operation::decode(&cut), Err(OperationError::Body));
+            let cut = decode_with(&command, command.body.slice(..length));
+            assert_eq!(cut, Err(OperationError::Body));
         }
         command.encode_into(&mut bytes);
         assert_eq!(Operation::decode(&command), Ok(operation));
@@ -329,29 +283,8 @@ fn operations_about_clocks_have_their_golden_bytes_and_read_back() {
     golden::check("clock_operations.bin", &bytes);
 }
 
-fn sample_transaction() -> Transaction {
-    let mut transaction = TransactionBuilder::new();
-    let (first, end) = (&b"a"[..], &b"b"[..]);
-    let key = &b"key"[..];
-    let range = OperationRef::DeleteRange {
-        count_max: 1_000,
-        first,
-        end,
-    };
-    transaction.compare(key, &ConditionRef::Exists).unwrap();
-    let unchanged = ConditionRef::Value(b"old");
-    transaction.compare(key, &unchanged).unwrap();
-    transaction.then(&put(b"key", b"new").borrow()).unwrap();
-    transaction.then(&range).unwrap();
-    transaction.otherwise(&OperationRef::Get { key }).unwrap();
-    transaction.finish()
-}
-
-fn sample_batch() -> Batch {
-    let mut batch = BatchBuilder::new();
-    batch.put(b"a", b"1", Expiry::Never).unwrap();
-    batch.delete(b"b").unwrap();
-    batch.finish().expect("it has parts")
+fn sample_batch() -> Operation {
+    batch(&[("a", Some("1")), ("b", None)])
 }
 
 #[test]
@@ -372,11 +305,7 @@ fn operation_cut_short_is_refused_or_means_something_else() {
     for operation in sample_operations() {
         let command = operation.command(0);
         for length in 0..command.body.len() {
-            let body = command.body.slice(..length);
-            let cut = Operation::decode(&Command {
-                body,
-                ..command.clone()
-            });
+            let cut = decode_with(&command, command.body.slice(..length));
             assert_ne!(cut.as_ref(), Ok(&operation), "cut to {length}");
         }
     }
@@ -384,27 +313,19 @@ fn operation_cut_short_is_refused_or_means_something_else() {
 
 #[test]
 fn batch_holds_puts_and_deletes_and_nothing_else() {
-    let command = Operation::Batch(sample_batch()).command(0);
-    let batch = sample_batch();
+    let command = sample_batch().command(0);
+    let Operation::Batch(batch) = sample_batch() else {
+        panic!("it is one")
+    };
     let parts: Vec<_> = batch.borrow().parts().collect();
-    assert_eq!(
-        parts,
-        [
-            OperationRef::put(b"a", b"1"),
-            OperationRef::Delete { key: b"b" },
-        ]
-    );
+    assert_eq!(parts, [set("a", "1").borrow(), remove("b").borrow()]);
     assert_eq!(batch.borrow().count(), 2);
     assert!(BatchBuilder::new().finish().is_none());
     let first_opcode = 2;
     let with = |position: usize, byte: u8| {
         let mut body = BytesMut::from(&command.body[..]);
         body[position] = byte;
-        let body = body.freeze();
-        Operation::decode(&Command {
-            body,
-            ..command.clone()
-        })
+        decode_with(&command, body.freeze())
     };
     for opcode in [0, CommandOpcode::BATCH.get(), CommandOpcode::APPEND.get()] {
         assert_eq!(with(first_opcode, opcode), Err(OperationError::Body));

@@ -131,17 +131,13 @@ proptest! {
     #[test]
     fn operation_reads_back(key in bytes(40), value in bytes(40), database in any::<u8>()) {
         let operations = [
-            Operation::put(key.clone(), value.clone()),
-            Operation::Delete { key: key.clone() },
-            Operation::Append { key: key.clone(), value: value.clone() },
-            Operation::Increment { key: key.clone(), delta: i64::from(database) - 100, expiry: Expiry::Never },
-            Operation::DeleteRange { count_max: database.into(), first: key.clone(), end: value.clone() },
-            Operation::CompareAndSwap {
-                key: key.clone(),
-                condition: Condition::Value(value.clone()),
-                value: Some(value.clone()), expiry: Expiry::Never
-            },
-            Operation::CompareAndSwap { key, condition: Condition::Absent, value: None , expiry: Expiry::Never},
+            set(key.clone(), value.clone()),
+            remove(key.clone()),
+            append(key.clone(), value.clone()),
+            increment(key.clone(), i64::from(database) - 100, Expiry::Never),
+            delete_range(database.into(), key.clone(), value.clone()),
+            swap(key.clone(), Condition::Value(value.clone()), Some(value)),
+            swap(key, Condition::Absent, None),
         ];
         for operation in operations {
             prop_assert_eq!(Operation::decode(&operation.command(database)), Ok(operation));

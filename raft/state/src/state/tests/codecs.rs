@@ -21,7 +21,7 @@ fn sample_keys() -> Vec<StateKey> {
             key: key.clone(),
         },
         StateKey::Expiry {
-            at: Deadline::Clock(StampMillis::new(1_700_000_000_000)),
+            at: clock(1_700_000_000_000),
             database: 9,
             key,
         },
@@ -45,6 +45,20 @@ fn sample_position() -> LogPosition {
     crate::testing::position(3, 2, 7)
 }
 
+fn sample_record(expire_at: Option<Deadline>, value: &'static str) -> Record {
+    Record {
+        revision: Revision::new(65_537),
+        expire_at,
+        value: value.into(),
+    }
+}
+
+fn sample_applied(unix_offset: i64) -> AppliedRecord {
+    let (position, clock) = (sample_position(), StampMillis::new(11));
+    let time = ReplicatedTime { clock, unix_offset };
+    AppliedRecord { position, time }
+}
+
 #[test]
 fn keys_have_their_golden_bytes_in_ascending_order_and_read_back() {
     let keys = sample_keys();
@@ -61,23 +75,9 @@ fn keys_have_their_golden_bytes_in_ascending_order_and_read_back() {
 
 #[test]
 fn records_have_their_golden_bytes_and_read_back() {
-    let record = Record {
-        revision: Revision::new(65_537),
-        expire_at: Some(Deadline::Clock(StampMillis::new(1_700_000_000_000))),
-        value: Bytes::from_static(b"value"),
-    };
-    let plain = Record {
-        expire_at: None,
-        value: Bytes::new(),
-        ..record.clone()
-    };
-    let applied = AppliedRecord {
-        position: sample_position(),
-        time: ReplicatedTime {
-            clock: StampMillis::new(11),
-            unix_offset: 0,
-        },
-    };
+    let record = sample_record(Some(clock(1_700_000_000_000)), "value");
+    let plain = sample_record(None, "");
+    let applied = sample_applied(0);
     let chain = ChainRecord {
         index: LogIndex::new(7),
         hash: ChainHash::new(1 << 100),
@@ -141,18 +141,8 @@ fn what_dates_need_has_its_golden_bytes_and_reads_back() {
             key: Bytes::from_static(b"user"),
         },
     ];
-    let record = Record {
-        revision: Revision::new(65_537),
-        expire_at: Some(Deadline::Date(1_700_000_000_000)),
-        value: Bytes::from_static(b"value"),
-    };
-    let applied = AppliedRecord {
-        position: sample_position(),
-        time: ReplicatedTime {
-            clock: StampMillis::new(11),
-            unix_offset: -2,
-        },
-    };
+    let record = sample_record(Some(Deadline::Date(1_700_000_000_000)), "value");
+    let applied = sample_applied(-2);
     let machine = MachineClock {
         boot: MachineBoot::new(*b"0123456789abcdef"),
         ahead_millis: -3,
@@ -183,11 +173,7 @@ fn plain_record_of_the_hot_path_equals_the_encoded_record() {
 
 #[test]
 fn record_of_an_unknown_kind_or_with_unknown_flags_is_refused() {
-    let record = Record {
-        revision: Revision::new(1),
-        expire_at: None,
-        value: Bytes::new(),
-    };
+    let record = sample_record(None, "");
     for position in [0, 1] {
         let mut bytes = record.encode().to_vec();
         bytes[position] = 9;

@@ -1,6 +1,6 @@
 //! A view shows the unexpired records of one database, in order.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use kelp_storage::Keyspace;
 use proptest::collection::{btree_map, vec};
@@ -39,7 +39,7 @@ fn view_of(keys: &[(u8, &[u8])]) -> StateView {
         .map(|(db, key)| (record_key(*db, key), record(key).encode()));
     write(&keyspace, records);
     let expiry = StateKey::Expiry {
-        at: Deadline::Clock(StampMillis::new(0)),
+        at: clock(0),
         database: 0,
         key: Bytes::new(),
     };
@@ -56,18 +56,10 @@ fn keys_of(view: &StateView, range: ScanRange) -> Vec<Bytes> {
 }
 
 fn set_clock(keyspace: &Keyspace, clock: u64) {
-    let position = crate::testing::position(1, 1, 1);
-    let applied = AppliedRecord {
-        position,
-        time: ReplicatedTime {
-            clock: StampMillis::new(clock),
-            unix_offset: 0,
-        },
-    };
-    write(
-        keyspace,
-        [(StateKey::Meta(MetaKey::Applied), applied.encode())],
-    );
+    let (position, mut time) = (crate::testing::position(1, 1, 1), ReplicatedTime::default());
+    time.clock = StampMillis::new(clock);
+    let applied = AppliedRecord { position, time }.encode();
+    write(keyspace, [(StateKey::Meta(MetaKey::Applied), applied)]);
 }
 
 #[test]
@@ -109,7 +101,7 @@ fn a_scan_gives_back_control_while_it_passes_over_removed_and_expired_records() 
     let keyspace = keyspace();
     let key = |number: u32| Bytes::from(format!("{number:04}"));
     let expired = Record {
-        expire_at: Some(Deadline::Clock(StampMillis::new(5))),
+        expire_at: Some(clock(5)),
         ..record(b"late")
     };
     let records = (0..1_000).map(|number| {
@@ -174,15 +166,11 @@ fn scan_whose_bounds_cross_is_empty() {
 fn page_stops_at_its_limits_and_names_the_next_key() {
     let view = view_of(&[(0, b"aa"), (0, b"bb"), (0, b"cc")]);
     let page = |count_max, bytes_max| {
-        let page = view
-            .page(
-                ScanRange::all(0),
-                PageLimits {
-                    count_max,
-                    bytes_max,
-                },
-            )
-            .unwrap();
+        let limits = PageLimits {
+            count_max,
+            bytes_max,
+        };
+        let page = view.page(ScanRange::all(0), limits).unwrap();
         (page.records.len(), page.next)
     };
     assert_eq!(page(2, 100), (2, Some(Bytes::from_static(b"cc"))));
@@ -203,19 +191,19 @@ fn count_stops_at_its_bound() {
 fn record_expires_once_the_replicated_clock_reaches_its_deadline() {
     let keyspace = keyspace();
     let mortal = Record {
-        expire_at: Some(Deadline::Clock(StampMillis::new(100))),
+        expire_at: Some(clock(100)),
         ..record(b"value")
     };
     write(&keyspace, [(record_key(0, b"key"), mortal.encode())]);
     let reader = StateReader::new(keyspace.clone());
-    for (clock, alive) in [(99, true), (100, false), (101, false)] {
-        set_clock(&keyspace, clock);
+    for (now, alive) in [(99, true), (100, false), (101, false)] {
+        set_clock(&keyspace, now);
         let view = reader.view();
-        assert_eq!(view.get(0, b"key").unwrap().is_some(), alive, "at {clock}");
+        assert_eq!(view.get(0, b"key").unwrap().is_some(), alive, "at {now}");
         assert_eq!(
             view.scan(ScanRange::all(0)).count(),
             usize::from(alive),
-            "at {clock}"
+            "at {now}"
         );
     }
 }
@@ -266,17 +254,8 @@ proptest! {
             .map(|((database, key), value)| (record_key(*database, key), record(value).encode()));
         write(&keyspace, encoded);
         let view = StateReader::new(keyspace).view();
-        let inside = |key: &[u8]| {
-            (match &start {
-                Bound::Included(start) => key >= &start[..],
-                Bound::Excluded(start) => key > &start[..],
-                Bound::Unbounded => true,
-            }) && match &end {
-                Bound::Included(end) => key <= &end[..],
-                Bound::Excluded(end) => key < &end[..],
-                Bound::Unbounded => true,
-            }
-        };
+        let bounds = (start.clone(), end.clone());
+        let inside = |key: &[u8]| bounds.contains(&Bytes::copy_from_slice(key));
         let mut expected: Vec<(Bytes, Bytes)> = records
             .iter()
             .filter(|((of, key), _)| *of == database && inside(key))
