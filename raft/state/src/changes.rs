@@ -83,6 +83,7 @@ pub struct Changes {
     state: Arc<Mutex<State>>,
 }
 
+#[derive(Default)]
 struct State {
     kept: VecDeque<TypedChange>,
     bytes: usize,
@@ -103,14 +104,8 @@ impl Changes {
     #[doc(hidden)]
     pub fn new(bytes_max: usize) -> Self {
         let state = State {
-            kept: VecDeque::new(),
-            bytes: 0,
             bytes_max,
-            trimmed: Revision::ABSENT,
-            through: Revision::ABSENT,
-            waiting: BTreeMap::new(),
-            waiter_last: 0,
-            is_closed: false,
+            ..State::default()
         };
         Self {
             state: Arc::new(Mutex::new(state)),

@@ -245,11 +245,9 @@ impl Execution<'_> {
 
     fn delete(&mut self, database: u8, key: &[u8]) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let Some(value) = self.read(&key)? else {
+        let Some((kind, record)) = self.read_stored(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
-        let (kind, record) =
-            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
         let dead = record.is_dead_at(self.now());
         self.remove_typed(key, kind, record)?;
         if dead {
@@ -316,14 +314,17 @@ impl Execution<'_> {
         }
     }
 
+    /// Reads the record of the engine's `key`, even if it has expired.
+    #[inline]
+    fn read_stored(&self, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
+        let value = self.read(key)?;
+        value.map(|value| Record::decode_at(key, value)).transpose()
+    }
+
     /// Reads the record of the engine's `key`, unless it has expired.
     fn read_live(&self, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
-        let Some(value) = self.read(key)? else {
-            return Ok(None);
-        };
-        let (kind, record) =
-            Record::decode_typed(value).map_err(|source| StateError::corrupt(key, source))?;
-        Ok((!record.is_dead_at(self.now())).then_some((kind, record)))
+        let found = self.read_stored(key)?;
+        Ok(found.filter(|(_, record)| !record.is_dead_at(self.now())))
     }
 
     /// Like `read_live`; a collection is `StateError::WrongType`, which `execute` turns into a reply.

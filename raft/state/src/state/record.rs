@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_redis::Kind;
 
+use super::StateError;
 use crate::model::{Deadline, DecodeError, ReplicatedTime, Revision, SliceReader, StampMillis};
 
 /// Kind, flags, revision and deadline.
@@ -41,8 +42,14 @@ impl Record {
         }
     }
 
+    /// Reads the record of any type that the engine holds at `key`.
+    #[inline]
+    pub(crate) fn decode_at(key: &[u8], bytes: Bytes) -> Result<(Kind, Self), StateError> {
+        Self::decode_typed(bytes).map_err(|source| StateError::corrupt(key, source))
+    }
+
     /// Reads a record of any type. The value of a collection is its encoded body.
-    pub(crate) fn decode_typed(mut bytes: Bytes) -> Result<(Kind, Self), DecodeError> {
+    fn decode_typed(mut bytes: Bytes) -> Result<(Kind, Self), DecodeError> {
         let mut reader = SliceReader::new(&bytes, "record");
         let [kind, flags] = reader.array()?;
         let revision = Revision::new(reader.u64()?);
@@ -55,14 +62,12 @@ impl Record {
         };
         let kind = Kind::from_number(kind).ok_or(reader.malformed())?;
         bytes.advance(RECORD_HEAD_BYTES);
-        Ok((
-            kind,
-            Self {
-                revision,
-                expire_at,
-                value: bytes,
-            },
-        ))
+        let record = Self {
+            revision,
+            expire_at,
+            value: bytes,
+        };
+        Ok((kind, record))
     }
 
     /// Whether the record has expired at `now`.

@@ -108,8 +108,7 @@ impl Scan {
 
     /// Decodes an engine entry into user key and record; `None` if it has expired.
     fn read(&mut self, key: &Bytes, value: &Bytes) -> Result<Option<(Bytes, Record)>, StateError> {
-        let (kind, record) = Record::decode_typed(value.clone())
-            .map_err(|source| StateError::corrupt(key, source))?;
+        let (kind, record) = Record::decode_at(key, value.clone())?;
         if kind != Kind::String && !self.has_collections {
             return Ok(None);
         }

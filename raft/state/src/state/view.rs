@@ -154,9 +154,7 @@ impl StateView {
         let Some(value) = self.view.get(&key)? else {
             return Ok(None);
         };
-        Record::decode_typed(value)
-            .map(Some)
-            .map_err(|source| StateError::corrupt(&key, source))
+        Record::decode_at(&key, value).map(Some)
     }
 
     /// As [`StateView::get`], but from memory alone.
@@ -169,8 +167,7 @@ impl StateView {
         let Some(value) = value else {
             return Ok(CachedRecord::Hit(None));
         };
-        let (kind, record) =
-            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
+        let (kind, record) = Record::decode_at(&key, value)?;
         if record.expire_at.is_some() && !self.knows_clock() {
             return Ok(CachedRecord::NeedsDisk);
         }
@@ -254,13 +251,10 @@ impl StateView {
             return Ok(None);
         };
         let (key, _) = found?;
-        match StateKey::decode(&key) {
-            Ok(StateKey::Expiry { at, .. }) => Ok(Some(at)),
-            Ok(_) => Err(StateError::corrupt(
-                &key,
-                DecodeError::malformed("expiry key"),
-            )),
-            Err(source) => Err(StateError::corrupt(&key, source)),
+        let corrupt = |source| StateError::corrupt(&key, source);
+        match StateKey::decode(&key).map_err(corrupt)? {
+            StateKey::Expiry { at, .. } => Ok(Some(at)),
+            _ => Err(corrupt(DecodeError::malformed("expiry key"))),
         }
     }
 

@@ -72,7 +72,7 @@ impl Execution<'_> {
         else {
             return CommandReply::of(ReplyStatus::Malformed);
         };
-        let (table, now) = (&self.access.table, self.unix_millis());
+        let (table, now) = (&self.access.table, self.now().unix_millis());
         if command
             .expected
             .is_some_and(|expected| expected != table.revision())
@@ -104,7 +104,7 @@ impl Execution<'_> {
         let user = self.access.user().map(|user| user.name().to_owned());
         let record = AuditRecord {
             number: self.access.audit.end(),
-            time: self.unix_millis(),
+            time: self.now().unix_millis(),
             node,
             user: user.unwrap_or_default(),
             source,
@@ -115,11 +115,6 @@ impl Execution<'_> {
         if let Some(oldest) = position.checked_sub(AUDIT_RECORDS_MAX) {
             self.batch.delete(kind.key(oldest));
         }
-    }
-
-    fn unix_millis(&self) -> u64 {
-        let now = self.now();
-        now.clock.get().saturating_add_signed(now.unix_offset)
     }
 }
 

@@ -19,8 +19,7 @@ use crate::model::{
     SWEEP_KEYS_MAX,
 };
 use crate::state::{
-    EntryStore, MetaKey, Record, StateError, StateKey, expiry_start, put_expiry_key,
-    put_record_head,
+    EntryStore, MetaKey, StateError, StateKey, expiry_start, put_expiry_key, put_record_head,
 };
 
 impl Execution<'_> {
@@ -147,8 +146,7 @@ impl Execution<'_> {
         user_key: &[u8],
     ) -> Result<bool, StateError> {
         let key = self.record_key(database, user_key);
-        let found = self.read(&key)?.map(Record::decode_typed).transpose();
-        match found.map_err(|source| StateError::corrupt(&key, source))? {
+        match self.read_stored(&key)? {
             Some((kind, record))
                 if record.expire_at == Some(at) || mutant!("sweep_without_looking") =>
             {

@@ -100,7 +100,7 @@ impl Execution<'_> {
         };
         for sequence in record.floor..=record.highest {
             self.work += REPLY_WORK;
-            self.delete_reply(session, sequence);
+            self.batch.delete(reply_key(session, sequence));
         }
         self.batch.delete(StateKey::Session { session }.encode());
         true
@@ -119,7 +119,7 @@ impl Execution<'_> {
             {
                 record.long_bytes -= long_bytes(&reply);
             }
-            self.delete_reply(session, sequence);
+            self.batch.delete(reply_key(session, sequence));
         }
         record.floor = record.floor.max(floor);
         Ok(())
@@ -164,10 +164,6 @@ impl Execution<'_> {
         let reply = replies.into_iter().next();
         let reply = reply.ok_or_else(|| corrupt(DecodeError::malformed("session reply")))?;
         Ok(Some(reply))
-    }
-
-    fn delete_reply(&mut self, session: SessionId, sequence: u64) {
-        self.batch.delete(reply_key(session, sequence));
     }
 }
 

@@ -66,8 +66,7 @@ impl Execution<'_> {
         let (mut count, mut bytes) = (0_u32, 0);
         let mut next = None;
         while let Some((key, value)) = keys.next()? {
-            let (kind, record) =
-                Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
+            let (kind, record) = Record::decode_at(&key, value)?;
             // Expired keys count as absent; the sweep removes them.
             if record.is_dead_at(self.now()) && self.try_charge(key.len()) {
                 continue;

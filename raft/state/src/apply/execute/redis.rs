@@ -154,21 +154,17 @@ impl Execution<'_> {
             );
         }
         self.redis.reply_bytes += value.len();
-        let is_entry_full = self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX;
-        if value.len()
-            > if is_entry_full {
-                SHORT_REPLY_BYTES
-            } else {
-                REPLY_BYTES_MAX
-            }
-        {
+        let bytes_max = if self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX {
+            SHORT_REPLY_BYTES
+        } else {
+            REPLY_BYTES_MAX
+        };
+        if value.len() > bytes_max {
             let digest = [&[DIGEST][..], &xxh3_64(&value).to_be_bytes()].concat();
             let whole = std::mem::replace(&mut value, digest.into());
-            self.redis.effects.work += 4 * whole.len() as u64;
-            self.redis
-                .effects
-                .large_replies
-                .push((node, self.revision, whole));
+            let effects = &mut self.redis.effects;
+            effects.work += 4 * whole.len() as u64;
+            effects.large_replies.push((node, self.revision, whole));
         }
         let status = match outcome.blocked {
             Some(_) => ReplyStatus::NotFound,

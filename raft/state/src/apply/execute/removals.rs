@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Execution;
 use crate::model::{DecodeError, Revision};
-use crate::state::{Record, StateError};
+use crate::state::StateError;
 
 /// The key of the revision from which removals are recorded, and the prefix of the buckets.
 const SINCE: &[u8] = &[0x07, 0x10];
@@ -29,18 +29,11 @@ impl Execution<'_> {
                 self.start_recording();
             }
             self.store_overlay();
-            let (bucket, key) = (
-                bucket_of(watch.database, &watch.key),
-                self.record_key(watch.database, &watch.key),
-            );
+            let bucket = bucket_of(watch.database, &watch.key);
+            let key = self.record_key(watch.database, &watch.key);
             let removed = decode(self.read(&bucket)?)?;
             // It may have expired without being removed yet.
-            let record = self
-                .read(&key)?
-                .map(Record::decode_typed)
-                .transpose()
-                .map_err(|source| StateError::corrupt(&key, source))?;
-            let written = record.map(|(_, record)| record.revision);
+            let written = self.read_stored(&key)?.map(|(_, record)| record.revision);
             if self.redis.removals_since.max(removed).max(written) > Some(checked) {
                 return Ok(false);
             }
@@ -59,10 +52,8 @@ impl Execution<'_> {
         }
         for (at, change) in (first_change..).zip(&self.changes[first_change..]) {
             if self.redis.effects.is_removal(at, change) {
-                self.batch.put(
-                    bucket_of(change.database, &change.key),
-                    encode(self.revision),
-                );
+                let bucket = bucket_of(change.database, &change.key);
+                self.batch.put(bucket, encode(self.revision));
             }
         }
     }
@@ -84,12 +75,8 @@ pub(in crate::apply) fn load_since(view: &ReadView) -> Result<Option<Revision>, 
 }
 
 fn bucket_of(database: u8, key: &[u8]) -> Bytes {
-    [
-        SINCE,
-        &xxh3_64_with_seed(key, database.into()).to_be_bytes()[..2],
-    ]
-    .concat()
-    .into()
+    let hash = xxh3_64_with_seed(key, database.into()).to_be_bytes();
+    [SINCE, &hash[..2]].concat().into()
 }
 
 fn encode(revision: Revision) -> Bytes {
@@ -97,13 +84,8 @@ fn encode(revision: Revision) -> Bytes {
 }
 
 fn decode(row: Option<Bytes>) -> Result<Option<Revision>, StateError> {
-    let revision = row.map(|row| {
-        row[..]
-            .try_into()
-            .map(u64::from_be_bytes)
-            .map(Revision::new)
-    });
-    revision
-        .transpose()
-        .map_err(|_| StateError::corrupt(SINCE, DecodeError::malformed("removal revision")))
+    let Some(row) = row else { return Ok(None) };
+    let malformed = |_| StateError::corrupt(SINCE, DecodeError::malformed("removal revision"));
+    let number = row[..].try_into().map_err(malformed)?;
+    Ok(Some(Revision::new(u64::from_be_bytes(number))))
 }

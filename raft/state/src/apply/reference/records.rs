@@ -151,11 +151,8 @@ impl ReferenceModel {
             };
             value.push(reply.status.get());
             value.extend(reply.revision.get().to_be_bytes());
-            value.extend(
-                u32::try_from(reply.value.len())
-                    .expect("a value")
-                    .to_be_bytes(),
-            );
+            let length = u32::try_from(reply.value.len()).expect("a value is small");
+            value.extend(length.to_be_bytes());
             value.extend(&reply.value);
         }
         CommandReply {
