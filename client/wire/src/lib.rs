@@ -15,6 +15,7 @@
 //!   [`RequestError`] affects only one request: reply and continue.
 //! - No input makes a decoder panic.
 
+mod byte_enum;
 mod change;
 mod collection;
 mod condition;
