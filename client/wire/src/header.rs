@@ -46,15 +46,15 @@ impl RequestHeader {
     /// Writes the fields.
     #[inline]
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
-        pack(
-            self.magic,
-            self.opcode,
-            self.flags,
-            self.id,
-            self.key_bytes,
-            self.extra_bytes,
-            self.value_bytes,
-        )
+        let (magic, opcode) = (self.magic, self.opcode);
+        let [f0, f1] = self.flags.to_be_bytes();
+        let [i0, i1, i2, i3] = self.id.get().to_be_bytes();
+        let [k0, k1] = self.key_bytes.to_be_bytes();
+        let [e0, e1] = self.extra_bytes.to_be_bytes();
+        let [v0, v1, v2, v3] = self.value_bytes.to_be_bytes();
+        [
+            magic, opcode, f0, f1, i0, i1, i2, i3, k0, k1, e0, e1, v0, v1, v2, v3,
+        ]
     }
 
     /// Length of the whole frame, header included. Cannot overflow: the parts are at most 32 bits.
@@ -108,15 +108,17 @@ impl ResponseHeader {
     /// Writes the fields.
     #[inline]
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
-        pack(
-            self.magic,
-            self.opcode,
-            u16::from_be_bytes([self.status, self.flags]),
-            self.id,
-            self.key_bytes,
-            self.extra_bytes,
-            self.value_bytes,
-        )
+        // The layout is that of a request, with the status in the first byte of the flags.
+        let header = RequestHeader {
+            magic: self.magic,
+            opcode: self.opcode,
+            flags: u16::from_be_bytes([self.status, self.flags]),
+            id: self.id,
+            key_bytes: self.key_bytes,
+            extra_bytes: self.extra_bytes,
+            value_bytes: self.value_bytes,
+        };
+        header.encode()
     }
 
     /// Length of the whole frame, header included. Cannot overflow: the parts are at most 32 bits.
@@ -128,25 +130,6 @@ impl ResponseHeader {
 
 fn frame_bytes(key_bytes: u16, extra_bytes: u16, value_bytes: u32) -> u64 {
     16 + u64::from(key_bytes) + u64::from(extra_bytes) + u64::from(value_bytes)
-}
-
-fn pack(
-    magic: u8,
-    opcode: u8,
-    flags: u16,
-    id: RequestId,
-    key_bytes: u16,
-    extra_bytes: u16,
-    value_bytes: u32,
-) -> [u8; HEADER_BYTES] {
-    let [f0, f1] = flags.to_be_bytes();
-    let [i0, i1, i2, i3] = id.get().to_be_bytes();
-    let [k0, k1] = key_bytes.to_be_bytes();
-    let [e0, e1] = extra_bytes.to_be_bytes();
-    let [v0, v1, v2, v3] = value_bytes.to_be_bytes();
-    [
-        magic, opcode, f0, f1, i0, i1, i2, i3, k0, k1, e0, e1, v0, v1, v2, v3,
-    ]
 }
 
 // The header is read as one 128-bit word (two loads), and its fields are extracted by shifts. These

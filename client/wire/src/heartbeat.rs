@@ -96,7 +96,7 @@ pub struct HeartbeatStamp {
 
 /// Echoes the recipient's latest heartbeat, so that the recipient can measure round-trip time,
 /// clock offset and the loss of its own heartbeats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeartbeatEcho {
     /// The recipient's boot in which it was sent.
     pub boot: u64,
@@ -178,7 +178,7 @@ impl<'a> SealedHeartbeat<'a> {
         if *version != HEARTBEAT_VERSION {
             return Err(DatagramFault::UnknownVersion { got: *version });
         }
-        let heartbeat = Fields::new(fields).heartbeat();
+        let heartbeat = Fields(fields).heartbeat();
         Ok(Self {
             heartbeat: heartbeat.ok_or(DatagramFault::BadBody)?,
             signed,
@@ -219,7 +219,8 @@ impl Heartbeat<'_> {
         sign: impl FnOnce(&[u8]) -> [u8; HEARTBEAT_MAC_BYTES],
     ) {
         let start = out.len();
-        let version = self.cut_version();
+        let version = self.software_version;
+        let version = &version[..version.floor_char_boundary(SOFTWARE_VERSION_BYTES_MAX)];
         let body_bytes = FIXED_BYTES + version.len() + HEARTBEAT_MAC_BYTES;
         let header = DatagramHeader {
             magic: MAGIC,
@@ -234,14 +235,5 @@ impl Heartbeat<'_> {
         out.put_slice(version.as_bytes());
         let mac = sign(out.get(start..).unwrap_or_default());
         out.put_slice(&mac);
-    }
-
-    fn cut_version(&self) -> &str {
-        let version = self.software_version;
-        let mut end = version.len().min(SOFTWARE_VERSION_BYTES_MAX);
-        while !version.is_char_boundary(end) {
-            end -= 1;
-        }
-        version.get(..end).unwrap_or_default()
     }
 }

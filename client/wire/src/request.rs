@@ -253,9 +253,7 @@ impl Request<'_> {
             _ => &[],
         }
     }
-}
 
-impl Request<'_> {
     /// Adds `token` to a stale read that has none. Other requests are unchanged.
     #[must_use]
     pub fn with_token(mut self, token: SessionToken) -> Self {

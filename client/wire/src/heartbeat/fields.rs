@@ -18,34 +18,30 @@ const MEMORY: u8 = 0x20;
 const ECHO: u8 = 0x40;
 
 /// A cursor over the unread bytes.
-pub(super) struct Fields<'a>(&'a [u8]);
+pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
-    pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
-    }
-
     /// Decodes all fields; `None` if they are truncated or the software version is invalid.
     pub(super) fn heartbeat(mut self) -> Option<Heartbeat<'a>> {
-        let present = self.byte()?;
+        let present = self.u8()?;
         let has = |bit| present & bit != 0;
         Some(Heartbeat {
-            interval_millis: self.half()?,
-            cluster: ClusterId::new(self.take()?),
-            group: self.word()?,
-            node: NodeId::new(self.half()?),
-            role: HeartbeatRole::from_byte(self.byte()?),
-            key: HeartbeatKeyId::new(self.take()?),
-            boot: self.long()?,
-            sequence: self.long()?,
+            interval_millis: self.u16()?,
+            cluster: ClusterId::new(self.array()?),
+            group: self.u32()?,
+            node: NodeId::new(self.u16()?),
+            role: HeartbeatRole::from_byte(self.u8()?),
+            key: HeartbeatKeyId::new(self.array()?),
+            boot: self.u64()?,
+            sequence: self.u64()?,
             sent: self.stamp()?,
-            term: self.long()?,
-            committed: self.long().map(|index| has(COMMITTED).then_some(index))?,
-            applied: self.long().map(|index| has(APPLIED).then_some(index))?,
-            sync_age_millis: self.word().map(|age| has(SYNC_AGE).then_some(age))?,
-            sync_p99_micros: self.word().map(|time| has(SYNC_P99).then_some(time))?,
-            disk_free_bytes: self.long().map(|bytes| has(DISK_FREE).then_some(bytes))?,
-            memory_bytes: self.long().map(|bytes| has(MEMORY).then_some(bytes))?,
+            term: self.u64()?,
+            committed: self.u64().map(|index| has(COMMITTED).then_some(index))?,
+            applied: self.u64().map(|index| has(APPLIED).then_some(index))?,
+            sync_age_millis: self.u32().map(|age| has(SYNC_AGE).then_some(age))?,
+            sync_p99_micros: self.u32().map(|time| has(SYNC_P99).then_some(time))?,
+            disk_free_bytes: self.u64().map(|bytes| has(DISK_FREE).then_some(bytes))?,
+            memory_bytes: self.u64().map(|bytes| has(MEMORY).then_some(bytes))?,
             echo: self.echo().map(|echo| has(ECHO).then_some(echo))?,
             software_version: self.software_version()?,
         })
@@ -53,49 +49,49 @@ impl<'a> Fields<'a> {
 
     fn echo(&mut self) -> Option<HeartbeatEcho> {
         Some(HeartbeatEcho {
-            boot: self.long()?,
-            sequence: self.long()?,
+            boot: self.u64()?,
+            sequence: self.u64()?,
             sent: self.stamp()?,
-            received_wall_millis: self.long()?,
-            held_nanos: self.long()?,
-            received: self.half()?,
-            window: self.half()?,
+            received_wall_millis: self.u64()?,
+            held_nanos: self.u64()?,
+            received: self.u16()?,
+            window: self.u16()?,
         })
     }
 
     fn stamp(&mut self) -> Option<HeartbeatStamp> {
         Some(HeartbeatStamp {
-            monotonic_nanos: self.long()?,
-            wall_millis: self.long()?,
+            monotonic_nanos: self.u64()?,
+            wall_millis: self.u64()?,
         })
     }
 
     fn software_version(&mut self) -> Option<&'a str> {
-        let length = usize::from(self.byte()?);
+        let length = usize::from(self.u8()?);
         if length > SOFTWARE_VERSION_BYTES_MAX {
             return None;
         }
         std::str::from_utf8(self.0.get(..length)?).ok()
     }
 
-    fn byte(&mut self) -> Option<u8> {
-        self.take().map(|[byte]| byte)
+    fn u8(&mut self) -> Option<u8> {
+        self.array().map(|[byte]| byte)
     }
 
-    fn half(&mut self) -> Option<u16> {
-        self.take().map(u16::from_be_bytes)
+    fn u16(&mut self) -> Option<u16> {
+        self.array().map(u16::from_be_bytes)
     }
 
-    fn word(&mut self) -> Option<u32> {
-        self.take().map(u32::from_be_bytes)
+    fn u32(&mut self) -> Option<u32> {
+        self.array().map(u32::from_be_bytes)
     }
 
-    fn long(&mut self) -> Option<u64> {
-        self.take().map(u64::from_be_bytes)
+    fn u64(&mut self) -> Option<u64> {
+        self.array().map(u64::from_be_bytes)
     }
 
     #[inline]
-    fn take<const LENGTH: usize>(&mut self) -> Option<[u8; LENGTH]> {
+    fn array<const LENGTH: usize>(&mut self) -> Option<[u8; LENGTH]> {
         let (taken, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(*taken)
@@ -121,7 +117,7 @@ pub(super) fn put(out: &mut BytesMut, heartbeat: &Heartbeat<'_>) {
     out.put_u32(heartbeat.sync_p99_micros.unwrap_or(0));
     out.put_u64(heartbeat.disk_free_bytes.unwrap_or(0));
     out.put_u64(heartbeat.memory_bytes.unwrap_or(0));
-    put_echo(out, heartbeat.echo);
+    put_echo(out, &heartbeat.echo.unwrap_or_default());
 }
 
 fn present(heartbeat: &Heartbeat<'_>) -> u8 {
@@ -140,16 +136,7 @@ fn put_stamp(out: &mut BytesMut, stamp: HeartbeatStamp) {
     out.put_u64(stamp.wall_millis);
 }
 
-fn put_echo(out: &mut BytesMut, echo: Option<HeartbeatEcho>) {
-    let echo = echo.unwrap_or(HeartbeatEcho {
-        boot: 0,
-        sequence: 0,
-        sent: HeartbeatStamp::default(),
-        received_wall_millis: 0,
-        held_nanos: 0,
-        received: 0,
-        window: 0,
-    });
+fn put_echo(out: &mut BytesMut, echo: &HeartbeatEcho) {
     out.put_u64(echo.boot);
     out.put_u64(echo.sequence);
     put_stamp(out, echo.sent);

@@ -1,5 +1,7 @@
 //! Requests to bytes, in the client.
 
+use std::time::Duration;
+
 use bytes::{BufMut, BytesMut};
 
 use super::check::{check_parts, check_request, check_value};
@@ -91,13 +93,7 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
             options,
             ..
         } => Parts::of_key(raw_write(database, options), key),
-        Request::Session { deadline, .. } => {
-            let options = RawOptions {
-                deadline,
-                ..RawOptions::default()
-            };
-            Parts::of_key(options, &[])
-        }
+        Request::Session { deadline, .. } => Parts::of_key(raw_deadline(deadline), &[]),
         Request::Members {
             change: value,
             deadline,
@@ -105,13 +101,7 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
         | Request::Backup {
             step: value,
             deadline,
-        } => {
-            let options = RawOptions {
-                deadline,
-                ..RawOptions::default()
-            };
-            Parts::of_value(options, value)
-        }
+        } => Parts::of_value(raw_deadline(deadline), value),
         Request::Batch {
             database,
             operations,
@@ -124,6 +114,13 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
         } => Parts::of_value(raw_write(database, options), transaction.as_bytes()),
         Request::Watch(watch) => watch_parts(&watch),
         Request::Scan(scan) => scan_parts(&scan),
+    }
+}
+
+fn raw_deadline(deadline: Option<Duration>) -> RawOptions {
+    RawOptions {
+        deadline,
+        ..RawOptions::default()
     }
 }
 
