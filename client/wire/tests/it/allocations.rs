@@ -8,10 +8,12 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_wire::*;
 
+use crate::frame_of;
+use crate::golden::all_requests;
+
 #[track_caller]
 fn check_decodes_without_allocation(request: &Request<'_>) {
-    let mut bytes = BytesMut::new();
-    encode_request(&mut bytes, RequestId::new(1), request).expect("within limits");
+    let bytes = frame_of(RequestId::new(1), request);
     let mut decoded = None;
     let counts = allocation_counter::measure(|| {
         decoded = Some(decode_request(black_box(&bytes), &FrameLimits::FULL));
@@ -44,33 +46,9 @@ fn counter_counts() {
 }
 
 #[test]
-fn put_is_decoded_without_allocation() {
-    for options in [WriteOptions::default(), write_options()] {
-        check_decodes_without_allocation(&Request::Put {
-            database: 3,
-            key: b"key",
-            value: &[1; 1_000],
-            options,
-        });
-    }
-}
-
-#[test]
-fn get_is_decoded_without_allocation() {
-    let stale = ReadOptions {
-        deadline: Some(Duration::from_secs(1)),
-        consistency: Consistency::Stale {
-            max_age: Duration::from_secs(5),
-        },
-        token: None,
-    };
-    for options in [ReadOptions::default(), stale] {
-        check_decodes_without_allocation(&Request::Get {
-            database: 3,
-            key: b"key",
-            without_value: false,
-            options,
-        });
+fn each_golden_request_is_decoded_without_allocation() {
+    for (_, request) in all_requests() {
+        check_decodes_without_allocation(&request);
     }
 }
 

@@ -9,11 +9,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_wire::*;
 
-use crate::golden_bytes;
+use crate::{frame_of, golden_bytes};
 
 const GOLDEN: &str = include_str!("../../testdata/v1/frames.txt");
 
 const SOUND: &str = "what was encoded reads back";
+
+const KEY: &[u8] = b"key";
 
 const ID: RequestId = RequestId::new(0x0102_0304);
 
@@ -24,8 +26,43 @@ fn kept(encode: impl FnOnce(&mut BytesMut) -> Result<(), RequestError>) -> &'sta
     Vec::leak(out.to_vec())
 }
 
+fn put(database: u8, options: WriteOptions) -> Request<'static> {
+    Request::Put {
+        database,
+        key: KEY,
+        value: b"value",
+        options,
+    }
+}
+
+fn get(database: u8, without_value: bool, options: ReadOptions) -> Request<'static> {
+    Request::Get {
+        database,
+        key: KEY,
+        without_value,
+        options,
+    }
+}
+
+fn transaction(
+    comparisons: &[Comparison<'_>],
+    then: &[Operation<'_>],
+    otherwise: &[Operation<'_>],
+) -> Request<'static> {
+    let encoded = kept(|out| Transaction::encode(comparisons, then, otherwise, out));
+    Request::Txn {
+        database: 0,
+        transaction: Transaction::new(encoded).expect(SOUND),
+        options: WriteOptions::default(),
+    }
+}
+
+/// The requests of the golden file.
+pub(crate) fn all_requests() -> Vec<(&'static str, Request<'static>)> {
+    [requests(), composed_requests(), later_requests()].concat()
+}
+
 fn requests() -> Vec<(&'static str, Request<'static>)> {
-    let key = b"key";
     let token = SessionToken {
         index: 10,
         epoch: 1,
@@ -54,33 +91,9 @@ fn requests() -> Vec<(&'static str, Request<'static>)> {
         user: "ann",
         password: b"secret",
     };
-    let plain_put = Request::Put {
-        database: 0,
-        key,
-        value: b"value",
-        options: WriteOptions::default(),
-    };
-    let full_put = Request::Put {
-        database: 3,
-        key,
-        value: b"value",
-        options: write,
-    };
-    let plain_get = Request::Get {
-        database: 0,
-        key,
-        without_value: false,
-        options: ReadOptions::default(),
-    };
-    let full_get = Request::Get {
-        database: 3,
-        key,
-        without_value: false,
-        options: read,
-    };
     let delete = Request::Delete {
         database: 0,
-        key,
+        key: KEY,
         options: WriteOptions::default(),
     };
     let first_page = Scan {
@@ -100,10 +113,10 @@ fn requests() -> Vec<(&'static str, Request<'static>)> {
     vec![
         ("request_hello_login", Request::Hello(login)),
         ("request_echo", Request::Echo { value: b"hi" }),
-        ("request_put", plain_put),
-        ("request_put_options", full_put),
-        ("request_get", plain_get),
-        ("request_get_options", full_get),
+        ("request_put", put(0, WriteOptions::default())),
+        ("request_put_options", put(3, write)),
+        ("request_get", get(0, false, ReadOptions::default())),
+        ("request_get_options", get(3, false, read)),
         ("request_delete", delete),
         ("request_scan_first", Request::Scan(first_page)),
         ("request_scan_next", Request::Scan(next_page)),
@@ -113,7 +126,7 @@ fn requests() -> Vec<(&'static str, Request<'static>)> {
 
 /// Conditional and multi-key writes.
 fn composed_requests() -> Vec<(&'static str, Request<'static>)> {
-    let key = b"key";
+    let key = KEY;
     let options = WriteOptions::default();
     let cas = |condition, value| Request::Cas {
         database: 0,
@@ -138,23 +151,10 @@ fn composed_requests() -> Vec<(&'static str, Request<'static>)> {
         operations: Operations::new(kept(|out| Operations::encode(&writes, out))).expect(SOUND),
         options,
     };
-    let comparisons = [
-        Comparison {
-            key: b"a",
-            condition: Condition::Exists,
-        },
-        Comparison {
-            key: b"b",
-            condition: Condition::Absent,
-        },
-    ];
+    let comparisons = [(b"a", Condition::Exists), (b"b", Condition::Absent)]
+        .map(|(key, condition)| Comparison { key, condition });
     let reads = [Operation::get("a"), Operation::delete_range("b", "c")];
-    let transaction = kept(|out| Transaction::encode(&comparisons, &writes, &reads, out));
-    let txn = Request::Txn {
-        database: 0,
-        transaction: Transaction::new(transaction).expect(SOUND),
-        options,
-    };
+
     vec![
         ("request_cas", cas(Condition::Value(b"old"), Some(b"new"))),
         (
@@ -163,7 +163,7 @@ fn composed_requests() -> Vec<(&'static str, Request<'static>)> {
         ),
         ("request_incr", incr),
         ("request_batch", batch),
-        ("request_txn", txn),
+        ("request_txn", transaction(&comparisons, &writes, &reads)),
         ("request_session_open", session(SessionAction::Open)),
         (
             "request_session_close",
@@ -174,47 +174,30 @@ fn composed_requests() -> Vec<(&'static str, Request<'static>)> {
 
 /// Requests that were added to the protocol later.
 fn later_requests() -> Vec<(&'static str, Request<'static>)> {
-    let key = b"key";
-    let put = |expiry| Request::Put {
-        database: 0,
-        key,
-        value: b"value",
-        options: WriteOptions {
-            expiry,
-            ..WriteOptions::default()
-        },
+    let key = KEY;
+    let expiring = |expiry| WriteOptions {
+        expiry,
+        ..WriteOptions::default()
     };
+    let put = |expiry| put(0, expiring(expiry));
     let expire = |expiry| Request::Expire {
         database: 0,
         key,
-        options: WriteOptions {
-            expiry,
-            ..WriteOptions::default()
-        },
+        options: expiring(expiry),
     };
+    let deadline = Some(Duration::from_secs(5));
+    let (change, step) = (b"{}", b"\"begin\"");
     let after = Expiry::After(Duration::from_secs(5));
     let operations = [
         Operation::expire("a", after),
         Operation::expire("b", Expiry::At(1_700_000_000_000)),
         Operation::expire("c", Expiry::Never),
     ];
-    let transaction = kept(|out| Transaction::encode(&[], &operations, &[], out));
-    let txn = Request::Txn {
-        database: 0,
-        transaction: Transaction::new(transaction).expect(SOUND),
-        options: WriteOptions::default(),
-    };
-    let head = Request::Get {
-        database: 0,
-        key,
-        without_value: true,
-        options: ReadOptions::default(),
-    };
     let watch = Watch {
         key,
         is_prefix: true,
         after: Some(Revision::new(65_536)),
-        deadline: Some(Duration::from_secs(5)),
+        deadline,
         ..Watch::default()
     };
     vec![
@@ -223,24 +206,12 @@ fn later_requests() -> Vec<(&'static str, Request<'static>)> {
         ("request_put_keep_ttl", put(Expiry::Keep)),
         ("request_expire", expire(after)),
         ("request_persist", expire(Expiry::Never)),
-        ("request_txn_expire", txn),
-        ("request_get_head", head),
+        ("request_txn_expire", transaction(&[], &operations, &[])),
+        ("request_get_head", get(0, true, ReadOptions::default())),
         ("request_watch", Request::Watch(watch)),
-        (
-            "request_members",
-            Request::Members {
-                change: b"{}",
-                deadline: Some(Duration::from_secs(5)),
-            },
-        ),
+        ("request_members", Request::Members { change, deadline }),
         ("request_slow_log", Request::SlowLog),
-        (
-            "request_backup",
-            Request::Backup {
-                step: b"\"begin\"",
-                deadline: Some(Duration::from_secs(5)),
-            },
-        ),
+        ("request_backup", Request::Backup { step, deadline }),
         ("request_metrics", Request::Metrics),
     ]
 }
@@ -279,94 +250,52 @@ fn response_frames() -> Vec<(&'static str, BytesMut)> {
         retry_after: Some(Duration::from_millis(100)),
         ..ResponseFields::default()
     };
-    let responses = [
-        (
-            "response_hello",
-            Response {
-                value: &hello,
-                ..Response::new(ID, Opcode::Hello, Status::Ok)
-            },
-        ),
-        (
-            "response_put",
-            Response {
-                fields: revision,
-                ..Response::new(ID, Opcode::Put, Status::Ok)
-            },
-        ),
-        (
-            "response_get",
-            Response {
-                fields: revision,
-                value: b"value",
-                ..Response::new(ID, Opcode::Get, Status::Ok)
-            },
-        ),
-        (
-            "response_get_absent",
-            Response::new(ID, Opcode::Get, Status::NotFound),
-        ),
-        (
-            "response_scan",
-            Response {
-                key: b"cursor",
-                value: &page,
-                ..Response::new(ID, Opcode::Scan, Status::Ok)
-            },
-        ),
-    ];
-    let mut frames: Vec<_> = responses
-        .into_iter()
-        .map(|(name, response)| {
-            let mut bytes = BytesMut::new();
-            encode_response(&mut bytes, &response);
-            (name, bytes)
-        })
-        .collect();
-    let mut error = BytesMut::new();
-    encode_error(
-        &mut error,
-        ID,
-        0x02,
-        Status::NoLeader,
-        &refusal,
-        "no leader",
-    );
-    frames.push(("response_no_leader", error));
-    let mut error = BytesMut::new();
-    let fault = decode_request(b"GET / HTTP/1.1", &FrameLimits::FULL).expect_err("HTTP");
-    fault.encode(&mut error);
-    frames.push(("response_bad_magic", error));
-    let mut head = BytesMut::new();
-    let fields = ResponseFields {
+    let frame = |opcode, status, fields, key: &[u8], value: &[u8]| {
+        let mut bytes = BytesMut::new();
+        let response = Response {
+            fields,
+            key,
+            value,
+            ..Response::new(ID, opcode, status)
+        };
+        encode_response(&mut bytes, &response);
+        bytes
+    };
+    let ok = |opcode, fields, value: &[u8]| frame(opcode, Status::Ok, fields, b"", value);
+    let none = ResponseFields::default();
+    let head = ResponseFields {
         time_left: Some(Duration::from_millis(4_999)),
         ..revision
     };
-    encode_response(
-        &mut head,
-        &Response {
-            fields,
-            ..Response::new(ID, Opcode::Get, Status::Ok)
-        },
-    );
-    frames.push(("response_get_head", head));
-    frames
+    let absent = frame(Opcode::Get, Status::NotFound, none, b"", b"");
+    let scan = frame(Opcode::Scan, Status::Ok, none, b"cursor", &page);
+    let (mut no_leader, mut bad_magic) = (BytesMut::new(), BytesMut::new());
+    let status = Status::NoLeader;
+    encode_error(&mut no_leader, ID, 0x02, status, &refusal, "no leader");
+    let fault = decode_request(b"GET / HTTP/1.1", &FrameLimits::FULL).expect_err("HTTP");
+    fault.encode(&mut bad_magic);
+    vec![
+        ("response_hello", ok(Opcode::Hello, none, &hello)),
+        ("response_put", ok(Opcode::Put, revision, b"")),
+        ("response_get", ok(Opcode::Get, revision, b"value")),
+        ("response_get_absent", absent),
+        ("response_scan", scan),
+        ("response_no_leader", no_leader),
+        ("response_bad_magic", bad_magic),
+        ("response_get_head", ok(Opcode::Get, head, b"")),
+    ]
 }
 
 #[test]
 fn frames_encode_to_the_bytes_of_version_1() {
+    let encode = |(name, request)| (name, frame_of(ID, &request));
+    let first = requests()
+        .into_iter()
+        .chain(composed_requests())
+        .map(encode);
+    let later = later_requests().into_iter().map(encode);
     let mut text = String::new();
-    for (name, request) in requests().into_iter().chain(composed_requests()) {
-        let mut bytes = BytesMut::new();
-        encode_request(&mut bytes, ID, &request).unwrap();
-        writeln!(text, "{name} {bytes:x}").unwrap();
-    }
-    for (name, bytes) in response_frames() {
-        writeln!(text, "{name} {bytes:x}").unwrap();
-    }
-    for (name, request) in later_requests() {
-        let mut bytes = BytesMut::new();
-        encode_request(&mut bytes, ID, &request).unwrap();
+    for (name, bytes) in first.chain(response_frames()).chain(later) {
         writeln!(text, "{name} {bytes:x}").unwrap();
     }
     assert_eq!(text, GOLDEN, "the encoders now give:\n{text}");
@@ -374,11 +303,7 @@ fn frames_encode_to_the_bytes_of_version_1() {
 
 #[test]
 fn requests_of_version_1_are_still_understood() {
-    for (name, request) in requests()
-        .into_iter()
-        .chain(composed_requests())
-        .chain(later_requests())
-    {
+    for (name, request) in all_requests() {
         let bytes = golden_bytes(GOLDEN, name);
         let Ok(Decode::Frame { request: back, .. }) = decode_request(&bytes, &FrameLimits::FULL)
         else {

@@ -7,6 +7,16 @@ mod golden;
 mod resp_golden;
 mod round_trip;
 
+use bytes::BytesMut;
+use kelp_wire::{Request, RequestId, encode_request};
+
+/// The frame of a request that is within the limits.
+fn frame_of(id: RequestId, request: &Request<'_>) -> BytesMut {
+    let mut frame = BytesMut::new();
+    encode_request(&mut frame, id, request).expect("it is within the limits");
+    frame
+}
+
 /// The bytes of a line of a golden file.
 fn unhex(text: &str) -> Vec<u8> {
     (0..text.len())

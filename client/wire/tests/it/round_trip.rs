@@ -8,6 +8,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
+use crate::frame_of;
+
 /// A request that owns its bytes, because strategies cannot borrow.
 #[derive(Clone, Debug)]
 struct Parts {
@@ -209,8 +211,7 @@ proptest! {
     #[test]
     fn requests_come_back(parts in parts(), number: u32) {
         let request = parts.request();
-        let mut bytes = BytesMut::new();
-        encode_request(&mut bytes, RequestId::new(number), &request).unwrap();
+        let bytes = frame_of(RequestId::new(number), &request);
         let decoded = decode_request(&bytes, &FrameLimits::FULL).unwrap();
         prop_assert_eq!(decoded, Decode::Frame {
             consumed: bytes.len(),
@@ -333,8 +334,7 @@ proptest! {
 
     #[test]
     fn damaged_requests_never_panic(parts in parts(), position: usize, byte: u8) {
-        let mut bytes = BytesMut::new();
-        encode_request(&mut bytes, RequestId::new(1), &parts.request()).unwrap();
+        let mut bytes = frame_of(RequestId::new(1), &parts.request());
         let position = position % bytes.len();
         bytes[position] = byte;
         decode_everything(&bytes);
