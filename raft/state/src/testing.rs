@@ -63,6 +63,13 @@ impl SteppedDatabase {
     }
 }
 
+/// How many seeds a slow test tries: `all` in CI, which sets `KELP_FULL_TESTS`, and else a third.
+#[expect(clippy::disallowed_methods, reason = "a setting of the tests")]
+pub fn seed_count(all: u32) -> u32 {
+    let wants_all = std::env::var_os("KELP_FULL_TESTS").is_some();
+    if wants_all { all } else { all / 3 }
+}
+
 /// An empty keyspace of a database of its own.
 pub fn keyspace() -> Keyspace {
     SteppedDatabase::on(MemFs::new()).keyspace()

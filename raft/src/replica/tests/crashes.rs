@@ -1,9 +1,13 @@
 //! Power cuts: nothing acknowledged is lost and no replica differs.
 
+use kelp_state::testing::seed_count;
+
 use super::*;
 
 /// Each seed picks a different set of unsynced writes that survive.
-const SEEDS: std::ops::Range<u64> = 0..6;
+fn seeds() -> std::ops::Range<u64> {
+    0..u64::from(seed_count(6))
+}
 
 async fn start(seed: u64) -> Cluster {
     let mut options = ClusterOptions::new(3);
@@ -25,7 +29,7 @@ async fn three_nodes_elect_a_leader_and_hold_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn a_power_cut_of_any_one_node_loses_nothing() {
-    for seed in SEEDS {
+    for seed in seeds() {
         let mut cluster = start(seed).await;
         let mut keys = cluster.put_many("before", "value", 10).await;
         let (leader, follower) = cluster.leader_and_follower().await;
@@ -40,7 +44,7 @@ async fn a_power_cut_of_any_one_node_loses_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_power_cut_of_all_nodes_loses_nothing() {
-    for seed in SEEDS {
+    for seed in seeds() {
         let mut cluster = start(seed).await;
         let mut keys = Vec::new();
         for round in 0..3 {
@@ -55,7 +59,7 @@ async fn a_power_cut_of_all_nodes_loses_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_power_cut_while_proposals_are_in_flight_keeps_what_was_acknowledged() {
-    for seed in SEEDS {
+    for seed in seeds() {
         let mut cluster = start(seed).await;
         let leader = cluster.leader().await;
         let raft = cluster.raft(leader).clone();

@@ -241,7 +241,7 @@ async fn a_snapshot_with_a_wrong_log_position_is_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_cannot_read_the_snapshot_of_the_leader_ends_with_the_reason() {
-    let (mut cluster, victim) = bulky_left_behind().await;
+    let (mut cluster, victim, _) = left_behind(minimal_retention(3)).await;
     let too_new = Verdict::Change(|request| {
         changed_begin(request, |begin| begin.features = KNOWN_FEATURES.newest + 1)
     });

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use kelp_seams::SeededRng;
 use kelp_state::GroupId;
-use kelp_state::testing::SteppedDatabase;
+use kelp_state::testing::{SteppedDatabase, seed_count};
 use kelp_storage::MemFs;
 
 use super::*;
@@ -107,7 +107,7 @@ fn flushed_on(disk: &MemFs) -> Option<LogIndex> {
 }
 
 async fn check(receiver: Receiver) {
-    for seed in 0..3 {
+    for seed in 0..u64::from(seed_count(3)) {
         let (crash_points, victim, keys) = disks_at_each_sync(seed, receiver).await;
         let states: BTreeSet<_> = crash_points
             .iter()

@@ -149,6 +149,8 @@ fn content(view: &StateView, database: u8) -> Vec<(Bytes, Revision, Bytes)> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::seed_count(256)))]
+
     #[test]
     fn outcomes_and_states_equal_the_model_after_each_sub_batch(
         version in prop_oneof![Just(1_u32), Just(5)],

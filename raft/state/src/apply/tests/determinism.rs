@@ -21,6 +21,8 @@ fn log(entries: &[Vec<SubBatch>]) -> Vec<Bytes> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::seed_count(256)))]
+
     #[test]
     fn replicas_agree_however_the_log_is_cut(
         entries in entries(),
