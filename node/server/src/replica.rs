@@ -4,6 +4,7 @@ pub(crate) mod apply_lag;
 pub(crate) mod certificates;
 pub(crate) mod discovery;
 pub(crate) mod disk_space;
+pub(crate) mod envelope;
 pub(crate) mod eviction;
 pub mod features;
 pub(crate) mod integrity;

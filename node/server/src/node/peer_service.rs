@@ -24,6 +24,9 @@ use crate::replica::{discovery, disk_space, features, integrity, rollback};
 
 pub(super) use group::GroupService;
 
+/// The reply to a peer, or the reason to close its connection.
+type PendingReply = BoxFuture<'static, Result<Bytes, HandleError>>;
+
 /// Dispatches peer requests by group and kind.
 pub(super) struct PeerService {
     /// The node's Raft group, with its id.
@@ -62,8 +65,7 @@ impl PeerService {
     }
 
     fn quarantined(&self, from: NodeId, request: &PeerRequest) -> Result<Bytes, HandleError> {
-        let notice = quarantine::decode_request(&request.body)
-            .map_err(|error| HandleError::Malformed(error.to_string()))?;
+        let notice = quarantine::decode_request(&request.body)?;
         if self.alarms.raise(&notice) {
             let (node, damage) = (notice.node, &notice.quarantine.damage);
             tracing::error!(
@@ -79,12 +81,7 @@ impl PeerService {
 }
 
 impl PeerHandler for PeerService {
-    fn handle(
-        &self,
-        from: NodeId,
-        class: PeerClass,
-        request: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+    fn handle(&self, from: NodeId, class: PeerClass, request: Bytes) -> PendingReply {
         let decoded = match PeerRequest::decode(request.clone()) {
             Ok(decoded) => decoded,
             Err(error) => return refused(HandleError::Malformed(error.to_string())),
@@ -113,7 +110,7 @@ impl PeerHandler for PeerService {
             disk_space::DISK_SPACE => group.disk_space(from, &decoded).map(ready),
             members::MEMBERS => Ok(group.change_members(&decoded)),
             integrity::HASHES => group.hash(&decoded),
-            rollback::POSITIONS => group.positions(from, &decoded),
+            rollback::POSITIONS => group.disks.answer(from, &decoded.body),
             kind if kind < NODE_KIND_FIRST && !group.disks.gate().is_open() => {
                 Ok(group.answer_later())
             }
@@ -129,11 +126,11 @@ impl PeerHandler for PeerService {
     }
 }
 
-fn ready(reply: Bytes) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+fn ready(reply: Bytes) -> PendingReply {
     std::future::ready(Ok(reply)).boxed()
 }
 
-fn refused(error: HandleError) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+fn refused(error: HandleError) -> PendingReply {
     std::future::ready(Err(error)).boxed()
 }
 

@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::access::{AccessTable, Credential, User};
-use kelp_raft::{GroupId, HandleError, NODE_KIND_FIRST, PeerReply, PeerRequest};
+use kelp_raft::{GroupId, HandleError, NODE_KIND_FIRST};
 use kelp_seams::WallMillis;
+
+use crate::replica::envelope::Envelope;
 
 /// Kind of the message.
 pub(crate) const USER_LOOKUP: u8 = NODE_KIND_FIRST + 11;
+
+const ENVELOPE: Envelope = Envelope::new(USER_LOOKUP, "user lookup");
 
 /// What a member's table says.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,12 +26,7 @@ pub(super) struct Reply {
 
 pub(super) fn encode_request(group: GroupId, credential: Credential) -> Bytes {
     let body = credential.encode().map(|body| body.to_vec().into());
-    PeerRequest {
-        kind: USER_LOOKUP,
-        group,
-        body: body.unwrap_or_default(),
-    }
-    .encode()
+    ENVELOPE.request(group, body.unwrap_or_default())
 }
 
 /// The reply of a member with `table` to the request `body`.
@@ -53,19 +52,13 @@ pub(crate) fn answer_lookup(
         };
         body.put(bare.encode());
     }
-    let reply = PeerReply {
-        kind: USER_LOOKUP,
-        wall,
-        body: body.freeze(),
-    };
-    Ok(reply.encode())
+    Ok(ENVELOPE.reply(wall, body.freeze()))
 }
 
 impl Reply {
     /// `None` for other bytes, such as the empty reply that a removed node gets.
     pub(super) fn decode(reply: Bytes) -> Option<Self> {
-        let reply = PeerReply::decode(reply).ok();
-        let mut body = reply.filter(|reply| reply.kind == USER_LOOKUP)?.body;
+        let mut body = ENVELOPE.reply_body(reply).ok()?;
         Some(Self {
             revision: body.try_get_u64().ok()?,
             is_open: body.try_get_u8().ok().filter(|flag| *flag <= 1)? == 1,
@@ -86,6 +79,7 @@ pub(crate) fn read_any_lookup(bytes: &[u8]) {
 
 #[cfg(test)]
 mod tests {
+    use kelp_raft::PeerRequest;
     use kelp_raft::access::UserId;
     use proptest::prelude::*;
 

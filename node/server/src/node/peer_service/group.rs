@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use kelp_raft::{HandleError, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit};
 use kelp_seams::Clock;
 use tokio::time::sleep;
 
+use super::{PendingReply, ready};
 use crate::ports::members::{self, MemberService};
 use crate::replica::discovery::{self, Addresses, DiscoveryReply, MemberStatus};
 use crate::replica::disk_space::{self, DiskSpace};
@@ -45,7 +45,7 @@ impl GroupService {
         &self,
         from: NodeId,
         request: &PeerRequest,
-    ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
+    ) -> Result<PendingReply, HandleError> {
         let clock = Arc::clone(&self.clock);
         let sub_batch = match forward::decode_request(from, &request.body) {
             Ok(sub_batch) => sub_batch,
@@ -53,8 +53,7 @@ impl GroupService {
                 let reason = error.source().map(ToString::to_string);
                 tracing::warn!(peer = %from, reason, "cannot read a forwarded sub-batch");
                 let unreadable = Err(SubmitError::Unreadable);
-                let reply = forward::encode_reply(clock.wall(), &unreadable);
-                return Ok(std::future::ready(Ok(reply)).boxed());
+                return Ok(ready(forward::encode_reply(clock.wall(), &unreadable)));
             }
             Err(error @ RequestError::OfAnother) => {
                 return Err(HandleError::Malformed(error.to_string()));
@@ -69,9 +68,8 @@ impl GroupService {
         &self,
         from: NodeId,
         request: &PeerRequest,
-    ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
-        let address = discovery::decode_request(&request.body)
-            .map_err(|error| HandleError::Malformed(error.to_string()))?;
+    ) -> Result<PendingReply, HandleError> {
+        let address = discovery::decode_request(&request.body)?;
         if let Some(address) = address {
             self.addresses.suggest(from, &address);
         }
@@ -98,10 +96,7 @@ impl GroupService {
         Ok(answer.boxed())
     }
 
-    pub(super) fn change_members(
-        &self,
-        request: &PeerRequest,
-    ) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+    pub(super) fn change_members(&self, request: &PeerRequest) -> PendingReply {
         let answer = self.members.clone().answer_peer(request.body.clone());
         let clock = Arc::clone(&self.clock);
         async move { Ok(members::encode_reply(clock.wall(), &answer.await)) }.boxed()
@@ -113,8 +108,7 @@ impl GroupService {
         from: NodeId,
         request: &PeerRequest,
     ) -> Result<Bytes, HandleError> {
-        let is_full = disk_space::decode_request(&request.body)
-            .map_err(|error| HandleError::Malformed(error.to_string()))?;
+        let is_full = disk_space::decode_request(&request.body)?;
         let now = self.clock.monotonic();
         self.disk_space.report(from, is_full, now);
         let status = self.raft.status();
@@ -123,21 +117,13 @@ impl GroupService {
             self.disk_space
                 .refusal_for_all(&status, &self.raft.answering(), now)
         });
-        let wall = self.clock.wall();
-        Ok(disk_space::encode_reply(
-            wall,
-            leads,
-            refusal.flatten().as_deref(),
-        ))
+        let (wall, refusal) = (self.clock.wall(), refusal.flatten());
+        Ok(disk_space::encode_reply(wall, leads, refusal.as_deref()))
     }
 
     /// Returns this replica's hash at a log index.
-    pub(super) fn hash(
-        &self,
-        request: &PeerRequest,
-    ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
-        let (subject, index) = integrity::decode_request(&request.body)
-            .map_err(|error| HandleError::Malformed(error.to_string()))?;
+    pub(super) fn hash(&self, request: &PeerRequest) -> Result<PendingReply, HandleError> {
+        let (subject, index) = integrity::decode_request(&request.body)?;
         let (raft, clock) = (self.raft.clone(), Arc::clone(&self.clock));
         let answer = async move {
             let hash = integrity::own_hash(&raft, subject, index).await;
@@ -146,20 +132,8 @@ impl GroupService {
         Ok(answer.boxed())
     }
 
-    /// Records the sender's disk position and returns the remembered one.
-    pub(super) fn positions(
-        &self,
-        from: NodeId,
-        request: &PeerRequest,
-    ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
-        self.disks.answer(from, &request.body)
-    }
-
     /// Executes nothing for a removed node, but keeps the link on which it asks whether it is one.
-    pub(super) fn refuse_removed(
-        &self,
-        kind: u8,
-    ) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+    pub(super) fn refuse_removed(&self, kind: u8) -> PendingReply {
         let reply = if kind == forward::FORWARD {
             let refusal = Err(SubmitError::NotLeader { leader: None });
             forward::encode_reply(self.clock.wall(), &refusal)
@@ -171,7 +145,7 @@ impl GroupService {
 
     /// Sends a delayed empty reply while this node does not take part in Raft yet. The sender
     /// treats it as a failed call and retries on the same connection.
-    pub(super) fn answer_later(&self) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+    pub(super) fn answer_later(&self) -> PendingReply {
         let gate = Arc::clone(self.disks.gate());
         let answer = async move {
             tokio::select! {

@@ -1,11 +1,15 @@
 //! The requests about a member's certificate. Format: docs/formats/peer.md, part 3.
 
 use bytes::Bytes;
-use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest};
+use kelp_raft::{GroupId, NODE_KIND_FIRST};
 use kelp_seams::WallMillis;
+
+use crate::replica::envelope::{Envelope, MessageError};
 
 /// Kind of the message.
 pub(crate) const CERTIFICATES: u8 = NODE_KIND_FIRST + 10;
+
+const ENVELOPE: Envelope = Envelope::new(CERTIFICATES, "message about a certificate");
 
 /// TLS carries no longer chain either.
 const TEXT_BYTES_MAX: usize = 128 << 10;
@@ -21,23 +25,13 @@ pub(crate) enum Request {
     Renew,
 }
 
-/// Bytes that are not a message of this version.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum MessageError {
-    #[error("malformed message about a certificate")]
-    Malformed,
-    #[error(transparent)]
-    Envelope(#[from] EnvelopeError),
-}
-
 pub(super) fn encode_request(group: GroupId, request: &Request) -> Bytes {
     let body = match request {
         Request::Describe => join(0, ""),
         Request::Sign(text) => join(1, text),
         Request::Renew => join(2, ""),
     };
-    let kind = CERTIFICATES;
-    PeerRequest { kind, group, body }.encode()
+    ENVELOPE.request(group, body)
 }
 
 pub(super) fn decode_request(body: &[u8]) -> Result<Request, MessageError> {
@@ -45,7 +39,7 @@ pub(super) fn decode_request(body: &[u8]) -> Result<Request, MessageError> {
         (0, "") => Ok(Request::Describe),
         (1, text) => Ok(Request::Sign(text.to_owned())),
         (2, "") => Ok(Request::Renew),
-        _ => Err(MessageError::Malformed),
+        _ => Err(ENVELOPE.malformed()),
     }
 }
 
@@ -54,16 +48,15 @@ pub(super) fn encode_reply(wall: WallMillis, answer: &Result<String, String>) ->
         Ok(chain) => join(0, chain),
         Err(refusal) => join(1, refusal),
     };
-    let kind = CERTIFICATES;
-    PeerReply { kind, wall, body }.encode()
+    ENVELOPE.reply(wall, body)
 }
 
 pub(super) fn decode_reply(reply: Bytes) -> Result<Result<String, String>, MessageError> {
-    let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
-    match (kind, split(&body)?) {
-        (CERTIFICATES, (0, chain)) => Ok(Ok(chain.to_owned())),
-        (CERTIFICATES, (1, refusal)) => Ok(Err(refusal.to_owned())),
-        _ => Err(MessageError::Malformed),
+    let body = ENVELOPE.reply_body(reply)?;
+    match split(&body)? {
+        (0, chain) => Ok(Ok(chain.to_owned())),
+        (1, refusal) => Ok(Err(refusal.to_owned())),
+        _ => Err(ENVELOPE.malformed()),
     }
 }
 
@@ -83,13 +76,14 @@ fn split(body: &[u8]) -> Result<(u8, &str), MessageError> {
     let parts = body
         .split_first()
         .filter(|(_, text)| text.len() <= TEXT_BYTES_MAX);
-    let (code, text) = parts.ok_or(MessageError::Malformed)?;
-    let text = str::from_utf8(text).map_err(|_| MessageError::Malformed)?;
+    let (code, text) = parts.ok_or(ENVELOPE.malformed())?;
+    let text = str::from_utf8(text).map_err(|_| ENVELOPE.malformed())?;
     Ok((*code, text))
 }
 
 #[cfg(test)]
 mod tests {
+    use kelp_raft::PeerRequest;
     use proptest::prelude::*;
 
     use super::*;

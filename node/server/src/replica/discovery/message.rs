@@ -1,11 +1,15 @@
 //! The discovery request and reply. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest};
+use kelp_raft::{GroupId, NODE_KIND_FIRST, NodeId};
 use kelp_seams::WallMillis;
+
+use crate::replica::envelope::{Envelope, MessageError};
 
 /// Kind of the message.
 pub(crate) const DISCOVER: u8 = NODE_KIND_FIRST + 1;
+
+const ENVELOPE: Envelope = Envelope::new(DISCOVER, "discovery message");
 
 /// Members in an answer, as many as a group may have.
 const MEMBERS_MAX: usize = 64;
@@ -30,32 +34,18 @@ pub(crate) struct DiscoveryReply {
     pub(crate) addresses: Vec<(NodeId, String)>,
 }
 
-/// Bytes that are not a message of this version.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DiscoveryError {
-    #[error("malformed discovery message")]
-    Malformed,
-    #[error(transparent)]
-    Envelope(#[from] EnvelopeError),
-}
-
 /// `own` is this node's peer address, empty if unknown.
 pub(crate) fn encode_request(group: GroupId, own: &str) -> Bytes {
     let mut body = BytesMut::with_capacity(1 + own.len());
     put_text(&mut body, own);
-    PeerRequest {
-        kind: DISCOVER,
-        group,
-        body: body.freeze(),
-    }
-    .encode()
+    ENVELOPE.request(group, body.freeze())
 }
 
 /// Returns the sender's address, if it sent one.
-pub(crate) fn decode_request(body: &Bytes) -> Result<Option<String>, DiscoveryError> {
+pub(crate) fn decode_request(body: &Bytes) -> Result<Option<String>, MessageError> {
     let mut body = body.clone();
     let address = take_text(&mut body).filter(|_| body.is_empty());
-    let address = address.ok_or(DiscoveryError::Malformed)?;
+    let address = address.ok_or(ENVELOPE.malformed())?;
     Ok((!address.is_empty()).then_some(address))
 }
 
@@ -71,21 +61,14 @@ pub(crate) fn encode_reply(wall: WallMillis, found: &DiscoveryReply) -> Bytes {
         body.put_u16(node.get());
         put_text(&mut body, address);
     }
-    PeerReply {
-        kind: DISCOVER,
-        wall,
-        body: body.freeze(),
-    }
-    .encode()
+    ENVELOPE.reply(wall, body.freeze())
 }
 
-pub(crate) fn decode_reply(reply: Bytes) -> Result<DiscoveryReply, DiscoveryError> {
-    let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
-    let found = decode_found(body).filter(|_| kind == DISCOVER);
-    found.ok_or(DiscoveryError::Malformed)
+pub(crate) fn decode_reply(reply: Bytes) -> Result<DiscoveryReply, MessageError> {
+    decode_body(ENVELOPE.reply_body(reply)?).ok_or(ENVELOPE.malformed())
 }
 
-fn decode_found(mut body: Bytes) -> Option<DiscoveryReply> {
+fn decode_body(mut body: Bytes) -> Option<DiscoveryReply> {
     let has_log = match body.try_get_u8().ok()? {
         0 => false,
         1 => true,

@@ -3,36 +3,26 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest};
+use kelp_raft::{GroupId, NODE_KIND_FIRST};
 use kelp_seams::WallMillis;
+
+use crate::replica::envelope::{Envelope, MessageError};
 
 /// Kind of the message.
 pub(crate) const DISK_SPACE: u8 = NODE_KIND_FIRST + 5;
 
-/// Bytes that are not a message of this version.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DiskSpaceError {
-    #[error("malformed disk space message")]
-    Malformed,
-    #[error(transparent)]
-    Envelope(#[from] EnvelopeError),
-}
+const ENVELOPE: Envelope = Envelope::new(DISK_SPACE, "disk space message");
 
 pub(super) fn encode_request(group: GroupId, is_full: bool) -> Bytes {
-    PeerRequest {
-        kind: DISK_SPACE,
-        group,
-        body: Bytes::copy_from_slice(&[u8::from(is_full)]),
-    }
-    .encode()
+    ENVELOPE.request(group, Bytes::copy_from_slice(&[u8::from(is_full)]))
 }
 
 /// Returns whether the sender's disk is full.
-pub(crate) fn decode_request(body: &Bytes) -> Result<bool, DiskSpaceError> {
+pub(crate) fn decode_request(body: &Bytes) -> Result<bool, MessageError> {
     match &body[..] {
         [0] => Ok(false),
         [1] => Ok(true),
-        _ => Err(DiskSpaceError::Malformed),
+        _ => Err(ENVELOPE.malformed()),
     }
 }
 
@@ -42,23 +32,18 @@ pub(crate) fn encode_reply(wall: WallMillis, leads: bool, refusal: Option<&str>)
     let mut body = BytesMut::with_capacity(1 + text.len());
     body.put_u8(u8::from(leads));
     body.put_slice(text.as_bytes());
-    PeerReply {
-        kind: DISK_SPACE,
-        wall,
-        body: body.freeze(),
-    }
-    .encode()
+    ENVELOPE.reply(wall, body.freeze())
 }
 
-pub(super) fn decode_reply(reply: Bytes) -> Result<Answer, DiskSpaceError> {
-    let PeerReply { kind, mut body, .. } = PeerReply::decode(reply)?;
-    let leads = body.try_get_u8().map_err(|_| DiskSpaceError::Malformed)?;
-    let text = String::from_utf8(body.into()).map_err(|_| DiskSpaceError::Malformed)?;
-    match (kind, leads) {
-        (DISK_SPACE, 0) if text.is_empty() => Ok(Answer::AskAnother),
-        (DISK_SPACE, 1) if text.is_empty() => Ok(Answer::DiskSpace),
-        (DISK_SPACE, 1) => Ok(Answer::Refused(text.into())),
-        _ => Err(DiskSpaceError::Malformed),
+pub(super) fn decode_reply(reply: Bytes) -> Result<Answer, MessageError> {
+    let mut body = ENVELOPE.reply_body(reply)?;
+    let leads = body.try_get_u8().map_err(|_| ENVELOPE.malformed())?;
+    let text = String::from_utf8(body.into()).map_err(|_| ENVELOPE.malformed())?;
+    match leads {
+        0 if text.is_empty() => Ok(Answer::AskAnother),
+        1 if text.is_empty() => Ok(Answer::DiskSpace),
+        1 => Ok(Answer::Refused(text.into())),
+        _ => Err(ENVELOPE.malformed()),
     }
 }
 

@@ -3,12 +3,16 @@
 //! Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{Boot, EnvelopeError, GroupId, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest};
+use kelp_raft::{Boot, GroupId, NODE_KIND_FIRST, NodeId};
 use kelp_seams::WallMillis;
 use kelp_storage::{Damage, DamageKind, Quarantine};
 
+use crate::replica::envelope::{Envelope, MessageError};
+
 /// Kind of the message.
 pub(crate) const QUARANTINED: u8 = NODE_KIND_FIRST + 3;
+
+const ENVELOPE: Envelope = Envelope::new(QUARANTINED, "notice of a quarantine");
 
 const CORRUPT: u8 = 1;
 const UNREADABLE: u8 = 2;
@@ -27,15 +31,6 @@ pub(crate) struct Notice {
     pub(crate) quarantine: Quarantine,
 }
 
-/// Bytes that are not a message of this version.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NoticeError {
-    #[error("malformed notice of a quarantine")]
-    Malformed,
-    #[error(transparent)]
-    Envelope(#[from] EnvelopeError),
-}
-
 pub(crate) fn encode_request(group: GroupId, notice: &Notice) -> Bytes {
     let Quarantine { damage, found_at } = &notice.quarantine;
     let file = damage.path.to_string_lossy();
@@ -51,17 +46,12 @@ pub(crate) fn encode_request(group: GroupId, notice: &Notice) -> Bytes {
     body.put_u64(damage.offset);
     put_text(&mut body, &file);
     put_text(&mut body, &damage.fault);
-    PeerRequest {
-        kind: QUARANTINED,
-        group,
-        body: body.freeze(),
-    }
-    .encode()
+    ENVELOPE.request(group, body.freeze())
 }
 
 /// The notice in the body of a request.
-pub(crate) fn decode_request(body: &Bytes) -> Result<Notice, NoticeError> {
-    decode_body(body.clone()).ok_or(NoticeError::Malformed)
+pub(crate) fn decode_request(body: &Bytes) -> Result<Notice, MessageError> {
+    decode_body(body.clone()).ok_or(ENVELOPE.malformed())
 }
 
 fn decode_body(mut body: Bytes) -> Option<Notice> {
@@ -92,21 +82,13 @@ fn decode_body(mut body: Bytes) -> Option<Notice> {
 
 /// The reply carries the responder's boot. A later boot of the reported node ends the alarm.
 pub(crate) fn encode_reply(wall: WallMillis, boot: Boot) -> Bytes {
-    PeerReply {
-        kind: QUARANTINED,
-        wall,
-        body: Bytes::copy_from_slice(&boot.get().to_be_bytes()),
-    }
-    .encode()
+    ENVELOPE.reply(wall, Bytes::copy_from_slice(&boot.get().to_be_bytes()))
 }
 
-pub(crate) fn decode_reply(reply: Bytes) -> Result<Boot, NoticeError> {
-    let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
-    let boot = <[u8; 8]>::try_from(&body[..]).map_err(|_| NoticeError::Malformed)?;
-    let boot = Boot::new(u64::from_be_bytes(boot));
-    (kind == QUARANTINED)
-        .then_some(boot)
-        .ok_or(NoticeError::Malformed)
+pub(crate) fn decode_reply(reply: Bytes) -> Result<Boot, MessageError> {
+    let body = ENVELOPE.reply_body(reply)?;
+    let boot = <[u8; 8]>::try_from(&body[..]).map_err(|_| ENVELOPE.malformed())?;
+    Ok(Boot::new(u64::from_be_bytes(boot)))
 }
 
 fn put_text(body: &mut BytesMut, text: &str) {

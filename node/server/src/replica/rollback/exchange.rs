@@ -116,8 +116,7 @@ impl Exchange {
         from: NodeId,
         body: &Bytes,
     ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
-        let reported = Positions::decode(body);
-        let reported = reported.map_err(|error| HandleError::Malformed(error.to_string()))?;
+        let reported = Positions::decode(body)?;
         let exchange = Arc::clone(self);
         let answer = async move {
             // Reply with the earlier knowledge: an unchecked boot must not overwrite it.

@@ -1,14 +1,17 @@
 //! The peer message that exchanges disk positions. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kelp_raft::{Boot, EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest};
+use kelp_raft::{Boot, GroupId, NODE_KIND_FIRST};
 use kelp_seams::WallMillis;
 use kelp_storage::{EntryTerm, LogIndex, LogPosition};
 
 use super::position::DiskPosition;
+use crate::replica::envelope::{Envelope, MessageError};
 
 /// Kind of the message.
 pub(crate) const POSITIONS: u8 = NODE_KIND_FIRST + 8;
+
+const ENVELOPE: Envelope = Envelope::new(POSITIONS, "message about the positions of disks");
 
 /// Binaries before this feature version close the connection on this message.
 pub(super) const FEATURES_MIN: u32 = 6;
@@ -24,45 +27,22 @@ pub(crate) struct Positions {
     pub(crate) has_leader: bool,
 }
 
-/// Bytes that are not a message of this version.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PositionsError {
-    #[error("malformed message about the positions of disks")]
-    Malformed,
-    #[error(transparent)]
-    Envelope(#[from] EnvelopeError),
-}
-
 impl Positions {
     pub(super) fn encode_request(&self, group: GroupId) -> Bytes {
-        PeerRequest {
-            kind: POSITIONS,
-            group,
-            body: self.body(),
-        }
-        .encode()
+        ENVELOPE.request(group, self.body())
     }
 
     pub(super) fn encode_reply(&self, wall: WallMillis) -> Bytes {
-        PeerReply {
-            kind: POSITIONS,
-            wall,
-            body: self.body(),
-        }
-        .encode()
+        ENVELOPE.reply(wall, self.body())
     }
 
-    pub(super) fn decode_reply(reply: Bytes) -> Result<Self, PositionsError> {
-        let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
-        if kind != POSITIONS {
-            return Err(PositionsError::Malformed);
-        }
-        Self::decode(&body)
+    pub(super) fn decode_reply(reply: Bytes) -> Result<Self, MessageError> {
+        Self::decode(&ENVELOPE.reply_body(reply)?)
     }
 
     /// Reads the body of a request or a reply.
-    pub(super) fn decode(body: &Bytes) -> Result<Self, PositionsError> {
-        read(&mut body.clone()).ok_or(PositionsError::Malformed)
+    pub(super) fn decode(body: &Bytes) -> Result<Self, MessageError> {
+        read(&mut body.clone()).ok_or(ENVELOPE.malformed())
     }
 
     fn body(&self) -> Bytes {
@@ -125,6 +105,8 @@ pub(crate) fn read_any_positions(body: &Bytes) {
 
 #[cfg(test)]
 mod tests {
+    use kelp_raft::PeerRequest;
+
     use super::*;
     use crate::golden;
 
@@ -162,7 +144,7 @@ mod tests {
         let body = positions().body();
         for length in 0..body.len() {
             let cut = Positions::decode(&body.slice(..length));
-            assert_eq!(cut, Err(PositionsError::Malformed), "{length} bytes");
+            assert_eq!(cut, Err(ENVELOPE.malformed()), "{length} bytes");
         }
     }
 

@@ -1,4 +1,4 @@
-use kelp_raft::GroupId;
+use kelp_raft::PeerRequest;
 
 use super::*;
 use crate::golden;
@@ -48,6 +48,6 @@ proptest::proptest! {
     fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
         let bytes = Bytes::from(bytes);
         let _ = decode_request(&bytes);
-        let _ = decode_found(bytes);
+        let _ = decode_body(bytes);
     }
 }
