@@ -3,6 +3,7 @@
 pub mod accept;
 pub(crate) mod closing;
 pub(crate) mod descriptors;
+pub(crate) mod events;
 pub mod lock;
 pub(crate) mod memory_plan;
 pub(crate) mod wrong_port;

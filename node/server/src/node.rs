@@ -41,6 +41,7 @@ use kelp_storage::{Damage, Database, DatabaseOptions, Seams};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::base::events::wait_until_set;
 use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
@@ -375,16 +376,5 @@ impl Node {
     /// The corruption found in this node's data, if any. The node then exits.
     pub fn damage(&self) -> Option<Arc<Damage>> {
         self.fence.damage()
-    }
-}
-
-/// Waits until the channel holds a value, possibly forever.
-async fn wait_until_set<T: Clone>(receiver: &watch::Receiver<Option<T>>) -> T {
-    let mut receiver = receiver.clone();
-    let wait_until_set = receiver.wait_for(Option::is_some).await;
-    match wait_until_set.map(|wait_until_set| wait_until_set.clone()) {
-        Ok(Some(wait_until_set)) => wait_until_set,
-        // The sender was dropped with the node.
-        _ => std::future::pending().await,
     }
 }

@@ -25,10 +25,10 @@ use kelp_seams::{Clock, Monotonic};
 
 use apply_lag::ApplyLag;
 use leadership::{Leadership, Route};
-use proposer::outbox::WriteOutcome;
+use proposer::Proposer;
+use proposer::outbox::{WriteOutcome, WriteRefusal};
 use proposer::own_write::QueuedWrite;
 use proposer::packer::Packer;
-use proposer::{Proposer, own_write};
 
 /// One Raft group on this node, without node-wide parts such as ports, links and the disk.
 pub struct Replica {
@@ -83,14 +83,11 @@ impl Replica {
         command: &Command,
         deadline: Duration,
     ) -> WriteOutcome {
-        own_write::execute(
-            &self.proposer,
-            &*self.clock,
-            self.logged(credential),
-            command,
-            deadline,
-        )
-        .await
+        let until = self.clock.monotonic() + deadline;
+        match self.queue_as(credential, command, until, false) {
+            Some(mut write) => write.outcome().await,
+            None => WriteOutcome::NotExecuted(WriteRefusal::Overloaded),
+        }
     }
 
     /// Like `execute_as`, for a caller that decides how long it waits.

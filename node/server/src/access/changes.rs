@@ -18,7 +18,6 @@ use super::{Access, AccessRefusal, UserEdit, source_text};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::features::members_below;
 use crate::replica::proposer::outbox::WriteOutcome;
-use crate::replica::proposer::own_write;
 
 /// The time for a change, with its retries: that of a request without a deadline.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -182,7 +181,8 @@ impl Access {
         }
         let command = command(actor, None, description, kind);
         let until = replica.clock.monotonic() + CHANGE_TIME_MAX;
-        if own_write::queue(&replica.proposer, actor.credential, &command, until).is_none() {
+        let queued = replica.queue_as(actor.credential, &command, until, false);
+        if queued.is_none() {
             let source = source_text(actor.address);
             tracing::warn!(
                 source,

@@ -5,6 +5,8 @@ use std::future::Future;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::base::events::wait_until_set;
+
 /// Reports a panic in a vital task.
 #[derive(Clone)]
 pub(super) struct VitalTasks {
@@ -41,13 +43,7 @@ impl VitalTasks {
 
     /// Resolves when a vital task has panicked, with its name.
     pub(super) async fn panicked(&self) -> &'static str {
-        let mut panicked = self.panicked.subscribe();
-        let name = panicked.wait_for(Option::is_some).await;
-        let name = name.map(|name| name.unwrap_or_default());
-        match name {
-            Ok(name) => name,
-            Err(_) => std::future::pending().await,
-        }
+        wait_until_set(&self.panicked.subscribe()).await
     }
 }
 

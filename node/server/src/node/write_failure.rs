@@ -3,6 +3,8 @@
 use kelp_storage::Database;
 use tokio::sync::watch;
 
+use crate::base::events::wait_until_set;
+
 /// Detects a poisoned database. Raft would notice only at its next append or vote.
 pub(super) struct WriteFailure {
     failure: watch::Receiver<Option<String>>,
@@ -19,14 +21,8 @@ impl WriteFailure {
 
     /// Resolves with the reason when the database stops writing.
     pub(super) async fn failed(&self) -> String {
-        let mut failure = self.failure.clone();
-        let reason = failure.wait_for(Option::is_some).await;
-        let reason = reason.map(|reason| reason.clone().unwrap_or_default());
-        match reason {
-            Ok(reason) => format!("its disk did not take a write: {reason}"),
-            // The database was closed.
-            Err(_) => std::future::pending().await,
-        }
+        let reason = wait_until_set(&self.failure).await;
+        format!("its disk did not take a write: {reason}")
     }
 }
 

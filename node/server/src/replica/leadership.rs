@@ -3,12 +3,14 @@
 //! Raft reports a dead leader until a new one is elected. So a route also needs recent contact with
 //! the leader or, on the leader, with a quorum.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_raft::{NodeId, Raft, RaftStatus, Role, Timing};
 use kelp_seams::{Clock, Monotonic};
 use tokio::sync::watch;
+
+use crate::base::lock::lock;
 
 /// Election timeouts without a leader before writes are refused. A healthy cluster needs two.
 const LOST_AFTER_ELECTIONS: u32 = 3;
@@ -92,7 +94,7 @@ impl Leadership {
         let status = self.raft.status();
         let route = route_of(&status, self.election_max * SILENT_AFTER_ELECTIONS);
         let now = self.clock.monotonic();
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         state.leaderless_since = match route {
             None => state.leaderless_since.or(Some(now)),
             Some(_) => None,
@@ -114,7 +116,7 @@ impl Leadership {
     }
 
     fn state(&self) -> State {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.state)
     }
 }
 

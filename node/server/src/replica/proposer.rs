@@ -25,7 +25,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -36,6 +36,8 @@ use kelp_raft::{
 use kelp_seams::{Monotonic, mutant};
 use tokio::sync::{Notify, watch};
 
+use crate::base::events::wait_until_set;
+use crate::base::lock::lock;
 use crate::replica::proposer::metrics::OutboxMetrics;
 use outbox::{
     Attempt, ConnectionOrder, EFFICIENT_WRITE_COUNT, Fenced, Outbox, OutboxLimits, Outcomes,
@@ -85,7 +87,7 @@ pub(crate) struct Proposer {
     /// Waiters whose writes must expire now.
     given_up: Mutex<Vec<Arc<dyn Waiter>>>,
     /// Waiters whose pops must expire now.
-    left: Mutex<Vec<Arc<dyn Waiter>>>,
+    pops_given_up: Mutex<Vec<Arc<dyn Waiter>>>,
     /// See [`Outbox::is_behind`]; read for each command, without the lock.
     is_behind: AtomicBool,
     wake: Notify,
@@ -104,7 +106,7 @@ impl Proposer {
         Self {
             boot,
             outbox: Mutex::new(outbox),
-            left: Mutex::default(),
+            pops_given_up: Mutex::default(),
             metrics: Arc::default(),
             given_up: Mutex::default(),
             is_behind: AtomicBool::new(false),
@@ -152,27 +154,25 @@ impl Proposer {
 
     /// Expires all writes of `waiter` at the next tick.
     pub(crate) fn give_up(&self, waiter: Arc<dyn Waiter>) {
-        let mut given_up = self.given_up.lock().unwrap_or_else(PoisonError::into_inner);
-        given_up.push(waiter);
+        lock(&self.given_up).push(waiter);
     }
 
     /// Like [`Proposer::give_up`], only for the writes with [`Ticket::awaits_outcome`].
     pub(crate) fn drop_unsent_pops(&self, waiter: Arc<dyn Waiter>) {
-        let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
-        left.push(waiter);
+        lock(&self.pops_given_up).push(waiter);
     }
 
     /// Reports the outcomes of expired writes.
     fn expire(&self, now: Monotonic) {
-        let place = |waiter: &Arc<dyn Waiter>| Arc::as_ptr(waiter).cast::<()>().addr();
-        for (waiters, means_all) in [(&self.given_up, true), (&self.left, false)] {
-            let waiters =
-                std::mem::take(&mut *waiters.lock().unwrap_or_else(PoisonError::into_inner));
+        let address_of = |waiter: &Arc<dyn Waiter>| Arc::as_ptr(waiter).cast::<()>().addr();
+        for (waiters, means_all) in [(&self.given_up, true), (&self.pops_given_up, false)] {
+            let waiters = std::mem::take(&mut *lock(waiters));
             // `waiters` keeps them alive, so their addresses cannot be reused.
-            let places: BTreeSet<usize> = waiters.iter().map(place).collect();
-            if !places.is_empty() {
+            let addresses: BTreeSet<usize> = waiters.iter().map(address_of).collect();
+            if !addresses.is_empty() {
                 self.lock().give_up(now, |ticket| {
-                    (means_all || ticket.awaits_outcome) && places.contains(&place(&ticket.waiter))
+                    (means_all || ticket.awaits_outcome)
+                        && addresses.contains(&address_of(&ticket.waiter))
                 });
             }
         }
@@ -218,13 +218,7 @@ impl Proposer {
 
     /// Resolves when no write of this node can execute any more, with the reason.
     pub(crate) async fn failed(&self) -> String {
-        let mut failure = self.failure.subscribe();
-        let reason = failure.wait_for(Option::is_some).await;
-        let reason = reason.map(|reason| reason.clone().unwrap_or_default());
-        match reason {
-            Ok(reason) => reason,
-            Err(_) => std::future::pending().await,
-        }
+        wait_until_set(&self.failure.subscribe()).await
     }
 
     /// Refuses all writes that have not been sent.

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic};
@@ -16,6 +16,7 @@ use tracing_subscriber::fmt::MakeWriter;
 
 use super::LogFormat;
 use super::targets::Alias;
+use crate::base::lock::lock;
 
 /// Log target for the audit trail of cluster changes and bulk data changes.
 pub const AUDIT_TARGET: &str = "kelp_node::audit";
@@ -100,7 +101,7 @@ impl<Open> LimitedLines<Open> {
             USUAL
         };
         let now = self.clock.monotonic();
-        let mut sites = self.sites.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sites = lock(&self.sites);
         let site = sites.entry(line.callsite()).or_insert(Site {
             left: allowance.burst,
             since: now,

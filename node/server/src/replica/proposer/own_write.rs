@@ -1,15 +1,15 @@
 //! Internal commands of the node, sent through the normal write path.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use kelp_raft::access::Credential;
 use kelp_raft::{Command, StateView};
-use kelp_seams::{Clock, Monotonic};
+use kelp_seams::Monotonic;
 use tokio::sync::oneshot;
 
-use super::outbox::{ConnectionOrder, WriteOutcome, WriteRefusal};
+use super::outbox::{ConnectionOrder, WriteOutcome};
 use super::{Proposer, Ticket, Waiter};
+use crate::base::lock::lock;
 
 /// A write that the proposer has accepted.
 pub(crate) struct QueuedWrite {
@@ -57,41 +57,13 @@ impl QueuedWrite {
     }
 }
 
-/// Writes `command` and waits for its outcome, as a client would.
-pub(crate) async fn execute(
-    proposer: &Proposer,
-    clock: &dyn Clock,
-    credential: Credential,
-    command: &Command,
-    deadline: Duration,
-) -> WriteOutcome {
-    match queue(proposer, credential, command, clock.monotonic() + deadline) {
-        Some(completion) => completion.await.unwrap_or(WriteOutcome::Unknown),
-        None => WriteOutcome::NotExecuted(WriteRefusal::Overloaded),
-    }
-}
-
-/// Queues `command`, and returns the receiver of its outcome; `None` if the proposer is full.
-pub(crate) fn queue(
-    proposer: &Proposer,
-    credential: Credential,
-    command: &Command,
-    deadline: Monotonic,
-) -> Option<oneshot::Receiver<WriteOutcome>> {
-    QueuedWrite::new(proposer, credential, command, deadline, false).map(|write| write.completion)
-}
-
 struct OwnWrite {
     completion: Mutex<Option<oneshot::Sender<WriteOutcome>>>,
 }
 
 impl Waiter for OwnWrite {
     fn written(&self, _token: u32, outcome: WriteOutcome) {
-        let sender = self
-            .completion
-            .lock()
-            .ok()
-            .and_then(|mut completion| completion.take());
+        let sender = lock(&self.completion).take();
         if let Some(sender) = sender {
             // Not every writer waits for the outcome.
             let _ = sender.send(outcome);

@@ -1,12 +1,12 @@
 //! Takes a node with a corrupt disk out of service.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
-use kelp_raft::{Boot, BusError, GroupId, Member, NodeId, PeerBus, PeerClass, Raft};
+use kelp_raft::{Boot, GroupId, Member, NodeId, PeerBus, PeerClass, Raft};
 use kelp_seams::Clock;
 use kelp_storage::{Damage, Database, Quarantine};
 use tokio::sync::watch;
@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::notice::{self, Notice};
 use super::replacement_text;
+use crate::base::events::wait_until_set;
 
 /// Total timeout to stop Raft, notify members and write the marker, even if disk or network hang.
 const END_TIME_MAX: Duration = Duration::from_secs(2);
@@ -36,25 +37,26 @@ pub(crate) struct FenceParts {
 /// Watches the node's database for corruption.
 pub(crate) struct Fence {
     found: watch::Receiver<Option<Arc<Damage>>>,
-    marked: watch::Receiver<bool>,
-    ended: watch::Sender<bool>,
+    marked: watch::Receiver<Option<()>>,
+    /// Set when the steps of the quarantine have finished.
+    ended: watch::Sender<Option<Arc<Damage>>>,
 }
 
 impl Fence {
     pub(crate) fn new(database: &Database) -> Self {
         let (found_sender, found) = watch::channel(None);
-        let (marked_sender, marked) = watch::channel(false);
+        let (marked_sender, marked) = watch::channel(None);
         let found_sender = move |damage: &Damage| {
             found_sender.send_replace(Some(Arc::new(damage.clone())));
         };
         database.on_damage(Box::new(found_sender));
         database.on_quarantined(Box::new(move |_| {
-            marked_sender.send_replace(true);
+            marked_sender.send_replace(Some(()));
         }));
         Self {
             found,
             marked,
-            ended: watch::Sender::new(false),
+            ended: watch::Sender::new(None),
         }
     }
 
@@ -65,10 +67,7 @@ impl Fence {
     /// Waits for corruption, then stops Raft. Leadership is not transferred, because that would use
     /// the untrusted log; the other members hold an election.
     pub(crate) async fn run(&self, parts: FenceParts) {
-        wait_for_event(&self.found, Option::is_some).await;
-        let Some(damage) = self.damage() else {
-            return;
-        };
+        let damage = wait_until_set(&self.found).await;
         tracing::error!(
             %damage,
             "this node is quarantined and ends: {}",
@@ -80,28 +79,19 @@ impl Fence {
             tokio::join!(
                 parts.raft.shutdown(),
                 notified,
-                wait_for_event(&self.marked, |is| *is)
+                wait_until_set(&self.marked)
             )
         };
         if timeout(END_TIME_MAX, end).await.is_err() {
             tracing::warn!("timed out reporting or recording the quarantine");
         }
-        self.ended.send_replace(true);
+        self.ended.send_replace(Some(damage));
     }
 
     /// Resolves with the exit reason when the quarantine steps have finished.
     pub(crate) async fn ended(&self) -> String {
-        wait_for_event(&self.ended.subscribe(), |is| *is).await;
-        let damage = self.damage().map(|damage| damage.to_string());
-        format!("its data cannot be trusted: {}", damage.unwrap_or_default())
-    }
-}
-
-/// Waits for a condition; forever if the sender was dropped with a closed database.
-async fn wait_for_event<T>(event: &watch::Receiver<T>, is: impl FnMut(&T) -> bool) {
-    let mut event = event.clone();
-    if event.wait_for(is).await.is_err() {
-        std::future::pending::<()>().await;
+        let damage = wait_until_set(&self.ended.subscribe()).await;
+        format!("its data cannot be trusted: {damage}")
     }
 }
 
@@ -113,24 +103,15 @@ async fn notify_all(parts: &FenceParts, damage: &Damage, members: &BTreeMap<Node
     };
     let request = notice::encode_request(parts.group, &notice);
     let others = members.keys().filter(|member| **member != parts.node);
-    let notified = others.map(|member| {
-        let call = || {
-            let bus = &parts.bus;
-            bus.call(*member, PeerClass::Control, request.clone(), NOTIFY_TIMEOUT)
-        };
-        notify(*member, call)
-    });
-    join_all(notified).await;
+    join_all(others.map(|member| notify(&*parts.bus, *member, &request))).await;
 }
 
 /// Retries until the member replies or the timeout expires.
-async fn notify<Answer>(member: NodeId, call: impl Fn() -> Answer)
-where
-    Answer: Future<Output = Result<bytes::Bytes, BusError>>,
-{
+async fn notify(bus: &dyn PeerBus, member: NodeId, request: &Bytes) {
     let until = Instant::now() + NOTIFY_TIMEOUT;
     loop {
-        match call().await {
+        let call = bus.call(member, PeerClass::Control, request.clone(), NOTIFY_TIMEOUT);
+        match call.await {
             Ok(_) => return,
             Err(error) if Instant::now() + NOTIFY_PAUSE >= until => {
                 tracing::warn!(%member, %error, "a member was not told of the quarantine");
