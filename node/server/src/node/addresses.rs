@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{Member, NodeId, PeerBus, Raft};
+use kelp_raft::{Member, NodeId, Raft};
 use kelp_wire::Status;
 use tokio::time::MissedTickBehavior;
 
-use super::vital::VitalTasks;
+use super::startup::StartedParts;
 use super::{GROUP, NodeOptions};
 use crate::peer::PeerLinks;
 use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, RequestedMember};
@@ -62,16 +61,12 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
 }
 
 /// Starts the membership service and the tasks that keep addresses up to date.
-pub(super) fn start_member_service(
-    options: &NodeOptions,
-    raft: &Raft,
-    links: &PeerLinks,
-    vitals: &VitalTasks,
-) -> MemberService {
+pub(super) fn start_member_service(started: &StartedParts<'_>) -> MemberService {
+    let (options, vitals) = (started.options, started.vitals);
+    let (raft, links) = (started.raft, started.links);
     let named = options.members.clone();
     vitals.spawn("addresses", follow(raft.clone(), links.clone(), named));
-    let bus = Arc::new(links.clone()) as Arc<dyn PeerBus>;
-    let service = MemberService::new(raft.clone(), bus, GROUP);
+    let service = MemberService::new(raft.clone(), started.bus(), GROUP);
     let own = options.advertised.clone();
     if let Some(own) = own.or_else(|| first_addresses(options, raft)) {
         let described = publish_addresses(raft.clone(), service.clone(), options.node, own);

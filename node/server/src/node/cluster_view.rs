@@ -2,22 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, Member, NodeId, RaftStatus, Role, SnapshotTransfer, SyncMode};
+use kelp_raft::{
+    ClusterId, LogIndex, Member, NodeId, RaftStatus, Role, SnapshotTransfer, SyncMode,
+};
 use kelp_seams::{Clock, WallMillis};
 use kelp_wire::HeartbeatRole;
 
 use crate::access::Access;
+use crate::base::lock::lock;
 use crate::observe::status_report::{
     FullStatus, ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
     ReportedTransfer, StatusReport,
 };
 use crate::peer::heartbeat::{Heartbeats, Lost, PeerLiveness};
 use crate::peer::{PeerBook, PeerHealth, PeerLinks};
-use crate::ports::connections::ClusterView;
-use crate::ports::connections::Hints;
+use crate::ports::connections::{ClusterView, Hints};
 use crate::replica::Replica;
 use crate::replica::apply_lag::Behind;
 use crate::replica::disk_space::DiskSpace;
@@ -30,7 +32,7 @@ const MISSING_AFTER: Duration = Duration::from_secs(1);
 /// A link that is silent for this long counts as unreachable. Links ping every second.
 const REACHED_WITHIN: Duration = Duration::from_millis(2_500);
 
-pub(super) struct NodeViewParts {
+pub(super) struct NodeView {
     pub(super) replica: Arc<Replica>,
     pub(super) links: PeerLinks,
     pub(super) heartbeats: Arc<Heartbeats>,
@@ -42,42 +44,26 @@ pub(super) struct NodeViewParts {
     /// Provides the certificate's expiry time.
     pub(super) material: TlsMaterial,
     pub(super) access: Arc<Access>,
-}
-
-pub(super) struct NodeView {
-    parts: NodeViewParts,
     /// Cached hints and their Raft status version. Avoids a membership copy per refused request.
-    hints: Mutex<Option<(u64, Arc<Hints>)>>,
-}
-
-impl NodeView {
-    pub(super) fn new(parts: NodeViewParts) -> Self {
-        Self {
-            parts,
-            hints: Mutex::new(None),
-        }
-    }
+    pub(super) hints: Mutex<Option<(u64, Arc<Hints>)>>,
 }
 
 impl NodeView {
     /// Seconds until the certificate expires.
     fn certificate_left(&self) -> i64 {
         let seconds = |at: WallMillis| i64::try_from(at.get() / 1_000).unwrap_or(i64::MAX);
-        seconds(self.parts.material.not_after()) - seconds(self.parts.clock.wall())
+        seconds(self.material.not_after()) - seconds(self.clock.wall())
     }
 }
 
 impl ClusterView for NodeView {
     fn hints(&self) -> Arc<Hints> {
-        let generation = self.parts.replica.leadership.generation();
-        let mut cached = self.hints.lock().unwrap_or_else(PoisonError::into_inner);
+        let generation = self.replica.leadership.generation();
+        let mut cached = lock(&self.hints);
         match &*cached {
             Some((as_of, hints)) if *as_of == generation => Arc::clone(hints),
             _ => {
-                let hints = Arc::new(hints(
-                    &self.parts.replica.raft.status(),
-                    &self.parts.links.health(),
-                ));
+                let hints = Arc::new(hints(&self.replica.raft.status(), &self.links.health()));
                 *cached = Some((generation, Arc::clone(&hints)));
                 hints
             }
@@ -85,76 +71,53 @@ impl ClusterView for NodeView {
     }
 
     fn status(&self) -> FullStatus {
-        let status = self.parts.replica.raft.status();
-        let answering = (status.role == Role::Leader).then(|| self.parts.replica.raft.answering());
+        let status = self.replica.raft.status();
+        let answering = (status.role == Role::Leader).then(|| self.replica.raft.answering());
         let others =
             |peer: &PeerHealth| peer.node != status.node && status.members.contains_key(&peer.node);
-        let links = self.parts.links.health().into_iter().filter(others);
-        let book = self.parts.links.book();
+        let links = self.links.health().into_iter().filter(others);
+        let book = self.links.book();
         let links = links.map(|peer| reported_link(peer, &book)).collect();
-        let view = self.parts.replica.raft.state().view();
+        let view = self.replica.raft.state().view();
         let applied = view.applied().ok().flatten();
         let chain_hash = view
             .chain_hash()
             .map(|hash| hash.to_string())
             .unwrap_or_default();
-        let sync = self.parts.replica.raft.sync_mode();
+        let sync = self.replica.raft.sync_mode();
+        let (sending, members) = (status.snapshots.sending, status.members.into_iter());
+        let (heartbeats, notices) = (self.heartbeats.peers(), self.alarms.raised());
         let report = StatusReport {
-            cluster_id: self.parts.cluster.to_string(),
+            cluster_id: self.cluster.to_string(),
             node: status.node.get(),
             role: reported_role(status.role),
             term: status.term.get(),
             voted_for: status.voted_for.map(NodeId::get),
             leader: status.leader.map(NodeId::get),
             leader_contact_ms: status.leader_contact.map(millis),
-            last_log: status.last_log.map(kelp_raft::LogIndex::get),
-            committed: status.committed.map(kelp_raft::LogIndex::get),
-            applied: applied.map(kelp_raft::LogIndex::get),
+            last_log: status.last_log.map(LogIndex::get),
+            committed: status.committed.map(LogIndex::get),
+            applied: applied.map(LogIndex::get),
             chain_hash,
-            stopping: self.parts.stopping.load(Ordering::Relaxed),
-            no_room: self
-                .parts
-                .disk_space
-                .refusal()
-                .map(|reason| reason.to_string()),
-            sending: status
-                .snapshots
-                .sending
-                .iter()
-                .map(reported_transfer)
-                .collect(),
-            members_since: status.members_since.map(kelp_raft::LogIndex::get),
+            stopping: self.stopping.load(Ordering::Relaxed),
+            no_room: self.disk_space.refusal().map(|reason| reason.to_string()),
+            sending: sending.iter().map(reported_transfer).collect(),
+            members_since: status.members_since.map(LogIndex::get),
             members_changing: status.members_are_changing,
-            members: status
-                .members
-                .into_iter()
-                .map(|(node, member)| reported_member(node, member))
-                .collect(),
-            heartbeats: self
-                .parts
-                .heartbeats
-                .peers()
-                .iter()
-                .map(reported_heartbeat)
-                .collect(),
-            quarantined: self
-                .parts
-                .alarms
-                .raised()
-                .iter()
-                .map(reported_quarantine)
-                .collect(),
-            hears_leader: Some(self.parts.replica.leadership.route().is_some()),
+            members: members.map(reported_member).collect(),
+            heartbeats: heartbeats.iter().map(reported_heartbeat).collect(),
+            quarantined: notices.iter().map(reported_quarantine).collect(),
+            hears_leader: Some(self.replica.leadership.route().is_some()),
             answering: answering.map(|answering| answering.into_iter().map(NodeId::get).collect()),
             links,
-            disk_full: self.parts.disk_space.is_own_disk_full(),
+            disk_full: self.disk_space.is_own_disk_full(),
             certificate_left_s: Some(self.certificate_left()),
             relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
         };
-        let access = Some(self.parts.access.report());
-        let lifetime = self.parts.material.snapshot().expiry.lifetime;
+        let access = Some(self.access.report());
+        let lifetime = self.material.snapshot().expiry.lifetime;
         // Every election makes all nodes join, for a moment. That is no fault.
-        let behind = self.parts.replica.behind();
+        let behind = self.replica.behind();
         let behind = behind.filter(|behind| *behind != Behind::Joining);
         FullStatus {
             report,
@@ -284,7 +247,7 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn reported_member(node: NodeId, member: Member) -> ReportedMember {
+fn reported_member((node, member): (NodeId, Member)) -> ReportedMember {
     ReportedMember {
         id: node.get(),
         name: member.name,

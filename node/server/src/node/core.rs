@@ -3,26 +3,26 @@
 mod access;
 mod observe;
 
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
 
 use kelp_client::{Listener, Transport};
-use kelp_raft::{Boot, NodeId, PeerHandler, Raft, StateReader};
+use kelp_raft::{Boot, NodeId, PeerHandler, StateReader};
 use kelp_seams::mutant;
 use kelp_storage::{Database, Reserve, Seams};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::addresses::default_address;
-use super::cluster_view::{NodeView, NodeViewParts};
+use super::cluster_view::NodeView;
 use super::peer_service::{GroupService, PeerService};
 use super::readiness::Readiness;
 use super::startup::client_ports::ClientPorts;
 use super::startup::disk::DiskWatch;
 use super::startup::ports::Ports;
-use super::startup::quarantine::QuarantineParts;
-use super::startup::{bootstrap, certificates, disk, memory, quarantine, replica};
+use super::startup::{
+    StartedParts, bootstrap, certificates, disk, heartbeats, memory, quarantine, replica,
+};
 use super::vital::VitalTasks;
 use super::write_failure::WriteFailure;
 use super::{
@@ -33,18 +33,16 @@ use crate::base::descriptors::unauthenticated_max;
 use crate::observe::history::History;
 use crate::observe::reports::Reports;
 use crate::observe::{MemoryMetrics, Observer, log_leaders};
-use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
+use crate::peer::heartbeat::{Heartbeats, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
 use crate::ports::client_port::ScanSnapshots;
-use crate::ports::connections::Budget;
-use crate::ports::connections::ClusterView;
-use crate::ports::connections::ConnectionSlots;
-use crate::ports::connections::NodeReports;
-use crate::ports::connections::PortContext;
-use crate::ports::connections::SlowLog;
+
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::disk_read::DiskReads;
+use crate::ports::connections::{
+    Budget, ClusterView, ConnectionSlots, NodeReports, PortContext, SlowLog,
+};
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Outage, RedisListener, Registry};
@@ -124,26 +122,27 @@ impl Core {
         let plan = &memory.plan;
         let raft = replica::start(options, seams, &database, bus, &proposer, watcher, plan).await?;
         let vitals = VitalTasks::new();
-        let disks = replica::exchange(options, seams, &database, &raft, &links, &gate, &vitals)?;
+        let started = StartedParts {
+            options,
+            seams,
+            database: &database,
+            boot,
+            links: &links,
+            raft: &raft,
+            vitals: &vitals,
+        };
+        // Before the peer server: it records the disk as it was found, which a Raft message changes.
+        let disks = replica::exchange(&started, &gate)?;
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
-        let packer = start_packer(options, &raft, &database, &proposer, &vitals);
+        let packer = start_packer(&started, &proposer);
         let clock = Arc::clone(&seams.clock);
-        let members = addresses::start_member_service(options, &raft, &links, &vitals);
-        let disk = DiskWatch::start(options, seams, &raft, &links, reserve, &database, &vitals);
+        let members = addresses::start_member_service(&started);
+        let disk = DiskWatch::start(&started, reserve);
         let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);
         let alarms = Arc::new(Alarms::new(options.node));
-        let parts = QuarantineParts {
-            node: options.node,
-            boot,
-            database: &database,
-            raft: &raft,
-            links: &links,
-            alarms: &alarms,
-            clock: &clock,
-        };
-        let fence = quarantine::start(&parts, &vitals);
+        let fence = quarantine::start(&started, &alarms);
         // Before the peer server, so that stored revocations hold for its first connection.
-        let certificates = certificates::start(options, seams, &raft, &links);
+        let certificates = certificates::start(&started);
         let group = GroupService {
             messages: raft.handler(),
             raft: raft.clone(),
@@ -168,9 +167,7 @@ impl Core {
         }
         let peers = PeerServer::start(peer, &links, service)
             .map_err(StartError::listen(Port::Peer, options.peer))?;
-        let own = addresses.peer;
-        let heartbeats = heartbeats(options, boot, own, &database, &raft, &links, seams);
-        let heartbeats = Arc::new(Heartbeats::new(heartbeats, Arc::clone(&transport)));
+        let heartbeats = heartbeats::prepare(&started, addresses.peer, Arc::clone(&transport));
         // After the peer server: founding members ask each other, and all must be able to answer.
         bootstrap::run(options, &raft, &links).await?;
         let replica = Replica::new(GROUP, raft, proposer, packer, clock, options.timing);
@@ -268,7 +265,7 @@ impl Core {
         history: &Arc<History>,
         access: Arc<Access>,
     ) -> PortContext {
-        let view = Arc::new(NodeView::new(NodeViewParts {
+        let view = Arc::new(NodeView {
             replica: Arc::clone(&self.replica),
             links: self.links.clone(),
             heartbeats: Arc::clone(&self.heartbeats),
@@ -279,7 +276,8 @@ impl Core {
             clock: Arc::clone(&seams.clock),
             material: options.material.clone(),
             access: Arc::clone(&access),
-        })) as Arc<dyn ClusterView>;
+            hints: Mutex::default(),
+        }) as Arc<dyn ClusterView>;
         let slow_log = Arc::<SlowLog>::default();
         let reports = Arc::new(NodeReports {
             view: Arc::clone(&view),
@@ -427,51 +425,12 @@ fn open_database(
 }
 
 /// Starts the task that packs queued writes into log entries while this node leads.
-fn start_packer(
-    options: &NodeOptions,
-    raft: &Raft,
-    database: &Database,
-    proposer: &Proposer,
-    vitals: &VitalTasks,
-) -> Packer {
-    let (packer, packing) = Packer::new(
-        raft.clone(),
-        database.clone(),
-        proposer.metrics(),
-        options.entries.in_flight_max,
-    );
-    vitals.spawn("packer", packing);
+fn start_packer(started: &StartedParts<'_>, proposer: &Proposer) -> Packer {
+    let (raft, database) = (started.raft.clone(), started.database.clone());
+    let in_flight_max = started.options.entries.in_flight_max;
+    let (packer, packing) = Packer::new(raft, database, proposer.metrics(), in_flight_max);
+    started.vitals.spawn("packer", packing);
     packer
-}
-
-fn heartbeats(
-    options: &NodeOptions,
-    boot: Boot,
-    address: SocketAddr,
-    database: &Database,
-    raft: &Raft,
-    links: &PeerLinks,
-    seams: &Seams,
-) -> HeartbeatParts {
-    let host = NodeHost::new(
-        raft.clone(),
-        database.clone(),
-        links.clone(),
-        Arc::clone(&seams.vfs),
-        Arc::clone(&seams.executor),
-        options.directory.clone(),
-        options.memory,
-    );
-    HeartbeatParts {
-        cluster: options.cluster,
-        group: GROUP,
-        node: options.node,
-        boot,
-        address,
-        telemetry: options.telemetry,
-        clock: Arc::clone(&seams.clock),
-        host: Arc::new(host),
-    }
 }
 
 fn open_links(

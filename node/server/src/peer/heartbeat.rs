@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_client::Transport;
-use kelp_raft::{Boot, ClusterId, GroupId, NodeId};
+use kelp_raft::NodeId;
 use kelp_seams::Clock;
 use kelp_wire::{Datagram, DatagramOpcode, Telemetry};
 
@@ -40,10 +40,11 @@ mod tests;
 mod track;
 mod window;
 
-use exchange::{ClockReading, Exchange, Identity};
+use exchange::{ClockReading, Exchange};
 use gauges::Gauges;
 
 pub(crate) use clock_skew::{skewed_clocks, watch_clocks};
+pub(crate) use exchange::Identity;
 pub use gauges::TelemetryMode;
 pub use host::resident_memory;
 pub(crate) use host::{HeartbeatHost, NodeHost};
@@ -55,10 +56,7 @@ pub(crate) use liveness::{Lost, PeerLiveness, RefusedHeartbeat};
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct HeartbeatParts {
-    pub(crate) cluster: ClusterId,
-    pub(crate) group: GroupId,
-    pub(crate) node: NodeId,
-    pub(crate) boot: Boot,
+    pub(crate) identity: Identity,
     /// The UDP listen address, equal to that of the peer port.
     pub(crate) address: SocketAddr,
     pub(crate) telemetry: TelemetryMode,
@@ -80,18 +78,12 @@ pub struct Heartbeats {
 
 impl Heartbeats {
     pub(crate) fn new(parts: HeartbeatParts, transport: Arc<dyn Transport>) -> Self {
-        let identity = Identity {
-            cluster: parts.cluster,
-            group: parts.group,
-            node: parts.node,
-            boot: parts.boot,
-        };
         Self {
             address: parts.address,
             transport,
             clock: parts.clock,
             host: parts.host,
-            exchange: Mutex::new(Exchange::new(identity)),
+            exchange: Mutex::new(Exchange::new(parts.identity)),
             gauges: Gauges::new(parts.telemetry, parts.address.ip()),
             refused: Default::default(),
             dropped: AtomicU64::new(0),

@@ -11,7 +11,7 @@ use kelp_raft::{HELD_BYTES_FEATURES, KnownFeatures, sstable_format};
 use kelp_storage::DatabaseOptions;
 
 pub(crate) use message::{FEATURES, encode_reply};
-pub(crate) use raise::{RaiseParts, answers, members_below, raise};
+pub(crate) use raise::{answers, members_below, raise};
 
 /// The feature versions that this binary supports.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {

@@ -19,7 +19,7 @@ mod verdict;
 
 pub(crate) use compare::{CompareParts, Compared, Comparison, compare};
 pub(crate) use message::{HASHES, Subject, decode_request, encode_reply};
-pub(crate) use pass::{PassParts, pass};
+pub(crate) use pass::pass;
 
 use std::time::Duration;
 

@@ -16,14 +16,29 @@ mod fence;
 mod notice;
 mod pass_on;
 
+use std::sync::Arc;
+
+use kelp_raft::{Boot, GroupId, NodeId, PeerBus, Raft};
+use kelp_seams::Clock;
 use kelp_storage::DamageKind;
 
 pub(crate) use alarms::Alarms;
-pub(crate) use fence::{Fence, FenceParts};
+pub(crate) use fence::Fence;
 #[cfg(test)]
 pub(crate) use notice::encode_request;
 pub(crate) use notice::{Notice, QUARANTINED, decode_request, encode_reply};
-pub(crate) use pass_on::{PassOnParts, pass_on};
+pub(crate) use pass_on::pass_on;
+
+/// What the tasks need to notify the members.
+#[derive(Clone)]
+pub(crate) struct QuarantineParts {
+    pub(crate) node: NodeId,
+    pub(crate) boot: Boot,
+    pub(crate) group: GroupId,
+    pub(crate) raft: Raft,
+    pub(crate) bus: Arc<dyn PeerBus>,
+    pub(crate) clock: Arc<dyn Clock>,
+}
 
 /// The remedy for a quarantined node.
 pub(crate) fn replacement_text(kind: DamageKind) -> &'static str {

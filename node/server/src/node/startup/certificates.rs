@@ -2,25 +2,17 @@
 
 use std::sync::Arc;
 
-use kelp_raft::Raft;
-use kelp_storage::Seams;
-
+use super::StartedParts;
+use crate::node::GROUP;
 use crate::node::vital::VitalTasks;
-use crate::node::{GROUP, NodeOptions};
 use crate::observe::{Observer, watch_certificate};
-use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
 
 /// Puts the replicated CAs and revocations into effect.
-pub(crate) fn start(
-    options: &NodeOptions,
-    seams: &Seams,
-    raft: &Raft,
-    links: &PeerLinks,
-) -> Arc<Certificates> {
-    let (material, bus) = (options.material.clone(), Arc::new(links.clone()));
-    Certificates::new(material, GROUP, raft.clone(), bus, seams.clone())
+pub(in crate::node) fn start(started: &StartedParts<'_>) -> Arc<Certificates> {
+    let (material, seams) = (started.options.material.clone(), started.seams.clone());
+    Certificates::new(material, GROUP, started.raft.clone(), started.bus(), seams)
 }
 
 /// Follows the state and the files from here on.

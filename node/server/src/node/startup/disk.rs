@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use kelp_raft::Raft;
-use kelp_storage::{Database, Reserve, Seams};
+use kelp_storage::{Reserve, Seams};
 use tokio::sync::watch;
 
-use crate::node::vital::VitalTasks;
+use super::StartedParts;
 use crate::node::{GROUP, NodeOptions, watchdog};
-use crate::peer::PeerLinks;
 use crate::replica::disk_space::{self, DiskSpace, MonitorParts};
 
 /// The reserve file has `disk_free_min` divided by this many bytes.
@@ -29,20 +27,14 @@ pub(crate) fn reserve(options: &NodeOptions, seams: &Seams) -> Reserve {
 }
 
 impl DiskWatch {
-    pub(crate) fn start(
-        options: &NodeOptions,
-        seams: &Seams,
-        raft: &Raft,
-        links: &PeerLinks,
-        reserve: Reserve,
-        database: &Database,
-        vitals: &VitalTasks,
-    ) -> Self {
+    pub(in crate::node) fn start(started: &StartedParts<'_>, reserve: Reserve) -> Self {
+        let (options, seams, vitals) = (started.options, started.seams, started.vitals);
+        let (raft, database) = (started.raft, started.database);
         let disk_space = Arc::<DiskSpace>::default();
         let monitor = MonitorParts {
             group: GROUP,
             raft: raft.clone(),
-            bus: Arc::new(links.clone()),
+            bus: started.bus(),
             disk_space: Arc::clone(&disk_space),
             database: database.clone(),
             reserve,

@@ -6,8 +6,8 @@ use tokio::task::JoinHandle;
 
 use crate::node::NodeOptions;
 use crate::node::core::Core;
-use crate::replica::features::{RaiseParts, raise};
-use crate::replica::integrity::{CompareParts, PassParts, compare, pass};
+use crate::replica::features::raise;
+use crate::replica::integrity::{CompareParts, compare, pass};
 
 /// Returns the tasks that write. They must stop before the node does.
 pub(crate) fn start(core: &Core, options: &NodeOptions) -> [JoinHandle<()>; 2] {
@@ -19,18 +19,17 @@ pub(crate) fn start(core: &Core, options: &NodeOptions) -> [JoinHandle<()>; 2] {
         comparison: Arc::clone(&core.comparison),
     };
     core.vitals.spawn("comparison", compare(parts));
-    let parts = PassParts {
-        replica: Arc::clone(&core.replica),
-        interval: options.database.scrub_interval,
-        bytes_per_second: options.database.scrub_bytes_per_second,
-    };
-    let raising = RaiseParts {
-        replica: Arc::clone(&core.replica),
-        database: core.database.clone(),
-        bus: Arc::new(core.links.clone()),
-    };
+    let replica = || Arc::clone(&core.replica);
+    let scrub = &options.database;
+    let passes = pass(
+        replica(),
+        scrub.scrub_interval,
+        scrub.scrub_bytes_per_second,
+    );
+    let bus = Arc::new(core.links.clone());
+    let raising = raise(replica(), core.database.clone(), bus);
     [
-        core.vitals.spawn("hash pass", pass(parts)),
-        core.vitals.spawn("feature version", raise(raising)),
+        core.vitals.spawn("hash pass", passes),
+        core.vitals.spawn("feature version", raising),
     ]
 }

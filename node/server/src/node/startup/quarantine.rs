@@ -2,55 +2,25 @@
 
 use std::sync::Arc;
 
-use kelp_raft::{Boot, NodeId, PeerBus, Raft};
-use kelp_seams::Clock;
-use kelp_storage::Database;
-
+use super::StartedParts;
 use crate::node::GROUP;
-use crate::node::vital::VitalTasks;
-use crate::peer::PeerLinks;
-use crate::replica::quarantine::{Alarms, Fence, FenceParts, PassOnParts, pass_on};
-
-pub(crate) struct QuarantineParts<'a> {
-    pub(crate) node: NodeId,
-    pub(crate) boot: Boot,
-    pub(crate) database: &'a Database,
-    pub(crate) raft: &'a Raft,
-    pub(crate) links: &'a PeerLinks,
-    pub(crate) alarms: &'a Arc<Alarms>,
-    pub(crate) clock: &'a Arc<dyn Clock>,
-}
+use crate::replica::quarantine::{Alarms, Fence, QuarantineParts, pass_on};
 
 /// Watches the local database for corruption and relays the notices of other nodes.
-pub(crate) fn start(parts: &QuarantineParts<'_>, vitals: &VitalTasks) -> Arc<Fence> {
-    let QuarantineParts {
-        node,
-        boot,
-        database,
-        raft,
-        links,
-        alarms,
-        clock,
-    } = *parts;
-    let bus = Arc::new(links.clone()) as Arc<dyn PeerBus>;
-    let fence = Arc::new(Fence::new(database));
-    let parts = FenceParts {
-        node,
-        boot,
+pub(in crate::node) fn start(started: &StartedParts<'_>, alarms: &Arc<Alarms>) -> Arc<Fence> {
+    let vitals = started.vitals;
+    let fence = Arc::new(Fence::new(started.database));
+    let parts = QuarantineParts {
+        node: started.options.node,
+        boot: started.boot,
         group: GROUP,
-        raft: raft.clone(),
-        bus: Arc::clone(&bus),
-        clock: Arc::clone(clock),
+        raft: started.raft.clone(),
+        bus: started.bus(),
+        clock: Arc::clone(&started.seams.clock),
     };
+    let relaying = pass_on(parts.clone(), Arc::clone(alarms));
     let watched = Arc::clone(&fence);
     vitals.spawn("quarantine", async move { watched.run(parts).await });
-    let parts = PassOnParts {
-        node,
-        group: GROUP,
-        raft: raft.clone(),
-        bus,
-        alarms: Arc::clone(alarms),
-    };
-    vitals.spawn("quarantine news", pass_on(parts));
+    vitals.spawn("quarantine news", relaying);
     fence
 }

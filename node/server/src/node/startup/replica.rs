@@ -5,10 +5,9 @@ use std::sync::Arc;
 use kelp_raft::{ApplyObserver, CHANGES_BYTES_MAX, Raft, RaftOptions, RaftParts};
 use kelp_storage::{Database, Seams};
 
+use super::StartedParts;
 use crate::base::memory_plan::MemoryPlan;
-use crate::node::vital::VitalTasks;
 use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
-use crate::peer::PeerLinks;
 use crate::replica::proposer::Proposer;
 use crate::replica::rollback::{Exchange, ExchangeParts, GatedBus, PeerPositions, RaftGate};
 
@@ -36,27 +35,23 @@ pub(crate) async fn start(
 }
 
 /// Starts the disk rollback check and the exchange of disk positions.
-pub(crate) fn exchange(
-    options: &NodeOptions,
-    seams: &Seams,
-    database: &Database,
-    raft: &Raft,
-    links: &PeerLinks,
+pub(in crate::node) fn exchange(
+    started: &StartedParts<'_>,
     gate: &Arc<RaftGate>,
-    vitals: &VitalTasks,
 ) -> Result<Arc<Exchange>, StartError> {
+    let (options, seams, vitals) = (started.options, started.seams, started.vitals);
     let vfs = Arc::clone(&seams.vfs);
     let exchange = Exchange::new(ExchangeParts {
         node: options.node,
         group: GROUP,
-        raft: raft.clone(),
-        database: database.clone(),
-        bus: Arc::new(links.clone()),
+        raft: started.raft.clone(),
+        database: started.database.clone(),
+        bus: started.bus(),
         clock: Arc::clone(&seams.clock),
         executor: Arc::clone(&seams.executor),
         election_max: options.timing.election_max,
         named: options.members.keys().copied().collect(),
-        memory: PeerPositions::open(vfs, &options.directory, database.id()),
+        memory: PeerPositions::open(vfs, &options.directory, started.database.id()),
         gate: Arc::clone(gate),
     });
     exchange.begin()?;

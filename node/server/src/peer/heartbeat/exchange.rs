@@ -25,12 +25,13 @@ pub(super) struct ClockReading {
     pub(super) wall: WallMillis,
 }
 
+/// The sender of this node's heartbeats.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Identity {
-    pub(super) cluster: ClusterId,
-    pub(super) group: GroupId,
-    pub(super) node: NodeId,
-    pub(super) boot: Boot,
+pub(crate) struct Identity {
+    pub(crate) cluster: ClusterId,
+    pub(crate) group: GroupId,
+    pub(crate) node: NodeId,
+    pub(crate) boot: Boot,
 }
 
 /// Holds one track per other member. Incoming datagrams never add one.

@@ -8,8 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::{LogIndex, NodeId, Raft, Role};
-use kelp_seams::Executor;
-use kelp_storage::{Database, StorageMetrics, Vfs};
+use kelp_storage::{Database, Seams, StorageMetrics};
 use kelp_wire::{HeartbeatKeyId, HeartbeatRole};
 
 use crate::base::lock::lock;
@@ -60,47 +59,23 @@ pub(crate) trait HeartbeatHost: Send + Sync + 'static {
 
 /// The production implementation.
 pub(crate) struct NodeHost {
-    raft: Raft,
-    database: Database,
-    links: PeerLinks,
-    vfs: Arc<dyn Vfs>,
-    executor: Arc<dyn Executor>,
-    directory: PathBuf,
-    memory: fn() -> Option<u64>,
-    sampled: Mutex<Sampled>,
+    pub(crate) raft: Raft,
+    pub(crate) database: Database,
+    pub(crate) links: PeerLinks,
+    pub(crate) seams: Seams,
+    pub(crate) directory: PathBuf,
+    pub(crate) memory: fn() -> Option<u64>,
+    pub(crate) sampled: Mutex<Sampled>,
 }
 
 /// The values of the last sample.
 #[derive(Clone, Debug, Default)]
-struct Sampled {
+pub(crate) struct Sampled {
     disk_free_bytes: Option<u64>,
     memory_bytes: Option<u64>,
     sync_p99: Option<Duration>,
     /// The counts of syncs by duration at the last two samples, the older one first.
     syncs: [Vec<u64>; 2],
-}
-
-impl NodeHost {
-    pub(crate) fn new(
-        raft: Raft,
-        database: Database,
-        links: PeerLinks,
-        vfs: Arc<dyn Vfs>,
-        executor: Arc<dyn Executor>,
-        directory: PathBuf,
-        memory: fn() -> Option<u64>,
-    ) -> Self {
-        Self {
-            raft,
-            database,
-            links,
-            vfs,
-            executor,
-            directory,
-            memory,
-            sampled: Mutex::default(),
-        }
-    }
 }
 
 impl HeartbeatHost for NodeHost {
@@ -155,10 +130,10 @@ impl HeartbeatHost for NodeHost {
     }
 
     fn sample(&self) -> BoxFuture<'_, ()> {
-        let (vfs, directory) = (Arc::clone(&self.vfs), self.directory.clone());
+        let (vfs, directory) = (Arc::clone(&self.seams.vfs), self.directory.clone());
         let memory = self.memory;
         // Runs on a blocking thread, because the disk may hang.
-        let found = kelp_seams::blocking(self.executor.as_ref(), move || {
+        let found = kelp_seams::blocking(&*self.seams.executor, move || {
             (vfs.free_space(&directory).ok(), memory())
         });
         async move {

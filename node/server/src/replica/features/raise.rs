@@ -25,16 +25,10 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long raising waits for a majority before it is tried again.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-pub(crate) struct RaiseParts {
-    pub(crate) replica: Arc<Replica>,
-    pub(crate) database: Database,
-    pub(crate) bus: Arc<dyn PeerBus>,
-}
-
 /// Runs until the node stops.
-pub(crate) async fn raise(parts: RaiseParts) {
-    let own = parts.replica.raft.known_features();
-    let mut changes = parts.replica.leadership.changes();
+pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dyn PeerBus>) {
+    let own = replica.raft.known_features();
+    let mut changes = replica.leadership.changes();
     let mut pause = ASK_FIRST_AFTER;
     loop {
         // A new cluster has no Redis collections until this is done, so a new leader asks soon.
@@ -43,34 +37,37 @@ pub(crate) async fn raise(parts: RaiseParts) {
             () = sleep(pause) => ASK_EVERY.min(2 * pause),
             Ok(()) = changes.changed() => ASK_FIRST_AFTER,
         };
-        let used = match parts.replica.raft.state().view().features() {
+        let used = match replica.raft.state().view().features() {
             Ok(used) => used,
             Err(error) => {
                 tracing::error!(%error, "cannot read the feature version");
                 continue;
             }
         };
-        parts.database.write_sstables(sstable_format(used));
-        if used >= own.newest || !parts.replica.leads() {
+        database.write_sstables(sstable_format(used));
+        if used >= own.newest || !replica.leads() {
             continue;
         }
-        let Some(common) = common(&parts, own).await.filter(|common| *common > used) else {
+        let Some(common) = common(&replica, &*bus)
+            .await
+            .filter(|common| *common > used)
+        else {
             continue;
         };
         let operation = Operation::RaiseFeatures { version: common };
         // If the outcome is unknown, the next iteration reads it from the state.
-        if let WriteOutcome::Done { .. } = parts.replica.execute(&operation, DEADLINE).await {
+        if let WriteOutcome::Done { .. } = replica.execute(&operation, DEADLINE).await {
             tracing::info!(version = common, "the cluster uses a newer feature version");
         }
     }
 }
 
 /// The newest version that every member supports; `None` if one does not reply.
-async fn common(parts: &RaiseParts, own: KnownFeatures) -> Option<u32> {
-    let status = parts.replica.raft.status();
+async fn common(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
+    let status = replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);
-    let answers = join_all(others.map(|node| ask(&parts.replica, &*parts.bus, *node))).await;
-    let mut newest = own.newest;
+    let answers = join_all(others.map(|node| features_of(replica, bus, *node))).await;
+    let mut newest = replica.raft.known_features().newest;
     for answer in answers {
         match answer {
             Some(known) => newest = newest.min(known.newest),
@@ -94,7 +91,7 @@ pub(crate) async fn members_below(
         .filter(|(node, _)| **node != status.node);
     let reasons = others.map(|(node, member)| async move {
         let name = &member.name;
-        match ask(replica, bus, *node).await {
+        match features_of(replica, bus, *node).await {
             Some(known) if known.newest >= version => None,
             Some(_) => Some(format!("node {node} ({name}) runs an older program")),
             None => Some(format!("node {node} ({name}) does not answer")),
@@ -105,10 +102,10 @@ pub(crate) async fn members_below(
 
 /// Whether a member runs and can be reached.
 pub(crate) async fn answers(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> bool {
-    ask(replica, bus, node).await.is_some()
+    features_of(replica, bus, node).await.is_some()
 }
 
-async fn ask(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> Option<KnownFeatures> {
+async fn features_of(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> Option<KnownFeatures> {
     let request = message::encode_request(replica.group);
     let answer = bus.call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
     match message::decode_reply(answer.await.ok()?) {

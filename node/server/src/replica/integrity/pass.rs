@@ -25,14 +25,6 @@ const POLL_INTERVAL: Duration = Duration::from_mins(1);
 /// Timeout for committing one entry, and for hashing its range locally.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-pub(crate) struct PassParts {
-    pub(crate) replica: Arc<Replica>,
-    /// Time between the starts of two passes; `None` disables them.
-    pub(crate) interval: Option<Duration>,
-    /// The read rate limit.
-    pub(crate) bytes_per_second: u64,
-}
-
 /// The leader's position in the pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Progress {
@@ -43,12 +35,12 @@ enum Progress {
     Done,
 }
 
-/// Runs until the node stops.
-pub(crate) async fn pass(parts: PassParts) {
-    let Some(interval) = parts.interval else {
+/// Starts a pass after each `interval`, and reads at most `bytes_per_second`, until the node stops.
+pub(crate) async fn pass(replica: Arc<Replica>, interval: Option<Duration>, bytes_per_second: u64) {
+    let Some(interval) = interval else {
         return;
     };
-    let pace = u64::from(RANGE_BYTES) * 1_000 / parts.bytes_per_second.max(1);
+    let pace = u64::from(RANGE_BYTES) * 1_000 / bytes_per_second.max(1);
     let pace = Duration::from_millis(pace);
     let mut progress = Progress::Unknown;
     loop {
@@ -57,11 +49,11 @@ pub(crate) async fn pass(parts: PassParts) {
             _ => POLL_INTERVAL.min(interval),
         })
         .await;
-        if !parts.replica.leads() {
+        if !replica.leads() {
             progress = Progress::Unknown;
             continue;
         }
-        let view = parts.replica.raft.state().view();
+        let view = replica.raft.state().view();
         if view.features().unwrap_or_default() < HASHING {
             continue;
         }
@@ -72,9 +64,9 @@ pub(crate) async fn pass(parts: PassParts) {
                 continue;
             }
         };
-        let now = parts.replica.raft.now_stamp();
+        let now = replica.raft.now_stamp();
         if let Some(from) = due(&progress, last, now, interval)
-            && let Some(next) = hash(&parts, from).await
+            && let Some(next) = hash_range(&replica, from).await
         {
             progress = next.map_or(Progress::Done, Progress::At);
         }
@@ -102,14 +94,14 @@ fn due(
 }
 
 /// Makes all replicas hash a range. Returns the start of the next, if any, or `None` to retry.
-async fn hash(parts: &PassParts, from: Bytes) -> Option<Option<Bytes>> {
-    let mut hashes = parts.replica.raft.range_hashes();
+async fn hash_range(replica: &Replica, from: Bytes) -> Option<Option<Bytes>> {
+    let mut hashes = replica.raft.range_hashes();
     let before = hashes.borrow().back().map(|found| found.index);
     let operation = Operation::HashAt {
         bytes_max: RANGE_BYTES,
         from,
     };
-    match parts.replica.execute(&operation, DEADLINE).await {
+    match replica.execute(&operation, DEADLINE).await {
         WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::Ok => {}
         _ => return None,
     }

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use kelp_raft::{Boot, GroupId, Member, NodeId, PeerBus, PeerClass, Raft};
-use kelp_seams::Clock;
+use kelp_raft::{Member, NodeId, PeerBus, PeerClass};
 use kelp_storage::{Damage, Database, Quarantine};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::notice::{self, Notice};
-use super::replacement_text;
+use super::{QuarantineParts, replacement_text};
 use crate::base::events::wait_until_set;
 
 /// Total timeout to stop Raft, notify members and write the marker, even if disk or network hang.
@@ -24,15 +23,6 @@ const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Pause before a member that cannot be reached is tried again.
 const NOTIFY_PAUSE: Duration = Duration::from_millis(100);
-
-pub(crate) struct FenceParts {
-    pub(crate) node: NodeId,
-    pub(crate) boot: Boot,
-    pub(crate) group: GroupId,
-    pub(crate) raft: Raft,
-    pub(crate) bus: Arc<dyn PeerBus>,
-    pub(crate) clock: Arc<dyn Clock>,
-}
 
 /// Watches the node's database for corruption.
 pub(crate) struct Fence {
@@ -66,7 +56,7 @@ impl Fence {
 
     /// Waits for corruption, then stops Raft. Leadership is not transferred, because that would use
     /// the untrusted log; the other members hold an election.
-    pub(crate) async fn run(&self, parts: FenceParts) {
+    pub(crate) async fn run(&self, parts: QuarantineParts) {
         let damage = wait_until_set(&self.found).await;
         tracing::error!(
             %damage,
@@ -95,7 +85,7 @@ impl Fence {
     }
 }
 
-async fn notify_all(parts: &FenceParts, damage: &Damage, members: &BTreeMap<NodeId, Member>) {
+async fn notify_all(parts: &QuarantineParts, damage: &Damage, members: &BTreeMap<NodeId, Member>) {
     let notice = Notice {
         node: parts.node,
         boot: parts.boot,

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kelp_raft::{GroupId, NodeId, PeerBus, PeerClass, Raft};
+use kelp_raft::{NodeId, PeerClass};
 use tokio::time::sleep;
 
-use super::Alarms;
 use super::notice::{self, Notice};
+use super::{Alarms, QuarantineParts};
 
 /// Relay interval, which bounds the time to notice a return. Usually there is nothing to relay.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -16,34 +16,26 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Time for a member to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-pub(crate) struct PassOnParts {
-    pub(crate) node: NodeId,
-    pub(crate) group: GroupId,
-    pub(crate) raft: Raft,
-    pub(crate) bus: Arc<dyn PeerBus>,
-    pub(crate) alarms: Arc<Alarms>,
-}
-
 /// Keeps sending each notice to all members. The quarantined one replies once it is back.
-pub(crate) async fn pass_on(parts: PassOnParts) {
+pub(crate) async fn pass_on(parts: QuarantineParts, alarms: Arc<Alarms>) {
     loop {
         sleep(INTERVAL).await;
-        let raised = parts.alarms.raised();
+        let raised = alarms.raised();
         if raised.is_empty() {
             continue;
         }
         let members = parts.raft.status().members;
         if !members.is_empty() {
-            parts.alarms.keep(|node| members.contains_key(&node));
+            alarms.keep(|node| members.contains_key(&node));
         }
         for notice in raised {
             let others = members.keys().copied().filter(|node| *node != parts.node);
-            join_all(others.map(|member| pass_to(&parts, &notice, member))).await;
+            join_all(others.map(|member| pass_to(&parts, &alarms, &notice, member))).await;
         }
     }
 }
 
-async fn pass_to(parts: &PassOnParts, notice: &Notice, member: NodeId) {
+async fn pass_to(parts: &QuarantineParts, alarms: &Alarms, notice: &Notice, member: NodeId) {
     let request = notice::encode_request(parts.group, notice);
     let answer = parts
         .bus
@@ -53,6 +45,6 @@ async fn pass_to(parts: &PassOnParts, notice: &Notice, member: NodeId) {
     if let Ok(Ok(boot)) = answer.map(notice::decode_reply)
         && member == notice.node
     {
-        parts.alarms.runs(member, boot);
+        alarms.runs(member, boot);
     }
 }

@@ -92,12 +92,8 @@ fn start_named(network: &Arc<Network>, number: u16, name_of: fn(u16) -> String) 
         reachable: Mutex::new(peers(&others)),
         name_of,
     });
-    let identity = identity(number, 1);
     let parts = HeartbeatParts {
-        cluster: identity.cluster,
-        group: identity.group,
-        node: identity.node,
-        boot: identity.boot,
+        identity: identity(number, 1),
         address: address(number),
         telemetry: TelemetryMode::Local,
         clock: Arc::new(PausedClock(Instant::now())),

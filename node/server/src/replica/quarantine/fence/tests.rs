@@ -146,7 +146,7 @@ async fn a_node_ends_in_time_although_its_applier_waits_for_the_disk() {
         released: Mutex::new(released),
     };
     let raft = leader(&database, &seams, observer).await;
-    let parts = FenceParts {
+    let parts = QuarantineParts {
         node: NODE,
         boot: database.boot(),
         group: GROUP,
