@@ -10,6 +10,7 @@ use kelp_raft::{KnownFeatures, SyncMode};
 
 use super::layers::Merged;
 use super::members::MemberSettings;
+use super::memory;
 use crate::node::{RespOutage, TelemetryMode};
 use crate::observe::logs::LogFormat;
 use crate::security::tls::CertificateFiles;
@@ -123,6 +124,17 @@ const SCRUB_RATE_MIN: u64 = 64 << 10;
 /// The lowest rate of snapshots: below it, nodes with much data would hardly ever catch up.
 const SNAPSHOT_RATE_MIN: u64 = 1 << 20;
 
+const OUTAGE_MODES: [(&str, RespOutage); 2] = [
+    ("errors", RespOutage::Errors),
+    ("reconnect", RespOutage::Reconnect),
+];
+const TELEMETRY_MODES: [(&str, TelemetryMode); 3] = [
+    ("off", TelemetryMode::Off),
+    ("local", TelemetryMode::Local),
+    ("any", TelemetryMode::Any),
+];
+const LOG_FORMATS: [(&str, LogFormat); 2] = [("text", LogFormat::Human), ("json", LogFormat::Json)];
+
 impl StartSettings {
     /// Turns merged text into settings.
     ///
@@ -156,7 +168,7 @@ impl StartSettings {
             .is_some()
             .then(|| values.address("resp"));
         let resp_cluster = values.address("resp-cluster");
-        let resp_outage = values.resp_outage();
+        let resp_outage = values.choice("resp-outage", &OUTAGE_MODES);
         let name = values.name();
         let members = values.members();
         let has_join = values.text("join").is_some();
@@ -165,7 +177,7 @@ impl StartSettings {
         let heartbeat = values.duration("heartbeat");
         let election_min = values.duration("election-min");
         let election_max = values.duration("election-max");
-        let telemetry = values.telemetry();
+        let telemetry = values.choice("telemetry", &TELEMETRY_MODES);
         let stop_grace = values.duration("stop-grace");
         let disk_free = values.disk_free();
         let scrub_interval = values.scrub_interval();
@@ -173,11 +185,13 @@ impl StartSettings {
         let snapshot_rate = values.rate("snapshot-rate", SNAPSHOT_RATE_MIN);
         let insecure = values.switch("insecure");
         let log = values.log_filter();
-        let log_format = values.log_format();
-        let (sync, workers) = (values.sync(), values.workers());
+        let log_format = values.choice("log-format", &LOG_FORMATS);
+        let sync = values.parse("sync", str::parse::<SyncMode>);
+        let workers = values.workers();
         let (auth, max_clients) = (values.switch("auth"), values.max_clients());
         let features = features::read(values, auth == Some(true));
-        let (http_names, memory) = (http_names::read(values), values.memory());
+        let http_names = http_names::read(values);
+        let memory = values.parse("memory", memory::parse).flatten();
         let node = NodeSettings {
             directory: directory?.into(),
             certs: certificates.as_ref()?.certs.clone(),

@@ -35,50 +35,43 @@ pub(crate) fn end_failure(end: &NodeEnd) -> Failure {
 
 /// The exit code and advice for each startup error.
 pub(crate) fn start_failure(error: &StartError) -> Failure {
+    let failure = |exit| Failure::caused(exit, error);
+    let refused = |hint: &str| failure(Exit::Refused).hint(hint);
     match error {
         StartError::Listen { source, port, .. } => {
             listen_failure(&port.to_string(), source.kind(), error)
         }
-        StartError::Directory(OpenError::Locked { .. }) => Failure::caused(Exit::Refused, error)
-            .hint("stop the other process, or choose another directory with --dir"),
+        StartError::Directory(OpenError::Locked { .. }) => {
+            refused("stop the other process, or choose another directory with --dir")
+        }
         StartError::Directory(OpenError::NotADatabase { .. }) => {
-            Failure::caused(Exit::Refused, error)
-                .hint("choose an empty or absent directory with --dir")
+            refused("choose an empty or absent directory with --dir")
         }
         StartError::Directory(OpenError::Quarantined { quarantine, .. }) => {
-            let hint = quarantine
-                .as_ref()
-                .map_or(REPLACEMENT_TEXT_UNKNOWN, |quarantine| {
-                    replacement_text(quarantine.damage.kind)
-                });
-            Failure::caused(Exit::Refused, error).hint(hint)
+            let kind = quarantine.as_ref().map(|marker| marker.damage.kind);
+            refused(kind.map_or(REPLACEMENT_TEXT_UNKNOWN, replacement_text))
         }
         StartError::Directory(OpenError::NewerFormat { .. }) => {
-            Failure::caused(Exit::Refused, error)
-                .hint("a newer version of kelp has written it: install a newer one")
+            refused("a newer version of kelp has written it: install a newer one")
         }
         StartError::Directory(OpenError::Corruption(corruption)) => {
             let damage = Damage::from(corruption.clone());
-            Failure::caused(Exit::Refused, error).hint(replacement_text(damage.kind))
+            refused(replacement_text(damage.kind))
         }
         StartError::Directory(OpenError::Io { source, .. }) => {
-            Failure::caused(exit_of(source), error).hint(directory_hint(source.kind()))
+            failure(exit_of(source)).hint(directory_hint(source.kind()))
         }
         StartError::Raft(kelp_raft::StartError::ForeignData { .. }) => {
-            Failure::caused(Exit::Refused, error).hint(
-                "give this node its own directory with --dir, or the certificates of that one",
-            )
+            refused("give this node its own directory with --dir, or the certificates of that one")
         }
         StartError::Raft(kelp_raft::StartError::Timing(_)) | StartError::Tls(_) => {
-            Failure::caused(Exit::Usage, error)
+            failure(Exit::Usage)
         }
         StartError::Storage(_)
         | StartError::Socket(_)
         | StartError::Bootstrap(_)
-        | StartError::Raft(kelp_raft::StartError::Storage(_)) => {
-            Failure::caused(Exit::Failed, error)
-        }
-        _ => Failure::caused(Exit::Refused, error),
+        | StartError::Raft(kelp_raft::StartError::Storage(_)) => failure(Exit::Failed),
+        _ => failure(Exit::Refused),
     }
 }
 

@@ -6,41 +6,26 @@ use kelp_storage::{Damage, DamageKind, OpenError, Quarantine};
 
 use super::shutdown::{ORPHAN_GRACE, ShutdownCause};
 use super::*;
-use crate::node::{StartError, TelemetryMode};
+use crate::config::Layers;
+use crate::node::StartError;
 
 fn settings(members: &[u16]) -> NodeSettings {
-    NodeSettings {
-        directory: "data".into(),
-        certs: "certs".into(),
-        name: None,
-        client: "127.0.0.1:4800".parse().unwrap(),
-        peer: "127.0.0.1:4801".parse().unwrap(),
-        http: "127.0.0.1:4802".parse().unwrap(),
-        resp: None,
-        members: members
-            .iter()
-            .map(|id| MemberSettings {
-                id: *id,
-                name: format!("n{id}"),
-                peer: format!("127.0.0.{id}:4801"),
-                client: format!("127.0.0.{id}:4800"),
-                http: format!("127.0.0.{id}:4802"),
-            })
-            .collect(),
-        seeds: Vec::new(),
-        insecure: false,
-        heartbeat: Duration::from_millis(100),
-        election_min: Duration::from_millis(250),
-        election_max: Duration::from_millis(500),
-        telemetry: TelemetryMode::Off,
-        stop_grace: Duration::from_secs(5),
-        disk_free: 0,
-        scrub_interval: None,
-        scrub_rate: 1 << 20,
-        snapshot_rate: 64 << 20,
-        log: "info".to_owned(),
-        log_format: logs::LogFormat::Human,
-    }
+    let member = |id: &u16| format!("id={id},peer=127.0.0.{id}:4801");
+    let members: Vec<_> = members.iter().map(member).collect();
+    let flags = [
+        ("dir", "data".into()),
+        ("certs", "certs".into()),
+        ("member", members.join(";")),
+    ];
+    NodeSettings::check(&Layers::with_flags(flags.into()).merge()).unwrap()
+}
+
+fn directory_failure(kind: io::ErrorKind) -> Failure {
+    start_failure(&StartError::Directory(OpenError::Io {
+        action: "create",
+        path: "d".into(),
+        source: Arc::new(kind.into()),
+    }))
 }
 
 fn cluster() -> ClusterId {
@@ -96,11 +81,7 @@ fn a_node_not_listening_on_its_listed_addresses_is_refused() {
 #[test]
 fn a_path_through_a_file_and_an_unwritable_one_get_different_hints() {
     let hint = |kind: io::ErrorKind| {
-        let failure = start_failure(&StartError::Directory(OpenError::Io {
-            action: "create",
-            path: "d".into(),
-            source: Arc::new(kind.into()),
-        }));
+        let failure = directory_failure(kind);
         assert_eq!(failure.exit, Exit::Refused);
         failure.message
     };
@@ -110,17 +91,10 @@ fn a_path_through_a_file_and_an_unwritable_one_get_different_hints() {
 
 #[test]
 fn only_transient_errors_suggest_a_restart() {
-    let directory = |kind: io::ErrorKind| {
-        start_failure(&StartError::Directory(OpenError::Io {
-            action: "read",
-            path: "d".into(),
-            source: Arc::new(kind.into()),
-        }))
-    };
-    assert_eq!(directory(io::ErrorKind::StorageFull).exit, Exit::Failed);
-    assert_eq!(directory(io::ErrorKind::TimedOut).exit, Exit::Failed);
-    let read_only = directory(io::ErrorKind::ReadOnlyFilesystem);
-    assert_eq!(read_only.exit, Exit::Refused);
+    let exit = |kind| directory_failure(kind).exit;
+    assert_eq!(exit(io::ErrorKind::StorageFull), Exit::Failed);
+    assert_eq!(exit(io::ErrorKind::TimedOut), Exit::Failed);
+    assert_eq!(exit(io::ErrorKind::ReadOnlyFilesystem), Exit::Refused);
     let listen = |kind: io::ErrorKind| {
         start_failure(&StartError::Listen {
             port: crate::node::Port::Peer,

@@ -1,23 +1,22 @@
 //! Good text becomes typed values; bad text becomes a complete list of problems.
 
-use std::collections::BTreeMap;
-
 use super::super::layers::Layers;
 use super::*;
 
 const BASE: [(&str, &str); 2] = [("dir", "/data"), ("certs", "/certs")];
 
-fn settings(given: &[(&'static str, &str)]) -> Result<NodeSettings, Problems> {
-    let mut flags = BTreeMap::new();
-    for (name, text) in given {
-        flags.insert(*name, (*text).to_owned());
-    }
-    NodeSettings::check(&Layers::with_flags(flags).merge())
+fn check(given: &[(&'static str, &str)]) -> Result<StartSettings, Problems> {
+    let flags = given.iter().map(|(name, text)| (*name, (*text).to_owned()));
+    StartSettings::check(&Layers::with_flags(flags.collect()).merge())
 }
 
-fn with_base(given: &[(&'static str, &'static str)]) -> Result<NodeSettings, Problems> {
-    let all: Vec<_> = BASE.iter().chain(given).copied().collect();
-    settings(&all)
+/// The settings with these options and the required ones.
+fn process(given: &[(&'static str, &str)]) -> Result<StartSettings, Problems> {
+    check(&[&BASE[..], given].concat())
+}
+
+fn with_base(given: &[(&'static str, &str)]) -> Result<NodeSettings, Problems> {
+    process(given).map(|settings| settings.node)
 }
 
 #[track_caller]
@@ -37,12 +36,7 @@ fn defaults_are_loopback_and_the_documented_ports() {
 
 #[test]
 fn the_feature_version_can_be_limited_to_one_that_was_released() {
-    let newest = |given: &[(&'static str, &str)]| {
-        let flags = BASE.iter().chain(given);
-        let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
-        let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge()).unwrap();
-        settings.features.newest
-    };
+    let newest = |given: &[_]| process(given).unwrap().features.newest;
     let known = crate::replica::features::KNOWN_FEATURES.newest;
     assert_eq!(newest(&[]), known);
     assert_eq!(newest(&[("feature-version-max", "3")]), 3);
@@ -58,12 +52,7 @@ fn the_feature_version_can_be_limited_to_one_that_was_released() {
 
 #[test]
 fn the_outage_mode_is_errors_unless_it_is_set() {
-    let mode = |given: &[(&'static str, &str)]| {
-        let flags = BASE.iter().chain(given);
-        let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
-        let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge());
-        settings.unwrap().resp_outage
-    };
+    let mode = |given: &[_]| process(given).unwrap().resp_outage;
     assert_eq!(mode(&[]), RespOutage::Errors);
     assert_eq!(mode(&[("resp-outage", "reconnect")]), RespOutage::Reconnect);
     let problem = "resp-outage: 'wait' is neither errors nor reconnect";
@@ -72,15 +61,11 @@ fn the_outage_mode_is_errors_unless_it_is_set() {
 
 #[test]
 fn auth_and_the_client_limit_are_read_and_checked() {
-    let check = |given: &[(&'static str, &str)]| {
-        let flags = BASE.iter().chain(given);
-        let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
-        let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge()).unwrap();
-        (settings.auth, settings.max_clients)
-    };
+    let read = |given: &[_]| process(given).map(|settings| (settings.auth, settings.max_clients));
     let usual = crate::node::NodeLimits::default().connection_count_max;
-    assert_eq!(check(&[]), (false, usual));
-    assert_eq!(check(&[("auth", "true"), ("max-clients", "7")]), (true, 7));
+    assert_eq!(read(&[]), Ok((false, usual)));
+    let given = [("auth", "true"), ("max-clients", "7")];
+    assert_eq!(read(&given), Ok((true, 7)));
     let problem = "max-clients: '0' is not a number from 1 to 1000000";
     check_problem(&[("max-clients", "0")], problem);
     check_problem(&[("auth", "on")], "auth: 'on' is neither true nor false");
@@ -88,11 +73,7 @@ fn auth_and_the_client_limit_are_read_and_checked() {
 
 #[test]
 fn the_names_of_the_http_port_are_hosts() {
-    let flags = BASE
-        .iter()
-        .chain(&[("http-name", "kelp.example, [fd00::5]:80")]);
-    let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
-    let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge()).unwrap();
+    let settings = process(&[("http-name", "kelp.example, [fd00::5]:80")]).unwrap();
     assert_eq!(settings.http_names, ["kelp.example", "[fd00::5]:80"]);
     for name in ["*", "https://kelp.example"] {
         let problem =
@@ -103,7 +84,7 @@ fn the_names_of_the_http_port_are_hosts() {
 
 #[test]
 fn all_problems_are_listed_at_once() {
-    let Problems(problems) = settings(&[
+    let Problems(problems) = check(&[
         ("client", "nowhere"),
         ("heartbeat", "5"),
         ("insecure", "maybe"),
@@ -210,11 +191,7 @@ fn a_redis_address_is_checked_although_nobody_listens_there() {
 
 #[test]
 fn a_health_address_is_one_of_its_own() {
-    let health = |address: &'static str| {
-        let given = BASE.iter().copied().chain([("health", address)]);
-        let flags = given.map(|(name, text)| (name, text.to_owned())).collect();
-        StartSettings::check(&Layers::with_flags(flags).merge())
-    };
+    let health = |address| process(&[("health", address)]);
     let settings = health("0.0.0.0:4799").unwrap();
     assert_eq!(settings.health, Some("0.0.0.0:4799".parse().unwrap()));
     assert_eq!(with_base(&[]), Ok(settings.node));

@@ -3,15 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use kelp_raft::SyncMode;
-
 use super::Problem;
 use crate::config::layers::Merged;
 use crate::config::members::{self, MemberSettings};
-use crate::config::memory;
 use crate::config::quantity::{parse_bytes, parse_duration};
-use crate::node::{RespOutage, TelemetryMode};
-use crate::observe::logs::{self, LogFormat};
+use crate::observe::logs;
 
 /// The shortest scrub interval: below it, a node would do little else.
 const SCRUB_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -61,26 +57,44 @@ impl<'a> ValueReader<'a> {
         None
     }
 
+    /// The parsed value. `None` if the option is not set, or has a problem.
+    pub(super) fn parse<T, E: ToString>(
+        &mut self,
+        option: &'static str,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Option<T> {
+        let parsed = parse(self.text(option)?);
+        let reported = parsed.map_err(|error| self.problem(option, error.to_string()));
+        reported.ok()
+    }
+
+    /// The value that one of two or more words stands for.
+    pub(super) fn choice<T: Copy>(
+        &mut self,
+        option: &'static str,
+        words: &[(&str, T)],
+    ) -> Option<T> {
+        self.parse(option, |text| {
+            let chosen = words.iter().find(|(word, _)| *word == text);
+            chosen.map(|(_, value)| *value).ok_or_else(|| {
+                let mut words: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
+                let last = words.pop().unwrap_or_default();
+                format!("'{text}' is neither {} nor {last}", words.join(", "))
+            })
+        })
+    }
+
     pub(super) fn address(&mut self, option: &'static str) -> Option<SocketAddr> {
-        let text = self.text(option)?.replace("localhost:", "127.0.0.1:");
-        if let Ok(address) = text.parse() {
-            return Some(address);
-        }
-        self.problem(
-            option,
-            format!("'{text}' is not IP:PORT, as in 127.0.0.1:4800 or 0.0.0.0:4800"),
-        );
-        None
+        self.parse(option, |text| {
+            let text = text.replace("localhost:", "127.0.0.1:");
+            text.parse().map_err(|_| {
+                format!("'{text}' is not IP:PORT, as in 127.0.0.1:4800 or 0.0.0.0:4800")
+            })
+        })
     }
 
     pub(super) fn duration(&mut self, option: &'static str) -> Option<Duration> {
-        match parse_duration(self.text(option)?) {
-            Ok(duration) => Some(duration),
-            Err(error) => {
-                self.problem(option, error.to_string());
-                None
-            }
-        }
+        self.parse(option, parse_duration)
     }
 
     /// `None` if invalid; `Some(None)` for `off`.
@@ -102,132 +116,55 @@ impl<'a> ValueReader<'a> {
 
     /// 0 for `off`.
     pub(super) fn disk_free(&mut self) -> Option<u64> {
-        let text = self.text("disk-free")?;
-        if text == "off" {
-            return Some(0);
-        }
-        match parse_bytes(text) {
-            Ok(bytes) if bytes >= DISK_FREE_MIN => Some(bytes),
-            Ok(_) => {
-                let message = format!("less than {} MiB; off for never", DISK_FREE_MIN >> 20);
-                self.problem("disk-free", message);
-                None
-            }
-            Err(error) => {
-                self.problem("disk-free", error.to_string());
-                None
-            }
-        }
+        self.parse("disk-free", |text| match parse_bytes(text) {
+            _ if text == "off" => Ok(0),
+            Ok(bytes) if bytes >= DISK_FREE_MIN => Ok(bytes),
+            Ok(_) => Err(format!(
+                "less than {} MiB; off for never",
+                DISK_FREE_MIN >> 20
+            )),
+            Err(error) => Err(error.to_string()),
+        })
     }
 
     pub(super) fn rate(&mut self, option: &'static str, min: u64) -> Option<u64> {
-        match parse_bytes(self.text(option)?) {
-            Ok(rate) if rate >= min => Some(rate),
-            Ok(_) => {
-                let message = format!("less than {} KiB a second", min >> 10);
-                self.problem(option, message);
-                None
-            }
-            Err(error) => {
-                self.problem(option, error.to_string());
-                None
-            }
-        }
+        self.parse(option, |text| match parse_bytes(text) {
+            Ok(rate) if rate >= min => Ok(rate),
+            Ok(_) => Err(format!("less than {} KiB a second", min >> 10)),
+            Err(error) => Err(error.to_string()),
+        })
     }
 
     pub(super) fn switch(&mut self, option: &'static str) -> Option<bool> {
-        match self.text(option)? {
-            "true" | "1" | "yes" => Some(true),
-            "false" | "0" | "no" => Some(false),
-            other => {
-                let message = format!("'{other}' is neither true nor false");
-                self.problem(option, message);
-                None
-            }
-        }
+        self.parse(option, |text| match text {
+            "true" | "1" | "yes" => Ok(true),
+            "false" | "0" | "no" => Ok(false),
+            _ => Err(format!("'{text}' is neither true nor false")),
+        })
     }
 
-    pub(super) fn resp_outage(&mut self) -> Option<RespOutage> {
-        match self.text("resp-outage")? {
-            "errors" => Some(RespOutage::Errors),
-            "reconnect" => Some(RespOutage::Reconnect),
-            other => {
-                let message = format!("'{other}' is neither errors nor reconnect");
-                self.problem("resp-outage", message);
-                None
-            }
-        }
-    }
-
-    pub(super) fn sync(&mut self) -> Option<SyncMode> {
-        let mode = self.text("sync")?.parse::<SyncMode>();
-        mode.map_err(|error| self.problem("sync", error.to_string()))
-            .ok()
-    }
-
+    /// `None` also for `auto`.
     pub(super) fn workers(&mut self) -> Option<usize> {
-        let text = self.text("workers").filter(|text| *text != "auto")?;
-        let count = text
-            .parse()
-            .ok()
-            .filter(|count| (1..=WORKERS_MAX).contains(count));
-        if count.is_none() {
-            let message = format!("'{text}' is neither auto nor a number from 1 to {WORKERS_MAX}");
-            self.problem("workers", message);
-        }
-        count
+        self.parse("workers", |text| match text.parse() {
+            Ok(count @ 1..=WORKERS_MAX) => Ok(Some(count)),
+            _ if text == "auto" => Ok(None),
+            _ => Err(format!(
+                "'{text}' is neither auto nor a number from 1 to {WORKERS_MAX}"
+            )),
+        })?
     }
 
     pub(super) fn max_clients(&mut self) -> Option<usize> {
-        let text = self.text("max-clients")?;
-        let count = text.parse().ok();
-        let count = count.filter(|count| (1..=CLIENTS_MAX).contains(count));
-        if count.is_none() {
-            let message = format!("'{text}' is not a number from 1 to {CLIENTS_MAX}");
-            self.problem("max-clients", message);
-        }
-        count
-    }
-
-    pub(super) fn memory(&mut self) -> Option<u64> {
-        let bytes = memory::parse(self.text("memory")?);
-        bytes.map_err(|text| self.problem("memory", text)).ok()?
+        self.parse("max-clients", |text| match text.parse() {
+            Ok(count @ 1..=CLIENTS_MAX) => Ok(count),
+            _ => Err(format!("'{text}' is not a number from 1 to {CLIENTS_MAX}")),
+        })
     }
 
     pub(super) fn log_filter(&mut self) -> Option<String> {
-        let text = self.text("log")?.to_owned();
-        match logs::check_filter(&text) {
-            Ok(()) => Some(text),
-            Err(error) => {
-                self.problem("log", error.to_string());
-                None
-            }
-        }
-    }
-
-    pub(super) fn telemetry(&mut self) -> Option<TelemetryMode> {
-        match self.text("telemetry")? {
-            "off" => Some(TelemetryMode::Off),
-            "local" => Some(TelemetryMode::Local),
-            "any" => Some(TelemetryMode::Any),
-            other => {
-                let message = format!("'{other}' is neither off, local nor any");
-                self.problem("telemetry", message);
-                None
-            }
-        }
-    }
-
-    pub(super) fn log_format(&mut self) -> Option<LogFormat> {
-        match self.text("log-format")? {
-            "text" => Some(LogFormat::Human),
-            "json" => Some(LogFormat::Json),
-            other => {
-                let message = format!("'{other}' is neither text nor json");
-                self.problem("log-format", message);
-                None
-            }
-        }
+        self.parse("log", |text| {
+            logs::check_filter(text).map(|()| text.to_owned())
+        })
     }
 
     pub(super) fn members(&mut self) -> Vec<MemberSettings> {
@@ -256,14 +193,9 @@ impl<'a> ValueReader<'a> {
     }
 
     pub(super) fn name(&mut self) -> Option<String> {
-        let name = self.text("name")?.to_owned();
-        match members::check_name(&name) {
-            Ok(()) => Some(name),
-            Err(message) => {
-                self.problem("name", message);
-                None
-            }
-        }
+        self.parse("name", |name| {
+            members::check_name(name).map(|()| name.to_owned())
+        })
     }
 
     pub(super) fn items(&self, option: &str, separator: char) -> Vec<String> {
