@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kelp_raft::{NodeId, Raft, RaftStatus};
+use kelp_raft::{LogIndex, NodeId, Raft, RaftStatus};
 use kelp_seams::{Clock, Monotonic, WallMillis};
 use kelp_storage::{Database, StorageMetrics};
 use prometheus::{Registry, TextEncoder};
@@ -39,7 +39,7 @@ mod resp;
 mod samples;
 pub mod status_report;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod traffic;
 
 pub use crate::replica::proposer::metrics::OutboxMetrics;
@@ -56,22 +56,22 @@ pub use requests::RequestMetrics;
 pub use resp::RespMetrics;
 pub(crate) use resp::{CommandResult, ReadAhead};
 #[doc(hidden)]
-pub use traffic::FAILURES;
-#[doc(hidden)]
-pub use traffic::RequestKind;
+pub use traffic::{FAILURES, RequestKind};
 
 /// The metrics of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Observer {
+    registry: Registry,
     inner: Arc<Inner>,
 }
 
+/// What a scrape and the sampler read.
 struct Inner {
-    registry: Registry,
     sources: Arc<dyn Sources>,
     requests: Arc<RequestMetrics>,
     resp: Arc<RespMetrics>,
     connections: Arc<ConnectionMetrics>,
+    /// Times of certificate expiry and of the last backup, in milliseconds; 0 for unknown.
     certificate: Arc<AtomicU64>,
     backup: Arc<AtomicU64>,
 }
@@ -80,55 +80,35 @@ struct Inner {
 pub(crate) trait Sources: Send + Sync + 'static {
     fn raft(&self) -> RaftStatus;
     /// The first entry of the newest term in the log.
-    fn term_start(&self) -> Option<kelp_raft::LogIndex> {
-        None
-    }
+    fn term_start(&self) -> Option<LogIndex>;
     fn storage(&self) -> StorageMetrics;
     fn peers(&self) -> Vec<PeerHealth>;
     fn peer_refusals(&self, reason: RefusalReason) -> u64;
-    fn heartbeats(&self) -> HeartbeatCounts {
-        HeartbeatCounts::default()
-    }
+    fn heartbeats(&self) -> HeartbeatCounts;
     /// Members that are known to be quarantined.
-    fn quarantined(&self) -> BTreeSet<NodeId> {
-        BTreeSet::new()
-    }
+    fn quarantined(&self) -> BTreeSet<NodeId>;
     fn outbox(&self) -> &OutboxMetrics;
     /// The cluster's feature version, if the state is readable.
-    fn features(&self) -> Option<u32> {
-        None
-    }
+    fn features(&self) -> Option<u32>;
     /// Entries that took long to apply.
-    fn slow_applies(&self) -> u64 {
-        0
-    }
+    fn slow_applies(&self) -> u64;
     /// Results of the comparison with the other replicas.
-    fn compared(&self) -> Compared {
-        Compared::default()
-    }
+    fn compared(&self) -> Compared;
     /// Free bytes on the data disk. Must not block.
-    fn disk_free(&self) -> Option<u64> {
-        None
-    }
+    fn disk_free(&self) -> Option<u64>;
     /// Resident bytes of the process. Must not block.
-    fn memory(&self) -> Option<u64> {
-        None
-    }
+    fn memory(&self) -> Option<u64>;
     /// The memory shares and their use.
-    fn memory_use(&self) -> Arc<MemoryMetrics> {
-        Arc::default()
-    }
+    fn memory_use(&self) -> Arc<MemoryMetrics>;
     /// The node's certificates and CAs.
-    fn material(&self) -> Option<&TlsMaterial> {
-        None
-    }
+    fn material(&self) -> Option<&TlsMaterial>;
     /// The current monotonic time.
     fn now(&self) -> Monotonic;
     fn wall(&self) -> WallMillis;
 }
 
 /// The exported heartbeat and telemetry values.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct HeartbeatCounts {
     pub(crate) peers: Vec<PeerLiveness>,
     pub(crate) refused: Vec<(RefusedHeartbeat, u64)>,
@@ -174,7 +154,7 @@ impl Sources for NodeSources {
         self.raft.status()
     }
 
-    fn term_start(&self) -> Option<kelp_raft::LogIndex> {
+    fn term_start(&self) -> Option<LogIndex> {
         self.raft.term_start()
     }
 
@@ -248,40 +228,26 @@ impl Observer {
     pub(crate) fn new(sources: NodeSources, redis_commands: &'static [&'static str]) -> Self {
         let observer = Self::over(Arc::new(sources), redis_commands);
         let process = process::ProcessCollector::new();
-        let registered = observer.inner.registry.register(Box::new(process));
+        let registered = observer.registry.register(Box::new(process));
         registered.expect("no family of ours begins with process_");
         observer
     }
 
     /// Observes arbitrary sources, such as those of tests.
     pub(crate) fn over(sources: Arc<dyn Sources>, redis_commands: &'static [&'static str]) -> Self {
+        let inner = Arc::new(Inner {
+            sources,
+            requests: Arc::default(),
+            resp: Arc::new(RespMetrics::new(redis_commands)),
+            connections: Arc::default(),
+            certificate: Arc::default(),
+            backup: Arc::default(),
+        });
         let registry = Registry::new();
-        let requests = Arc::new(RequestMetrics::default());
-        let resp = Arc::new(RespMetrics::new(redis_commands));
-        let connections = Arc::new(ConnectionMetrics::default());
-        let certificate = Arc::new(AtomicU64::new(0));
-        let backup = Arc::new(AtomicU64::new(0));
-        let collector = collect::NodeCollector::new(
-            Arc::clone(&sources),
-            Arc::clone(&requests),
-            Arc::clone(&resp),
-            Arc::clone(&connections),
-            Arc::clone(&certificate),
-            Arc::clone(&backup),
-        );
+        let collector = collect::NodeCollector::new(Arc::clone(&inner));
         let registered = registry.register(Box::new(collector));
         registered.expect("family names are distinct, as a test asserts");
-        Self {
-            inner: Arc::new(Inner {
-                registry,
-                sources,
-                requests,
-                resp,
-                connections,
-                certificate,
-                backup,
-            }),
-        }
+        Self { registry, inner }
     }
 
     /// The connection and memory counters of the client ports.
@@ -317,7 +283,7 @@ impl Observer {
 
     /// All metrics in Prometheus' text format.
     pub fn render(&self) -> String {
-        let families = self.inner.registry.gather();
+        let families = self.registry.gather();
         match TextEncoder::new().encode_to_string(&families) {
             Ok(text) => text,
             Err(error) => {

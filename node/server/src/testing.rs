@@ -1,4 +1,8 @@
 //! The answers of a healthy cluster of three, for the tests of this crate and of those above it.
+//! The fixtures under `cfg(test)` are for this crate alone.
+
+#[cfg(test)]
+pub(crate) mod replica;
 
 use crate::observe::cluster_view::Answer;
 use crate::observe::status_report::{
@@ -80,4 +84,16 @@ pub fn up(id: u16, leader: Option<u16>) -> Answer {
         failure: None,
         reported: Vec::new(),
     }
+}
+
+/// Like [`up`], after `change` to its report.
+#[cfg(test)]
+pub(crate) fn up_with(
+    id: u16,
+    leader: Option<u16>,
+    change: impl FnOnce(&mut StatusReport),
+) -> Answer {
+    let mut answer = up(id, leader);
+    change(answer.report.as_mut().expect("it is up"));
+    answer
 }

@@ -261,6 +261,7 @@ fn reported_member((node, member): (NodeId, Member)) -> ReportedMember {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::replica::peer_health;
 
     fn member(name: &str) -> Member {
         Member {
@@ -275,18 +276,8 @@ mod tests {
 
     fn health(node: u16, last_heard: Duration) -> PeerHealth {
         PeerHealth {
-            node: NodeId::new(node),
-            address: None,
-            connected: true,
-            dialled: 1,
-            accepted: 1,
             last_heard: Some(last_heard),
-            round_trip: None,
-            last_error: None,
-            sent_bytes: 0,
-            received_bytes: 0,
-            dials: 1,
-            dial_failures: 0,
+            ..peer_health(NodeId::new(node))
         }
     }
 

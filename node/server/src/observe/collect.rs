@@ -10,13 +10,12 @@ use kelp_wire::Status;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 
-use super::metrics;
+use super::metrics::{self, Family};
 use super::requests::{BUCKETS, EXPONENT_MAX, EXPONENT_MIN, OPERATIONS};
 use super::samples::{Samples, count, describe, flag, number};
 use super::traffic::{Durations, RequestKind};
-use super::{ConnectionMetrics, HandshakeRefusal, PortKind, RequestMetrics, RespMetrics, Sources};
+use super::{HandshakeRefusal, Inner, PortKind, RequestMetrics, Sources};
 use crate::peer::{PeerHealth, RefusalReason};
-use crate::replica::integrity::Compared;
 
 mod certificates;
 mod heartbeats;
@@ -37,36 +36,18 @@ const ROLES: [(Role, &str); 5] = [
 /// Builds metric families from the sources.
 pub(super) struct NodeCollector {
     descriptions: Vec<Desc>,
-    sources: Arc<dyn Sources>,
-    requests: Arc<RequestMetrics>,
-    resp: Arc<RespMetrics>,
-    connections: Arc<ConnectionMetrics>,
-    /// Times of certificate expiry and of the last backup, in milliseconds; 0 for unknown.
-    certificate: Arc<AtomicU64>,
-    backup: Arc<AtomicU64>,
+    inner: Arc<Inner>,
     started: Monotonic,
     started_at: WallMillis,
 }
 
 impl NodeCollector {
-    pub(super) fn new(
-        sources: Arc<dyn Sources>,
-        requests: Arc<RequestMetrics>,
-        resp: Arc<RespMetrics>,
-        connections: Arc<ConnectionMetrics>,
-        certificate: Arc<AtomicU64>,
-        backup: Arc<AtomicU64>,
-    ) -> Self {
+    pub(super) fn new(inner: Arc<Inner>) -> Self {
         Self {
             descriptions: metrics::ALL.iter().map(describe).collect(),
-            started: sources.now(),
-            started_at: sources.wall(),
-            sources,
-            requests,
-            resp,
-            connections,
-            certificate,
-            backup,
+            started: inner.sources.now(),
+            started_at: inner.sources.wall(),
+            inner,
         }
     }
 
@@ -74,7 +55,8 @@ impl NodeCollector {
         let mut info = Samples::new(metrics::NODE_INFO);
         let node = status.node.to_string();
         info.add(&[env!("CARGO_PKG_VERSION"), &node], 1.0);
-        let uptime = self.sources.now().saturating_duration_since(self.started);
+        let inner = &self.inner;
+        let uptime = inner.sources.now().saturating_duration_since(self.started);
         let seconds = |millis: &AtomicU64| {
             let millis = millis.load(Ordering::Relaxed);
             (millis != 0).then(|| number(millis / 1_000))
@@ -85,11 +67,13 @@ impl NodeCollector {
             Samples::single(metrics::NODE_UPTIME, uptime.as_secs_f64()),
             Samples::single(metrics::NODE_CPU, cpu_time().as_secs_f64()),
             Samples::single(metrics::NODE_START, started_at),
-            Samples::optional(metrics::CERTIFICATE_EXPIRY, seconds(&self.certificate)),
-            Samples::optional(metrics::BACKUP_TAKEN, seconds(&self.backup)),
+            Samples::optional(metrics::CERTIFICATE_EXPIRY, seconds(&inner.certificate)),
+            Samples::optional(metrics::BACKUP_TAKEN, seconds(&inner.backup)),
         ]
     }
+}
 
+impl Inner {
     fn client(&self) -> Vec<Samples> {
         let mut counts = Samples::new(metrics::CLIENT_REQUESTS);
         let mut durations = Samples::new(metrics::CLIENT_REQUEST_DURATION);
@@ -125,43 +109,34 @@ impl NodeCollector {
     fn connections(&self) -> Vec<Samples> {
         let connections = &self.connections;
         let gauge = |gauge: &AtomicUsize| count(gauge.load(Ordering::Relaxed));
-        let mut open = Samples::new(metrics::CLIENT_CONNECTIONS);
-        open.add(&["greeted"], gauge(connections.greeted()));
-        open.add(&["new"], gauge(connections.unauthenticated()));
-        let mut refused = Samples::new(metrics::CLIENT_REFUSED);
-        for reason in HandshakeRefusal::ALL {
-            let refusals = connections.refused_count(reason);
-            refused.add(&[reason.label()], number(refusals));
-        }
+        let open = [
+            ("greeted", gauge(connections.greeted())),
+            ("new", gauge(connections.unauthenticated())),
+        ];
+        let refused = HandshakeRefusal::ALL
+            .map(|reason| (reason.label(), number(connections.refused_count(reason))));
         let held = gauge(connections.held_bytes()) + gauge(&self.sources.memory_use().frames);
         vec![
-            open,
-            refused,
+            Samples::labelled(metrics::CLIENT_CONNECTIONS, open),
+            Samples::labelled(metrics::CLIENT_REFUSED, refused),
             Samples::single(metrics::CLIENT_HELD_BYTES, held),
         ]
     }
 
     fn resp(&self) -> Vec<Samples> {
-        let mut commands = Samples::new(metrics::RESP_COMMANDS);
-        for (name, total) in self.resp.by_command() {
-            commands.add(&[name], number(total));
-        }
-        let mut failures = Samples::new(metrics::RESP_FAILURES);
-        for (status, total) in self.resp.by_status() {
-            failures.add(&[status.name()], number(total));
-        }
-        let totals = self.resp.traffic().durations(&RequestKind::ALL);
+        let resp = &self.resp;
+        let commands = resp.by_command().map(|(name, total)| (name, number(total)));
+        let failures = resp.by_status();
+        let failures = failures.map(|(status, total)| (status.name(), number(total)));
+        let totals = resp.traffic().durations(&RequestKind::ALL);
         let mut durations = Samples::new(metrics::RESP_COMMAND_DURATION);
         add_durations(&mut durations, &[], &totals);
         vec![
-            Samples::single(metrics::RESP_CONNECTIONS, count(self.resp.connections())),
-            commands,
-            failures,
-            Samples::single(metrics::RESP_ERRORS, number(self.resp.errors())),
-            Samples::single(
-                metrics::RESP_READ_AHEAD,
-                count(self.resp.read_ahead().bytes()),
-            ),
+            Samples::single(metrics::RESP_CONNECTIONS, count(resp.connections())),
+            Samples::labelled(metrics::RESP_COMMANDS, commands),
+            Samples::labelled(metrics::RESP_FAILURES, failures),
+            Samples::single(metrics::RESP_ERRORS, number(resp.errors())),
+            Samples::single(metrics::RESP_READ_AHEAD, count(resp.read_ahead().bytes())),
             durations,
         ]
     }
@@ -179,16 +154,11 @@ impl NodeCollector {
     }
 
     fn refusals(&self) -> Samples {
-        let mut samples = Samples::new(metrics::PEER_REFUSALS);
-        for reason in RefusalReason::ALL {
-            let refusals = self.sources.peer_refusals(reason);
-            samples.add(&[reason.label()], number(refusals));
-        }
-        samples
+        let total = |reason| number(self.sources.peer_refusals(reason));
+        let refusals = RefusalReason::ALL.map(|reason| (reason.label(), total(reason)));
+        Samples::labelled(metrics::PEER_REFUSALS, refusals)
     }
-}
 
-impl NodeCollector {
     /// One series per other member, so that the series exists before the alert fires.
     fn quarantined(&self, status: &RaftStatus) -> Samples {
         let raised = self.sources.quarantined();
@@ -207,68 +177,57 @@ impl Collector for NodeCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let status = self.sources.raft();
+        let inner = &self.inner;
+        let status = inner.sources.raft();
         let mut samples = self.node(&status);
-        samples.extend(self.client());
-        samples.extend(self.both_ports());
-        samples.extend(self.connections());
-        samples.extend(self.connections.access().samples());
-        samples.extend(self.resp());
-        samples.extend(self.outbox());
-        let disk_free = self.sources.disk_free();
-        let engine = self.sources.storage();
+        samples.extend(inner.client());
+        samples.extend(inner.both_ports());
+        samples.extend(inner.connections());
+        samples.extend(inner.connections.access().samples());
+        samples.extend(inner.resp());
+        samples.extend(inner.outbox());
+        let disk_free = inner.sources.disk_free();
+        let engine = inner.sources.storage();
         samples.extend(storage::samples(&engine, disk_free));
-        let held = self.connections.held_bytes().load(Ordering::Relaxed);
-        samples.extend(self.sources.memory_use().samples(held, &engine));
+        let held = inner.connections.held_bytes().load(Ordering::Relaxed);
+        samples.extend(inner.sources.memory_use().samples(held, &engine));
         samples.extend(raft(&status));
-        samples.push(replication::lags(&status, &*self.sources));
+        samples.push(replication::lags(&status, &*inner.sources));
         samples.extend(snapshots(&status.snapshots));
-        samples.extend(compared(self.sources.compared()));
-        samples.push(features(self.sources.features()));
-        samples.push(slow_applies(self.sources.slow_applies()));
+        samples.extend(applier(&*inner.sources));
         // A removed node may keep dialling this one for a while.
-        let mut known = self.sources.peers();
+        let mut known = inner.sources.peers();
         known.retain(|peer| status.members.contains_key(&peer.node));
         samples.extend(peers(&known));
-        samples.push(self.refusals());
-        samples.extend(certificates::samples(self.sources.material()));
-        samples.push(self.quarantined(&status));
-        samples.extend(heartbeats::samples(status.node, &self.sources.heartbeats()));
+        samples.push(inner.refusals());
+        samples.extend(certificates::samples(inner.sources.material()));
+        samples.push(inner.quarantined(&status));
+        let heard = inner.sources.heartbeats();
+        samples.extend(heartbeats::samples(status.node, &heard));
         samples.into_iter().map(Samples::finish).collect()
     }
 }
 
-fn features(version: Option<u32>) -> Samples {
-    let mut samples = Samples::new(metrics::RAFT_FEATURES);
-    if let Some(version) = version {
-        samples.add(&[GROUP], version.into());
-    }
-    samples
+/// A family with the group as its only label, and one value or none.
+fn of_group(family: Family, value: impl Into<Option<f64>>) -> Samples {
+    Samples::labelled(family, value.into().map(|value| (GROUP, value)))
 }
 
-fn slow_applies(total: u64) -> Samples {
-    let mut samples = Samples::new(metrics::RAFT_SLOW_APPLIES);
-    samples.add(&[GROUP], number(total));
-    samples
+fn index(index: Option<LogIndex>) -> Option<f64> {
+    index.map(|index| number(index.get()))
 }
 
-fn compared(compared: Compared) -> [Samples; 2] {
-    let mut differing = Samples::new(metrics::RAFT_DIFFERING);
-    differing.add(&[GROUP], number(compared.differing));
-    let mut agreements = Samples::new(metrics::RAFT_AGREEMENTS);
-    agreements.add(&[GROUP], number(compared.agreed));
-    [differing, agreements]
+fn applier(sources: &dyn Sources) -> [Samples; 4] {
+    let compared = sources.compared();
+    [
+        of_group(metrics::RAFT_DIFFERING, number(compared.differing)),
+        of_group(metrics::RAFT_AGREEMENTS, number(compared.agreed)),
+        of_group(metrics::RAFT_FEATURES, sources.features().map(f64::from)),
+        of_group(metrics::RAFT_SLOW_APPLIES, number(sources.slow_applies())),
+    ]
 }
 
 fn raft(status: &RaftStatus) -> Vec<Samples> {
-    let labelled = |family, value: Option<f64>| {
-        let mut samples = Samples::new(family);
-        if let Some(value) = value {
-            samples.add(&[GROUP], value);
-        }
-        samples
-    };
-    let index = |index: Option<LogIndex>| index.map(|index| number(index.get()));
     let leader = status.leader.map_or(0, NodeId::get);
     let apply_lag = number(entries_between(status.applied, status.committed));
     let contact = status.leader_contact.map(|age| age.as_secs_f64());
@@ -276,35 +235,25 @@ fn raft(status: &RaftStatus) -> Vec<Samples> {
     for (role, name) in ROLES {
         roles.add(&[GROUP, name], flag(status.role == role));
     }
-    let voters = status
-        .members
-        .values()
-        .filter(|member| member.voter)
-        .count();
+    let voters = status.members.values().filter(|member| member.voter);
+    let voters = voters.count();
     let mut members = Samples::new(metrics::RAFT_MEMBERS);
     members.add(&[GROUP, "voter"], count(voters));
     members.add(&[GROUP, "learner"], count(status.members.len() - voters));
     vec![
-        labelled(metrics::RAFT_TERM, Some(number(status.term.get()))),
-        labelled(metrics::RAFT_LEADER, Some(number(leader.into()))),
+        of_group(metrics::RAFT_TERM, number(status.term.get())),
+        of_group(metrics::RAFT_LEADER, f64::from(leader)),
         roles,
-        labelled(metrics::RAFT_LAST_LOG, index(status.last_log)),
-        labelled(metrics::RAFT_COMMITTED, index(status.committed)),
-        labelled(metrics::RAFT_APPLIED, index(status.applied)),
-        labelled(metrics::RAFT_APPLY_LAG, Some(apply_lag)),
-        labelled(metrics::RAFT_LEADER_CONTACT, contact),
+        of_group(metrics::RAFT_LAST_LOG, index(status.last_log)),
+        of_group(metrics::RAFT_COMMITTED, index(status.committed)),
+        of_group(metrics::RAFT_APPLIED, index(status.applied)),
+        of_group(metrics::RAFT_APPLY_LAG, apply_lag),
+        of_group(metrics::RAFT_LEADER_CONTACT, contact),
         members,
     ]
 }
 
 fn snapshots(status: &SnapshotStatus) -> Vec<Samples> {
-    let of_group = |family, value: Option<u64>| {
-        let mut samples = Samples::new(family);
-        if let Some(value) = value {
-            samples.add(&[GROUP], number(value));
-        }
-        samples
-    };
     let mut sending = Samples::new(metrics::RAFT_SENDING);
     for transfer in status.sending.iter().take(metrics::PEERS_MAX) {
         let done = number(transfer.sent_bytes) / number(transfer.bytes.max(1));
@@ -314,11 +263,11 @@ fn snapshots(status: &SnapshotStatus) -> Vec<Samples> {
     bytes.add(&[GROUP, "sent"], number(status.sent_bytes));
     bytes.add(&[GROUP, "received"], number(status.received_bytes));
     vec![
-        of_group(metrics::RAFT_SNAPSHOT, status.snapshot.map(LogIndex::get)),
-        of_group(metrics::RAFT_PURGED, status.purged.map(LogIndex::get)),
-        of_group(metrics::RAFT_LOG_BYTES, Some(status.log_bytes)),
-        of_group(metrics::RAFT_SNAPSHOTS_SENT, Some(status.sent)),
-        of_group(metrics::RAFT_SNAPSHOTS_INSTALLED, Some(status.installed)),
+        of_group(metrics::RAFT_SNAPSHOT, index(status.snapshot)),
+        of_group(metrics::RAFT_PURGED, index(status.purged)),
+        of_group(metrics::RAFT_LOG_BYTES, number(status.log_bytes)),
+        of_group(metrics::RAFT_SNAPSHOTS_SENT, number(status.sent)),
+        of_group(metrics::RAFT_SNAPSHOTS_INSTALLED, number(status.installed)),
         bytes,
         sending,
     ]

@@ -23,13 +23,9 @@ use crate::replica::Replica;
 use events::{EventLog, Facts};
 use sampler::Reading;
 
-pub use events::EVENT_COUNT_MAX;
-pub use events::Event;
-pub use report::DiskFigures;
-pub use report::RecentReport;
-pub use report::RecentRequest;
-pub use ring::SampleRing;
-pub use ring::Samples;
+pub use events::{EVENT_COUNT_MAX, Event};
+pub use report::{DiskFigures, RecentReport, RecentRequest};
+pub use ring::{SampleRing, Samples};
 pub use sampler::SERIES;
 
 /// A sample is taken this long after the full second, so that a timer's rounding cannot repeat one.

@@ -32,10 +32,10 @@ pub struct Family {
 }
 
 macro_rules! families {
-    ($($constant:ident = $kind:ident $name:literal [$($label:literal),*] $help:literal;)*) => {
+    ($visibility:vis, $($constant:ident = $kind:ident $name:literal [$($label:literal),*] $help:literal;)*) => {
         $(
             #[doc = $help]
-            pub const $constant: Family = Family {
+            $visibility const $constant: Family = Family {
                 name: $name,
                 help: $help,
                 kind: Kind::$kind,
@@ -44,11 +44,13 @@ macro_rules! families {
         )*
 
         /// All families, as they are registered.
-        pub const ALL: &[Family] = &[$($constant),*];
+        $visibility const ALL: &[Family] = &[$($constant),*];
     };
 }
+pub(super) use families;
 
 families! {
+    pub,
     CLIENT_REQUESTS = Counter "kelp_client_requests_total" ["op", "status"]
         "Requests answered on the client port, by operation and status.";
     CLIENT_REQUEST_DURATION = Histogram "kelp_client_request_duration_seconds" ["op"]

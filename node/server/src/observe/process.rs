@@ -5,70 +5,19 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use rustix::process::{Resource, getrlimit};
 
-use super::metrics::{Family, Kind};
+use super::metrics::{Family, Kind, families};
 use super::samples::{Samples, describe, number};
 
-/// How a value is read. `None` leaves its family out.
-type Read = fn(&ProcessCollector, &Stat) -> Option<u64>;
-
-const FAMILIES: [(Family, Read); 7] = [
-    (
-        family(
-            "process_cpu_seconds_total",
-            Kind::Counter,
-            "Processor time of the process, in user mode and in the kernel.",
-        ),
-        |_, stat| Some(stat.cpu_time().as_secs()),
-    ),
-    (
-        family("process_open_fds", Kind::Gauge, "Open file descriptors."),
-        |_, _| proc::descriptor_count(),
-    ),
-    (
-        family(
-            "process_max_fds",
-            Kind::Gauge,
-            "The limit of open file descriptors.",
-        ),
-        |_, _| getrlimit(Resource::Nofile).current,
-    ),
-    (
-        family(
-            "process_virtual_memory_bytes",
-            Kind::Gauge,
-            "The size of the address space.",
-        ),
-        |_, stat| Some(stat.virtual_bytes),
-    ),
-    (
-        family(
-            "process_resident_memory_bytes",
-            Kind::Gauge,
-            "Memory that is not paged out.",
-        ),
-        |_, _| proc::resident_bytes(),
-    ),
-    (
-        family(
-            "process_start_time_seconds",
-            Kind::Gauge,
-            "When the process started, in Unix time.",
-        ),
-        |collector, _| collector.start_seconds,
-    ),
-    (
-        family("process_threads", Kind::Gauge, "Threads of the process."),
-        |_, stat| Some(stat.thread_count),
-    ),
-];
-
-const fn family(name: &'static str, kind: Kind, help: &'static str) -> Family {
-    Family {
-        name,
-        help,
-        kind,
-        labels: &[],
-    }
+families! {
+    pub(super),
+    CPU = Counter "process_cpu_seconds_total" []
+        "Processor time of the process, in user mode and in the kernel.";
+    OPEN_FDS = Gauge "process_open_fds" [] "Open file descriptors.";
+    MAX_FDS = Gauge "process_max_fds" [] "The limit of open file descriptors.";
+    VIRTUAL_MEMORY = Gauge "process_virtual_memory_bytes" [] "The size of the address space.";
+    RESIDENT_MEMORY = Gauge "process_resident_memory_bytes" [] "Memory that is not paged out.";
+    START = Gauge "process_start_time_seconds" [] "When the process started, in Unix time.";
+    THREADS = Gauge "process_threads" [] "Threads of the process.";
 }
 
 /// Reads the families from `/proc`. Without it, there are none.
@@ -81,10 +30,7 @@ pub(super) struct ProcessCollector {
 impl ProcessCollector {
     pub(super) fn new() -> Self {
         Self {
-            descriptions: FAMILIES
-                .iter()
-                .map(|(family, _)| describe(family))
-                .collect(),
+            descriptions: ALL.iter().map(describe).collect(),
             start_seconds: Stat::own().and_then(|stat| stat.start_seconds()),
         }
     }
@@ -99,10 +45,17 @@ impl Collector for ProcessCollector {
         let Some(stat) = Stat::own() else {
             return Vec::new();
         };
-        let samples = |(family, read): (Family, Read)| {
-            Samples::optional(family, read(self, &stat).map(number)).finish()
-        };
-        FAMILIES.into_iter().map(samples).collect()
+        let values = [
+            (CPU, Some(stat.cpu_time().as_secs())),
+            (OPEN_FDS, proc::descriptor_count()),
+            (MAX_FDS, getrlimit(Resource::Nofile).current),
+            (VIRTUAL_MEMORY, Some(stat.virtual_bytes)),
+            (RESIDENT_MEMORY, proc::resident_bytes()),
+            (START, self.start_seconds),
+            (THREADS, Some(stat.thread_count)),
+        ];
+        let samples = values.map(|(family, value)| Samples::optional(family, value.map(number)));
+        samples.map(Samples::finish).into()
     }
 }
 

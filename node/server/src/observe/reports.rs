@@ -78,7 +78,6 @@ impl<Key: DeserializeOwned> SlowRequest<Key> {
 
 /// Produces the reports of this node.
 #[doc(hidden)]
-#[doc(hidden)]
 pub trait Reports: Send + Sync + 'static {
     fn report(&self, kind: ReportKind) -> String;
     /// The report for the console of another node.

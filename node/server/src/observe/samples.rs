@@ -25,9 +25,7 @@ impl Samples {
 
     /// A family of one value without labels.
     pub(super) fn single(family: Family, value: f64) -> Self {
-        let mut samples = Self::new(family);
-        samples.add(&[], value);
-        samples
+        Self::optional(family, Some(value))
     }
 
     /// A family of one value without labels, or of none.
@@ -35,6 +33,18 @@ impl Samples {
         let mut samples = Self::new(family);
         if let Some(value) = value {
             samples.add(&[], value);
+        }
+        samples
+    }
+
+    /// A family with one label, from the label's values and their samples.
+    pub(super) fn labelled(
+        family: Family,
+        rows: impl IntoIterator<Item = (impl AsRef<str>, f64)>,
+    ) -> Self {
+        let mut samples = Self::new(family);
+        for (label, value) in rows {
+            samples.add(&[label.as_ref()], value);
         }
         samples
     }

@@ -1,188 +1,19 @@
-use std::collections::{BTreeMap, BTreeSet};
+mod busy;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, Member, NodeId, Role, SnapshotStatus, SnapshotTransfer, Term};
 use kelp_wire::{Opcode, Status};
 
 use super::metrics::{ALL, Kind, PEERS_MAX};
 use super::requests::{BUCKETS, OPERATIONS, STATUSES};
 use super::*;
-use crate::peer::heartbeat::{HeartbeatState, Lost};
 use crate::ports::redis_port::command_names;
+use busy::Busy;
 
-/// A leader of a group of many members, with a peer for each.
-struct Busy {
-    peers: u16,
-    outbox: OutboxMetrics,
-}
-
-impl Sources for Busy {
-    fn raft(&self) -> RaftStatus {
-        let member = |number: u16| Member {
-            name: format!("n{number}"),
-            peer: String::new(),
-            client: String::new(),
-            http: String::new(),
-            voter: number <= 3,
-            ..Member::default()
-        };
-        let peers = 2..self.peers + 2;
-        RaftStatus {
-            node: NodeId::new(1),
-            role: Role::Leader,
-            term: Term::new(7),
-            voted_for: None,
-            leader: Some(NodeId::new(1)),
-            leader_contact: Some(Duration::from_millis(20)),
-            last_log: Some(LogIndex::new(100)),
-            committed: Some(LogIndex::new(99)),
-            applied: Some(LogIndex::new(90)),
-            members: (1..self.peers + 2)
-                .map(|number| (NodeId::new(number), member(number)))
-                .collect(),
-            members_since: Some(LogIndex::new(30)),
-            members_are_changing: false,
-            replication: peers
-                .map(|number| (NodeId::new(number), Some(LogIndex::new(60))))
-                .collect(),
-            snapshots: SnapshotStatus {
-                sending: vec![SnapshotTransfer {
-                    to: NodeId::new(3),
-                    sent_bytes: 25,
-                    bytes: 100,
-                }],
-                snapshot: Some(LogIndex::new(80)),
-                purged: Some(LogIndex::new(40)),
-                log_bytes: 4_096,
-                sent: 2,
-                installed: 1,
-                sent_bytes: 2_048,
-                received_bytes: 1_024,
-            },
-        }
-    }
-
-    fn storage(&self) -> StorageMetrics {
-        let mut metrics = StorageMetrics::default();
-        metrics.wal_bytes = 12_345;
-        metrics.wal_syncs = 6;
-        metrics.scrub_age = Some(Duration::from_secs(9));
-        metrics.wal_sync_time = Duration::from_secs(2);
-        metrics.wal_sync_histogram = vec![0; 40];
-        // Two syncs below 16 us, three of about a millisecond, one of half a minute.
-        metrics.wal_sync_histogram[10] = 2;
-        metrics.wal_sync_histogram[20] = 3;
-        metrics.wal_sync_histogram[35] = 1;
-        metrics.disk_full = true;
-        metrics.memtables = 3;
-        metrics.frozen_memtables = 2;
-        metrics.flushes = 11;
-        metrics.flush_bytes = 12;
-        metrics.compactions = 13;
-        metrics.compaction_written_bytes = 14;
-        metrics.compaction_debt_bytes = 15;
-        metrics.level_tables[1] = 16;
-        metrics.level_bytes[6] = 17;
-        metrics.block_cache_hits = 18;
-        metrics.filter_false_positives = 19;
-        metrics.stalls = 20;
-        metrics
-    }
-
-    fn features(&self) -> Option<u32> {
-        Some(2)
-    }
-
-    fn compared(&self) -> Compared {
-        Compared {
-            differing: 1,
-            agreed: 22,
-        }
-    }
-
-    fn disk_free(&self) -> Option<u64> {
-        Some(1 << 40)
-    }
-
-    fn peers(&self) -> Vec<PeerHealth> {
-        let peers = 2..self.peers + 2;
-        let health = |number| PeerHealth {
-            node: NodeId::new(number),
-            address: None,
-            connected: true,
-            dialled: 4,
-            accepted: 3,
-            last_heard: Some(Duration::from_millis(50)),
-            round_trip: Some(Duration::from_micros(250)),
-            last_error: None,
-            sent_bytes: 1000,
-            received_bytes: 2000,
-            dials: 4,
-            dial_failures: 1,
-        };
-        peers.map(health).collect()
-    }
-
-    fn peer_refusals(&self, reason: RefusalReason) -> u64 {
-        reason as u64
-    }
-
-    fn heartbeats(&self) -> HeartbeatCounts {
-        let peers = 2..self.peers + 2;
-        let liveness = |number| PeerLiveness {
-            node: NodeId::new(number),
-            state: HeartbeatState::Blocked,
-            age: Some(Duration::from_millis(40)),
-            round_trip: Some(Duration::from_micros(250)),
-            clock_offset_millis: Some(-5),
-            lost: Some(Lost {
-                received: 75,
-                window: 100,
-            }),
-            lost_there: None,
-            sent: 101,
-            received: 99,
-            reported: None,
-        };
-        HeartbeatCounts {
-            peers: peers.map(liveness).collect(),
-            refused: vec![(RefusedHeartbeat::Replay, 3)],
-            dropped: 4,
-            telemetry: vec![("queue.depth".to_owned(), 2.5)],
-            telemetry_datagrams: 6,
-            telemetry_dropped: 1,
-        }
-    }
-
-    fn quarantined(&self) -> BTreeSet<NodeId> {
-        BTreeSet::from([NodeId::new(3)])
-    }
-
-    fn memory_use(&self) -> Arc<MemoryMetrics> {
-        let plan = crate::base::memory_plan::MemoryPlan::new(1 << 30, 1);
-        Arc::new(MemoryMetrics::new(plan))
-    }
-
-    fn outbox(&self) -> &OutboxMetrics {
-        &self.outbox
-    }
-
-    fn now(&self) -> Monotonic {
-        Monotonic::from_nanos(0)
-    }
-
-    fn wall(&self) -> WallMillis {
-        WallMillis::new(1_796_083_200_000)
-    }
-}
-
-pub(super) fn observer(peers: u16) -> Observer {
-    let outbox = OutboxMetrics::default();
-    outbox.set_unanswered(5);
-    outbox.count_sent_again(2);
-    outbox.count_packed(30);
-    outbox.count_packed(12);
-    Observer::over(Arc::new(Busy { peers, outbox }), command_names())
+/// The metrics of a busy leader with this many peers.
+pub(crate) fn observer(peers: u16) -> Observer {
+    Observer::over(Arc::new(Busy::new(peers)), command_names())
 }
 
 fn assert_line(text: &str, expected: &str) {
@@ -346,48 +177,13 @@ fn state_of_the_parts_is_read_at_the_scrape() {
     }
 }
 
-/// Has nothing but a given Raft status.
-struct Fixed(RaftStatus, OutboxMetrics);
-
-impl Sources for Fixed {
-    fn raft(&self) -> RaftStatus {
-        self.0.clone()
-    }
-    fn storage(&self) -> StorageMetrics {
-        StorageMetrics::default()
-    }
-    fn peers(&self) -> Vec<PeerHealth> {
-        Vec::new()
-    }
-    fn peer_refusals(&self, _: RefusalReason) -> u64 {
-        0
-    }
-    fn outbox(&self) -> &OutboxMetrics {
-        &self.1
-    }
-    fn now(&self) -> Monotonic {
-        Monotonic::default()
-    }
-
-    fn wall(&self) -> WallMillis {
-        WallMillis::new(0)
-    }
-}
-
 #[test]
 fn entry_zero_is_an_entry() {
-    let mut status = Busy {
-        peers: 1,
-        outbox: OutboxMetrics::default(),
-    }
-    .raft();
-    status.replication = BTreeMap::from([(NodeId::new(2), None)]);
-    status.last_log = Some(LogIndex::new(0));
-    let text = Observer::over(
-        Arc::new(Fixed(status, OutboxMetrics::default())),
-        command_names(),
-    )
-    .render();
+    let mut busy = Busy::new(1);
+    busy.raft.replication = BTreeMap::from([(NodeId::new(2), None)]);
+    busy.raft.last_log = Some(LogIndex::new(0));
+    busy.storage = StorageMetrics::default();
+    let text = Observer::over(Arc::new(busy), command_names()).render();
     assert_line(
         &text,
         "kelp_raft_replication_lag_entries{group=\"0\",peer=\"2\"} 1",

@@ -3,20 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
-use std::time::Duration;
 
-use kelp_raft::{
-    APPEND_ENTRIES_MAX, BatchNumber, Boot, BusError, CHANGES_BYTES_MAX, ClusterId, LogRetention,
-    PeerBus, Raft, RaftOptions, RaftParts, SNAPSHOT_BYTES_PER_SECOND, SubBatch, SubBatchId, Timing,
-};
+use kelp_raft::{BatchNumber, Boot, ClusterId, Raft, SubBatch, SubBatchId, Timing};
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor, WallMillis};
 use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarantine, Seams};
 
 use super::*;
-use crate::node::EntryLimits;
+use crate::node::{EntryLimits, GROUP};
 use crate::ports::members::MemberService;
 use crate::replica::discovery::{Addresses, DiscoveryReply, MemberStatus};
-use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::proposer::Proposer;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::{Packer, SubmitError};
@@ -24,22 +19,7 @@ use crate::replica::quarantine::Notice;
 use crate::replica::rollback::{Exchange, ExchangeParts, PeerPositions, RaftGate};
 use crate::security::certs::{Authority, NodeRequest};
 use crate::security::tls::{Decisions, TlsMaterial, default_provider};
-
-const GROUP: GroupId = GroupId::new(0);
-
-struct NoPeers;
-
-impl PeerBus for NoPeers {
-    fn call(
-        &self,
-        _peer: NodeId,
-        _class: PeerClass,
-        _request: Bytes,
-        _deadline: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, BusError>> {
-        std::future::ready(Err(BusError::Unreachable("no peers".to_owned()))).boxed()
-    }
-}
+use crate::testing::replica::{NoPeers, start_raft};
 
 /// Records suggested addresses.
 #[derive(Default)]
@@ -91,24 +71,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
     let database = Database::open(Path::new("/data"), options, seams.clone()).unwrap();
     let node = NodeId::new(1);
     let proposer = Arc::new(Proposer::new(node, Boot::new(1), OutboxLimits::default()));
-    let options = RaftOptions {
-        node,
-        cluster: ClusterId::new([7; 16]),
-        group: GROUP,
-        timing: Timing::default(),
-        retention: LogRetention::default(),
-        changes_bytes_max: CHANGES_BYTES_MAX,
-        append_entries_max: APPEND_ENTRIES_MAX,
-        snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
-        features: KNOWN_FEATURES,
-    };
-    let parts = RaftParts {
-        database: database.clone(),
-        seams: seams.clone(),
-        bus: Arc::new(NoPeers),
-        observer: proposer.clone(),
-    };
-    let raft = Raft::start(options, parts).await.unwrap();
+    let raft = start_raft(&database, &seams, proposer.clone()).await;
     let disks = exchange(&database, &raft, &seams, gate);
     let (packer, packing) = Packer::new(
         raft.clone(),

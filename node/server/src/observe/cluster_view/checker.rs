@@ -3,8 +3,7 @@
 //! A node that answers the CLI may still be cut off from its peers, so its own report is not
 //! enough. It counts only if it and the leader hear each other and its disk accepts writes.
 
-use super::Answer;
-use super::Health;
+use super::{Answer, Health};
 use crate::observe::status_report::{ReportedMember, ReportedRole, StatusReport};
 
 /// A node lags if it has more committed entries than this left to apply. Under full load, reports

@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Answer;
-use super::checker::Checker;
-use super::checker::has_expired;
-use super::checker::unreached;
+use super::checker::{Checker, has_expired, unreached};
 use crate::observe::status_report::{ReportedTransfer, StatusReport};
 use crate::peer::heartbeat::skewed_clocks;
 use crate::security::certs::expiry::{in_words, notice};

@@ -8,25 +8,17 @@ use super::super::samples::{Samples, flag, number};
 use crate::peer::heartbeat::{HeartbeatState, PeerLiveness};
 
 pub(super) fn samples(own: NodeId, counts: &HeartbeatCounts) -> Vec<Samples> {
-    let mut refused = Samples::new(metrics::HEARTBEAT_REFUSED);
-    for (reason, count) in &counts.refused {
-        refused.add(&[reason.label()], number(*count));
-    }
-    let mut telemetry = Samples::new(metrics::TELEMETRY_VALUE);
-    for (name, value) in &counts.telemetry {
-        telemetry.add(&[name], *value);
-    }
+    let refused = counts.refused.iter();
+    let refused = refused.map(|(reason, count)| (reason.label(), number(*count)));
+    let datagrams = number(counts.telemetry_datagrams);
     let mut samples = peers(&counts.peers);
     samples.extend([
         Samples::optional(metrics::CLOCK_AHEAD, clock_ahead(own, &counts.peers)),
-        refused,
+        Samples::labelled(metrics::HEARTBEAT_REFUSED, refused),
         Samples::single(metrics::HEARTBEAT_DROPPED, number(counts.dropped)),
-        Samples::single(
-            metrics::TELEMETRY_DATAGRAMS,
-            number(counts.telemetry_datagrams),
-        ),
+        Samples::single(metrics::TELEMETRY_DATAGRAMS, datagrams),
         Samples::single(metrics::TELEMETRY_DROPPED, number(counts.telemetry_dropped)),
-        telemetry,
+        Samples::labelled(metrics::TELEMETRY_VALUE, counts.telemetry.clone()),
     ]);
     samples
 }

@@ -1,66 +1,10 @@
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kelp_client::{TokioTransport, Transport};
-use kelp_raft::{NodeId, RaftStatus, Role, SnapshotStatus, Term};
-use kelp_seams::{Monotonic, WallMillis};
-use kelp_storage::StorageMetrics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::observe::{OutboxMetrics, Sources};
-use crate::peer::{PeerHealth, RefusalReason};
-
-#[derive(Default)]
-struct Idle {
-    outbox: OutboxMetrics,
-}
-
-impl Sources for Idle {
-    fn raft(&self) -> RaftStatus {
-        RaftStatus {
-            node: NodeId::new(1),
-            role: Role::Follower,
-            term: Term::new(1),
-            voted_for: None,
-            leader: None,
-            leader_contact: None,
-            last_log: None,
-            committed: None,
-            applied: None,
-            members: BTreeMap::new(),
-            members_since: None,
-            members_are_changing: false,
-            replication: BTreeMap::new(),
-            snapshots: SnapshotStatus::default(),
-        }
-    }
-
-    fn storage(&self) -> StorageMetrics {
-        StorageMetrics::default()
-    }
-
-    fn peers(&self) -> Vec<PeerHealth> {
-        Vec::new()
-    }
-
-    fn peer_refusals(&self, _: RefusalReason) -> u64 {
-        0
-    }
-
-    fn outbox(&self) -> &OutboxMetrics {
-        &self.outbox
-    }
-
-    fn now(&self) -> Monotonic {
-        Monotonic::default()
-    }
-
-    fn wall(&self) -> WallMillis {
-        WallMillis::new(0)
-    }
-}
 
 #[derive(Default)]
 struct Switch {
@@ -98,7 +42,7 @@ async fn port() -> Port {
     let address = listener.local_addr().unwrap().to_string();
     let readiness = Arc::new(Switch::default());
     let (stop, stopped) = watch::channel(false);
-    let observer = Observer::over(Arc::new(Idle::default()), &[]);
+    let observer = crate::observe::tests::observer(0);
     let source: Arc<dyn ReadinessSource> = Arc::clone(&readiness) as Arc<dyn ReadinessSource>;
     let task = tokio::spawn(run(
         listener,
@@ -135,7 +79,7 @@ async fn metrics_are_served_as_prometheus_text() {
     let answer = port().await.get("/metrics").await;
     assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
     assert!(answer.contains("content-type: text/plain; version=0.0.4; charset=utf-8\r\n"));
-    assert!(answer.contains("\nkelp_raft_term{group=\"0\"} 1\n"));
+    assert!(answer.contains("\nkelp_raft_term{group=\"0\"} 7\n"));
 }
 
 #[tokio::test]

@@ -1,36 +1,10 @@
-use std::collections::BTreeMap;
-
-use kelp_raft::{GroupId, Member, PeerRequest, Role, SnapshotStatus, Term};
+use kelp_raft::{GroupId, PeerRequest};
 use kelp_seams::WallMillis;
 
 use super::message::{Answer, decode_reply, encode_request};
 use super::*;
 use crate::golden;
-
-fn status(voters: u16) -> RaftStatus {
-    let member = |number: u16| Member {
-        name: format!("n{number}"),
-        voter: true,
-        ..Member::default()
-    };
-    let members = (1..=voters).map(|number| (NodeId::new(number), member(number)));
-    RaftStatus {
-        node: NodeId::new(1),
-        role: Role::Leader,
-        term: Term::new(1),
-        voted_for: None,
-        leader: Some(NodeId::new(1)),
-        leader_contact: None,
-        last_log: None,
-        committed: None,
-        applied: None,
-        members: members.collect(),
-        members_since: None,
-        members_are_changing: false,
-        replication: BTreeMap::new(),
-        snapshots: SnapshotStatus::default(),
-    }
-}
+use crate::testing::replica::leader_status;
 
 fn all() -> BTreeSet<NodeId> {
     (1..=3).map(NodeId::new).collect()
@@ -38,18 +12,19 @@ fn all() -> BTreeSet<NodeId> {
 
 #[test]
 fn a_full_disk_counts_when_another_voter_is_away() {
+    let status = leader_status(3);
     let (disk_space, start) = (DiskSpace::default(), Monotonic::from_nanos(0));
     let two = BTreeSet::from([NodeId::new(1), NodeId::new(2)]);
-    assert_eq!(disk_space.refusal_for_all(&status(3), &two, start), None);
+    assert_eq!(disk_space.refusal_for_all(&status, &two, start), None);
     disk_space.report(NodeId::new(2), true, start);
-    let new = disk_space.refusal_for_all(&status(3), &two, start);
+    let new = disk_space.refusal_for_all(&status, &two, start);
     assert_eq!(new, None, "a new leader does not know who is away");
     let now = start + REPORT_AGE_MAX;
-    assert!(disk_space.refusal_for_all(&status(3), &two, now).is_some());
-    assert_eq!(disk_space.refusal_for_all(&status(3), &all(), now), None);
+    assert!(disk_space.refusal_for_all(&status, &two, now).is_some());
+    assert_eq!(disk_space.refusal_for_all(&status, &all(), now), None);
     let next = RaftStatus {
         term: Term::new(2),
-        ..status(3)
+        ..status
     };
     assert_eq!(disk_space.refusal_for_all(&next, &two, now), None);
 }
@@ -57,7 +32,7 @@ fn a_full_disk_counts_when_another_voter_is_away() {
 #[test]
 fn the_cluster_accepts_data_while_a_majority_has_space() {
     let (disk_space, now) = (DiskSpace::default(), Monotonic::from_nanos(0));
-    let status = status(3);
+    let status = leader_status(3);
     assert_eq!(disk_space.refusal_for_all(&status, &all(), now), None);
     disk_space.report(NodeId::new(2), true, now);
     assert_eq!(disk_space.refusal_for_all(&status, &all(), now), None);
@@ -79,7 +54,7 @@ fn a_node_that_says_nothing_any_more_does_not_stop_the_others() {
     for node in [2, 3] {
         disk_space.report(NodeId::new(node), true, now);
     }
-    let status = status(3);
+    let status = leader_status(3);
     assert!(
         disk_space
             .refusal_for_all(&status, &all(), now + REPORT_AGE_MAX)

@@ -3,37 +3,19 @@
 use std::path::Path;
 use std::sync::{Mutex, mpsc as threads};
 
-use bytes::Bytes;
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use kelp_raft::{
-    APPEND_ENTRIES_MAX, ApplyObserver, BatchNumber, CHANGES_BYTES_MAX, ClusterId, EntryBuilder,
-    LogIndex, LogRetention, Operation, OwnSubBatch, RaftOptions, RaftParts, Role,
-    SNAPSHOT_BYTES_PER_SECOND, SubBatchBuilder, SubBatchId, Timing,
+    ApplyObserver, BatchNumber, Boot, EntryBuilder, GroupId, LogIndex, Operation, OwnSubBatch,
+    Raft, Role, SubBatchBuilder, SubBatchId,
 };
 use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, MemFs, Seams, WriteBatch};
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::replica::features::KNOWN_FEATURES;
+use crate::testing::replica::{NoPeers, start_raft};
 
 const GROUP: GroupId = GroupId::new(0);
 const NODE: NodeId = NodeId::new(1);
-
-struct NoPeers;
-
-impl PeerBus for NoPeers {
-    fn call(
-        &self,
-        _peer: NodeId,
-        _class: PeerClass,
-        _request: Bytes,
-        _deadline: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, BusError>> {
-        std::future::ready(Err(BusError::Unreachable("no peers".to_owned()))).boxed()
-    }
-}
 
 /// Blocks the applier's thread, like a hung disk read.
 struct Holding {
@@ -53,29 +35,9 @@ impl ApplyObserver for Holding {
 
 /// The leader of a single-node group.
 async fn leader(database: &Database, seams: &Seams, observer: Holding) -> Raft {
-    let options = RaftOptions {
-        node: NODE,
-        cluster: ClusterId::new([7; 16]),
-        group: GROUP,
-        timing: Timing::default(),
-        retention: LogRetention::default(),
-        changes_bytes_max: CHANGES_BYTES_MAX,
-        append_entries_max: APPEND_ENTRIES_MAX,
-        snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
-        features: KNOWN_FEATURES,
-    };
-    let parts = RaftParts {
-        database: database.clone(),
-        seams: seams.clone(),
-        bus: Arc::new(NoPeers),
-        observer: Arc::new(observer),
-    };
-    let raft = Raft::start(options, parts).await.unwrap();
+    let raft = start_raft(database, seams, Arc::new(observer)).await;
     let member = Member {
         name: "n1".to_owned(),
-        peer: String::new(),
-        client: String::new(),
-        http: String::new(),
         voter: true,
         ..Member::default()
     };
