@@ -1,18 +1,12 @@
 //! The fixed JSON, and what counts as healthy.
 
 use super::*;
-use crate::testing::{heard, member, up};
+use crate::testing::{heard, member, up, up_with};
 
 pub(super) fn down(id: u16) -> Answer {
     Answer {
-        member: member(id),
-        report: None,
-        access: None,
-        version: None,
-        certificate_lifetime_s: None,
-        behind: None,
         failure: None,
-        reported: Vec::new(),
+        ..Answer::silent(member(id), String::new())
     }
 }
 
@@ -56,10 +50,7 @@ fn a_quarantined_node_is_named_with_its_reason_until_it_answers() {
         fault: "it does not match its hash".to_owned(),
         found_at_ms: 1,
     };
-    let mut leader = up(1, Some(1));
-    if let Some(report) = &mut leader.report {
-        report.quarantined.push(reported);
-    }
+    let leader = up_with(1, Some(1), |report| report.quarantined.push(reported));
     let without = view(&[leader.clone(), up(2, Some(1)), down(3)]);
     assert_eq!(without.health(), Health::Degraded);
     assert!(without.json().contains(r#""state":"quarantined""#));
@@ -83,16 +74,14 @@ fn health_follows_from_who_follows_whom() {
 #[test]
 fn a_node_that_is_up_but_does_not_take_its_part_makes_it_degraded() {
     let check = |spoil: fn(&mut StatusReport), expected| {
-        let mut third = up(3, Some(1));
-        if let Some(report) = &mut third.report {
+        let third = up_with(3, Some(1), |report| {
             report.committed = Some(12);
             spoil(report);
-        }
-        let mut leader = up(1, Some(1));
-        if let Some(report) = &mut leader.report {
+        });
+        let leader = up_with(1, Some(1), |report| {
             report.committed = Some(checker::LAG_MAX + 50);
             report.applied = report.committed;
-        }
+        });
         let mut second = leader.clone();
         second.member = member(2);
         if let Some(report) = &mut second.report {
@@ -153,11 +142,10 @@ fn the_table_says_what_to_do_without_a_quorum() {
 
 #[test]
 fn a_leader_that_was_restarted_leads_no_more() {
-    let mut restarted = up(1, Some(1));
-    if let Some(report) = &mut restarted.report {
+    let restarted = up_with(1, Some(1), |report| {
         report.role = ReportedRole::Follower;
         report.leader = None;
-    }
+    });
     let view = view(&[restarted, up(2, Some(1)), up(3, Some(1))]);
     assert_eq!(view.health(), Health::NoQuorum);
     assert!(view.json().contains("\"leader\":null"));

@@ -3,12 +3,11 @@
 use super::*;
 use crate::observe::cluster_view::tests::down;
 use crate::observe::status_report::ReportedLink;
-use crate::testing::up;
+use crate::testing::up_with;
 
 /// Node `id` under the leader 1, as a node of this version reports.
 fn node(id: u16) -> Answer {
-    let mut answer = up(id, Some(1));
-    if let Some(report) = &mut answer.report {
+    up_with(id, Some(1), |report| {
         report.hears_leader = Some(true);
         report.answering = (id == 1).then(|| (1..=5).collect());
         let others = (1..=5).filter(|peer| *peer != id);
@@ -19,8 +18,7 @@ fn node(id: u16) -> Answer {
                 error: None,
             })
             .collect();
-    }
-    answer
+    })
 }
 
 fn nodes(count: u16) -> Vec<Answer> {
@@ -39,8 +37,13 @@ fn cut(answers: &mut [Answer], from: u16, to: u16) {
     (link.reached, link.error) = (false, Some("refused".to_owned()));
 }
 
-/// Returns health, tolerated failures, and whether node 3 serves reads and writes.
-fn checked(answers: &[Answer]) -> (Health, usize, Option<bool>, Option<bool>) {
+/// Health, tolerated failures, and whether node 3 serves reads and writes.
+type Outcome = (Health, usize, Option<bool>, Option<bool>);
+
+const SERVES_NOTHING: Outcome = (Health::Degraded, 0, Some(false), Some(false));
+const SERVES_WITHOUT_SPARE: Outcome = (Health::Degraded, 0, Some(true), Some(true));
+
+fn checked(answers: &[Answer]) -> Outcome {
     let checker = Checker::new(answers);
     let third = &answers[2];
     (
@@ -62,8 +65,7 @@ fn a_healthy_cluster_can_lose_a_minority() {
 fn a_node_that_the_leader_does_not_hear_counts_for_nothing_though_it_answers() {
     let mut answers = nodes(3);
     report(&mut answers, 1).answering = Some(vec![1, 2]);
-    let expected = (Health::Degraded, 0, Some(false), Some(false));
-    assert_eq!(checked(&answers), expected);
+    assert_eq!(checked(&answers), SERVES_NOTHING);
     assert_eq!(Checker::new(&answers).state(&answers[2]), "isolated");
 }
 
@@ -71,16 +73,10 @@ fn a_node_that_the_leader_does_not_hear_counts_for_nothing_though_it_answers() {
 fn a_node_that_does_not_hear_the_leader_or_cannot_reach_it_serves_nothing() {
     let mut deaf = nodes(3);
     report(&mut deaf, 3).hears_leader = Some(false);
-    assert_eq!(
-        checked(&deaf),
-        (Health::Degraded, 0, Some(false), Some(false))
-    );
+    assert_eq!(checked(&deaf), SERVES_NOTHING);
     let mut mute = nodes(3);
     cut(&mut mute, 3, 1);
-    assert_eq!(
-        checked(&mute),
-        (Health::Degraded, 0, Some(false), Some(false))
-    );
+    assert_eq!(checked(&mute), SERVES_NOTHING);
 }
 
 #[test]
@@ -94,10 +90,7 @@ fn a_leader_without_followers_has_no_quorum() {
 fn a_full_disk_serves_and_is_no_spare() {
     let mut answers = nodes(3);
     report(&mut answers, 3).disk_full = true;
-    assert_eq!(
-        checked(&answers),
-        (Health::Degraded, 0, Some(true), Some(true))
-    );
+    assert_eq!(checked(&answers), SERVES_WITHOUT_SPARE);
     report(&mut answers, 1).no_room = Some("too few have space".to_owned());
     assert_eq!(checked(&answers).3, Some(false));
 }
@@ -106,10 +99,7 @@ fn a_full_disk_serves_and_is_no_spare() {
 fn an_expired_certificate_is_no_spare() {
     let mut answers = nodes(3);
     report(&mut answers, 3).certificate_left_s = Some(0);
-    assert_eq!(
-        checked(&answers),
-        (Health::Degraded, 0, Some(true), Some(true))
-    );
+    assert_eq!(checked(&answers), SERVES_WITHOUT_SPARE);
 }
 
 #[test]
@@ -134,10 +124,7 @@ fn a_member_that_only_the_leader_reaches_is_up_and_nobody_knows_what_it_serves()
     assert_eq!(checked(&answers), (Health::Degraded, 1, None, None));
     assert_eq!(Checker::new(&answers).state(&answers[2]), "up");
     report(&mut answers, 1).answering = Some(vec![1, 2]);
-    assert_eq!(
-        checked(&answers),
-        (Health::Degraded, 0, Some(false), Some(false))
-    );
+    assert_eq!(checked(&answers), SERVES_NOTHING);
     assert_eq!(Checker::new(&answers).state(&answers[2]), "down");
 }
 

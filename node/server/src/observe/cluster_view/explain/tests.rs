@@ -1,7 +1,7 @@
 use super::*;
 use crate::observe::cluster_view::tests::down;
 use crate::observe::status_report::ReportedLink;
-use crate::testing::up;
+use crate::testing::{up, up_with};
 
 fn notes_of(answers: &[Answer]) -> Vec<String> {
     notes(answers, &Checker::new(answers))
@@ -9,14 +9,10 @@ fn notes_of(answers: &[Answer]) -> Vec<String> {
 
 #[test]
 fn without_a_leader_each_voter_is_explained() {
-    let mut candidate = up(1, None);
-    let mut behind = up(2, None);
-    if let Some(report) = &mut candidate.report {
-        report.voted_for = Some(1);
-    }
-    if let Some(report) = &mut behind.report {
+    let candidate = up_with(1, None, |report| report.voted_for = Some(1));
+    let behind = up_with(2, None, |report| {
         (report.voted_for, report.last_log) = (Some(1), Some(2));
-    }
+    });
     let expected = [
         "node 1 stands for election in term 3",
         "node 2 has voted for node 1 in term 3; its log is 10 entries behind the longest",
@@ -27,12 +23,11 @@ fn without_a_leader_each_voter_is_explained() {
 
 #[test]
 fn voters_that_do_not_hear_each_other_are_named() {
-    let mut deaf = up(1, None);
-    if let Some(report) = &mut deaf.report {
+    let deaf = up_with(1, None, |report| {
         for heard in &mut report.heartbeats {
             heard.state = "missing".to_owned();
         }
-    }
+    });
     let notes = notes_of(&[deaf, up(2, None), down(3)]);
     assert!(
         notes[0].ends_with(
@@ -45,12 +40,10 @@ fn voters_that_do_not_hear_each_other_are_named() {
 
 #[test]
 fn a_full_disk_and_clock_skew_are_reported_while_the_cluster_serves() {
-    let mut leader = up(1, Some(1));
-    let mut follower = up(2, Some(1));
-    if let Some(report) = &mut follower.report {
+    let follower = up_with(2, Some(1), |report| {
         report.no_room = Some("this node's disk is full".to_owned());
-    }
-    if let Some(report) = &mut leader.report {
+    });
+    let leader = up_with(1, Some(1), |report| {
         report.sending = vec![ReportedTransfer {
             to: 3,
             sent_bytes: 5 << 20,
@@ -59,7 +52,7 @@ fn a_full_disk_and_clock_skew_are_reported_while_the_cluster_serves() {
         for heard in &mut report.heartbeats {
             heard.clock_offset_ms = Some(if heard.peer == 3 { -2_000 } else { 5 });
         }
-    }
+    });
     let expected = [
         "node 3 gets its data from node 1: 5 of 10240 MiB so far",
         "node 2 takes no writes that add data: this node's disk is full",
@@ -70,8 +63,7 @@ fn a_full_disk_and_clock_skew_are_reported_while_the_cluster_serves() {
 
 #[test]
 fn a_member_that_is_cut_off_is_named_with_the_reason_that_the_leader_knows() {
-    let mut leader = up(1, Some(1));
-    if let Some(report) = &mut leader.report {
+    let leader = up_with(1, Some(1), |report| {
         report.hears_leader = Some(true);
         report.answering = Some(vec![1, 2]);
         report.links = vec![ReportedLink {
@@ -79,7 +71,7 @@ fn a_member_that_is_cut_off_is_named_with_the_reason_that_the_leader_knows() {
             reached: false,
             error: Some("dialling took too long".to_owned()),
         }];
-    }
+    });
     let notes = notes_of(&[leader, up(2, Some(1)), up(3, Some(1))]);
     let expected = "node 3 is cut off: node 1, which leads, does not reach it at 127.0.0.1:4821: \
                     dialling took too long";
@@ -88,13 +80,12 @@ fn a_member_that_is_cut_off_is_named_with_the_reason_that_the_leader_knows() {
 
 #[test]
 fn a_certificate_is_mentioned_before_it_expires_and_blamed_after() {
-    let mut second = up(2, Some(1));
-    let mut third = up(3, Some(1));
-    if let (Some(second), Some(third)) = (&mut second.report, &mut third.report) {
-        second.certificate_left_s = Some(3 * 86_400 + 5);
-        third.certificate_left_s = Some(-5);
-    }
-    let notes = notes_of(&[up(1, Some(1)), second, third]);
+    let left = |id, seconds| {
+        up_with(id, Some(1), |report| {
+            report.certificate_left_s = Some(seconds);
+        })
+    };
+    let notes = notes_of(&[up(1, Some(1)), left(2, 3 * 86_400 + 5), left(3, -5)]);
     assert!(
         notes[0].starts_with("node 3 has an expired certificate"),
         "{notes:?}"
