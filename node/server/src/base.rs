@@ -6,4 +6,5 @@ pub(crate) mod descriptors;
 pub(crate) mod events;
 pub mod lock;
 pub(crate) mod memory_plan;
+pub(crate) mod source;
 pub(crate) mod wrong_port;

@@ -3,7 +3,6 @@
 //! The node checks the client's right on the newest table and derives the change from it. Apply
 //! executes it only on that revision; otherwise the node starts again.
 
-use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use super::{Access, AccessRefusal, UserEdit, source_text};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::features::members_below;
 use crate::replica::proposer::outbox::WriteOutcome;
+use crate::security::certs::pem::hexadecimal;
 
 /// The time for a change, with its retries: that of a request without a deadline.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -238,7 +238,7 @@ impl Access {
 
     /// Adds a password of 256 random bits to `edit`, and returns it.
     pub(crate) fn generate_password(&self, edit: &mut UserEdit) -> String {
-        let password = hex(&self.random::<32>());
+        let password = hexadecimal(&self.random::<32>());
         edit.add_generated(&password);
         password
     }
@@ -362,11 +362,4 @@ fn command(actor: Actor, expected: Option<u64>, text: &str, change: AccessChange
 
 fn invalid(text: impl Into<String>) -> AccessError {
     AccessError::Invalid(text.into())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes all writes");
-        text
-    })
 }

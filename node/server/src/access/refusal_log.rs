@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use super::{Access, AccessRefusal, Peer, PortKind};
+use super::{Access, AccessRefusal, Peer};
 use crate::base::lock::lock;
 
 /// The entries that are kept, as in Redis: about 64 KiB.
@@ -62,11 +62,7 @@ impl Access {
             reason,
             object,
             user: user.unwrap_or(UNKNOWN_USER).to_owned(),
-            port: match peer.port {
-                PortKind::Client => "client",
-                PortKind::Redis => "redis",
-                PortKind::Http => "http",
-            },
+            port: peer.port.label(),
             address: peer.address,
             first_millis: now,
             last_millis: now,

@@ -2,7 +2,6 @@
 //!
 //! Counters are atomics, read by status reports and metrics. Raft's safety does not depend on them.
 
-use crate::base::lock::lock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -16,8 +15,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::addresses::PeerAddresses;
-use super::dial::Lookups;
+use super::dial::{Lookups, PeerStream};
+use crate::base::lock::lock;
 use crate::security::link_secret::{HeldSecret, LinkSecret, SecretSlot};
+use crate::security::tls::PeerTls;
 
 /// Maximum peer records. Ids come from certificates, so only a rogue CA could exceed it.
 const PEERS_MAX: usize = 1024;
@@ -237,8 +238,8 @@ pub(super) struct PeerRecord {
     dialled: AtomicUsize,
     accepted: AtomicUsize,
     pub(super) connection_closed: Notify,
-    pub(super) sent_bytes: AtomicU64,
-    pub(super) received_bytes: AtomicU64,
+    sent_bytes: AtomicU64,
+    received_bytes: AtomicU64,
     dials: AtomicU64,
     dial_failures: AtomicU64,
     /// Whether the peer was last logged as unreachable.
@@ -307,6 +308,11 @@ impl PeerRecord {
         self.heard_nanos.store(now, Ordering::Relaxed);
     }
 
+    pub(super) fn count_traffic(&self, sent: u64, received: u64) {
+        self.sent_bytes.fetch_add(sent, Ordering::Relaxed);
+        self.received_bytes.fetch_add(received, Ordering::Relaxed);
+    }
+
     pub(super) fn set_round_trip(&self, round_trip: Duration) {
         let nanos = u64::try_from(round_trip.as_nanos()).unwrap_or(NEVER);
         self.round_trip_nanos.store(nanos, Ordering::Relaxed);
@@ -337,16 +343,6 @@ impl PeerRecord {
     pub(super) fn accepted(self: &Arc<Self>, class: PeerClass) -> OpenConnection {
         self.heard();
         OpenConnection::new(self, Direction::Accepted, class)
-    }
-
-    /// Keeps the secret of a dialled connection for as long as the guard lives.
-    pub(super) fn hold_dialled_secret(&self, secret: LinkSecret) -> HeldSecret {
-        HeldSecret::new(&self.dialled_secrets, secret, &self.clock)
-    }
-
-    /// Keeps the secret of an accepted connection for as long as the guard lives.
-    pub(super) fn hold_accepted_secret(&self, secret: LinkSecret) -> HeldSecret {
-        HeldSecret::new(&self.accepted_secrets, secret, &self.clock)
     }
 
     fn health(&self, node: NodeId, now: Monotonic) -> PeerHealth {
@@ -397,6 +393,30 @@ impl OpenConnection {
         open.counter().fetch_add(1, Ordering::Relaxed);
         tracing::debug!(?direction, ?class, "peer connection opened");
         open
+    }
+
+    /// Keeps the secret of a control connection for as long as the result lives. The dialler signs its
+    /// heartbeats with it, and the acceptor verifies them.
+    pub(super) fn hold_secret(
+        &self,
+        tls: &PeerTls,
+        stream: &PeerStream,
+        peer: NodeId,
+    ) -> Option<HeldSecret> {
+        if self.class != PeerClass::Control {
+            return None;
+        }
+        let slot = match self.direction {
+            Direction::Dialled => &self.record.dialled_secrets,
+            Direction::Accepted => &self.record.accepted_secrets,
+        };
+        match tls.secret(stream, peer) {
+            Ok(secret) => Some(HeldSecret::new(slot, secret, &self.record.clock)),
+            Err(error) => {
+                tracing::warn!(peer = peer.get(), %error, "no secret for heartbeats");
+                None
+            }
+        }
     }
 
     /// Records why the connection ended.

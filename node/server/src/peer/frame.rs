@@ -327,10 +327,7 @@ pub struct Refusal {
 impl Refusal {
     /// Appends the payload of a refusal frame; a long text is cut.
     pub fn encode(&self, output: &mut BytesMut) {
-        let mut end = self.text.len().min(REFUSAL_TEXT_BYTES_MAX);
-        while !self.text.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = self.text.floor_char_boundary(REFUSAL_TEXT_BYTES_MAX);
         output.put_u8(self.code as u8);
         output.put_slice(&self.text.as_bytes()[..end]);
     }
@@ -346,17 +343,8 @@ impl Refusal {
         };
         let end = text.len().min(REFUSAL_TEXT_BYTES_MAX);
         let text = String::from_utf8_lossy(&text[..end]);
-        let clean = |character: char| {
-            if character.is_control() {
-                ' '
-            } else {
-                character
-            }
-        };
-        Self {
-            code,
-            text: text.chars().map(clean).collect(),
-        }
+        let text = text.replace(char::is_control, " ");
+        Self { code, text }
     }
 }
 

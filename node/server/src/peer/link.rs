@@ -14,9 +14,9 @@
 
 pub(super) mod calls;
 
+use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -34,7 +34,6 @@ use super::frame::{Frame, FrameError, FrameKind, Hello, Refusal, VERSION, Welcom
 use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
 use crate::base::lock::lock;
-use crate::security::link_secret::HeldSecret;
 use calls::Calls;
 
 /// Limits the output buffer, so that calls that are still queued can expire unsent.
@@ -285,11 +284,7 @@ impl Link {
                 let checked = self.context.check_directory(self.peer, welcome.directory);
                 if let Err(refusal) = checked {
                     // Send the reason, because the peer may never dial this node.
-                    let mut payload = BytesMut::new();
-                    refusal.encode(&mut payload);
-                    pipe.write_frame(FrameKind::Refusal, &payload.freeze())
-                        .await?;
-                    pipe.shutdown().await?;
+                    pipe.refuse(&refusal).await?;
                     return Err(io::Error::other(refusal));
                 }
                 Ok(welcome.features)
@@ -306,27 +301,13 @@ impl Link {
     /// Carries calls over an open connection until it breaks; returns the reason.
     async fn drive(&self, dialled: Dialled) -> String {
         let open = self.record.dialled(self.class);
-        let _secret = self.hold_secret(&dialled.pipe);
+        let _secret = open.hold_secret(&self.context.tls, dialled.pipe.stream(), self.peer);
         let mut driver = Driver::new(self, dialled);
-        let broken = poll_fn(|context| driver.poll(context)).await;
-        driver.count_traffic();
+        let Err(broken) = poll_fn(|context| driver.poll(context)).await;
+        driver.pipe.count_traffic(&self.record);
         let reason = broken.to_string();
         open.failed(&reason);
         reason
-    }
-
-    /// Registers the secret of a control connection, to sign heartbeats to this peer.
-    fn hold_secret(&self, pipe: &FramePipe<PeerStream>) -> Option<HeldSecret> {
-        if self.class != PeerClass::Control {
-            return None;
-        }
-        match self.context.tls.secret(pipe.stream(), self.peer) {
-            Ok(secret) => Some(self.record.hold_dialled_secret(secret)),
-            Err(error) => {
-                tracing::warn!(peer = self.peer.get(), %error, "no secret for heartbeats");
-                None
-            }
-        }
     }
 }
 
@@ -350,7 +331,6 @@ struct Driver<'a> {
     /// Id and send time of the ping in flight.
     ping: Option<(u64, Instant)>,
     pings: u64,
-    counted: (u64, u64),
 }
 
 impl<'a> Driver<'a> {
@@ -366,36 +346,26 @@ impl<'a> Driver<'a> {
             silence_timeout: SilenceTimeout::new(limits.silence, limits.ping_interval),
             ping: None,
             pings: 0,
-            counted: (0, 0),
         }
     }
 
     /// Ready when the connection is broken.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Infallible>> {
         self.link.waker.register(context.waker());
         loop {
             // Read before the tick, because received bytes reset the silence timeout.
-            let read = match self.read_all(context) {
-                Ok(read) => read,
-                Err(error) => return Poll::Ready(error),
-            };
+            let read = self.read_all(context)?;
             while self.ticks.poll_tick(context).is_ready() {
-                if let Err(error) = self.tick() {
-                    return Poll::Ready(error);
-                }
+                self.tick()?;
             }
             let more = self.fill_output();
             let before = self.pipe.written_bytes();
-            let written = match self.pipe.poll_write(context) {
-                Poll::Ready(Err(error)) => return Poll::Ready(error),
-                Poll::Ready(Ok(())) => true,
-                Poll::Pending => false,
-            };
+            let written = self.pipe.poll_write(context)?.is_ready();
             // Write progress on a full socket buffer shows that the peer is reading.
             if !written && self.pipe.written_bytes() > before {
                 self.silence_timeout.renew();
             }
-            self.count_traffic();
+            self.pipe.count_traffic(&self.link.record);
             let again = read || (more && written);
             if !again {
                 return Poll::Pending;
@@ -471,17 +441,5 @@ impl<'a> Driver<'a> {
             self.pipe.push(FrameKind::Ping, self.pings, &Bytes::new());
         }
         Ok(())
-    }
-
-    fn count_traffic(&mut self) {
-        let (sent, received) = (self.pipe.written_bytes(), self.pipe.read_bytes());
-        let record = &self.link.record;
-        record
-            .sent_bytes
-            .fetch_add(sent - self.counted.0, Ordering::Relaxed);
-        record
-            .received_bytes
-            .fetch_add(received - self.counted.1, Ordering::Relaxed);
-        self.counted = (sent, received);
     }
 }

@@ -11,8 +11,10 @@ use std::task::{Context, Poll, ready};
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
+use super::book::PeerRecord;
 use super::frame::{
-    FRAME_BYTES_MAX, Frame, FrameError, FrameKind, GREETING_BYTES_MAX, bytes_missing, decode_frame,
+    FRAME_BYTES_MAX, Frame, FrameError, FrameKind, GREETING_BYTES_MAX, Refusal, bytes_missing,
+    decode_frame,
 };
 use super::output::{Output, SLICES_MAX};
 
@@ -36,6 +38,8 @@ pub(super) struct FramePipe<S> {
     needs_flush: bool,
     read_bytes: u64,
     written_bytes: u64,
+    /// The written and the read bytes that the record of the peer has.
+    counted: (u64, u64),
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
@@ -48,6 +52,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
             needs_flush: false,
             read_bytes: 0,
             written_bytes: 0,
+            counted: (0, 0),
         }
     }
 
@@ -83,6 +88,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
     /// Bytes handed to the stream so far.
     pub(super) fn written_bytes(&self) -> u64 {
         self.written_bytes
+    }
+
+    /// Adds the bytes since the last call to the totals of the peer.
+    pub(super) fn count_traffic(&mut self, record: &PeerRecord) {
+        let (sent, received) = (self.written_bytes, self.read_bytes);
+        record.count_traffic(sent - self.counted.0, received - self.counted.1);
+        self.counted = (sent, received);
     }
 
     /// The next frame; `None` when the peer closed the connection between two frames.
@@ -161,6 +173,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
     pub(super) async fn write_frame(&mut self, kind: FrameKind, payload: &Bytes) -> io::Result<()> {
         self.push(kind, 0, payload);
         std::future::poll_fn(|context| self.poll_write(context)).await
+    }
+
+    /// Writes a refusal as the last frame.
+    pub(super) async fn refuse(&mut self, refusal: &Refusal) -> io::Result<()> {
+        let mut payload = BytesMut::new();
+        refusal.encode(&mut payload);
+        let payload = payload.freeze();
+        self.write_frame(FrameKind::Refusal, &payload).await?;
+        self.shutdown().await
     }
 
     /// Tells the peer that no more bytes come.

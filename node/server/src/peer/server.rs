@@ -30,24 +30,21 @@ use tokio::io::AsyncBufReadExt;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, timeout, timeout_at};
-use tokio_rustls::TlsStream;
 
 use super::book::PeerRecord;
+use super::dial::PeerStream;
 use super::frame::{FrameError, FrameKind, Hello, Refusal, RefusalCode, VERSION, Welcome};
 use super::pipe::FramePipe;
 use super::{PeerLinks, RefusalReason};
 use crate::base::accept::{AcceptLoop, LogLimit};
 use crate::base::lock::lock;
 use crate::base::wrong_port;
-use crate::security::link_secret::HeldSecret;
-use crate::security::tls::{FirstByte, Sniffed, sniff};
+use crate::security::tls::{FirstByte, sniff};
 use session::Session;
 use unauthenticated::{SlotPermit, UnauthenticatedConnections};
 
 /// Timeout for sending a refusal.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
-
-type PeerStream = TlsStream<Sniffed<BoxStream>>;
 
 /// The peer port of a node. Dropping it closes the port and all accepted connections.
 pub struct PeerServer {
@@ -110,9 +107,9 @@ async fn accept_loop(
             accepted = accepting.next() => accepted,
             _ = &mut stopped => break,
         };
-        let place = acceptor.unauthenticated.enter(address.ip());
+        let slot = acceptor.unauthenticated.enter(address.ip());
         let acceptor = Arc::clone(&acceptor);
-        connections.spawn(async move { acceptor.serve(stream, place, address).await });
+        connections.spawn(async move { acceptor.serve(stream, slot, address).await });
     }
     drop(accepting);
     connections.shutdown().await;
@@ -166,15 +163,15 @@ struct Slot {
 }
 
 impl Acceptor {
-    async fn serve(&self, stream: BoxStream, mut place: SlotPermit, address: SocketAddr) {
+    async fn serve(&self, stream: BoxStream, mut slot: SlotPermit, address: SocketAddr) {
         let admitted = tokio::select! {
             admitted = self.admit(stream) => admitted,
-            () = place.lost() => Err(Refused::new(
+            () = slot.lost() => Err(Refused::new(
                 RefusalReason::Busy,
                 "too many unauthenticated connections",
             )),
         };
-        drop(place);
+        drop(slot);
         let ended = match admitted {
             Ok(Some((pipe, hello, record))) => {
                 self.run_session(pipe, &hello, &record, address).await
@@ -291,7 +288,7 @@ impl Acceptor {
         };
         let open = record.accepted(hello.class);
         // Register before the welcome, after which signed heartbeats may arrive.
-        let _secret = self.hold_secret(&pipe, hello, record);
+        let _secret = open.hold_secret(self.links.tls(), pipe.stream(), hello.node);
         let mut welcome = BytesMut::new();
         Welcome {
             version: VERSION,
@@ -330,25 +327,6 @@ impl Acceptor {
             sessions.open.remove(&key);
         }
         Ok(())
-    }
-
-    /// Registers the secret of a control connection, to verify heartbeats from this peer.
-    fn hold_secret(
-        &self,
-        pipe: &FramePipe<PeerStream>,
-        hello: &Hello,
-        record: &PeerRecord,
-    ) -> Option<HeldSecret> {
-        if hello.class != PeerClass::Control {
-            return None;
-        }
-        match self.links.tls().secret(pipe.stream(), hello.node) {
-            Ok(secret) => Some(record.hold_accepted_secret(secret)),
-            Err(error) => {
-                tracing::warn!(peer = hello.node.get(), %error, "no secret for heartbeats");
-                None
-            }
-        }
     }
 
     /// Replaces the session of this peer and class and waits for its end. `None` at the limit.
@@ -401,18 +379,12 @@ fn read_hello(kind: FrameKind, payload: &[u8]) -> Result<Hello, FrameError> {
 
 /// Sends the refusal to the dialler, best effort.
 async fn send_refusal(pipe: &mut FramePipe<PeerStream>, refused: &Refused) {
-    let mut payload = BytesMut::new();
     let code = match refused.reason {
         RefusalReason::Emptied => RefusalCode::Emptied,
         _ => RefusalCode::Other,
     };
     let text = refused.detail.clone();
-    Refusal { code, text }.encode(&mut payload);
-    let sending = async {
-        pipe.write_frame(FrameKind::Refusal, &payload.freeze())
-            .await?;
-        pipe.shutdown().await
-    };
+    let refusal = Refusal { code, text };
     // The connection is dropped next, whether or not the text arrived.
-    drop(timeout(REFUSAL_TIMEOUT, sending).await);
+    drop(timeout(REFUSAL_TIMEOUT, pipe.refuse(&refusal)).await);
 }

@@ -4,10 +4,12 @@
 //! stays queued when its client leaves, so closing the connection does not give a free guess.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use kelp_seams::Monotonic;
+
+use crate::base::source::source_of;
 
 /// The failures after which a source is slowed. A person who mistypes has fewer.
 const FAILURES_MAX: usize = 10;
@@ -41,10 +43,7 @@ pub(in crate::access) enum Source {
 
 impl Source {
     pub(in crate::access) fn of(address: IpAddr) -> Self {
-        Self::Host(match address.to_canonical() {
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-            address @ IpAddr::V4(_) => address,
-        })
+        Self::Host(source_of(address))
     }
 }
 

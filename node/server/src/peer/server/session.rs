@@ -10,7 +10,6 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -76,7 +75,6 @@ pub(crate) struct Session<S> {
     until_heard: SilenceTimeout,
     /// Renewed when bytes leave, and while there are none to write.
     until_written: SilenceTimeout,
-    counted: (u64, u64),
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
@@ -103,14 +101,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             ticks,
             until_heard: silence_timeout(),
             until_written: silence_timeout(),
-            counted: (0, 0),
         }
     }
 
     /// Serves until the peer closes (`Ok`) or something is wrong with it.
     pub(crate) async fn run(mut self) -> io::Result<()> {
         let end = poll_fn(|context| self.poll(context)).await;
-        self.count_traffic();
+        self.pipe.count_traffic(&self.record);
         end
     }
 
@@ -130,7 +127,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             if written || self.pipe.output_bytes() < before {
                 self.until_written.renew();
             }
-            self.count_traffic();
+            self.pipe.count_traffic(&self.record);
             // Poll again if writing has freed the capacity that reading was waiting for.
             let was_full = before >= OUTPUT_BYTES_MAX && !self.is_full();
             if !finished && !arrived && !was_full {
@@ -227,18 +224,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             return Err(io::Error::other("peer does not read its replies"));
         }
         Ok(())
-    }
-
-    fn count_traffic(&mut self) {
-        let (sent, received) = (self.pipe.written_bytes(), self.pipe.read_bytes());
-        let record = &self.record;
-        record
-            .sent_bytes
-            .fetch_add(sent - self.counted.0, Ordering::Relaxed);
-        record
-            .received_bytes
-            .fetch_add(received - self.counted.1, Ordering::Relaxed);
-        self.counted = (sent, received);
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
 use crate::base::lock::lock;
+use crate::base::source::source_of;
 use crate::peer::PeerLimits;
 
 pub(crate) struct UnauthenticatedConnections {
@@ -93,15 +94,6 @@ impl Drop for SlotPermit {
     }
 }
 
-/// One source is an IPv4 address or an IPv6 /64, the smallest network that a host is given.
-fn source_of(address: IpAddr) -> IpAddr {
-    const HOST_BITS: u32 = 64;
-    match address.to_canonical() {
-        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> HOST_BITS << HOST_BITS).into()),
-        address @ IpAddr::V4(_) => address,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tokio::sync::oneshot::error::TryRecvError;
@@ -116,24 +108,24 @@ mod tests {
         })
     }
 
-    fn lost(places: &mut [SlotPermit]) -> Vec<bool> {
-        places
+    fn lost(slots: &mut [SlotPermit]) -> Vec<bool> {
+        slots
             .iter_mut()
-            .map(|place| place.stay.try_recv() == Err(TryRecvError::Closed))
+            .map(|slot| slot.stay.try_recv() == Err(TryRecvError::Closed))
             .collect()
     }
 
     #[test]
     fn newcomer_takes_the_place_of_the_oldest() {
         let unauthenticated = unauthenticated(2, 2);
-        let mut places: Vec<_> = (0..3)
+        let mut slots: Vec<_> = (0..3)
             .map(|host| unauthenticated.enter([10, 0, 0, host].into()))
             .collect();
-        assert_eq!(lost(&mut places), [true, false, false]);
-        drop(places.remove(1));
+        assert_eq!(lost(&mut slots), [true, false, false]);
+        drop(slots.remove(1));
         let mut newcomer = [unauthenticated.enter([10, 0, 0, 9].into())];
         assert_eq!(
-            lost(&mut places),
+            lost(&mut slots),
             [true, false],
             "a free place is taken first"
         );
@@ -144,20 +136,9 @@ mod tests {
     fn one_source_cannot_take_all_places() {
         let unauthenticated = unauthenticated(4, 2);
         let greedy = [10, 0, 0, 1].into();
-        let mut places: Vec<_> = [[10, 0, 0, 2].into(), greedy, greedy, greedy, greedy]
+        let mut slots: Vec<_> = [[10, 0, 0, 2].into(), greedy, greedy, greedy, greedy]
             .map(|address| unauthenticated.enter(address))
             .into();
-        assert_eq!(lost(&mut places), [false, true, true, false, false]);
-    }
-
-    #[test]
-    fn addresses_of_one_host_are_one_source() {
-        let same = |one: &str, other: &str| {
-            source_of(one.parse().unwrap()) == source_of(other.parse().unwrap())
-        };
-        assert!(same("2001:db8::1", "2001:db8::ffff:2"));
-        assert!(!same("2001:db8::1", "2001:db8:0:1::1"));
-        assert!(same("::ffff:10.0.0.1", "10.0.0.1"));
-        assert!(!same("10.0.0.1", "10.0.0.2"));
+        assert_eq!(lost(&mut slots), [false, true, true, false, false]);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! They use `std::fs` directly: they belong to the operator, need permission bits, which the
 //! storage `Vfs` lacks, and are not part of crash simulations.
+#![expect(clippy::disallowed_methods, reason = "an operator's files, see above")]
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -24,10 +25,6 @@ const MODE_SECRET: u32 = 0o600;
 /// Permission bits that a key must not have. Group read is allowed for container secret mounts.
 const MODE_FORBIDDEN: u32 = 0o037;
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 pub(super) fn create_directory(path: &Path) -> Result<(), CertsError> {
     DirBuilder::new()
         .recursive(true)
@@ -46,19 +43,11 @@ pub(super) fn check_absent(paths: &[&Path]) -> Result<(), CertsError> {
     }
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 pub(super) fn exists(path: &Path) -> bool {
     path.exists()
 }
 
 /// Replaces `to` by `from` in one step, durably.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CertsError> {
     fs::rename(from, to).map_err(|source| io_error(to, source))?;
     sync_directory_of(to)
@@ -72,10 +61,6 @@ pub(super) fn sync_directory_of(path: &Path) -> Result<(), CertsError> {
 }
 
 /// Removes a file; one that is not there is no error.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 pub(super) fn remove(path: &Path) -> Result<(), CertsError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -118,10 +103,6 @@ pub(super) fn read_key(path: &Path) -> Result<String, CertsError> {
     read(path, file)
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 fn create(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).mode(mode);
@@ -139,10 +120,6 @@ fn create(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
     written.map_err(|source| io_error(path, source))
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 fn open(path: &Path) -> Result<File, CertsError> {
     File::open(path).map_err(|source| io_error(path, source))
 }
