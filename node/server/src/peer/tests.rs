@@ -1,7 +1,7 @@
 //! Tests authentication and calls over loopback peer links.
 
 use std::future::pending;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,12 +10,11 @@ use futures_util::future::{BoxFuture, ready};
 use kelp_client::{BoxStream, TokioTransport, Transport};
 use kelp_raft::{
     Boot, BusError, ClusterId, DatabaseId, HandleError, NodeId, PeerBus, PeerClass, PeerHandler,
-    SendPermit, StateError,
+    StateError,
 };
-use kelp_seams::{Clock, ManualClock, SeededRng, WallMillis};
+use kelp_seams::{SeededRng, WallMillis};
+use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::client::TlsStream;
 
 use super::pipe::FramePipe;
@@ -24,7 +23,10 @@ use super::{
     RefusalReason,
 };
 use crate::base::lock::lock;
-use crate::security::certs::{Authority, Bundle, NodeRequest, node_name};
+use crate::security::certs::{Authority, Bundle, node_name};
+use crate::security::tls::fixtures::{
+    CLUSTER, START, authority, client_config, clock_at, node_bundle,
+};
 use crate::security::tls::{PeerTls, TlsMaterial, default_provider};
 
 mod calls;
@@ -34,47 +36,16 @@ mod names;
 mod secrets;
 mod security;
 
-/// 2026-01-01, when the fixtures' clocks start.
-const START: WallMillis = WallMillis::new(1_767_225_600_000);
-
 /// Longer than anything here takes; a test that reaches it has failed.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-const CLUSTER: ClusterId = ClusterId::new([7; 16]);
+type Reply = BoxFuture<'static, Result<Bytes, BusError>>;
+
+/// The CA of the cluster.
+static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| authority(1));
 
 fn node_id(number: u16) -> NodeId {
     NodeId::new(number)
-}
-
-fn clock_at(wall: WallMillis) -> Arc<ManualClock> {
-    let clock = ManualClock::new();
-    clock.set_wall(wall);
-    Arc::new(clock)
-}
-
-fn authority(cluster: ClusterId, seed: u64) -> Authority {
-    Authority::generate(cluster, &*clock_at(START), &SeededRng::new(seed)).unwrap()
-}
-
-fn node_bundle(authority: &Authority, number: u16) -> Bundle {
-    let request = NodeRequest::local(node_id(number));
-    let rng = SeededRng::new(number.into());
-    authority
-        .issue_node(&request, &*clock_at(START), &rng)
-        .unwrap()
-}
-
-fn material(bundle: &Bundle, clock: Arc<dyn Clock>) -> TlsMaterial {
-    TlsMaterial::from_bundle(bundle, default_provider(), clock).unwrap()
-}
-
-/// Short handshake timeouts, for tests of slow peers.
-fn short_handshake_limits() -> PeerLimits {
-    PeerLimits {
-        handshake: Duration::from_millis(200),
-        hello: Duration::from_millis(200),
-        ..PeerLimits::default()
-    }
 }
 
 /// The directory of a node that was never emptied.
@@ -91,99 +62,64 @@ impl DirectoryBook for Known {
     }
 }
 
-/// A state that knows the directories of all nodes.
-fn all_known() -> Known {
-    Known(|node| Some(directory(node.get())))
-}
-
-fn links(bundle: &Bundle, number: u16, wall: WallMillis) -> PeerLinks {
-    links_over(Arc::new(TokioTransport), bundle, number, wall)
-}
-
-fn links_over(
-    transport: Arc<dyn Transport>,
-    bundle: &Bundle,
-    number: u16,
+/// What the links of a node are made of.
+struct Setup {
+    bundle: Bundle,
     wall: WallMillis,
-) -> PeerLinks {
-    links_with(PeerLimits::default(), transport, bundle, number, wall)
-}
-
-fn links_with(
     limits: PeerLimits,
     transport: Arc<dyn Transport>,
-    bundle: &Bundle,
-    number: u16,
-    wall: WallMillis,
-) -> PeerLinks {
-    links_of(
-        directory(number),
-        all_known(),
-        limits,
-        transport,
-        bundle,
-        number,
-        wall,
-    )
-}
-
-fn links_of(
     directory: DatabaseId,
     known: Known,
-    limits: PeerLimits,
-    transport: Arc<dyn Transport>,
-    bundle: &Bundle,
-    number: u16,
-    wall: WallMillis,
-) -> PeerLinks {
-    let clock = clock_at(wall);
-    let (node, boot) = (node_id(number), Boot::new(1));
-    let tls = PeerTls::new(&material(bundle, clock.clone()), CLUSTER, node).unwrap();
+}
+
+/// The links of a member whose state knows the directories of all nodes.
+fn links(number: u16) -> PeerLinks {
+    links_with(number, |_| {})
+}
+
+fn links_with(number: u16, change: impl FnOnce(&mut Setup)) -> PeerLinks {
+    let mut setup = Setup {
+        bundle: node_bundle(&AUTHORITY, number),
+        wall: START,
+        limits: PeerLimits::default(),
+        transport: Arc::new(TokioTransport),
+        directory: directory(number),
+        known: Known(|node| Some(directory(node.get()))),
+    };
+    change(&mut setup);
+    let (node, clock) = (node_id(number), clock_at(setup.wall));
+    let material = TlsMaterial::from_bundle(&setup.bundle, default_provider(), clock.clone());
+    let tls = PeerTls::new(&material.unwrap(), CLUSTER, node).unwrap();
     let options = PeerOptions {
         node,
-        boot,
-        directory,
-        limits,
+        boot: Boot::new(1),
+        directory: setup.directory,
+        limits: setup.limits,
     };
-    let rng = Arc::new(SeededRng::new(number.into()));
-    PeerLinks::start(options, transport, tls, clock, rng, Arc::new(known))
+    let (rng, known) = (SeededRng::new(number.into()), Arc::new(setup.known));
+    PeerLinks::start(options, setup.transport, tls, clock, Arc::new(rng), known)
 }
 
 /// A node that listens on loopback.
 struct TestNode {
-    number: u16,
     links: PeerLinks,
     server: PeerServer,
+    handler: Arc<Scripted>,
 }
 
 impl TestNode {
-    async fn start(authority: &Authority, number: u16, handler: Arc<dyn PeerHandler>) -> Self {
-        Self::start_at(authority, number, handler, START).await
+    async fn start(number: u16) -> Self {
+        Self::over(links(number)).await
     }
 
-    async fn start_at(
-        authority: &Authority,
-        number: u16,
-        handler: Arc<dyn PeerHandler>,
-        wall: WallMillis,
-    ) -> Self {
-        let links = links(&node_bundle(authority, number), number, wall);
-        Self::over(links, number, handler).await
-    }
-
-    async fn start_with(limits: PeerLimits, authority: &Authority, number: u16) -> Self {
-        let (bundle, transport) = (node_bundle(authority, number), Arc::new(TokioTransport));
-        let links = links_with(limits, transport, &bundle, number, START);
-        Self::over(links, number, Arc::new(Scripted::default())).await
-    }
-
-    async fn over(links: PeerLinks, number: u16, handler: Arc<dyn PeerHandler>) -> Self {
+    async fn over(links: PeerLinks) -> Self {
         let listener = TokioTransport.listen("127.0.0.1:0".parse().unwrap()).await;
-        let server = PeerServer::start(listener.unwrap(), &links, handler).unwrap();
+        let handler = Arc::<Scripted>::default();
+        let server = PeerServer::start(listener.unwrap(), &links, handler.clone()).unwrap();
         Self {
-            number,
             links,
             server,
+            handler,
         }
     }
 
@@ -191,8 +127,16 @@ impl TestNode {
         self.server.local_addr().to_string()
     }
 
-    fn introduce(&self, links: &PeerLinks) {
-        links.set_peer_address(node_id(self.number), self.address());
+    /// Gives this node's address to `links`, and returns them.
+    fn introduce(&self, links: PeerLinks) -> PeerLinks {
+        links.set_peer_address(self.links.node(), self.address());
+        links
+    }
+
+    /// The requests that have reached the handler.
+    fn requests(&self) -> Vec<Bytes> {
+        let seen = lock(&self.handler.seen);
+        seen.iter().map(|(.., request)| request.clone()).collect()
     }
 
     async fn refused(&self, reason: RefusalReason) {
@@ -207,6 +151,20 @@ impl TestNode {
     async fn dial(&self) -> BoxStream {
         TokioTransport.connect(&self.address()).await.unwrap()
     }
+
+    /// Runs the handshake of a client that is not Kelp's.
+    async fn connect(&self, config: ClientConfig) -> std::io::Result<TlsStream<BoxStream>> {
+        let name = ServerName::try_from(node_name(CLUSTER, self.links.node())).unwrap();
+        let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
+        connector.connect(name, self.dial().await).await
+    }
+
+    /// Connects with the certificate of node `number`, and sends nothing.
+    async fn connect_as(&self, number: u16) -> TlsStream<BoxStream> {
+        let bundle = node_bundle(&AUTHORITY, number);
+        let config = client_config(&AUTHORITY, Some(&bundle));
+        self.connect(config).await.unwrap()
+    }
 }
 
 async fn wait_until(condition: impl Fn() -> bool) {
@@ -220,11 +178,21 @@ async fn wait_until(condition: impl Fn() -> bool) {
         .expect("the condition is reached in time");
 }
 
-async fn call(links: &PeerLinks, peer: u16, request: &'static str) -> Result<Bytes, BusError> {
-    let request = Bytes::from_static(request.as_bytes());
-    links
-        .call(node_id(peer), PeerClass::Control, request, TEST_TIMEOUT)
-        .await
+/// Queues a request before it returns.
+fn send(links: &PeerLinks, peer: u16, class: PeerClass, request: &'static str) -> Reply {
+    links.call(node_id(peer), class, request.into(), TEST_TIMEOUT)
+}
+
+fn call(links: &PeerLinks, peer: u16, request: &'static str) -> Reply {
+    send(links, peer, PeerClass::Control, request)
+}
+
+#[track_caller]
+fn assert_unreachable(result: Result<Bytes, BusError>, expected: &str) {
+    match result {
+        Err(BusError::Unreachable(reason)) if reason.contains(expected) => {}
+        other => panic!("expected unreachable because of {expected:?}, got {other:?}"),
+    }
 }
 
 fn health_of(links: &PeerLinks, peer: u16) -> PeerHealth {
@@ -233,31 +201,6 @@ fn health_of(links: &PeerLinks, peer: u16) -> PeerHealth {
         .into_iter()
         .find(|peer_health| peer_health.node == node_id(peer));
     found.expect("the peer has a record")
-}
-
-/// A TLS client as an intruder would write it: any certificate, resumption tried.
-fn intruder(trusted: &Bundle, shown: &Bundle) -> Arc<rustls::ClientConfig> {
-    let mut roots = rustls::RootCertStore::empty();
-    let root = CertificateDer::from_pem_slice(trusted.authority_pem.as_bytes()).unwrap();
-    roots.add(root).unwrap();
-    let leaf = CertificateDer::from_pem_slice(shown.certificate_pem.as_bytes()).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(shown.key_pem.as_bytes()).unwrap();
-    let config = rustls::ClientConfig::builder_with_provider(default_provider())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_client_auth_cert(vec![leaf], key)
-        .unwrap();
-    Arc::new(config)
-}
-
-async fn intrude(
-    config: &Arc<rustls::ClientConfig>,
-    target: &TestNode,
-) -> std::io::Result<TlsStream<BoxStream>> {
-    let name = ServerName::try_from(node_name(CLUSTER, node_id(target.number))).unwrap();
-    let connector = tokio_rustls::TlsConnector::from(Arc::clone(config));
-    connector.connect(name, target.dial().await).await
 }
 
 fn hello(from: u16, target: u16) -> Hello {
@@ -273,12 +216,18 @@ fn hello(from: u16, target: u16) -> Hello {
     }
 }
 
-async fn say_hello(stream: TlsStream<BoxStream>, hello: &Hello) -> FramePipe<TlsStream<BoxStream>> {
+/// Sends `hello`, and checks the kind of the frame that answers it.
+async fn say_hello(
+    stream: TlsStream<BoxStream>,
+    hello: &Hello,
+    answer: FrameKind,
+) -> FramePipe<TlsStream<BoxStream>> {
     let mut pipe = FramePipe::new(stream);
     let mut payload = bytes::BytesMut::new();
     hello.encode(&mut payload);
     let payload = payload.freeze();
     pipe.write_frame(FrameKind::Hello, &payload).await.unwrap();
+    assert_eq!(pipe.read_frame().await.unwrap().kind, answer);
     pipe
 }
 
@@ -291,11 +240,13 @@ where
     read.expect("the connection ends in time").is_err()
 }
 
+/// The feature version of every [`Scripted`].
+const FEATURES: u32 = 4;
+
 /// Answers "echo.." with itself, "stuck" never, and "break" with an error; remembers what it saw.
 #[derive(Default)]
 struct Scripted {
     seen: Mutex<Vec<(NodeId, PeerClass, Bytes)>>,
-    features: u32,
 }
 
 impl PeerHandler for Scripted {
@@ -314,6 +265,6 @@ impl PeerHandler for Scripted {
     }
 
     fn features(&self) -> u32 {
-        self.features
+        FEATURES
     }
 }

@@ -31,6 +31,8 @@ mod client_certificate;
 mod contents;
 mod dialling;
 mod expiring_clients;
+#[cfg(test)]
+pub(crate) mod fixtures;
 mod issuer;
 mod open_connections;
 mod own;

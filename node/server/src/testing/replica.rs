@@ -7,15 +7,16 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::{
-    APPEND_ENTRIES_MAX, ApplyObserver, BusError, CHANGES_BYTES_MAX, ClusterId, LogIndex,
-    LogRetention, Member, NodeId, PeerBus, PeerClass, Raft, RaftOptions, RaftParts, RaftStatus,
-    Role, SNAPSHOT_BYTES_PER_SECOND, SnapshotStatus, SnapshotTransfer, Term, Timing,
+    APPEND_ENTRIES_MAX, ApplyObserver, BusError, CHANGES_BYTES_MAX, LogIndex, LogRetention, Member,
+    NodeId, PeerBus, PeerClass, Raft, RaftOptions, RaftParts, RaftStatus, Role,
+    SNAPSHOT_BYTES_PER_SECOND, SnapshotStatus, SnapshotTransfer, Term, Timing,
 };
 use kelp_storage::{Database, Seams};
 
 use crate::node::GROUP;
 use crate::peer::PeerHealth;
 use crate::replica::features::KNOWN_FEATURES;
+use crate::security::tls::fixtures::CLUSTER;
 
 /// A bus on which every call fails.
 pub(crate) struct NoPeers;
@@ -40,7 +41,7 @@ pub(crate) async fn start_raft(
 ) -> Raft {
     let options = RaftOptions {
         node: NodeId::new(1),
-        cluster: ClusterId::new([7; 16]),
+        cluster: CLUSTER,
         group: GROUP,
         timing: Timing::default(),
         retention: LogRetention::default(),

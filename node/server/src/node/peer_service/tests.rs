@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
 
-use kelp_raft::{BatchNumber, Boot, ClusterId, Raft, SubBatch, SubBatchId, Timing};
+use kelp_raft::{BatchNumber, Boot, Raft, SubBatch, SubBatchId, Timing};
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor, WallMillis};
 use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarantine, Seams};
 
@@ -17,8 +17,8 @@ use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::{Packer, SubmitError};
 use crate::replica::quarantine::Notice;
 use crate::replica::rollback::{Exchange, ExchangeParts, PeerPositions, RaftGate};
-use crate::security::certs::{Authority, NodeRequest};
-use crate::security::tls::{Decisions, TlsMaterial, default_provider};
+use crate::security::tls::Decisions;
+use crate::security::tls::fixtures::{authority, material, node_bundle};
 use crate::testing::replica::{NoPeers, start_raft};
 
 /// Records suggested addresses.
@@ -82,12 +82,8 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
     tokio::spawn(packing);
     let members = MemberService::new(raft.clone(), Arc::new(NoPeers), GROUP);
     let redis = Arc::new(Registry::new(NodeId::new(1), Boot::new(1), clock.clone()));
-    let (cluster, rng) = (ClusterId::new([7; 16]), SeededRng::new(1));
-    let authority = Authority::generate(cluster, &*clock, &rng).unwrap();
-    let bundle = authority.issue_node(&NodeRequest::local(node), &*clock, &rng);
-    let material = TlsMaterial::from_bundle(&bundle.unwrap(), default_provider(), clock.clone());
-    let bus = Arc::new(NoPeers);
-    let certificates = Certificates::new(material.unwrap(), GROUP, raft.clone(), bus, seams);
+    let material = material(&node_bundle(&authority(1), 1));
+    let certificates = Certificates::new(material, GROUP, raft.clone(), Arc::new(NoPeers), seams);
     let group = GroupService {
         messages: raft.handler(),
         raft,

@@ -67,42 +67,30 @@ impl Transport for Names {
 
 /// The links of node 2, which knows node 1 by its name.
 struct Dialler {
-    authority: Authority,
     names: Arc<Names>,
     links: PeerLinks,
 }
 
 impl Dialler {
     fn new() -> Self {
-        let authority = authority(CLUSTER, 1);
         let names = Arc::new(Names {
             answer: watch::Sender::new(Answer::Fails),
             lookups: AtomicUsize::new(0),
         });
-        let links = links_over(names.clone(), &node_bundle(&authority, 2), 2, START);
+        let links = links_with(2, |setup| setup.transport = names.clone());
         links.set_peer_address(node_id(1), NAME.to_owned());
-        Self {
-            authority,
-            names,
-            links,
-        }
+        Self { names, links }
     }
 
-    async fn start(&self, number: u16) -> TestNode {
-        TestNode::start(&self.authority, number, Arc::new(Scripted::default())).await
-    }
-
-    async fn call(&self, class: PeerClass) -> Result<Bytes, BusError> {
-        let request = Bytes::from_static(b"echo");
-        let reply = self.links.call(node_id(1), class, request, TEST_TIMEOUT);
-        reply.await
+    fn call(&self, class: PeerClass) -> Reply {
+        send(&self.links, 1, class, "echo")
     }
 }
 
 #[tokio::test]
 async fn a_link_is_first_used_after_the_name_service_has_failed() {
     let dialler = Dialler::new();
-    let node = dialler.start(1).await;
+    let node = TestNode::start(1).await;
     dialler.names.point_at(&[&node]);
     dialler.call(PeerClass::Control).await.unwrap();
     dialler.names.answer.send_replace(Answer::Fails);
@@ -117,10 +105,10 @@ async fn a_link_is_first_used_after_the_name_service_has_failed() {
 #[tokio::test]
 async fn a_dial_returns_to_the_name_when_the_peer_has_left_its_last_address() {
     let dialler = Dialler::new();
-    let before = dialler.start(1).await;
+    let before = TestNode::start(1).await;
     dialler.names.point_at(&[&before]);
     dialler.call(PeerClass::Control).await.unwrap();
-    let after = dialler.start(1).await;
+    let after = TestNode::start(1).await;
     before.server.stop().await;
     dialler.names.point_at(&[&after]);
     dialler.call(PeerClass::Forward).await.unwrap();
@@ -129,7 +117,7 @@ async fn a_dial_returns_to_the_name_when_the_peer_has_left_its_last_address() {
 #[tokio::test]
 async fn a_suggestion_that_leads_to_another_node_does_not_replace_the_name() {
     let dialler = Dialler::new();
-    let (node, other) = (dialler.start(1).await, dialler.start(3).await);
+    let (node, other) = (TestNode::start(1).await, TestNode::start(3).await);
     dialler.links.suggest_address(node_id(1), &other.address());
     dialler.call(PeerClass::Control).await.unwrap_err();
     dialler.names.point_at(&[&other, &node]);
@@ -140,7 +128,7 @@ async fn a_suggestion_that_leads_to_another_node_does_not_replace_the_name() {
 #[tokio::test]
 async fn a_lookup_that_is_slower_than_a_dial_serves_the_next_one() {
     let dialler = Dialler::new();
-    let node = dialler.start(1).await;
+    let node = TestNode::start(1).await;
     dialler.names.answer.send_replace(Answer::Waits);
     dialler.call(PeerClass::Control).await.unwrap_err();
     dialler.names.point_at(&[&node]);
@@ -151,7 +139,7 @@ async fn a_lookup_that_is_slower_than_a_dial_serves_the_next_one() {
 #[tokio::test]
 async fn a_link_that_cannot_be_dialled_is_reported_until_it_is_open_without_a_call() {
     let dialler = Dialler::new();
-    let node = dialler.start(1).await;
+    let node = TestNode::start(1).await;
     dialler.call(PeerClass::Forward).await.unwrap_err();
     let book = dialler.links.book();
     assert_eq!(book.dial_failure(node_id(1)), None, "it may be a restart");

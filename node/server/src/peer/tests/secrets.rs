@@ -5,7 +5,7 @@ use kelp_wire::HeartbeatKeyId;
 use super::*;
 use crate::security::link_secret::SECRET_GRACE_PERIOD;
 
-/// Node 1 that dials node 2, with their clocks.
+/// Node 1 that dials node 2.
 struct Pair {
     dialler: PeerLinks,
     acceptor: TestNode,
@@ -13,10 +13,8 @@ struct Pair {
 
 impl Pair {
     async fn new() -> Self {
-        let authority = authority(CLUSTER, 1);
-        let acceptor = TestNode::start(&authority, 2, Arc::new(Scripted::default())).await;
-        let dialler = links(&node_bundle(&authority, 1), 1, START);
-        acceptor.introduce(&dialler);
+        let acceptor = TestNode::start(2).await;
+        let dialler = acceptor.introduce(links(1));
         Self { dialler, acceptor }
     }
 
@@ -49,10 +47,7 @@ async fn a_wanted_connection_is_dialled_and_both_ends_share_its_secret() {
 #[tokio::test]
 async fn other_connections_have_no_secret() {
     let pair = Pair::new().await;
-    let (request, deadline) = (Bytes::from_static(b"echo"), TEST_TIMEOUT);
-    let reply = pair
-        .dialler
-        .call(node_id(2), PeerClass::Append, request, deadline);
+    let reply = send(&pair.dialler, 2, PeerClass::Append, "echo");
     reply.await.unwrap();
     assert!(pair.dialled().is_none());
 }
@@ -63,11 +58,7 @@ async fn a_connection_that_is_dialled_again_has_another_secret() {
     pair.dialler.want_control(node_id(2));
     wait_until(|| pair.dialled().is_some()).await;
     let first = pair.dialled().unwrap();
-    let breaking = Bytes::from_static(b"break");
-    let broken = pair
-        .dialler
-        .call(node_id(2), PeerClass::Control, breaking, TEST_TIMEOUT);
-    assert!(broken.await.is_err());
+    assert!(call(&pair.dialler, 2, "break").await.is_err());
     wait_until(|| !pair.dialler.book().holds_dialled_secret(node_id(2))).await;
     assert_eq!(pair.dialled().unwrap().id(), first.id(), "for a while yet");
     let is_new = || {

@@ -6,20 +6,15 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use kelp_seams::{ManualClock, SeededRng};
+use kelp_seams::SeededRng;
 
 use super::*;
+use crate::security::tls::fixtures::{client_bundle, clock, node_bundle};
 
 const CLUSTER: ClusterId = ClusterId::new([0xab; 16]);
 
-fn clock() -> ManualClock {
-    let clock = ManualClock::new();
-    clock.set_wall(WallMillis::new(1_767_225_600_000));
-    clock
-}
-
 fn authority() -> Authority {
-    Authority::generate(CLUSTER, &clock(), &SeededRng::new(1)).unwrap()
+    Authority::generate(CLUSTER, &*clock(), &SeededRng::new(1)).unwrap()
 }
 
 fn node_request(hosts: &[&str]) -> NodeRequest {
@@ -38,14 +33,14 @@ fn mode_of(path: &Path) -> u32 {
 fn authority_on_disk_is_the_one_that_was_made() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("authority");
-    let made = init_authority(&directory, &clock(), &SeededRng::new(5)).unwrap();
+    let made = init_authority(&directory, &*clock(), &SeededRng::new(5)).unwrap();
     assert_eq!(mode_of(&directory.join("ca.key")), 0o600);
     let opened = Authority::open(&directory).unwrap();
     assert_eq!(opened.cluster(), made.cluster());
     assert_eq!(opened.certificate_pem(), made.certificate_pem());
     let summary = describe(&directory.join("ca.crt")).unwrap();
     assert_eq!(summary.identity, Identity::Authority(made.cluster()));
-    let again = init_authority(&directory, &clock(), &SeededRng::new(6));
+    let again = init_authority(&directory, &*clock(), &SeededRng::new(6));
     assert!(matches!(again, Err(CertsError::Exists { .. })));
     assert_eq!(
         Authority::open(&directory).unwrap().cluster(),
@@ -58,7 +53,7 @@ fn clusters_differ_by_the_random_source() {
     let folder = tempfile::tempdir().unwrap();
     let init = |name: &str, seed| {
         let directory = folder.path().join(name);
-        init_authority(&directory, &clock(), &SeededRng::new(seed)).unwrap()
+        init_authority(&directory, &*clock(), &SeededRng::new(seed)).unwrap()
     };
     assert_ne!(init("a", 1).cluster(), init("b", 2).cluster());
     assert_eq!(init("c", 1).cluster(), init("d", 1).cluster());
@@ -67,7 +62,7 @@ fn clusters_differ_by_the_random_source() {
 #[test]
 fn node_certificate_carries_its_name_hosts_and_usages() {
     let request = node_request(&["Db3.Example.org", "10.0.0.3", "::1"]);
-    let bundle = authority().issue_node(&request, &clock(), &SeededRng::new(2));
+    let bundle = authority().issue_node(&request, &*clock(), &SeededRng::new(2));
     let pem = bundle.unwrap().certificate_pem;
     let summary = summarize(pem.as_bytes(), Path::new("test")).unwrap();
     assert_eq!(summary.identity, Identity::Node(CLUSTER, NodeId::new(3)));
@@ -84,8 +79,7 @@ fn node_certificate_carries_its_name_hosts_and_usages() {
 
 #[test]
 fn client_certificate_is_for_clients_only() {
-    let bundle = authority().issue_client("app-1", LEAF_LIFETIME, &clock(), &SeededRng::new(2));
-    let pem = bundle.unwrap().certificate_pem;
+    let pem = client_bundle(&authority(), "app-1").certificate_pem;
     let summary = summarize(pem.as_bytes(), Path::new("test")).unwrap();
     assert_eq!(
         summary.identity,
@@ -97,11 +91,10 @@ fn client_certificate_is_for_clients_only() {
 #[test]
 fn opened_authority_issues_under_the_same_name() {
     let folder = tempfile::tempdir().unwrap();
-    let made = init_authority(folder.path(), &clock(), &SeededRng::new(5)).unwrap();
+    let made = init_authority(folder.path(), &*clock(), &SeededRng::new(5)).unwrap();
     let opened = Authority::open(folder.path()).unwrap();
     let issuer = |authority: &Authority| {
-        let bundle = authority.issue_node(&node_request(&[]), &clock(), &SeededRng::new(2));
-        let pem = bundle.unwrap().certificate_pem;
+        let pem = node_bundle(authority, 3).certificate_pem;
         summarize(pem.as_bytes(), Path::new("test")).unwrap().issuer
     };
     assert_eq!(issuer(&made), issuer(&opened));
@@ -121,7 +114,7 @@ fn names_that_could_stand_for_others_are_refused() {
         "ä",
         &"a".repeat(64),
     ] {
-        let refused = authority().issue_client(name, LEAF_LIFETIME, &clock(), &rng);
+        let refused = authority().issue_client(name, LEAF_LIFETIME, &*clock(), &rng);
         assert!(
             matches!(refused, Err(CertsError::BadName { .. })),
             "{name:?}"
@@ -137,7 +130,7 @@ fn names_that_could_stand_for_others_are_refused() {
         &rooted,
         &other.to_uppercase(),
     ] {
-        let refused = authority().issue_node(&node_request(&[host]), &clock(), &rng);
+        let refused = authority().issue_node(&node_request(&[host]), &*clock(), &rng);
         assert!(
             matches!(refused, Err(CertsError::BadName { .. })),
             "{host:?}"
@@ -171,8 +164,7 @@ fn only_the_exact_spelling_of_a_name_is_an_identity() {
 fn bundle_is_read_back_and_its_key_is_private() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("n3");
-    let issued = authority().issue_node(&node_request(&[]), &clock(), &SeededRng::new(2));
-    let issued = issued.unwrap();
+    let issued = node_bundle(&authority(), 3);
     issued.write(&directory).unwrap();
     assert_eq!(mode_of(&directory.join("node.key")), 0o600);
     assert!(!directory.join("ca.key").exists());
@@ -191,8 +183,7 @@ fn bundle_is_read_back_and_its_key_is_private() {
 fn nothing_is_written_where_one_file_is_in_the_way() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("n3");
-    let issued = authority().issue_node(&node_request(&[]), &clock(), &SeededRng::new(2));
-    let issued = issued.unwrap();
+    let issued = node_bundle(&authority(), 3);
     issued.write(&directory).unwrap();
     assert_eq!(mode_of(&directory), 0o700);
     fs::remove_file(directory.join("node.key")).unwrap();
@@ -208,8 +199,8 @@ fn nothing_is_written_where_one_file_is_in_the_way() {
 #[test]
 fn key_that_others_can_read_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let issued = authority().issue_node(&node_request(&[]), &clock(), &SeededRng::new(2));
-    issued.unwrap().write(folder.path()).unwrap();
+    let issued = node_bundle(&authority(), 3);
+    issued.write(folder.path()).unwrap();
     let key = folder.path().join("node.key");
     for (mode, accepted) in [(0o644, false), (0o660, false), (0o640, true), (0o400, true)] {
         fs::set_permissions(&key, fs::Permissions::from_mode(mode)).unwrap();
@@ -222,8 +213,8 @@ fn key_that_others_can_read_is_refused() {
 fn authority_with_the_key_of_another_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let [ours, theirs] = ["ours", "theirs"].map(|name| folder.path().join(name));
-    init_authority(&ours, &clock(), &SeededRng::new(1)).unwrap();
-    init_authority(&theirs, &clock(), &SeededRng::new(2)).unwrap();
+    init_authority(&ours, &*clock(), &SeededRng::new(1)).unwrap();
+    init_authority(&theirs, &*clock(), &SeededRng::new(2)).unwrap();
     fs::copy(theirs.join("ca.key"), ours.join("ca.key")).unwrap();
     assert!(matches!(
         Authority::open(&ours),
@@ -234,8 +225,7 @@ fn authority_with_the_key_of_another_is_refused() {
 #[test]
 fn leaf_in_place_of_the_authority_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let issued = authority().issue_node(&node_request(&[]), &clock(), &SeededRng::new(2));
-    let issued = issued.unwrap();
+    let issued = node_bundle(&authority(), 3);
     fs::write(folder.path().join("ca.crt"), &issued.certificate_pem).unwrap();
     let key = folder.path().join("ca.key");
     fs::write(&key, &issued.key_pem).unwrap();

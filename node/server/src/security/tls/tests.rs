@@ -1,41 +1,19 @@
 use kelp_client::BoxStream;
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{ManualClock, SeededRng};
-use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
+use super::fixtures::{
+    CLUSTER, START, authority, client_bundle, client_config, clock, clock_at, material, node_bundle,
+};
 use super::*;
-use crate::security::certs::{Authority, Identity, LEAF_LIFETIME, NodeRequest, summarize_der};
+use crate::security::certs::{Authority, Identity, NodeRequest, read_public, summarize_der};
 use crate::security::handshake_refusal::HandshakeRefusal;
 
 mod files;
 mod outside;
 mod revocation_lists;
-
-const CLUSTER: ClusterId = ClusterId::new([3; 16]);
-
-fn clock() -> Arc<ManualClock> {
-    let clock = ManualClock::new();
-    clock.set_wall(WallMillis::new(1_767_225_600_000));
-    Arc::new(clock)
-}
-
-fn authority(seed: u64) -> Authority {
-    Authority::generate(CLUSTER, &*clock(), &SeededRng::new(seed)).unwrap()
-}
-
-fn node_bundle(authority: &Authority) -> Bundle {
-    let request = NodeRequest::local(NodeId::new(1));
-    authority
-        .issue_node(&request, &*clock(), &SeededRng::new(1))
-        .unwrap()
-}
-
-fn material(bundle: &Bundle) -> TlsMaterial {
-    TlsMaterial::from_bundle(bundle, default_provider(), clock()).unwrap()
-}
 
 fn pipe() -> (BoxStream, BoxStream) {
     let (near, far) = duplex(64 * 1024);
@@ -44,7 +22,7 @@ fn pipe() -> (BoxStream, BoxStream) {
 
 fn port(auth: ClientAuth, plaintext: bool) -> (Authority, PortTls) {
     let authority = authority(1);
-    let material = material(&node_bundle(&authority));
+    let material = material(&node_bundle(&authority, 1));
     let port = PortTls::new(&material, auth, &[b"kelp/1"], plaintext).unwrap();
     (authority, port)
 }
@@ -55,24 +33,7 @@ async fn dial(
     trusted: &Authority,
     shown: Option<&Bundle>,
 ) -> std::io::Result<tokio_rustls::client::TlsStream<BoxStream>> {
-    let mut roots = RootCertStore::empty();
-    let root = CertificateDer::from_pem_slice(trusted.certificate_pem().as_bytes()).unwrap();
-    roots.add(root).unwrap();
-    let config =
-        rustls::ClientConfig::builder_with_details(default_provider(), Arc::new(SeamTime(clock())))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_root_certificates(roots);
-    let mut config = match shown {
-        None => config.with_no_client_auth(),
-        Some(bundle) => {
-            let leaf = CertificateDer::from_pem_slice(bundle.certificate_pem.as_bytes());
-            let key = PrivateKeyDer::from_pem_slice(bundle.key_pem.as_bytes()).unwrap();
-            config
-                .with_client_auth_cert(vec![leaf.unwrap()], key)
-                .unwrap()
-        }
-    };
+    let mut config = client_config(trusted, shown);
     config.alpn_protocols = vec![b"kelp/1".to_vec()];
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     connector
@@ -123,8 +84,7 @@ async fn port_serves_tls_and_plaintext_by_the_first_byte() {
 #[tokio::test]
 async fn port_reports_the_client_identity() {
     let (authority, port) = port(ClientAuth::Required, false);
-    let client = authority.issue_client("app", LEAF_LIFETIME, &*clock(), &SeededRng::new(4));
-    let client = client.unwrap();
+    let client = client_bundle(&authority, "app");
     let (near, far) = pipe();
     let (dialled, accepted) = tokio::join!(dial(near, &authority, Some(&client)), port.accept(far));
     dialled.unwrap();
@@ -135,7 +95,7 @@ async fn port_reports_the_client_identity() {
 #[tokio::test]
 async fn a_node_opens_its_own_port_and_no_other() {
     let (authority, port) = port(ClientAuth::Required, false);
-    let material = material(&node_bundle(&authority));
+    let material = material(&node_bundle(&authority, 1));
     let own = OwnTls::new(&material, CLUSTER, NodeId::new(1), b"kelp/1").unwrap();
     let (near, far) = pipe();
     let (dialled, accepted) = tokio::join!(own.connect(near), port.accept(far));
@@ -157,10 +117,8 @@ async fn tls_only_port_refuses_plaintext_and_unauthenticated_clients() {
     let (_, accepted) = tokio::join!(dial(near, &authority, None), port.accept(far));
     assert!(accepted.is_err());
 
-    let outsider = self::authority(2);
-    let shown = outsider.issue_client("app", LEAF_LIFETIME, &*clock(), &SeededRng::new(4));
+    let shown = client_bundle(&self::authority(2), "app");
     let (near, far) = pipe();
-    let shown = shown.unwrap();
     let (_, accepted) = tokio::join!(dial(near, &authority, Some(&shown)), port.accept(far));
     assert!(accepted.is_err());
 }
@@ -168,13 +126,12 @@ async fn tls_only_port_refuses_plaintext_and_unauthenticated_clients() {
 #[tokio::test]
 async fn a_refused_client_hears_why_and_the_port_knows_who_it_was() {
     let (authority, port) = port(ClientAuth::Required, false);
-    let (own, rng) = (clock(), SeededRng::new(4));
-    let earlier = ManualClock::new();
-    earlier.set_wall(WallMillis::new(own.wall().get() - 3 * 86_400_000));
-    let day = Duration::from_hours(24);
-    let expired = authority.issue_client("late", day, &earlier, &rng).unwrap();
-    let foreign = self::authority(2).issue_client("spy", LEAF_LIFETIME, &*own, &rng);
-    let foreign = foreign.unwrap();
+    let earlier = clock_at(WallMillis::new(START.get() - 3 * 86_400_000));
+    let (day, rng) = (Duration::from_hours(24), SeededRng::new(4));
+    let expired = authority
+        .issue_client("late", day, &*earlier, &rng)
+        .unwrap();
+    let foreign = client_bundle(&self::authority(2), "spy");
     for (shown, reason, alert, name) in [
         (
             Some(&expired),
@@ -226,7 +183,7 @@ async fn port_without_tls_refuses_tls() {
 
 #[test]
 fn peer_tls_demands_the_certificate_of_its_own_node() {
-    let material = material(&node_bundle(&authority(1)));
+    let material = material(&node_bundle(&authority(1), 1));
     assert!(PeerTls::new(&material, CLUSTER, NodeId::new(1)).is_ok());
     let other_node = PeerTls::new(&material, CLUSTER, NodeId::new(2));
     assert!(matches!(other_node, Err(TlsError::WrongIdentity { .. })));
@@ -236,7 +193,7 @@ fn peer_tls_demands_the_certificate_of_its_own_node() {
 
 #[test]
 fn broken_bundles_are_refused() {
-    let good = node_bundle(&authority(1));
+    let good = node_bundle(&authority(1), 1);
     let load = |bundle: &Bundle| TlsMaterial::from_bundle(bundle, default_provider(), clock());
     assert!(load(&good).is_ok());
     let mut no_key = good.clone();
@@ -246,10 +203,19 @@ fn broken_bundles_are_refused() {
     no_certificate.certificate_pem.clear();
     assert!(load(&no_certificate).is_err());
     let mut other_key = good;
-    let request = NodeRequest::local(NodeId::new(1));
-    let other = authority(1).issue_node(&request, &*clock(), &SeededRng::new(1));
-    other_key.key_pem = other.unwrap().key_pem;
+    other_key.key_pem = node_bundle(&authority(1), 1).key_pem;
     assert!(load(&other_key).is_err());
+}
+
+/// The key and name of a CA, to sign what Kelp itself never signs.
+fn rcgen_issuer(authority: &Authority) -> rcgen::Issuer<'static, rcgen::KeyPair> {
+    let folder = tempfile::tempdir().unwrap();
+    authority.write(folder.path()).unwrap();
+    let key = read_public(&folder.path().join("ca.key")).unwrap();
+    let mut params = rcgen::CertificateParams::default();
+    let name = &mut params.distinguished_name;
+    name.push(rcgen::DnType::CommonName, format!("kelp {CLUSTER}"));
+    rcgen::Issuer::new(params, rcgen::KeyPair::from_pem(&key).unwrap())
 }
 
 /// A bundle of `node` with a serial number of its own.
@@ -262,7 +228,7 @@ fn another_bundle(authority: &Authority, node: u16, clock: &ManualClock) -> Bund
 #[tokio::test]
 async fn a_renewed_certificate_is_shown_in_new_handshakes_of_both_directions() {
     let (authority, clock) = (authority(1), clock());
-    let material = material(&node_bundle(&authority));
+    let material = material(&node_bundle(&authority, 1));
     let port = PortTls::new(&material, ClientAuth::Required, &[b"kelp/1"], false).unwrap();
     let own = OwnTls::new(&material, CLUSTER, NodeId::new(1), b"kelp/1").unwrap();
     let shown = async || {
@@ -295,11 +261,10 @@ async fn a_renewed_certificate_is_shown_in_new_handshakes_of_both_directions() {
 #[test]
 fn a_certificate_that_others_would_refuse_replaces_nothing() {
     let (authority, clock) = (authority(1), clock());
-    let material = material(&node_bundle(&authority));
+    let material = material(&node_bundle(&authority, 1));
     let before = material.summary().serial.clone();
     let good = another_bundle(&authority, 1, &clock);
-    let earlier = ManualClock::new();
-    earlier.set_wall(WallMillis::new(0));
+    let earlier = clock_at(WallMillis::new(0));
     let other_key = Bundle {
         key_pem: another_bundle(&authority, 1, &clock).key_pem,
         ..good.clone()

@@ -116,11 +116,10 @@ async fn the_fields_of_vault_work_however_they_were_joined_and_saved() {
 #[test]
 fn files_that_do_not_fit_change_nothing_and_the_error_names_the_cause() {
     let (folder, own, time) = (tempfile::tempdir().unwrap(), authority(1), clock());
-    let good = node_bundle(&own);
+    let good = node_bundle(&own, 1);
     good.write(folder.path()).unwrap();
     let material = open(folder.path()).unwrap();
-    let earlier = ManualClock::new();
-    earlier.set_wall(WallMillis::new(0));
+    let earlier = clock_at(WallMillis::new(0));
     let changed = |change: fn(&mut Bundle)| {
         let mut bundle = another_bundle(&own, 1, &time);
         change(&mut bundle);
@@ -170,7 +169,7 @@ fn files_that_do_not_fit_change_nothing_and_the_error_names_the_cause() {
 #[test]
 fn a_renewal_that_is_interrupted_at_any_step_leaves_a_usable_pair() {
     let own = authority(1);
-    let [old, new, newest] = [(); 3].map(|()| node_bundle(&own));
+    let [old, new, newest] = [(); 3].map(|()| node_bundle(&own, 1));
     let certificate = ("node.crt.next", &*new.certificate_pem);
     for (left, expected) in [
         (vec![("node.crt.next", &new.certificate_pem[..100])], &old),

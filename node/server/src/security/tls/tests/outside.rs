@@ -6,7 +6,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::files::{fixture, reload, write};
 use super::*;
-use crate::security::certs::{BundleKind, pem, read_public};
+use crate::security::certs::{BundleKind, pem};
 
 /// A node of Kelp's own CA whose client ports have the certificate of another.
 struct Node {
@@ -19,7 +19,7 @@ impl Node {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut files = CertificateFiles::new(folder.path().join("node"));
-        node_bundle(&authority(1)).write(&files.certs).unwrap();
+        node_bundle(&authority(1), 1).write(&files.certs).unwrap();
         // This certificate has the name of node 1 of the cluster, and the host `kelp.example`.
         let outside = folder.path().join("outside");
         let chain = fixture("rsa.crt") + &fixture("intermediate.crt");
@@ -111,15 +111,7 @@ async fn a_revocation_list_closes_and_refuses_the_certificates_in_it_and_no_othe
 #[tokio::test]
 async fn a_ca_that_two_clusters_share_gives_no_identity_in_the_other() {
     let (authority, port) = port(ClientAuth::Required, false);
-    let folder = tempfile::tempdir().unwrap();
-    authority.write(folder.path()).unwrap();
-    let key = read_public(&folder.path().join("ca.key")).unwrap();
-    let mut issuer = rcgen::CertificateParams::default();
-    let subject = format!("kelp {CLUSTER}");
-    issuer
-        .distinguished_name
-        .push(rcgen::DnType::CommonName, subject);
-    let issuer = rcgen::Issuer::new(issuer, rcgen::KeyPair::from_pem(&key).unwrap());
+    let issuer = rcgen_issuer(&authority);
     let name = format!("u.admin.{}.kelp.internal", ClusterId::new([4; 16]));
     let (key, leaf) = (
         rcgen::KeyPair::generate().unwrap(),
@@ -128,7 +120,7 @@ async fn a_ca_that_two_clusters_share_gives_no_identity_in_the_other() {
     let shown = Bundle {
         certificate_pem: leaf.unwrap().signed_by(&key, &issuer).unwrap().pem(),
         key_pem: key.serialize_pem(),
-        ..node_bundle(&authority)
+        ..node_bundle(&authority, 1)
     };
     let (near, far) = pipe();
     let (_, accepted) = tokio::join!(dial(near, &authority, Some(&shown)), port.accept(far));

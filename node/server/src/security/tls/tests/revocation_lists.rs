@@ -1,11 +1,11 @@
 //! The signatures and the dates of `crl.pem`.
 
-use rcgen::{CertificateParams, CertificateRevocationListParams, KeyPair, RevokedCertParams};
+use rcgen::{CertificateRevocationListParams, RevokedCertParams};
 use tempfile::TempDir;
 
 use super::files::{fixture, open, reload, write};
 use super::*;
-use crate::security::certs::{pem, read_public};
+use crate::security::certs::pem;
 
 /// A node whose `ca.crt` also has the OpenSSL root.
 struct Node {
@@ -15,7 +15,7 @@ struct Node {
 
 impl Node {
     fn of(authority: &Authority) -> Self {
-        let (folder, mut bundle) = (tempfile::tempdir().unwrap(), node_bundle(authority));
+        let (folder, mut bundle) = (tempfile::tempdir().unwrap(), node_bundle(authority, 1));
         bundle.authority_pem += &fixture("root.crt");
         bundle.write(folder.path()).unwrap();
         let material = open(folder.path()).unwrap();
@@ -44,12 +44,6 @@ impl Node {
 
 /// A list that revokes a bundle, and is current during `year`. The test's clock is in 2026.
 fn list(authority: &Authority, revoked: &Bundle, year: i32) -> String {
-    let folder = tempfile::tempdir().unwrap();
-    authority.write(folder.path()).unwrap();
-    let key = KeyPair::from_pem(&read_public(&folder.path().join("ca.key")).unwrap()).unwrap();
-    let mut issuer = CertificateParams::default();
-    let name = &mut issuer.distinguished_name;
-    name.push(rcgen::DnType::CommonName, format!("kelp {CLUSTER}"));
     let leaf = &pem::certificates(&revoked.certificate_pem).unwrap()[0];
     let this_update = rcgen::date_time_ymd(year, 1, 1);
     let list = CertificateRevocationListParams {
@@ -65,20 +59,14 @@ fn list(authority: &Authority, revoked: &Bundle, year: i32) -> String {
         }],
         key_identifier_method: rcgen::KeyIdMethod::Sha256,
     };
-    let list = list.signed_by(&rcgen::Issuer::new(issuer, key));
+    let list = list.signed_by(&rcgen_issuer(authority));
     list.unwrap().pem().unwrap()
-}
-
-fn other_bundle(authority: &Authority) -> Bundle {
-    let request = NodeRequest::local(NodeId::new(2));
-    let bundle = authority.issue_node(&request, &*clock(), &SeededRng::new(77));
-    bundle.unwrap()
 }
 
 #[test]
 fn a_list_needs_the_signature_of_the_trusted_ca_of_its_name() {
     let (trusted, same_name) = (authority(1), authority(2));
-    let (node, other) = (Node::of(&trusted), other_bundle(&trusted));
+    let (node, other) = (Node::of(&trusted), another_bundle(&trusted, 2, &clock()));
     node.refuses(&list(&same_name, &other, 2026), "is not signed by");
     assert!(node.accepts(&other.certificate_pem));
     assert!(open(node.folder.path()).is_err());
@@ -106,7 +94,10 @@ fn the_list_of_an_intermediate_needs_its_certificate_and_its_root() {
 #[test]
 fn an_outdated_list_is_used_and_reported_but_replaces_no_newer_one() {
     let authority = authority(1);
-    let (node, other) = (Node::of(&authority), other_bundle(&authority));
+    let (node, other) = (
+        Node::of(&authority),
+        another_bundle(&authority, 2, &clock()),
+    );
     node.load(&list(&authority, &other, 2025)).unwrap();
     assert!(!node.accepts(&other.certificate_pem));
     assert!(node.accepts(&(fixture("ec.crt") + &fixture("intermediate.crt"))));
