@@ -1,6 +1,8 @@
-//! Tests the outbox against scripted leaders: order, resending, deadlines, piggybacked reads.
+//! Tests the outbox against scripted leaders: batching, order and resending.
 
+mod deadlines;
 mod deferral;
+mod piggyback;
 
 use bytes::BufMut;
 use kelp_raft::{OperationRef, ReplyStatus, Revision, SubBatchOutcome};
@@ -78,26 +80,6 @@ fn a_write_that_makes_a_sub_batch_too_long_for_a_leader_starts_another() {
         assert_eq!(names(&outcomes.expect("not fenced")), [name]);
     }
     assert!(outbox.is_empty());
-}
-
-#[test]
-fn a_pop_has_a_deadline_only_until_it_is_sent() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    outbox.awaits_outcome = |name| name.ends_with("pop");
-    push(&mut outbox, &mut order, "sent pop");
-    push(&mut outbox, &mut order, "set");
-    let attempt = outbox.next_to_send().expect("a sub-batch waits");
-    assert!(attempt.permit.claim());
-    push(&mut outbox, &mut order, "unsent pop");
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    assert_eq!(
-        outbox.expire(at(1_000)),
-        [("set", WriteOutcome::Unknown), ("unsent pop", refused)]
-    );
-    outbox.give_up(at(2_000), |_| true);
-    assert!(outbox.expire(at(2_000)).is_empty());
-    let outcomes = outbox.answered(&attempt, executed(2), LogIndex::new(9));
-    assert_eq!(names(&outcomes.expect("not fenced")), ["sent pop"]);
 }
 
 #[test]
@@ -279,109 +261,6 @@ fn a_write_is_settled_by_the_applier_of_its_node() {
 }
 
 #[test]
-fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    let mut write = |outbox: &mut TestOutbox, name, deadline| {
-        let encode = |buffer: &mut BytesMut| buffer.put_bytes(u8::MAX, 20 << 10);
-        let pushed = outbox.push(&mut order, false, at(deadline), name, encode);
-        pushed.expect("it fits");
-    };
-    outbox.expire(at(0));
-    write(&mut outbox, "slow", 5_000);
-    let slow = outbox.next_to_send().expect("waits");
-    assert!(slow.permit.claim());
-    outbox.expire(at(3_000));
-    let answered = outbox.answered(&slow, executed(1), LogIndex::new(1));
-    assert_eq!(answered.map(|outcomes| outcomes.len()), Ok(1));
-
-    for (name, deadline) in [("sent", 5_000), ("short", 5_000), ("long", 12_000)] {
-        write(&mut outbox, name, deadline);
-    }
-    let sent = outbox.next_to_send().expect("one is always sent");
-    assert_eq!(sent.sub_batch.command_count, 1, "sub-batches are small now");
-    assert!(sent.permit.claim());
-    assert!(outbox.next_to_send().is_none(), "the window is full");
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::Overloaded);
-    assert_eq!(outbox.expire(at(3_020)), [("short", refused)]);
-}
-
-#[test]
-fn a_deadline_after_sending_is_unknown_and_the_sub_batch_stays() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "a");
-    let attempt = outbox.next_to_send().expect("waits");
-    assert!(attempt.permit.claim());
-
-    assert_eq!(outbox.expire(at(1_001)), [("a", WriteOutcome::Unknown)]);
-    assert!(outbox.expire(at(1_002)).is_empty());
-    assert!(!outbox.is_empty());
-    assert!(answer(&mut outbox, &attempt, 1, 1).is_empty());
-    assert!(outbox.is_empty());
-}
-
-#[test]
-fn a_deadline_before_sending_removes_the_command() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "late");
-    push_until(&mut outbox, &mut order, "b", 9_000);
-
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    assert_eq!(outbox.expire(at(1_000)), [("late", refused)]);
-    let attempt = outbox.next_to_send().expect("b waits");
-    assert_eq!(
-        (
-            attempt.sub_batch.command_count,
-            &attempt.sub_batch.commands[..]
-        ),
-        (1, &b"b"[..])
-    );
-}
-
-#[test]
-fn a_deadline_in_a_refused_attempt_removes_the_command() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "late");
-    push_until(&mut outbox, &mut order, "b", 9_000);
-    let refused = outbox.next_to_send().expect("waits");
-    outbox.attempt_failed(&refused, AttemptFailure::NotExecuted);
-
-    let outcome = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    assert_eq!(outbox.expire(at(1_000)), [("late", outcome)]);
-    let attempt = outbox.next_to_send().expect("b waits");
-    assert_eq!(&attempt.sub_batch.commands[..], b"b");
-    assert_eq!(attempt.sub_batch.id.batch, BatchNumber::new(1));
-}
-
-#[test]
-fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "sent");
-    let sent = outbox.next_to_send().expect("waits");
-    assert!(sent.permit.claim());
-    push(&mut outbox, &mut order, "late");
-    let waiting = outbox.next_to_send().expect("waits");
-    push_until(&mut outbox, &mut order, "b", 9_000);
-    let behind = outbox.next_to_send().expect("waits");
-
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    assert_eq!(
-        outbox.expire(at(1_000)),
-        [("sent", WriteOutcome::Unknown), ("late", refused)]
-    );
-    assert!(!waiting.permit.claim() && !behind.permit.claim());
-    outbox.attempt_failed(&waiting, AttemptFailure::NotExecuted);
-    outbox.attempt_failed(&behind, AttemptFailure::NotExecuted);
-
-    let again: Vec<_> = std::iter::from_fn(|| outbox.next_to_send()).collect();
-    let commands: Vec<_> = again
-        .iter()
-        .map(|attempt| &attempt.sub_batch.commands[..])
-        .collect();
-    assert_eq!(commands, [&b""[..], b"b"], "what was sent is in flight");
-    assert!(again.iter().all(|attempt| attempt.is_repeated));
-}
-
-#[test]
 fn a_queued_attempt_is_refused_without_a_leader() {
     let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "waiting");
@@ -393,139 +272,6 @@ fn a_queued_attempt_is_refused_without_a_leader() {
     assert!(!waiting.permit.claim());
     outbox.attempt_failed(&waiting, AttemptFailure::NotExecuted);
     assert!(outbox.is_empty());
-}
-
-#[test]
-fn without_a_leader_only_unsent_writes_are_refused() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "sent");
-    let sent = outbox.next_to_send().expect("waits");
-    assert!(sent.permit.claim());
-    outbox.attempt_failed(&sent, AttemptFailure::Unknown);
-    push(&mut outbox, &mut order, "unsent");
-    outbox
-        .piggyback(&mut order, "rider")
-        .expect("the write is unsent");
-
-    let (outcomes, readers) = outbox.refuse_unsent(WriteRefusal::NoLeader);
-    assert_eq!(
-        outcomes,
-        [("unsent", WriteOutcome::NotExecuted(WriteRefusal::NoLeader))]
-    );
-    assert_eq!(readers, ["rider"]);
-    assert_eq!(
-        outbox.next_to_send().expect("sent is re-sent").sub_batch,
-        sent.sub_batch
-    );
-}
-
-#[test]
-fn a_read_piggybacks_on_unsent_writes() {
-    let mut outbox = outbox();
-    let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
-    assert_eq!(
-        outbox.piggyback(&mut order, "before any write"),
-        Err("before any write")
-    );
-    push(&mut outbox, &mut order, "w1");
-    outbox
-        .piggyback(&mut unrelated, "r0")
-        .expect("w1 is unsent");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    push(&mut outbox, &mut order, "w2");
-
-    let first = outbox.next_to_send().expect("waits");
-    assert_eq!(&first.sub_batch.commands[..], b"w1", "r1 must not see w2");
-    let second = outbox.next_to_send().expect("waits");
-    assert_eq!(
-        outbox.piggyback(&mut order, "r2"),
-        Err("r2"),
-        "w2 is in flight"
-    );
-    assert_eq!(outbox.applied(first.sub_batch.id.batch), ["r0", "r1"]);
-    assert!(outbox.applied(second.sub_batch.id.batch).is_empty());
-}
-
-#[test]
-fn reads_that_cut_sub_batches_soon_ask_the_quorum_instead() {
-    let mut outbox = outbox();
-    let mut cuts = 0;
-    push(&mut outbox, &mut ConnectionOrder::default(), "w");
-    loop {
-        let mut order = ConnectionOrder::default();
-        if outbox.piggyback(&mut order, "r").is_err() {
-            break;
-        }
-        push(&mut outbox, &mut order, "behind r");
-        cuts += 1;
-    }
-    assert_eq!(cuts, OutboxLimits::default().sent_before_collecting + 1);
-    let mut order = ConnectionOrder::default();
-    push(&mut outbox, &mut order, "own");
-    outbox
-        .piggyback(&mut order, "r")
-        .expect("its own write is unsent");
-}
-
-#[test]
-fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
-    let mut outbox = outbox();
-    let rides = |outbox: &mut TestOutbox| {
-        let mut unrelated = ConnectionOrder::default();
-        outbox.piggyback(&mut unrelated, "r").is_ok()
-    };
-    push(&mut outbox, &mut ConnectionOrder::default(), "w1");
-    let attempt = outbox.next_to_send().expect("waits");
-    push(&mut outbox, &mut ConnectionOrder::default(), "w2");
-    outbox.expire(at(20));
-    assert!(rides(&mut outbox));
-    outbox.expire(at(40));
-    assert!(
-        !rides(&mut outbox),
-        "w1 has had no answer for a whole interval"
-    );
-
-    answer(&mut outbox, &attempt, 1, 1);
-    outbox.expire(at(60));
-    assert!(rides(&mut outbox));
-}
-
-#[test]
-fn a_write_that_no_piggybacked_read_can_see_joins_the_sub_batch() {
-    let mut outbox = outbox();
-    let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    outbox
-        .push(&mut order, false, at(1_000), "w2", |buffer| {
-            buffer.put_slice(b"w2");
-        })
-        .expect("it fits");
-    push(&mut outbox, &mut unrelated, "w3");
-    push(&mut outbox, &mut order, "w4");
-
-    let first = outbox.next_to_send().expect("waits");
-    assert_eq!(&first.sub_batch.commands[..], b"w1w2w3");
-    let second = outbox.next_to_send().expect("waits");
-    assert_eq!(
-        &second.sub_batch.commands[..],
-        b"w4",
-        "r1 must not see it, and the cut is made where it is asked for"
-    );
-}
-
-#[test]
-fn piggybacked_reads_that_a_snapshot_skipped_are_returned() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    push(&mut outbox, &mut order, "w2");
-    outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
-    push(&mut outbox, &mut order, "w3");
-    outbox.piggyback(&mut order, "r3").expect("w3 is unsent");
-    assert_eq!(outbox.skipped(BatchNumber::new(2)), ["r1", "r2"]);
-    assert!(outbox.skipped(BatchNumber::new(2)).is_empty());
-    assert_eq!(outbox.applied(BatchNumber::new(3)), ["r3"]);
 }
 
 #[test]
@@ -571,29 +317,4 @@ fn a_sub_batch_answered_without_results_was_executed() {
         LogIndex::new(1),
     );
     assert_eq!(outcomes, Ok(vec![("a", WriteOutcome::Executed)]));
-}
-
-#[test]
-fn numbers_taken_back_are_forgotten_by_their_connection() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    push(&mut outbox, &mut order, "w2");
-    outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
-    push(&mut outbox, &mut order, "w3");
-    outbox.refuse_unsent(WriteRefusal::NoLeader);
-
-    assert_eq!(
-        outbox.piggyback(&mut order, "r3"),
-        Err("r3"),
-        "w3 was refused: the read must not wait for a number that others will get"
-    );
-    push(&mut outbox, &mut order, "w4");
-    push(&mut outbox, &mut order, "w5");
-    let attempt = outbox.next_to_send().expect("waits");
-    assert_eq!(attempt.sub_batch.id.batch, BatchNumber::new(1));
-    assert_eq!(
-        attempt.sub_batch.command_count, 2,
-        "no earlier piggyback cuts"
-    );
 }
