@@ -19,22 +19,29 @@ fn at(millis: u64) -> Monotonic {
     Monotonic::from_nanos(millis * 1_000_000)
 }
 
-fn push(outbox: &mut TestOutbox, order: &mut ConnectionOrder, name: &'static str) {
-    push_until(outbox, order, name, 1_000);
+const EXPIRED: WriteOutcome = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
+const NO_LEADER: WriteOutcome = WriteOutcome::NotExecuted(WriteRefusal::NoLeader);
+
+/// The command of a write is its name.
+fn command(name: &'static str) -> impl FnOnce(&mut BytesMut) {
+    move |buffer| buffer.put_slice(name.as_bytes())
 }
 
-/// Pushes a write whose deadline is at `millis`.
-fn push_until(
-    outbox: &mut TestOutbox,
-    order: &mut ConnectionOrder,
-    name: &'static str,
-    millis: u64,
-) {
-    outbox
-        .push(order, true, at(millis), name, |buffer| {
-            buffer.put_slice(name.as_bytes());
-        })
-        .expect("it fits");
+/// Pushes a write behind the reads of a connection. Its deadline is at 1,000 ms.
+fn push_on(outbox: &mut TestOutbox, order: &mut ConnectionOrder, name: &'static str) {
+    let pushed = outbox.push(order, true, at(1_000), name, command(name));
+    pushed.expect("it fits");
+}
+
+/// Pushes the write of a connection without reads.
+fn push(outbox: &mut TestOutbox, name: &'static str) {
+    push_on(outbox, &mut ConnectionOrder::default(), name);
+}
+
+/// Pushes a write, and takes its sub-batch. The permit is not claimed.
+fn submit(outbox: &mut TestOutbox, name: &'static str) -> Attempt {
+    push(outbox, name);
+    outbox.next_to_send().expect("a sub-batch waits")
 }
 
 fn reply(revision: u64) -> CommandReply {
@@ -67,7 +74,7 @@ fn names(outcomes: &Outcomes<&'static str>) -> Vec<&'static str> {
 #[test]
 fn a_write_that_makes_a_sub_batch_too_long_for_a_leader_starts_another() {
     let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "a");
+    push(&mut outbox, "a");
     let long = outbox.push(&mut order, false, at(1_000), "long", |buffer| {
         buffer.put_bytes(b'l', COMMAND_BYTES_MAX);
     });
@@ -76,8 +83,7 @@ fn a_write_that_makes_a_sub_batch_too_long_for_a_leader_starts_another() {
         let attempt = outbox.next_to_send().expect("a sub-batch waits");
         assert_eq!(attempt.sub_batch.commands.len(), bytes);
         assert_eq!(attempt.sub_batch.command_count, 1);
-        let outcomes = outbox.answered(&attempt, executed(1), LogIndex::new(9));
-        assert_eq!(names(&outcomes.expect("not fenced")), [name]);
+        assert_eq!(names(&answer(&mut outbox, &attempt, 1, 9)), [name]);
     }
     assert!(outbox.is_empty());
 }
@@ -102,14 +108,8 @@ fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
     }
     let attempt = outbox.next_to_send().expect("a sub-batch waits");
     assert_eq!(attempt.sub_batch.command_count, 6);
-    let statuses = [
-        ReplyStatus::Ok,
-        ReplyStatus::Ok,
-        ReplyStatus::KeyTooLong,
-        ReplyStatus::Ok,
-        ReplyStatus::Ok,
-        ReplyStatus::Ok,
-    ];
+    let mut statuses = [ReplyStatus::Ok; 6];
+    statuses[2] = ReplyStatus::KeyTooLong;
     let outcome = SubBatchOutcome::Executed(statuses.map(CommandReply::of).into());
     let outcomes = outbox.answered(&attempt, outcome, LogIndex::new(9));
     let outcomes = outcomes.expect("not fenced");
@@ -128,9 +128,9 @@ fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
 
 #[test]
 fn commands_queued_together_share_a_sub_batch() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "a");
-    push(&mut outbox, &mut order, "b");
+    let mut outbox = outbox();
+    push(&mut outbox, "a");
+    push(&mut outbox, "b");
 
     let attempt = outbox.next_to_send().expect("a sub-batch waits");
     assert_eq!(attempt.sub_batch.id.batch, BatchNumber::new(1));
@@ -152,19 +152,16 @@ fn commands_queued_together_share_a_sub_batch() {
 
 #[test]
 fn the_open_sub_batch_collects_while_enough_are_in_flight() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
+    let mut outbox = outbox();
     let mut attempts = Vec::new();
     for _ in 0..OutboxLimits::default().sent_before_collecting {
-        push(&mut outbox, &mut order, "a");
-        attempts.push(outbox.next_to_send().expect("few are in flight"));
+        attempts.push(submit(&mut outbox, "a"));
     }
-    push(&mut outbox, &mut order, "d");
-    push(&mut outbox, &mut order, "e");
+    push(&mut outbox, "d");
+    push(&mut outbox, "e");
     assert!(outbox.next_to_send().is_none());
 
-    outbox
-        .answered(&attempts[0], executed(1), LogIndex::new(1))
-        .expect("not fenced");
+    answer(&mut outbox, &attempts[0], 1, 1);
     let next = outbox.next_to_send().expect("one was answered");
     assert_eq!(next.sub_batch.command_count, 2);
     assert_eq!(next.sub_batch.floor, BatchNumber::new(2));
@@ -172,10 +169,9 @@ fn the_open_sub_batch_collects_while_enough_are_in_flight() {
 
 #[test]
 fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "a");
-    let first = outbox.next_to_send().expect("waits");
-    push(&mut outbox, &mut order, "b");
+    let mut outbox = outbox();
+    let first = submit(&mut outbox, "a");
+    push(&mut outbox, "b");
     let second = outbox.next_to_send().expect("waits");
 
     outbox.attempt_failed(&first, AttemptFailure::Unknown);
@@ -196,21 +192,16 @@ fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
 
 #[test]
 fn a_gap_sends_again_from_the_oldest_unanswered() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "a");
-    let _lost = outbox.next_to_send().expect("waits");
-    push(&mut outbox, &mut order, "b");
+    let mut outbox = outbox();
+    let _lost = submit(&mut outbox, "a");
+    push(&mut outbox, "b");
     let second = outbox.next_to_send().expect("waits");
 
     let gap = SubBatchOutcome::Gap {
         expected: BatchNumber::new(1),
     };
-    assert!(
-        outbox
-            .answered(&second, gap, LogIndex::new(3))
-            .expect("not fenced")
-            .is_empty()
-    );
+    let outcomes = outbox.answered(&second, gap, LogIndex::new(3));
+    assert_eq!(outcomes, Ok(Vec::new()));
     let batches: Vec<_> = std::iter::from_fn(|| outbox.next_to_send())
         .map(|attempt| attempt.sub_batch.id.batch)
         .collect();
@@ -219,12 +210,8 @@ fn a_gap_sends_again_from_the_oldest_unanswered() {
 
 #[test]
 fn only_what_was_refused_and_what_lies_behind_it_is_sent_again() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    let mut attempts = Vec::new();
-    for name in ["a", "b", "c"] {
-        push(&mut outbox, &mut order, name);
-        attempts.push(outbox.next_to_send().expect("waits"));
-    }
+    let mut outbox = outbox();
+    let attempts = ["a", "b", "c"].map(|name| submit(&mut outbox, name));
     assert!(outbox.attempt_failed(&attempts[1], AttemptFailure::NotExecuted));
     let again = [(); 3].map(|()| outbox.next_to_send());
     let again = again.map(|attempt| attempt.map(|attempt| attempt.sub_batch.commands));
@@ -239,8 +226,7 @@ fn only_what_was_refused_and_what_lies_behind_it_is_sent_again() {
 #[test]
 fn a_write_is_settled_by_the_applier_of_its_node() {
     let mut outbox = outbox();
-    push(&mut outbox, &mut ConnectionOrder::default(), "a");
-    let attempt = outbox.next_to_send().expect("waits");
+    let attempt = submit(&mut outbox, "a");
     let batch = attempt.sub_batch.id.batch;
     let gap = SubBatchOutcome::Gap { expected: batch };
     assert_eq!(outbox.executed(batch, &gap, LogIndex::new(3)), Ok(None));
@@ -262,13 +248,11 @@ fn a_write_is_settled_by_the_applier_of_its_node() {
 
 #[test]
 fn a_queued_attempt_is_refused_without_a_leader() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "waiting");
-    let waiting = outbox.next_to_send().expect("waits");
+    let mut outbox = outbox();
+    let waiting = submit(&mut outbox, "waiting");
 
     let (outcomes, _) = outbox.refuse_unsent(WriteRefusal::NoLeader);
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::NoLeader);
-    assert_eq!(outcomes, [("waiting", refused)]);
+    assert_eq!(outcomes, [("waiting", NO_LEADER)]);
     assert!(!waiting.permit.claim());
     outbox.attempt_failed(&waiting, AttemptFailure::NotExecuted);
     assert!(outbox.is_empty());
@@ -282,23 +266,19 @@ fn a_full_window_refuses_and_opens_again() {
     };
     let mut outbox: TestOutbox = Outbox::new(NodeId::new(1), Boot::new(1), limits);
     let mut order = ConnectionOrder::default();
-    push(&mut outbox, &mut order, "ab");
-    assert_eq!(
-        outbox.push(&mut order, true, at(1), "c", |buffer| buffer
-            .put_slice(b"c")),
-        Err("c")
-    );
+    push(&mut outbox, "ab");
+    let pushed = outbox.push(&mut order, true, at(1), "c", command("c"));
+    assert_eq!(pushed, Err("c"));
 
     let attempt = outbox.next_to_send().expect("waits");
     answer(&mut outbox, &attempt, 1, 1);
-    push(&mut outbox, &mut order, "c");
+    push(&mut outbox, "c");
 }
 
 #[test]
 fn a_newer_boot_fences_the_process() {
     let mut outbox = outbox();
-    push(&mut outbox, &mut ConnectionOrder::default(), "a");
-    let attempt = outbox.next_to_send().expect("waits");
+    let attempt = submit(&mut outbox, "a");
     assert_eq!(
         outbox.answered(&attempt, SubBatchOutcome::StaleBoot, LogIndex::new(1)),
         Err(Fenced)
@@ -308,8 +288,7 @@ fn a_newer_boot_fences_the_process() {
 #[test]
 fn a_sub_batch_answered_without_results_was_executed() {
     let mut outbox = outbox();
-    push(&mut outbox, &mut ConnectionOrder::default(), "a");
-    let attempt = outbox.next_to_send().expect("waits");
+    let attempt = submit(&mut outbox, "a");
     outbox.rewind();
     let outcomes = outbox.answered(
         &attempt,

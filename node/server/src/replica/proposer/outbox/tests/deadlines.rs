@@ -2,24 +2,29 @@
 
 use super::*;
 
+/// Pushes a write whose deadline no test reaches.
+fn push_lasting(outbox: &mut TestOutbox, name: &'static str) {
+    let order = &mut ConnectionOrder::default();
+    let pushed = outbox.push(order, true, at(9_000), name, command(name));
+    pushed.expect("it fits");
+}
+
 #[test]
 fn a_pop_has_a_deadline_only_until_it_is_sent() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
+    let mut outbox = outbox();
     outbox.awaits_outcome = |name| name.ends_with("pop");
-    push(&mut outbox, &mut order, "sent pop");
-    push(&mut outbox, &mut order, "set");
+    push(&mut outbox, "sent pop");
+    push(&mut outbox, "set");
     let attempt = outbox.next_to_send().expect("a sub-batch waits");
     assert!(attempt.permit.claim());
-    push(&mut outbox, &mut order, "unsent pop");
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
+    push(&mut outbox, "unsent pop");
     assert_eq!(
         outbox.expire(at(1_000)),
-        [("set", WriteOutcome::Unknown), ("unsent pop", refused)]
+        [("set", WriteOutcome::Unknown), ("unsent pop", EXPIRED)]
     );
     outbox.give_up(at(2_000), |_| true);
     assert!(outbox.expire(at(2_000)).is_empty());
-    let outcomes = outbox.answered(&attempt, executed(2), LogIndex::new(9));
-    assert_eq!(names(&outcomes.expect("not fenced")), ["sent pop"]);
+    assert_eq!(names(&answer(&mut outbox, &attempt, 2, 9)), ["sent pop"]);
 }
 
 #[test]
@@ -51,9 +56,8 @@ fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
 
 #[test]
 fn a_deadline_after_sending_is_unknown_and_the_sub_batch_stays() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "a");
-    let attempt = outbox.next_to_send().expect("waits");
+    let mut outbox = outbox();
+    let attempt = submit(&mut outbox, "a");
     assert!(attempt.permit.claim());
 
     assert_eq!(outbox.expire(at(1_001)), [("a", WriteOutcome::Unknown)]);
@@ -65,32 +69,25 @@ fn a_deadline_after_sending_is_unknown_and_the_sub_batch_stays() {
 
 #[test]
 fn a_deadline_before_sending_removes_the_command() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "late");
-    push_until(&mut outbox, &mut order, "b", 9_000);
+    let mut outbox = outbox();
+    push(&mut outbox, "late");
+    push_lasting(&mut outbox, "b");
 
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    assert_eq!(outbox.expire(at(1_000)), [("late", refused)]);
+    assert_eq!(outbox.expire(at(1_000)), [("late", EXPIRED)]);
     let attempt = outbox.next_to_send().expect("b waits");
-    assert_eq!(
-        (
-            attempt.sub_batch.command_count,
-            &attempt.sub_batch.commands[..]
-        ),
-        (1, &b"b"[..])
-    );
+    assert_eq!(attempt.sub_batch.command_count, 1);
+    assert_eq!(&attempt.sub_batch.commands[..], b"b");
 }
 
 #[test]
 fn a_deadline_in_a_refused_attempt_removes_the_command() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "late");
-    push_until(&mut outbox, &mut order, "b", 9_000);
+    let mut outbox = outbox();
+    push(&mut outbox, "late");
+    push_lasting(&mut outbox, "b");
     let refused = outbox.next_to_send().expect("waits");
     outbox.attempt_failed(&refused, AttemptFailure::NotExecuted);
 
-    let outcome = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    assert_eq!(outbox.expire(at(1_000)), [("late", outcome)]);
+    assert_eq!(outbox.expire(at(1_000)), [("late", EXPIRED)]);
     let attempt = outbox.next_to_send().expect("b waits");
     assert_eq!(&attempt.sub_batch.commands[..], b"b");
     assert_eq!(attempt.sub_batch.id.batch, BatchNumber::new(1));
@@ -98,19 +95,16 @@ fn a_deadline_in_a_refused_attempt_removes_the_command() {
 
 #[test]
 fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
-    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "sent");
-    let sent = outbox.next_to_send().expect("waits");
+    let mut outbox = outbox();
+    let sent = submit(&mut outbox, "sent");
     assert!(sent.permit.claim());
-    push(&mut outbox, &mut order, "late");
-    let waiting = outbox.next_to_send().expect("waits");
-    push_until(&mut outbox, &mut order, "b", 9_000);
+    let waiting = submit(&mut outbox, "late");
+    push_lasting(&mut outbox, "b");
     let behind = outbox.next_to_send().expect("waits");
 
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
     assert_eq!(
         outbox.expire(at(1_000)),
-        [("sent", WriteOutcome::Unknown), ("late", refused)]
+        [("sent", WriteOutcome::Unknown), ("late", EXPIRED)]
     );
     assert!(!waiting.permit.claim() && !behind.permit.claim());
     outbox.attempt_failed(&waiting, AttemptFailure::NotExecuted);

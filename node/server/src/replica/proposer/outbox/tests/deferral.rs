@@ -12,7 +12,7 @@ fn send(outbox: &mut TestOutbox) -> Option<Attempt> {
 /// Sends these writes as one sub-batch.
 fn send_all(outbox: &mut TestOutbox, names: &[&'static str]) -> Attempt {
     for name in names {
-        push(outbox, &mut ConnectionOrder::default(), name);
+        push(outbox, name);
     }
     send(outbox).expect("it is due")
 }
@@ -39,13 +39,13 @@ fn due(outbox: &mut TestOutbox) -> Vec<String> {
 fn deferred_writes_are_sent_again_in_order_once_nothing_is_in_flight() {
     let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
     for name in ["a1", "a2"] {
-        push(&mut outbox, &mut order, name);
+        push_on(&mut outbox, &mut order, name);
     }
     outbox.piggyback(&mut order, "a-read").unwrap();
     let first = send(&mut outbox).unwrap();
     let second = send_all(&mut outbox, &["a3"]);
     assert_eq!(defer(&mut outbox, &first, 1), ["a1"]);
-    push(&mut outbox, &mut order, "a4");
+    push_on(&mut outbox, &mut order, "a4");
     assert!(send(&mut outbox).is_none(), "a4 must not overtake");
     assert!(defer(&mut outbox, &second, 0).is_empty());
     assert_eq!(due(&mut outbox), ["3 3 a2", "4 3 a3", "5 3 a4"]);
@@ -101,8 +101,7 @@ fn a_deferred_write_past_its_deadline_is_not_executed() {
     let first = send_all(&mut outbox, &["a1", "a2"]);
     let second = send_all(&mut outbox, &["a3"]);
     defer(&mut outbox, &first, 1);
-    let refused = WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed);
-    let outcomes = [("a2", refused), ("a3", WriteOutcome::Unknown)];
+    let outcomes = [("a2", EXPIRED), ("a3", WriteOutcome::Unknown)];
     assert_eq!(outbox.expire(at(1_000)), outcomes);
     defer(&mut outbox, &second, 0);
     assert!(due(&mut outbox).is_empty());

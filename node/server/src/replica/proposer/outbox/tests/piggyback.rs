@@ -5,21 +5,16 @@ use super::*;
 #[test]
 fn without_a_leader_only_unsent_writes_are_refused() {
     let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "sent");
+    push_on(&mut outbox, &mut order, "sent");
     let sent = outbox.next_to_send().expect("waits");
     assert!(sent.permit.claim());
     outbox.attempt_failed(&sent, AttemptFailure::Unknown);
-    push(&mut outbox, &mut order, "unsent");
-    outbox
-        .piggyback(&mut order, "rider")
-        .expect("the write is unsent");
+    push_on(&mut outbox, &mut order, "unsent");
+    outbox.piggyback(&mut order, "read").unwrap();
 
     let (outcomes, readers) = outbox.refuse_unsent(WriteRefusal::NoLeader);
-    assert_eq!(
-        outcomes,
-        [("unsent", WriteOutcome::NotExecuted(WriteRefusal::NoLeader))]
-    );
-    assert_eq!(readers, ["rider"]);
+    assert_eq!(outcomes, [("unsent", NO_LEADER)]);
+    assert_eq!(readers, ["read"]);
     assert_eq!(
         outbox.next_to_send().expect("sent is re-sent").sub_batch,
         sent.sub_batch
@@ -34,12 +29,10 @@ fn a_read_piggybacks_on_unsent_writes() {
         outbox.piggyback(&mut order, "before any write"),
         Err("before any write")
     );
-    push(&mut outbox, &mut order, "w1");
-    outbox
-        .piggyback(&mut unrelated, "r0")
-        .expect("w1 is unsent");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    push(&mut outbox, &mut order, "w2");
+    push_on(&mut outbox, &mut order, "w1");
+    outbox.piggyback(&mut unrelated, "r0").unwrap();
+    outbox.piggyback(&mut order, "r1").unwrap();
+    push_on(&mut outbox, &mut order, "w2");
 
     let first = outbox.next_to_send().expect("waits");
     assert_eq!(&first.sub_batch.commands[..], b"w1", "r1 must not see w2");
@@ -57,59 +50,53 @@ fn a_read_piggybacks_on_unsent_writes() {
 fn reads_that_cut_sub_batches_soon_ask_the_quorum_instead() {
     let mut outbox = outbox();
     let mut cuts = 0;
-    push(&mut outbox, &mut ConnectionOrder::default(), "w");
+    push(&mut outbox, "w");
     loop {
         let mut order = ConnectionOrder::default();
         if outbox.piggyback(&mut order, "r").is_err() {
             break;
         }
-        push(&mut outbox, &mut order, "behind r");
+        push_on(&mut outbox, &mut order, "behind r");
         cuts += 1;
     }
     assert_eq!(cuts, OutboxLimits::default().sent_before_collecting + 1);
     let mut order = ConnectionOrder::default();
-    push(&mut outbox, &mut order, "own");
-    outbox
-        .piggyback(&mut order, "r")
-        .expect("its own write is unsent");
+    push_on(&mut outbox, &mut order, "own");
+    outbox.piggyback(&mut order, "r").unwrap();
 }
 
 #[test]
 fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
     let mut outbox = outbox();
-    let rides = |outbox: &mut TestOutbox| {
+    let piggybacks = |outbox: &mut TestOutbox| {
         let mut unrelated = ConnectionOrder::default();
         outbox.piggyback(&mut unrelated, "r").is_ok()
     };
-    push(&mut outbox, &mut ConnectionOrder::default(), "w1");
-    let attempt = outbox.next_to_send().expect("waits");
-    push(&mut outbox, &mut ConnectionOrder::default(), "w2");
+    let attempt = submit(&mut outbox, "w1");
+    push(&mut outbox, "w2");
     outbox.expire(at(20));
-    assert!(rides(&mut outbox));
+    assert!(piggybacks(&mut outbox));
     outbox.expire(at(40));
     assert!(
-        !rides(&mut outbox),
+        !piggybacks(&mut outbox),
         "w1 has had no answer for a whole interval"
     );
 
     answer(&mut outbox, &attempt, 1, 1);
     outbox.expire(at(60));
-    assert!(rides(&mut outbox));
+    assert!(piggybacks(&mut outbox));
 }
 
 #[test]
 fn a_write_that_no_piggybacked_read_can_see_joins_the_sub_batch() {
     let mut outbox = outbox();
     let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    outbox
-        .push(&mut order, false, at(1_000), "w2", |buffer| {
-            buffer.put_slice(b"w2");
-        })
-        .expect("it fits");
-    push(&mut outbox, &mut unrelated, "w3");
-    push(&mut outbox, &mut order, "w4");
+    push_on(&mut outbox, &mut order, "w1");
+    outbox.piggyback(&mut order, "r1").unwrap();
+    let pushed = outbox.push(&mut order, false, at(1_000), "w2", command("w2"));
+    pushed.expect("it fits");
+    push_on(&mut outbox, &mut unrelated, "w3");
+    push_on(&mut outbox, &mut order, "w4");
 
     let first = outbox.next_to_send().expect("waits");
     assert_eq!(&first.sub_batch.commands[..], b"w1w2w3");
@@ -124,12 +111,12 @@ fn a_write_that_no_piggybacked_read_can_see_joins_the_sub_batch() {
 #[test]
 fn piggybacked_reads_that_a_snapshot_skipped_are_returned() {
     let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    push(&mut outbox, &mut order, "w2");
-    outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
-    push(&mut outbox, &mut order, "w3");
-    outbox.piggyback(&mut order, "r3").expect("w3 is unsent");
+    push_on(&mut outbox, &mut order, "w1");
+    outbox.piggyback(&mut order, "r1").unwrap();
+    push_on(&mut outbox, &mut order, "w2");
+    outbox.piggyback(&mut order, "r2").unwrap();
+    push_on(&mut outbox, &mut order, "w3");
+    outbox.piggyback(&mut order, "r3").unwrap();
     assert_eq!(outbox.skipped(BatchNumber::new(2)), ["r1", "r2"]);
     assert!(outbox.skipped(BatchNumber::new(2)).is_empty());
     assert_eq!(outbox.applied(BatchNumber::new(3)), ["r3"]);
@@ -138,11 +125,11 @@ fn piggybacked_reads_that_a_snapshot_skipped_are_returned() {
 #[test]
 fn numbers_taken_back_are_forgotten_by_their_connection() {
     let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
-    push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
-    push(&mut outbox, &mut order, "w2");
-    outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
-    push(&mut outbox, &mut order, "w3");
+    push_on(&mut outbox, &mut order, "w1");
+    outbox.piggyback(&mut order, "r1").unwrap();
+    push_on(&mut outbox, &mut order, "w2");
+    outbox.piggyback(&mut order, "r2").unwrap();
+    push_on(&mut outbox, &mut order, "w3");
     outbox.refuse_unsent(WriteRefusal::NoLeader);
 
     assert_eq!(
@@ -150,8 +137,8 @@ fn numbers_taken_back_are_forgotten_by_their_connection() {
         Err("r3"),
         "w3 was refused: the read must not wait for a number that others will get"
     );
-    push(&mut outbox, &mut order, "w4");
-    push(&mut outbox, &mut order, "w5");
+    push_on(&mut outbox, &mut order, "w4");
+    push_on(&mut outbox, &mut order, "w5");
     let attempt = outbox.next_to_send().expect("waits");
     assert_eq!(attempt.sub_batch.id.batch, BatchNumber::new(1));
     assert_eq!(
