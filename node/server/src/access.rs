@@ -11,6 +11,7 @@
 //! round has succeeded, the node may be a new member, and also asks the others (`lookup`).
 
 mod audit;
+mod certificate_users;
 mod changes;
 mod edit;
 mod gate;
@@ -21,6 +22,7 @@ mod passwords;
 mod peer;
 mod refusal_log;
 mod refusals;
+mod table_watch;
 mod when_woken;
 
 use std::net::SocketAddr;
@@ -45,9 +47,8 @@ pub use audit::AuditEntry;
 pub(crate) use audit::log_records;
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
-pub use gate::AccessGate;
-pub use gate::RightsCheck;
 pub(crate) use gate::Verdict;
+pub use gate::{AccessGate, RightsCheck};
 pub(crate) use logins::HASHING_JOB;
 pub(crate) use lookup::{USER_LOOKUP, answer_lookup, confirm_at_start, read_any_lookup};
 pub(crate) use openness::{Exposure, report_openness};

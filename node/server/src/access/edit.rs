@@ -10,7 +10,7 @@ use kelp_raft::access::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind,
 use kelp_redis::acl::{CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, Rights};
 use kelp_redis::arguments::shown;
 
-use super::gate::is_whole_name;
+use super::certificate_users::is_whole_name;
 use super::passwords::{PasswordDigest, number_of};
 use crate::security::certs::client_name;
 

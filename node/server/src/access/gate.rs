@@ -3,7 +3,6 @@
 //! A decision that needs a ReadIndex round or a hash returns [`Verdict::Later`]. The connection then
 //! leaves the request in its input, polls the gate, and presents the same request again.
 
-mod resume;
 mod starting;
 
 use std::sync::Arc;
@@ -13,14 +12,12 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::ACCESS_FEATURES;
-use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId, User, UserId};
+use kelp_raft::access::{Credential, SerialId, User, UserId};
 use kelp_redis::acl::{MissingRight, Rights};
-use tokio::sync::watch;
 
-use super::when_woken::WhenWoken;
+use super::certificate_users::credential_of;
+use super::table_watch::TableWatch;
 use super::{Access, AccessRefusal, Actor, CONFIRM_FULLY, Peer, PortKind};
-use crate::security::certs::Identity;
-use crate::security::tls::ClientCertificate;
 use starting::PeerLookup;
 
 /// Whether the check at the gate is the last one of a request. A later variant demands more.
@@ -56,14 +53,12 @@ enum WaitResult {
 
 /// The access state of one connection.
 ///
-/// Invariant: `user` is the user of `credential` in the table that `tables` has last seen.
+/// Invariant: `user` is the user of `credential` in the table that `tables` has taken last.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct AccessGate {
     access: Arc<Access>,
     peer: Peer,
-    tables: watch::Receiver<Arc<AccessTable>>,
-    /// Holds the task's waker until the table changes.
-    change: Option<WhenWoken>,
+    tables: TableWatch,
     /// The credential of a password login, which replaces the certificate.
     login: Option<Credential>,
     credential: Credential,
@@ -87,8 +82,7 @@ impl AccessGate {
         let mut gate = Self {
             access: Arc::clone(access),
             peer,
-            tables: access.tables.clone(),
-            change: None,
+            tables: TableWatch::new(access.tables.clone()),
             login: None,
             credential: Credential::Anonymous,
             user: None,
@@ -129,7 +123,7 @@ impl AccessGate {
     /// Whether the connection is `default` or `legacy`, and no user has this name.
     pub(crate) fn is_open_without(&self, name: &[u8]) -> bool {
         let is_named =
-            str::from_utf8(name).is_ok_and(|name| self.tables.borrow().user(name).is_some());
+            str::from_utf8(name).is_ok_and(|name| self.tables.peek().user(name).is_some());
         !is_named
             && self
                 .user()
@@ -171,7 +165,7 @@ impl AccessGate {
     /// after input or a view has arrived, and before they are used.
     #[inline]
     pub(crate) fn refresh(&mut self) -> bool {
-        self.has_table_changed() && self.take_table()
+        self.tables.has_changed() && self.take_table()
     }
 
     /// Decides on a request. `check` is the port's one function that knows its right and keys.
@@ -249,6 +243,19 @@ impl AccessGate {
         self.logged(name, verdict)
     }
 
+    /// Takes the credential of an earlier login, for a session of the HTTP port. Requests are then
+    /// decided as after [`AccessGate::log_in`]. Returns false, and keeps the connection's user, if the
+    /// credential is no longer valid.
+    pub fn resume(&mut self, credential: Credential) -> bool {
+        let table = self.access.table();
+        if self.is_ended || self.access.user_of(&table, &credential).is_none() {
+            return false;
+        }
+        (self.login, self.is_noted) = (Some(credential), true);
+        self.resolve();
+        true
+    }
+
     /// `Some` once the table is the newest, or no leader confirms it. Until then the request must be
     /// presented again, as after [`Verdict::Later`].
     pub(crate) fn wait_for_table(&mut self) -> Option<()> {
@@ -281,24 +288,7 @@ impl AccessGate {
             self.end_wait(waited);
             return Poll::Ready(());
         }
-        if self.has_table_changed() {
-            return Poll::Ready(());
-        }
-        // The clone has seen the same table as `tables`, so a change since the check above still
-        // ends the wait.
-        let change = self.change.get_or_insert_with(|| {
-            let mut tables = self.tables.clone();
-            let changed = async move {
-                if tables.changed().await.is_err() {
-                    // The node stops, and its table stays as it is.
-                    std::future::pending::<()>().await;
-                }
-            };
-            WhenWoken::new(changed, context)
-        });
-        let changed = change.poll();
-        self.change.take_if(|_| changed.is_ready());
-        changed
+        self.tables.poll(context)
     }
 
     /// Runs `decide` or `log_in` to its end, for a port that serves one request at a time.
@@ -322,11 +312,6 @@ impl AccessGate {
         }
     }
 
-    #[inline]
-    fn has_table_changed(&self) -> bool {
-        self.tables.has_changed().unwrap_or(false)
-    }
-
     /// Counts a denial. The first verdict of a connection without a password counts as its login.
     #[cold]
     fn note(&mut self, verdict: &Verdict) {
@@ -345,11 +330,7 @@ impl AccessGate {
 
     fn is_open_legacy(&self) -> bool {
         self.user().is_some_and(|user| user.id == UserId::LEGACY)
-            && self
-                .tables
-                .borrow()
-                .user_of(&Credential::Anonymous)
-                .is_some()
+            && self.tables.peek().user_of(&Credential::Anonymous).is_some()
     }
 
     fn take_table(&mut self) -> bool {
@@ -374,9 +355,7 @@ impl AccessGate {
 
     /// Finds the credential and the user in the newest table.
     fn resolve(&mut self) {
-        let table = Arc::clone(&self.tables.borrow_and_update());
-        // That wait was for the table just taken, and would report it as a change again.
-        self.change = None;
+        let table = self.tables.take();
         let certificate = self.peer.certificate.as_deref();
         let is_revoked = certificate.is_some_and(|certificate| {
             let revoked = &table.trust().revoked;
@@ -385,40 +364,13 @@ impl AccessGate {
         // Before the user is looked up, so that a password cannot outlast a revoked certificate.
         self.is_ended |= is_revoked;
         let credential = self.login.or_else(|| match certificate {
-            Some(certificate) => self.credential_of(certificate, &table),
+            Some(certificate) => credential_of(certificate, self.access.parts.cluster, &table),
             None => self.peer.allows_anonymous.then_some(Credential::Anonymous),
         });
         self.credential = credential.unwrap_or(self.credential);
         let credential = credential.filter(|_| !self.is_ended);
         let user = credential.and_then(|credential| self.access.user_of(&table, &credential));
         self.user = user.cloned();
-    }
-
-    /// A Kelp client name decides first, then the whole names. Names of two users decide nothing.
-    fn credential_of(
-        &self,
-        certificate: &ClientCertificate,
-        table: &AccessTable,
-    ) -> Option<Credential> {
-        let cluster = self.access.parts.cluster;
-        let client = match &certificate.identity {
-            Identity::Node(of, _) if *of == cluster => Some("admin"),
-            Identity::Client(of, name) if *of == cluster => Some(name.as_str()),
-            _ => None,
-        };
-        let whole = certificate.names.iter().filter(|name| is_whole_name(name));
-        let mut named =
-            whole.filter_map(|name| Some((name, table.user_with_certificate(name)?.id)));
-        let name = match (client, named.next()) {
-            (Some(client), _) if table.user_with_certificate(client).is_some() => client,
-            (_, Some((name, user))) => named.all(|(_, other)| other == user).then_some(name)?,
-            (client, None) => client?,
-        };
-        Some(Credential::Certificate {
-            name: CertificateId::of(name),
-            serial: SerialId::of(&certificate.serial),
-            is_of_cluster: client.is_some(),
-        })
     }
 
     /// Without a leader the applied table decides, so that operators can still see the node.
@@ -432,7 +384,7 @@ impl AccessGate {
 
     /// A cluster that has never changed a user keeps working without a leader.
     fn allow_only_if_newest(&mut self) -> Verdict {
-        if self.tables.borrow().revision() == 0 {
+        if self.tables.peek().revision() == 0 {
             return self.allow_if_newest();
         }
         self.allow_once_confirmed()
@@ -501,10 +453,4 @@ impl WaitResult {
             Self::Unconfirmed { is_final }
         }
     }
-}
-
-/// Whether it is a DNS name, URI or email address. A single word is a client name of the cluster's
-/// CA, which no other CA may claim.
-pub(super) fn is_whole_name(name: &str) -> bool {
-    name.contains(['.', ':', '@'])
 }

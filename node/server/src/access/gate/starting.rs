@@ -35,7 +35,7 @@ impl AccessGate {
             (self.is_starting, self.asked) = (false, None);
             // The connection must take the confirmed table first.
             let again = std::future::ready(WaitResult::round(false, false));
-            return self.has_table_changed().then(|| self.wait(again));
+            return self.tables.has_changed().then(|| self.wait(again));
         }
         let user = self.user.as_ref()?;
         let (checked, is_admin) = (check(&user.rights).ok()?, user.id == UserId::ADMIN);
