@@ -116,7 +116,7 @@ pub(crate) struct AccessParts {
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<AccessMetrics>,
-    pub(crate) reach: Exposure,
+    pub(crate) exposure: Exposure,
     /// The option `auth`: the node is never open before the cluster has turned authentication on.
     pub(crate) is_required: bool,
 }

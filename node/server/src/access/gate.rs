@@ -72,7 +72,7 @@ pub struct AccessGate {
     /// Whether the node had not confirmed its table at the last request.
     is_starting: bool,
     /// What the other members said about the credential meanwhile.
-    asked: Option<PeerLookup>,
+    lookup: Option<PeerLookup>,
     waiting: Option<BoxFuture<'static, WaitResult>>,
     waited: Option<WaitResult>,
 }
@@ -90,7 +90,7 @@ impl AccessGate {
             has_features: false,
             is_noted: false,
             is_starting: !access.has_confirmed(),
-            asked: None,
+            lookup: None,
             waiting: None,
             waited: None,
         };
@@ -439,7 +439,7 @@ impl AccessGate {
     fn end_wait(&mut self, waited: WaitResult) {
         self.waiting = None;
         match waited {
-            WaitResult::PeerLookup(asked) => self.asked = Some(asked),
+            WaitResult::PeerLookup(lookup) => self.lookup = Some(lookup),
             waited => self.waited = Some(waited),
         }
     }

@@ -28,7 +28,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
 const LEADER_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the other members know about a credential.
-pub(super) enum Found {
+pub(super) enum LookupResult {
     /// Its user in a table that is newer than this node's; `None` if it has none there.
     Newer(Option<Arc<User>>),
     /// A member has answered, and its table is not newer.
@@ -49,7 +49,7 @@ pub(crate) async fn confirm_at_start(access: Arc<Access>) {
 }
 
 impl Access {
-    pub(super) async fn look_up(&self, credential: Credential) -> Found {
+    pub(super) async fn look_up(&self, credential: Credential) -> LookupResult {
         let newest = self.newest_reply(credential).await;
         let own = self.table().revision();
         match newest {
@@ -58,11 +58,11 @@ impl Access {
                     self.closed_revision
                         .fetch_max(reply.revision, Ordering::Relaxed);
                 }
-                Found::Newer(reply.user.map(Arc::new))
+                LookupResult::Newer(reply.user.map(Arc::new))
             }
-            _ if self.closed_revision.load(Ordering::Relaxed) > own => Found::Closed,
-            Some(_) => Found::NothingNewer,
-            None => Found::NoAnswer,
+            _ if self.closed_revision.load(Ordering::Relaxed) > own => LookupResult::Closed,
+            Some(_) => LookupResult::NothingNewer,
+            None => LookupResult::NoAnswer,
         }
     }
 
@@ -77,10 +77,11 @@ impl Access {
         }
         let known = self.parts.links.known().into_iter().map(|(peer, _)| peer);
         let peers: BTreeSet<_> = known.chain(leader).collect();
-        let ask = |peer| async move { (peer, self.ask(peer, credential, time_max).await) };
-        let mut asked: FuturesUnordered<_> = peers.into_iter().map(ask).collect();
+        let query =
+            |peer| async move { (peer, self.query_member(peer, credential, time_max).await) };
+        let mut queries: FuturesUnordered<_> = peers.into_iter().map(query).collect();
         let mut replies = Vec::new();
-        while let Some((peer, reply)) = asked.next().await {
+        while let Some((peer, reply)) = queries.next().await {
             let is_last = reply.is_some() && Some(peer) == leader;
             replies.extend(reply);
             if is_last {
@@ -102,7 +103,12 @@ impl Access {
         join_all(identified).await;
     }
 
-    async fn ask(&self, peer: NodeId, credential: Credential, time_max: Duration) -> Option<Reply> {
+    async fn query_member(
+        &self,
+        peer: NodeId,
+        credential: Credential,
+        time_max: Duration,
+    ) -> Option<Reply> {
         let request = message::encode_request(self.parts.replica.group, credential);
         let (links, permit) = (&self.parts.links, SendPermit::for_features(ACCESS_FEATURES));
         let reply = links.call_permitted(peer, PeerClass::Forward, request, time_max, permit);

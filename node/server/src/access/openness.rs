@@ -28,16 +28,16 @@ pub(crate) struct Exposure {
 }
 
 impl Exposure {
-    /// The reach of a node with these ports for clients.
+    /// The exposure of a node with these ports for clients.
     pub(crate) fn of<'a>(ports: impl IntoIterator<Item = (SocketAddr, &'a PortTls)>) -> Self {
-        let mut reach = Self::default();
+        let mut exposure = Self::default();
         for (address, tls) in ports {
             if !address.ip().to_canonical().is_loopback() {
-                reach.default |= tls.allows_anonymous();
-                reach.legacy = true;
+                exposure.default |= tls.allows_anonymous();
+                exposure.legacy = true;
             }
         }
-        reach
+        exposure
     }
 
     fn has(self, user: OpenUser) -> bool {
@@ -87,7 +87,7 @@ impl Access {
         });
         ReportedAccess {
             open_users: open.iter().map(|user| user.name().to_owned()).collect(),
-            exposed: open.iter().any(|user| self.parts.reach.has(*user)),
+            exposed: open.iter().any(|user| self.parts.exposure.has(*user)),
             open_clients: clients.collect(),
         }
     }
@@ -124,7 +124,7 @@ impl Access {
         let users = users.join(",");
         if open.is_empty() {
             tracing::info!("authentication is on");
-        } else if open.iter().any(|user| self.parts.reach.has(*user)) {
+        } else if open.iter().any(|user| self.parts.exposure.has(*user)) {
             tracing::warn!(
                 users,
                 "the cluster is open to other hosts; see `kelp auth enable`"
@@ -139,8 +139,8 @@ impl Access {
 pub(crate) async fn report_openness(access: Arc<Access>) {
     let gauges = each_change(&access, |open| {
         for user in OpenUser::ALL {
-            let (metrics, reach) = (&access.parts.metrics, access.parts.reach);
-            metrics.set_open(user, open.contains(&user), reach.has(user));
+            let (metrics, exposure) = (&access.parts.metrics, access.parts.exposure);
+            metrics.set_open(user, open.contains(&user), exposure.has(user));
         }
     });
     let lines = async {
@@ -202,8 +202,11 @@ mod tests {
             ("0.0.0.0:1", true),
             ("10.0.0.1:1", true),
         ] {
-            let reach = Exposure::of([(address.parse().unwrap(), &plaintext)]);
-            assert_eq!(OpenUser::ALL.map(|user| reach.has(user)), [is_reached; 2]);
+            let exposure = Exposure::of([(address.parse().unwrap(), &plaintext)]);
+            assert_eq!(
+                OpenUser::ALL.map(|user| exposure.has(user)),
+                [is_reached; 2]
+            );
         }
     }
 }

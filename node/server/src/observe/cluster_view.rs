@@ -74,8 +74,8 @@ impl Answer {
     }
 
     /// The additional report at this index, or its error.
-    pub fn reported(&self, place: usize) -> Result<&str, &str> {
-        match self.reported.get(place) {
+    pub fn reported(&self, index: usize) -> Result<&str, &str> {
+        match self.reported.get(index) {
             Some(reported) => reported.as_deref().map_err(String::as_str),
             None => Err(self.failure.as_deref().unwrap_or("no answer")),
         }

@@ -91,8 +91,8 @@ impl PeerAddresses {
             if mutant!("keep_wrong_address") {
                 candidates.clear();
             }
-            let place = usize::from(self.is_last_good_in_doubt).min(candidates.len());
-            candidates.insert(place, found);
+            let position = usize::from(self.is_last_good_in_doubt).min(candidates.len());
+            candidates.insert(position, found);
         }
         candidates
     }

@@ -141,7 +141,7 @@ impl Heartbeats {
     }
 
     /// Handles one untrusted datagram.
-    fn take(&self, bytes: &[u8], from: SocketAddr) {
+    fn handle_datagram(&self, bytes: &[u8], from: SocketAddr) {
         let Ok(datagram) = Datagram::decode(bytes) else {
             self.count_refused(RefusedHeartbeat::Malformed);
             return;
@@ -150,7 +150,7 @@ impl Heartbeats {
         match datagram.opcode {
             DatagramOpcode::Telemetry => {
                 let telemetry = Telemetry::decode(&datagram);
-                self.gauges.take(&telemetry, from.ip(), now.monotonic);
+                self.gauges.record(&telemetry, from.ip(), now.monotonic);
             }
             DatagramOpcode::Heartbeat => {
                 let secret_of = |node, key| self.host.accepted_secret(node, key);

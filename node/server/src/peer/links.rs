@@ -133,7 +133,7 @@ impl PeerLinks {
             return Err(std::io::ErrorKind::Unsupported.into());
         }
         let context = &self.inner.context;
-        let ask = async {
+        let probe = async {
             let stream = context.transport.connect(address).await?;
             let (node, stream) = context.tls.identify(stream).await?;
             // A ping instead of a hello marks the connection as a probe.
@@ -142,7 +142,7 @@ impl PeerLinks {
             pipe.shutdown().await?;
             Ok::<_, std::io::Error>(node)
         };
-        tokio::time::timeout(context.limits.dial, ask).await?
+        tokio::time::timeout(context.limits.dial, probe).await?
     }
 
     /// Closes the connections to a removed peer, fails its open calls and drops its record.

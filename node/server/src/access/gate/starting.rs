@@ -11,14 +11,14 @@ use kelp_redis::acl::{MissingRight, Rights};
 use tokio::time::Instant;
 
 use super::{AccessGate, RightsCheck, Verdict, WaitResult};
-use crate::access::lookup::Found;
+use crate::access::lookup::LookupResult;
 
 /// How long a connection uses an answer: the hello and the requests of one command share it.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The answer of the other members, and what it is valid for.
 pub(super) struct PeerLookup {
-    found: Found,
+    result: LookupResult,
     credential: Credential,
     had_leader: bool,
     at: Instant,
@@ -32,7 +32,7 @@ impl AccessGate {
         check: &dyn Fn(&Rights) -> Result<RightsCheck, MissingRight>,
     ) -> Option<Verdict> {
         if self.access.has_confirmed() {
-            (self.is_starting, self.asked) = (false, None);
+            (self.is_starting, self.lookup) = (false, None);
             // The connection must take the confirmed table first.
             let again = std::future::ready(WaitResult::round(false, false));
             return self.tables.has_changed().then(|| self.wait(again));
@@ -43,24 +43,24 @@ impl AccessGate {
             return None;
         }
         let has_leader = self.access.has_leader();
-        let asked = self.asked.as_ref().filter(|asked| {
-            (asked.credential, asked.had_leader) == (self.credential, has_leader)
-                && asked.at.elapsed() < ANSWER_AGE_MAX
+        let lookup = self.lookup.as_ref().filter(|lookup| {
+            (lookup.credential, lookup.had_leader) == (self.credential, has_leader)
+                && lookup.at.elapsed() < ANSWER_AGE_MAX
         });
-        let Some(PeerLookup { found, .. }) = asked else {
-            return Some(self.ask(has_leader));
+        let Some(PeerLookup { result, .. }) = lookup else {
+            return Some(self.start_lookup(has_leader));
         };
-        let is_allowed = match found {
+        let is_allowed = match result {
             // A newer table has users, so the cluster has their feature version.
-            Found::Newer(user) => {
+            LookupResult::Newer(user) => {
                 self.has_features = true;
                 user.as_ref()
                     .is_some_and(|user| check(&user.rights).is_ok())
                     && checked != RightsCheck::FinalWithLeader
             }
-            Found::NothingNewer => checked != RightsCheck::FinalWithLeader || has_leader,
-            Found::Closed => checked != RightsCheck::FinalWithLeader && is_admin,
-            Found::NoAnswer => checked != RightsCheck::FinalWithLeader,
+            LookupResult::NothingNewer => checked != RightsCheck::FinalWithLeader || has_leader,
+            LookupResult::Closed => checked != RightsCheck::FinalWithLeader && is_admin,
+            LookupResult::NoAnswer => checked != RightsCheck::FinalWithLeader,
         };
         if is_allowed {
             return None;
@@ -74,11 +74,11 @@ impl AccessGate {
         Some(verdict)
     }
 
-    fn ask(&mut self, had_leader: bool) -> Verdict {
+    fn start_lookup(&mut self, had_leader: bool) -> Verdict {
         let (access, credential) = (Arc::clone(&self.access), self.credential);
         self.wait(async move {
             WaitResult::PeerLookup(PeerLookup {
-                found: access.look_up(credential).await,
+                result: access.look_up(credential).await,
                 credential,
                 had_leader,
                 at: Instant::now(),

@@ -37,7 +37,7 @@ impl Core {
             certificates: Arc::clone(&self.certificates),
             clock: Arc::clone(&seams.clock),
             metrics: Arc::clone(observer.connections().access()),
-            reach: Exposure::of(ports.into_iter().chain(resp).chain(resp_cluster)),
+            exposure: Exposure::of(ports.into_iter().chain(resp).chain(resp_cluster)),
             is_required: extras.is_auth_required,
         });
         let logging = access::log_records(Arc::clone(&access));

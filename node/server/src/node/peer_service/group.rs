@@ -86,12 +86,12 @@ impl GroupService {
             } else {
                 MemberStatus::Unknown
             };
-            let found = DiscoveryReply {
+            let reply = DiscoveryReply {
                 has_log,
                 member_status,
                 addresses,
             };
-            Ok(discovery::encode_reply(clock.wall(), &found))
+            Ok(discovery::encode_reply(clock.wall(), &reply))
         };
         Ok(answer.boxed())
     }

@@ -107,7 +107,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
 #[tokio::test(start_paused = true)]
 async fn a_removed_node_gets_no_answer_but_that_to_its_search() {
     let service = service().await;
-    let answer = async |kind| ask(&service, kind, Bytes::new()).await.unwrap();
+    let answer = async |kind| send(&service, kind, Bytes::new()).await.unwrap();
     assert!(!answer(features::FEATURES).await.is_empty());
     service.certificates.material.decide(|before| Decisions {
         removed: (1..10).map(NodeId::new).collect(),
@@ -122,7 +122,7 @@ async fn a_removed_node_gets_no_answer_but_that_to_its_search() {
     assert_eq!(answer(forward::FORWARD).await, refusal);
 }
 
-async fn ask(service: &PeerService, kind: u8, body: Bytes) -> Result<Bytes, HandleError> {
+async fn send(service: &PeerService, kind: u8, body: Bytes) -> Result<Bytes, HandleError> {
     let group = GROUP;
     let request = PeerRequest { kind, group, body }.encode();
     service
@@ -148,7 +148,7 @@ fn sub_batch(node: u16) -> Bytes {
 async fn sub_batch_that_cannot_be_read_is_answered_as_that() {
     let service = service().await;
     let body = Bytes::from_static(b"of a later version");
-    let reply = ask(&service, forward::FORWARD, body).await;
+    let reply = send(&service, forward::FORWARD, body).await;
     let answer = forward::decode_reply(reply.expect("the connection stays"));
     assert_eq!(answer, Ok(Err(SubmitError::Unreadable)));
 }
@@ -156,7 +156,7 @@ async fn sub_batch_that_cannot_be_read_is_answered_as_that() {
 #[tokio::test]
 async fn sub_batch_of_another_node_closes_the_connection() {
     let service = service().await;
-    let reply = ask(&service, forward::FORWARD, sub_batch(3)).await;
+    let reply = send(&service, forward::FORWARD, sub_batch(3)).await;
     assert!(matches!(reply, Err(HandleError::Malformed(_))), "{reply:?}");
 }
 
@@ -164,23 +164,23 @@ async fn sub_batch_of_another_node_closes_the_connection() {
 async fn node_without_a_log_reports_it_and_does_not_lead() {
     let service = service().await;
     let question = PeerRequest::decode(discovery::encode_request(GROUP, "n2:4801")).unwrap();
-    let reply = ask(&service, discovery::DISCOVER, question.body).await;
+    let reply = send(&service, discovery::DISCOVER, question.body).await;
     let expected = DiscoveryReply {
         has_log: false,
         member_status: MemberStatus::Unknown,
         addresses: vec![(NodeId::new(2), "n2:4801".to_owned())],
     };
     assert_eq!(discovery::decode_reply(reply.unwrap()), Ok(expected));
-    let reply = ask(&service, forward::FORWARD, sub_batch(2)).await.unwrap();
+    let reply = send(&service, forward::FORWARD, sub_batch(2)).await;
     let refused = Err(SubmitError::NotLeader { leader: None });
-    assert_eq!(forward::decode_reply(reply), Ok(refused));
+    assert_eq!(forward::decode_reply(reply.unwrap()), Ok(refused));
 }
 
 #[tokio::test]
 async fn a_quarantine_notice_is_kept_and_answered_with_the_local_boot() {
     let service = service().await;
     let body = Bytes::from_static(b"of a later version");
-    let reply = ask(&service, quarantine::QUARANTINED, body).await;
+    let reply = send(&service, quarantine::QUARANTINED, body).await;
     assert!(matches!(reply, Err(HandleError::Malformed(_))), "{reply:?}");
     let damage = Damage {
         kind: DamageKind::Corrupt,
@@ -194,7 +194,7 @@ async fn a_quarantine_notice_is_kept_and_answered_with_the_local_boot() {
         quarantine: Quarantine::new(&damage, WallMillis::new(1)),
     };
     let request = PeerRequest::decode(quarantine::encode_request(GROUP, &notice)).unwrap();
-    let reply = ask(&service, quarantine::QUARANTINED, request.body).await;
+    let reply = send(&service, quarantine::QUARANTINED, request.body).await;
     let wall = service.clock.wall();
     let expected = quarantine::encode_reply(wall, Boot::new(1));
     assert_eq!(reply, Ok(expected));
@@ -207,20 +207,20 @@ async fn a_node_whose_disk_is_not_checked_answers_raft_with_nothing_and_keeps_th
     let gate = Arc::new(RaftGate::new());
     let service = service_behind(Arc::clone(&gate)).await;
     assert_eq!(
-        ask(&service, READ_INDEX, Bytes::new()).await,
+        send(&service, READ_INDEX, Bytes::new()).await,
         Ok(Bytes::new())
     );
     // Position requests pass the gate: another node may ask first.
-    let malformed = ask(&service, rollback::POSITIONS, Bytes::new()).await;
+    let malformed = send(&service, rollback::POSITIONS, Bytes::new()).await;
     assert!(matches!(malformed, Err(HandleError::Malformed(_))));
     gate.open();
-    let reply = ask(&service, READ_INDEX, Bytes::new()).await;
+    let reply = send(&service, READ_INDEX, Bytes::new()).await;
     assert!(reply.is_ok_and(|reply| !reply.is_empty()));
 }
 
 #[tokio::test]
 async fn unknown_kinds_close_the_connection() {
     let service = service().await;
-    let reply = ask(&service, u8::MAX, Bytes::new()).await;
+    let reply = send(&service, u8::MAX, Bytes::new()).await;
     assert!(matches!(reply, Err(HandleError::Malformed(_))), "{reply:?}");
 }

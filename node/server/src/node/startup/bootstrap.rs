@@ -15,7 +15,7 @@ use crate::peer::PeerLinks;
 use crate::replica::discovery::{self, DiscoveryReply};
 
 /// Timeout for the other members' replies. An unresponsive member delays only the first start.
-const ASK_DEADLINE: Duration = Duration::from_secs(1);
+const REPLY_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Writes the initial membership if this node has the lowest id and no member reports a log.
 ///
@@ -31,12 +31,12 @@ pub(crate) async fn run(
     }
     let own = options.node;
     let others = options.members.keys().copied().filter(|node| *node != own);
-    let found = join_all(others.map(|node| ask(links, node))).await;
+    let replies = join_all(others.map(|node| discover(links, node))).await;
     if links.is_disowned() {
         return Err(StartError::Emptied { node: own });
     }
-    let mut found = found.into_iter().flatten();
-    let has_log = found.any(|found| found.has_log);
+    let mut replies = replies.into_iter().flatten();
+    let has_log = replies.any(|reply| reply.has_log);
     let lowest = options.members.keys().next();
     if lowest != Some(&own) || has_log {
         return Ok(());
@@ -56,13 +56,13 @@ pub(crate) async fn run(
 }
 
 /// Sends a discovery request to `node`. Returns `None` without a valid reply.
-async fn ask(links: &PeerLinks, node: NodeId) -> Option<DiscoveryReply> {
+async fn discover(links: &PeerLinks, node: NodeId) -> Option<DiscoveryReply> {
     let request = discovery::encode_request(GROUP, "");
     let reply = links
-        .call(node, PeerClass::Control, request, ASK_DEADLINE)
+        .call(node, PeerClass::Control, request, REPLY_TIME_MAX)
         .await;
     match discovery::decode_reply(reply.ok()?) {
-        Ok(found) => Some(found),
+        Ok(reply) => Some(reply),
         Err(error) => {
             tracing::warn!(peer = %node, %error, "peer does not say whether it has a log");
             None

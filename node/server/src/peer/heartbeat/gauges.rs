@@ -65,8 +65,8 @@ impl Gauges {
         }
     }
 
-    /// Takes the pairs of a datagram that came from `from`.
-    pub(super) fn take(&self, telemetry: &Telemetry<'_>, from: IpAddr, now: Monotonic) {
+    /// Records the pairs of a datagram that came from `from`.
+    pub(super) fn record(&self, telemetry: &Telemetry<'_>, from: IpAddr, now: Monotonic) {
         self.datagrams.fetch_add(1, Ordering::Relaxed);
         match self.mode {
             TelemetryMode::Off => return,

@@ -11,12 +11,12 @@ const SPAN: Duration = Duration::from_millis(100);
 const PROCESSED_MAX: u32 = 512;
 
 /// Datagrams read per window. The kernel drops the excess at no cost to this process.
-const TAKEN_MAX: u32 = 2_048;
+const READ_MAX: u32 = 2_048;
 
 /// The action for a received datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    Look,
+    Process,
     Drop,
     /// Drop it and stop reading until this time.
     DropAndPause(Instant),
@@ -25,14 +25,14 @@ pub(super) enum Verdict {
 /// Counts the datagrams of the current window.
 pub(super) struct Intake {
     ends: Instant,
-    taken: u32,
+    read_count: u32,
 }
 
 impl Intake {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             ends: now + SPAN,
-            taken: 0,
+            read_count: 0,
         }
     }
 
@@ -40,10 +40,10 @@ impl Intake {
         if now >= self.ends {
             *self = Self::new(now);
         }
-        self.taken += 1;
-        if self.taken <= PROCESSED_MAX {
-            Verdict::Look
-        } else if self.taken < TAKEN_MAX {
+        self.read_count += 1;
+        if self.read_count <= PROCESSED_MAX {
+            Verdict::Process
+        } else if self.read_count < READ_MAX {
             Verdict::Drop
         } else {
             Verdict::DropAndPause(self.ends)
@@ -59,17 +59,17 @@ mod tests {
     fn the_rate_limit_resets_with_each_window() {
         let start = Instant::now();
         let mut intake = Intake::new(start);
-        let verdicts: Vec<_> = (0..TAKEN_MAX).map(|_| intake.classify(start)).collect();
+        let verdicts: Vec<_> = (0..READ_MAX).map(|_| intake.classify(start)).collect();
         let count = |wanted| {
             verdicts
                 .iter()
                 .filter(|verdict| **verdict == wanted)
                 .count()
         };
-        assert_eq!(count(Verdict::Look), 512);
+        assert_eq!(count(Verdict::Process), 512);
         assert_eq!(count(Verdict::Drop), 2_048 - 512 - 1);
         let pause = Verdict::DropAndPause(start + SPAN);
         assert_eq!(verdicts.last(), Some(&pause));
-        assert_eq!(intake.classify(start + SPAN), Verdict::Look);
+        assert_eq!(intake.classify(start + SPAN), Verdict::Process);
     }
 }

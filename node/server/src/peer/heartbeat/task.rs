@@ -66,8 +66,8 @@ impl Heartbeats {
         let mut checks = interval(CHECK_INTERVAL);
         let until = Instant::now() + BIND_PAUSE;
         while checks.tick().await < until {
-            let inspect = self.host.inspect();
-            lock(&self.exchange).set_peers(&inspect.peers);
+            let sample = self.host.inspect();
+            lock(&self.exchange).set_peers(&sample.peers);
             self.compare_with_tcp();
         }
     }
@@ -84,11 +84,11 @@ impl Heartbeats {
                 _ = beats.tick() => {}
                 () = targets.next() => continue,
             }
-            let inspect = self.host.inspect();
-            lock(&self.exchange).set_peers(&inspect.peers);
-            targets.retain(&inspect.peers);
-            for peer in &inspect.peers {
-                self.send_to(*peer, &inspect, socket, &mut targets, &mut buffer);
+            let sample = self.host.inspect();
+            lock(&self.exchange).set_peers(&sample.peers);
+            targets.retain(&sample.peers);
+            for peer in &sample.peers {
+                self.send_to(*peer, &sample, socket, &mut targets, &mut buffer);
             }
             if Instant::now() >= next_check {
                 next_check = Instant::now() + CHECK_INTERVAL;
@@ -100,7 +100,7 @@ impl Heartbeats {
     fn send_to(
         &self,
         peer: NodeId,
-        inspect: &HostSample,
+        sample: &HostSample,
         socket: &dyn Datagrams,
         targets: &mut Targets,
         buffer: &mut BytesMut,
@@ -116,7 +116,7 @@ impl Heartbeats {
         };
         buffer.clear();
         let now = self.now();
-        lock(&self.exchange).beat(peer, &inspect.vitals, &secret, now, buffer);
+        lock(&self.exchange).beat(peer, &sample.vitals, &secret, now, buffer);
         if !buffer.is_empty() && socket.try_send_to(buffer, address).is_err() {
             self.count_dropped();
         }
@@ -152,7 +152,9 @@ impl Heartbeats {
                 continue;
             };
             match intake.classify(Instant::now()) {
-                Verdict::Look => self.take(buffer.get(..length).unwrap_or_default(), from),
+                Verdict::Process => {
+                    self.handle_datagram(buffer.get(..length).unwrap_or_default(), from);
+                }
                 Verdict::Drop => self.count_dropped(),
                 Verdict::DropAndPause(until) => {
                     self.count_dropped();

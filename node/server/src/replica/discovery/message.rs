@@ -49,15 +49,15 @@ pub(crate) fn decode_request(body: &Bytes) -> Result<Option<String>, MessageErro
     Ok((!address.is_empty()).then_some(address))
 }
 
-pub(crate) fn encode_reply(wall: WallMillis, found: &DiscoveryReply) -> Bytes {
+pub(crate) fn encode_reply(wall: WallMillis, reply: &DiscoveryReply) -> Bytes {
     let mut body = BytesMut::with_capacity(64);
-    body.put_u8(u8::from(found.has_log));
-    body.put_u8(match found.member_status {
+    body.put_u8(u8::from(reply.has_log));
+    body.put_u8(match reply.member_status {
         MemberStatus::Unknown => 0,
         MemberStatus::Member => 1,
         MemberStatus::NotMember => 2,
     });
-    for (node, address) in found.addresses.iter().take(MEMBERS_MAX) {
+    for (node, address) in reply.addresses.iter().take(MEMBERS_MAX) {
         body.put_u16(node.get());
         put_text(&mut body, address);
     }

@@ -17,7 +17,7 @@ use crate::replica::leadership::Route;
 use crate::security::tls::ForeignNode;
 
 /// Interval between discovery rounds. A normal election is shorter.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time for an answer, for which the other node may have to ask a majority.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
@@ -62,7 +62,7 @@ pub enum Refusal {
 pub(crate) async fn search(parts: SearchParts) {
     let mut warned_at = Instant::now();
     loop {
-        sleep(ASK_EVERY).await;
+        sleep(QUERY_INTERVAL).await;
         let reaches_leader = match parts.replica.leadership.route() {
             Some(Route::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
             route => route.is_some(),
@@ -118,7 +118,7 @@ impl SearchParts {
             }
         }
         peers.remove(&own);
-        let answers = join_all(peers.into_iter().map(|peer| self.ask(peer))).await;
+        let answers = join_all(peers.into_iter().map(|peer| self.query_peer(peer))).await;
         let answers: Vec<DiscoveryReply> = answers.into_iter().flatten().collect();
         let is_not_member = |found: &DiscoveryReply| found.member_status == MemberStatus::NotMember;
         if answers.iter().any(is_not_member) {
@@ -137,7 +137,7 @@ impl SearchParts {
         Ok(answers)
     }
 
-    async fn ask(&self, peer: NodeId) -> Option<DiscoveryReply> {
+    async fn query_peer(&self, peer: NodeId) -> Option<DiscoveryReply> {
         let question = message::encode_request(self.replica.group, &self.own);
         let reply = self
             .links

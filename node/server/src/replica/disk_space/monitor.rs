@@ -80,7 +80,7 @@ impl Monitor {
         let decision = if status.role == Role::Leader {
             Some(self.lead(&status, now).await)
         } else {
-            self.ask(status.leader).await
+            self.report_to(status.leader).await
         };
         if let Some(decision) = decision {
             self.heard = Some((now, decision));
@@ -100,7 +100,7 @@ impl Monitor {
         let reserve = self.parts.reserve.clone();
         let min = self.parts.free_bytes_min;
         // A disk that hangs must not hang the task.
-        let looked = kelp_seams::blocking(self.parts.executor.as_ref(), move || {
+        let polled = kelp_seams::blocking(self.parts.executor.as_ref(), move || {
             let free = reserve.free_space()?;
             let kept = if free < reserve.bytes() / 2 {
                 reserve.release()
@@ -115,7 +115,7 @@ impl Monitor {
             }
             Ok::<_, std::io::Error>(free)
         });
-        match looked.await {
+        match polled.await {
             Ok(Ok(free)) => {
                 self.poll_failed = false;
                 Some(free)
@@ -158,7 +158,7 @@ impl Monitor {
     }
 
     /// Reports to the leader and returns its refusal, if any. `None` without a leader's reply.
-    async fn ask(&self, leader: Option<NodeId>) -> Option<Option<Arc<str>>> {
+    async fn report_to(&self, leader: Option<NodeId>) -> Option<Option<Arc<str>>> {
         let request = message::encode_request(self.parts.group, self.is_full);
         let reply = self
             .parts

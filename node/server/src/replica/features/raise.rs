@@ -14,10 +14,10 @@ use crate::replica::Replica;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// Poll interval while the leader supports a newer version than the cluster uses.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The first interval after a change of leader or members. It doubles from there.
-const ASK_FIRST_AFTER: Duration = Duration::from_millis(10);
+const QUERY_INTERVAL_FIRST: Duration = Duration::from_millis(10);
 
 /// Time for a member to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -29,13 +29,13 @@ const DEADLINE: Duration = Duration::from_secs(10);
 pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dyn PeerBus>) {
     let own = replica.raft.known_features();
     let mut changes = replica.leadership.changes();
-    let mut pause = ASK_FIRST_AFTER;
+    let mut pause = QUERY_INTERVAL_FIRST;
     loop {
         // A new cluster has no Redis collections until this is done, so a new leader asks soon.
         pause = tokio::select! {
             biased;
-            () = sleep(pause) => ASK_EVERY.min(2 * pause),
-            Ok(()) = changes.changed() => ASK_FIRST_AFTER,
+            () = sleep(pause) => QUERY_INTERVAL.min(2 * pause),
+            Ok(()) = changes.changed() => QUERY_INTERVAL_FIRST,
         };
         let used = match replica.raft.state().view().features() {
             Ok(used) => used,
@@ -48,10 +48,8 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
         if used >= own.newest || !replica.leads() {
             continue;
         }
-        let Some(common) = common(&replica, &*bus)
-            .await
-            .filter(|common| *common > used)
-        else {
+        let common = common_version(&replica, &*bus).await;
+        let Some(common) = common.filter(|common| *common > used) else {
             continue;
         };
         let operation = Operation::RaiseFeatures { version: common };
@@ -63,7 +61,7 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
 }
 
 /// The newest version that every member supports; `None` if one does not reply.
-async fn common(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
+async fn common_version(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
     let status = replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);
     let answers = join_all(others.map(|node| features_of(replica, bus, *node))).await;

@@ -66,9 +66,9 @@ pub(crate) async fn compare(parts: CompareParts) {
         if let Some((index, hash)) = parts.replica.raft.chain_hash()
             && chain_agreed < Some(index)
         {
-            let found = compare_hash(&parts, Subject::Chain, index, hash.get()).await;
-            differing = found.differing;
-            if found.verdict == Verdict::Agreed {
+            let outcome = compare_hash(&parts, Subject::Chain, index, hash.get()).await;
+            differing = outcome.differing;
+            if outcome.verdict == Verdict::Agreed {
                 chain_agreed = Some(index);
             }
         }
@@ -83,9 +83,9 @@ pub(crate) async fn compare(parts: CompareParts) {
             if ranges_agreed.contains(&index) {
                 continue;
             }
-            let found = compare_hash(&parts, Subject::Range, index, hash).await;
-            differing = differing.max(found.differing);
-            if found.verdict == Verdict::Agreed {
+            let outcome = compare_hash(&parts, Subject::Range, index, hash).await;
+            differing = differing.max(outcome.differing);
+            if outcome.verdict == Verdict::Agreed {
                 ranges_agreed.insert(index);
             }
         }
@@ -95,20 +95,27 @@ pub(crate) async fn compare(parts: CompareParts) {
 }
 
 /// The result of one comparison.
-struct Found {
+struct Outcome {
     verdict: Verdict,
     /// Voters with another hash.
     differing: u64,
 }
 
 /// Compares one hash with all other voters.
-async fn compare_hash(parts: &CompareParts, subject: Subject, index: LogIndex, own: u128) -> Found {
+async fn compare_hash(
+    parts: &CompareParts,
+    subject: Subject,
+    index: LogIndex,
+    own: u128,
+) -> Outcome {
     let members = parts.replica.raft.status().members;
     let voters = members.iter().filter(|(_, member)| member.voter);
     let mut voters: BTreeSet<NodeId> = voters.map(|(node, _)| *node).collect();
     let is_voter = voters.remove(&parts.node);
-    let asked = voters.iter().map(|node| ask(parts, *node, subject, index));
-    let answers = join_all(asked).await;
+    let queries = voters
+        .iter()
+        .map(|node| hash_of(parts, *node, subject, index));
+    let answers = join_all(queries).await;
     let verdict = classify(own, is_voter, &answers);
     let answers = voters.iter().zip(&answers);
     let differing = answers.filter(|(_, answer)| answer.is_some_and(|hash| hash != own));
@@ -124,14 +131,14 @@ async fn compare_hash(parts: &CompareParts, subject: Subject, index: LogIndex, o
         Verdict::Minority => parts.database.quarantine(&difference(subject, index)),
         Verdict::Open | Verdict::Split => {}
     }
-    Found {
+    Outcome {
         verdict,
         differing: u64::try_from(differing.len()).unwrap_or(u64::MAX),
     }
 }
 
 /// The hash of another replica, if it replies with one.
-async fn ask(
+async fn hash_of(
     parts: &CompareParts,
     node: NodeId,
     subject: Subject,

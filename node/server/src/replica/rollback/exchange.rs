@@ -27,7 +27,7 @@ use crate::base::lock::lock;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Pause before a node that starts asks the others again.
-const ASK_PAUSE: Duration = Duration::from_millis(100);
+const QUERY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Reply timeout. The peer may have to sync its disk first.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ pub(crate) struct Exchange {
     /// The disk state at startup.
     disk: FoundDisk,
     /// The new boot number, once it is durable.
-    counted: OnceLock<Boot>,
+    new_boot: OnceLock<Boot>,
     /// The peers' reports since startup.
     heard: Mutex<BTreeMap<NodeId, PositionReport>>,
     /// A leader that reported a rollback after the gate opened, and the position it remembers.
@@ -75,7 +75,7 @@ impl Exchange {
         Self {
             parts,
             disk,
-            counted: OnceLock::new(),
+            new_boot: OnceLock::new(),
             heard: Mutex::default(),
             missed: Mutex::default(),
             changed: Notify::new(),
@@ -89,8 +89,8 @@ impl Exchange {
     /// The boot number cannot be persisted.
     pub(crate) fn begin(&self) -> Result<(), StorageError> {
         if self.verdict(false) == Verdict::Proceed {
-            let counted = self.parts.database.raise_boot()?;
-            self.counted.get_or_init(|| counted);
+            let new_boot = self.parts.database.raise_boot()?;
+            self.new_boot.get_or_init(|| new_boot);
             self.parts.gate.open();
         }
         Ok(())
@@ -121,7 +121,7 @@ impl Exchange {
         let answer = async move {
             // Reply with the earlier knowledge: an unchecked boot must not overwrite it.
             let positions = exchange.positions(from);
-            exchange.take(from, &reported).await;
+            exchange.record(from, &reported).await;
             Ok(positions.encode_reply(exchange.parts.clock.wall()))
         };
         Ok(answer.boxed())
@@ -139,7 +139,7 @@ impl Exchange {
             }
             let missed = *lock(&self.missed);
             if let Some((by, known)) = missed {
-                self.leave(by, known).await;
+                self.quarantine(by, known).await;
                 return std::future::pending().await;
             }
             let others = self.others();
@@ -152,16 +152,16 @@ impl Exchange {
     /// Opens the gate once the check passes. Never returns after a rollback.
     async fn join(&self, reported: &mut BTreeMap<NodeId, DiskPosition>) {
         if let Some((by, known)) = self.check().await {
-            self.leave(by, known).await;
+            self.quarantine(by, known).await;
             return std::future::pending().await;
         }
         let database = self.parts.database.clone();
-        let counted = kelp_seams::blocking(&*self.parts.executor, move || database.raise_boot());
-        let Ok(Ok(counted)) = counted.await else {
+        let new_boot = kelp_seams::blocking(&*self.parts.executor, move || database.raise_boot());
+        let Ok(Ok(new_boot)) = new_boot.await else {
             // The database reports its own failure, and the process exits.
             return std::future::pending().await;
         };
-        self.counted.get_or_init(|| counted);
+        self.new_boot.get_or_init(|| new_boot);
         // Live peers must know this boot before they rely on any message from it.
         let present: BTreeSet<NodeId> = lock(&self.heard).keys().copied().collect();
         self.report(&present, reported, self.parts.election_max)
@@ -176,14 +176,14 @@ impl Exchange {
         let mut had_time = false;
         let mut has_logged = false;
         loop {
-            let mut asked = pin!(self.ask());
+            let mut round = pin!(self.query_all());
             loop {
                 match self.verdict(had_time) {
                     Verdict::Proceed => return None,
                     Verdict::RolledBack { .. } if mutant!("trust_old_disk") => return None,
                     Verdict::RolledBack { by, known } => {
                         // Others may know of a later boot.
-                        asked.await;
+                        round.await;
                         return Some(match self.verdict(had_time) {
                             Verdict::RolledBack { by, known } => (by, known),
                             Verdict::Proceed | Verdict::Wait => (by, known),
@@ -200,7 +200,7 @@ impl Exchange {
                     }
                 }
                 tokio::select! {
-                    () = &mut asked => break,
+                    () = &mut round => break,
                     () = self.changed.notified() => {}
                     () = &mut grace, if !had_time => had_time = true,
                 }
@@ -221,13 +221,13 @@ impl Exchange {
     }
 
     /// Queries all peers once, including those that replied: they may have a leader by now.
-    async fn ask(&self) {
+    async fn query_all(&self) {
         let others = self.others();
-        let asked = others
+        let round = others
             .iter()
             .map(|other| self.exchange(*other, ANSWER_TIME_MAX));
-        join_all(asked).await;
-        sleep(ASK_PAUSE).await;
+        join_all(round).await;
+        sleep(QUERY_PAUSE).await;
     }
 
     /// The peers that have not reported since startup.
@@ -276,7 +276,7 @@ impl Exchange {
         };
         match Positions::decode_reply(reply) {
             Ok(reported) => {
-                self.take(peer, &reported).await;
+                self.record(peer, &reported).await;
                 Some(positions.own)
             }
             Err(error) => {
@@ -286,7 +286,7 @@ impl Exchange {
         }
     }
 
-    async fn take(&self, from: NodeId, reported: &Positions) {
+    async fn record(&self, from: NodeId, reported: &Positions) {
         let heard = PositionReport {
             remembered: reported.remembered,
             has_leader: reported.has_leader,
@@ -329,7 +329,7 @@ impl Exchange {
     /// This disk's position. A boot is reported only once durable, because peers never forget it.
     fn own(&self) -> DiskPosition {
         DiskPosition {
-            boot: self.counted.get().copied().unwrap_or(self.disk.boot),
+            boot: self.new_boot.get().copied().unwrap_or(self.disk.boot),
             last: self.parts.raft.kept(),
         }
     }
@@ -368,7 +368,7 @@ impl Exchange {
     }
 
     /// Quarantines this node because its disk was rolled back from `known`.
-    async fn leave(&self, by: NodeId, known: DiskPosition) {
+    async fn quarantine(&self, by: NodeId, known: DiskPosition) {
         let damage = Damage {
             kind: DamageKind::Diverged,
             path: PathBuf::from("history"),
@@ -383,9 +383,9 @@ impl Exchange {
             ),
         };
         let database = self.parts.database.clone();
-        let leave = move || database.quarantine_gone_back(&damage, known.boot);
-        let left = kelp_seams::blocking(&*self.parts.executor, leave).await;
-        if let Ok(Err(error)) = left {
+        let record = move || database.quarantine_gone_back(&damage, known.boot);
+        let recorded = kelp_seams::blocking(&*self.parts.executor, record).await;
+        if let Ok(Err(error)) = recorded {
             tracing::error!(%error, "cannot record the disk rollback");
         }
     }

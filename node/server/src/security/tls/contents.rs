@@ -75,10 +75,10 @@ impl Contents {
             provider,
         };
         let mut lists = RevocationLists::default();
-        for (place, files) in [("", &texts.node), (OUTSIDE, &texts.outside)] {
+        for (prefix, files) in [("", &texts.node), (OUTSIDE, &texts.outside)] {
             if let Some(text) = &files.revocation_lists {
                 let added = lists.add(text, &signers);
-                added.map_err(|error| unusable(place, REVOCATION_LIST_FILE, error))?;
+                added.map_err(|error| unusable(prefix, REVOCATION_LIST_FILE, error))?;
             }
         }
         Ok(lists)
@@ -90,11 +90,11 @@ impl Certified {
     pub(super) fn parse(
         certificate: &str,
         key: &str,
-        place: &str,
+        prefix: &str,
         provider: &CryptoProvider,
     ) -> Result<Self, TlsError> {
-        let bad_certificate = |error: String| unusable(place, "certificate", error);
-        let bad_key = |error: &dyn Display| unusable(place, "key", error);
+        let bad_certificate = |error: String| unusable(prefix, "certificate", error);
+        let bad_key = |error: &dyn Display| unusable(prefix, "key", error);
         let chain = pem::certificates(certificate).map_err(bad_certificate)?;
         let summary = Arc::new(summarize_der(&chain[0]).map_err(bad_certificate)?);
         if key.contains("ENCRYPTED PRIVATE KEY") || key.contains("Proc-Type: 4,ENCRYPTED") {
@@ -116,10 +116,10 @@ impl Certified {
 
 fn issuers(
     text: Option<&str>,
-    place: &str,
+    prefix: &str,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Vec<Arc<Issuer>>, TlsError> {
-    let bad = |error: String| unusable(place, AUTHORITY_CERTIFICATE_FILE, error);
+    let bad = |error: String| unusable(prefix, AUTHORITY_CERTIFICATE_FILE, error);
     let certificates = text.map(pem::certificates).transpose().map_err(bad)?;
     let certificates = certificates.unwrap_or_default();
     if certificates.len() > LISTED_MAX {
@@ -131,6 +131,6 @@ fn issuers(
         .collect()
 }
 
-fn unusable(place: &str, file: &str, error: impl Display) -> TlsError {
-    TlsError::Bundle(format!("{place}{file}: {error}"))
+fn unusable(prefix: &str, file: &str, error: impl Display) -> TlsError {
+    TlsError::Bundle(format!("{prefix}{file}: {error}"))
 }

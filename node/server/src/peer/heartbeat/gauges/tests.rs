@@ -17,7 +17,7 @@ fn send(gauges: &Gauges, name: &str, value: f64, from: IpAddr, now: Monotonic) {
     let mut bytes = BytesMut::new();
     encode_telemetry(&mut bytes, &[Reading { name, value }]).unwrap();
     let datagram = Datagram::decode(&bytes).unwrap();
-    gauges.take(&Telemetry::decode(&datagram), from, now);
+    gauges.record(&Telemetry::decode(&datagram), from, now);
 }
 
 fn names(gauges: &Gauges, now: Monotonic) -> Vec<String> {

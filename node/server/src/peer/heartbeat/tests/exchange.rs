@@ -28,7 +28,7 @@ impl Pair {
     }
 
     fn now(&self, number: u16) -> ClockReading {
-        let clock = &self.clocks[place(number)];
+        let clock = &self.clocks[index_of(number)];
         ClockReading {
             monotonic: clock.monotonic(),
             wall: clock.wall(),
@@ -46,7 +46,7 @@ impl Pair {
         let mut out = BytesMut::new();
         let (to, now) = (3 - from, self.now(from));
         let secret = secret(from, to);
-        let exchange = &mut self.exchanges[place(from)];
+        let exchange = &mut self.exchanges[index_of(from)];
         exchange.beat(node_id(to), &vitals(), &secret, now, &mut out);
         out
     }
@@ -56,13 +56,13 @@ impl Pair {
         let datagram = Datagram::decode(bytes).expect("a datagram");
         let secret_of =
             |from: NodeId, key| Some(secret(from.get(), to)).filter(|secret| secret.id() == key);
-        self.exchanges[place(to)].receive(&datagram, now, secret_of)
+        self.exchanges[index_of(to)].receive(&datagram, now, secret_of)
     }
 
     /// How node `number` sees the other.
     fn seen(&self, number: u16) -> PeerLiveness {
         let now = self.now(number).monotonic;
-        let mut all = self.exchanges[place(number)].liveness(now);
+        let mut all = self.exchanges[index_of(number)].liveness(now);
         assert_eq!(all.len(), 1);
         all.remove(0)
     }
@@ -79,7 +79,7 @@ impl Pair {
     }
 }
 
-fn place(number: u16) -> usize {
+fn index_of(number: u16) -> usize {
     usize::from(number) - 1
 }
 
