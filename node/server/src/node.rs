@@ -51,7 +51,6 @@ use crate::security::tls::{PortTls, TlsMaterial};
 
 use self::core::Core;
 use vital::VitalTasks;
-use write_failure::WriteFailure;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
 pub use crate::ports::redis_port::{RedisListener, RespOutage};
@@ -253,7 +252,8 @@ pub struct Node {
     fence: Arc<Fence>,
     /// Set when the cluster rejects this node.
     refusal: watch::Receiver<Option<Refusal>>,
-    write_failure: WriteFailure,
+    /// The exit reason, set when a write to the disk fails.
+    write_failure: watch::Receiver<Option<String>>,
     /// The exit reason, set when the disk hangs.
     hung: watch::Receiver<Option<String>>,
     executor: Arc<dyn Executor>,
@@ -354,7 +354,7 @@ impl Node {
             reason = self.replica.proposer.failed() => NodeEnd::permanent(reason),
             () = self.links.disowned() => NodeEnd::permanent(emptied_text(self.links.node())),
             reason = self.fence.ended() => return NodeEnd::permanent(reason),
-            reason = self.write_failure.failed() => NodeEnd::transient(reason),
+            reason = wait_until_set(&self.write_failure) => NodeEnd::transient(reason),
             refusal = wait_until_set(&self.refusal) => NodeEnd::permanent(refusal.to_string()),
             reason = wait_until_set(&self.hung) => NodeEnd::transient(reason),
             task = self.vitals.panicked() => {

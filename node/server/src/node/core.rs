@@ -24,9 +24,9 @@ use super::startup::{
     StartedParts, bootstrap, certificates, disk, heartbeats, memory, quarantine, replica,
 };
 use super::vital::VitalTasks;
-use super::write_failure::WriteFailure;
 use super::{
     GROUP, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port, StartError, addresses,
+    write_failure,
 };
 use crate::access::Access;
 use crate::base::descriptors::unauthenticated_max;
@@ -37,7 +37,6 @@ use crate::peer::heartbeat::{Heartbeats, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
 use crate::ports::client_port::ScanSnapshots;
-
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::disk_read::DiskReads;
 use crate::ports::connections::{
@@ -144,6 +143,7 @@ impl Core {
         // Before the peer server, so that stored revocations hold for its first connection.
         let certificates = certificates::start(&started);
         let group = GroupService {
+            id: GROUP,
             messages: raft.handler(),
             raft: raft.clone(),
             packer: packer.clone(),
@@ -154,7 +154,7 @@ impl Core {
             clock: Arc::clone(&clock),
         };
         let service = PeerService {
-            group: (GROUP, group),
+            group,
             redis: Arc::clone(&redis),
             alarms: Arc::clone(&alarms),
             certificates: Arc::clone(&certificates),
@@ -384,7 +384,7 @@ impl Core {
         });
         Node {
             addresses: self.addresses,
-            write_failure: WriteFailure::new(&self.database),
+            write_failure: write_failure::watch(&self.database),
             database: self.database,
             replica: self.replica,
             links: self.links,

@@ -9,9 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_raft::{
-    Boot, GroupId, HandleError, NODE_KIND_FIRST, NodeId, PeerClass, PeerHandler, PeerRequest,
-};
+use kelp_raft::{Boot, HandleError, NODE_KIND_FIRST, NodeId, PeerClass, PeerHandler, PeerRequest};
 use kelp_seams::Clock;
 
 use crate::access;
@@ -29,8 +27,7 @@ type PendingReply = BoxFuture<'static, Result<Bytes, HandleError>>;
 
 /// Dispatches peer requests by group and kind.
 pub(super) struct PeerService {
-    /// The node's Raft group, with its id.
-    pub(super) group: (GroupId, GroupService),
+    pub(super) group: GroupService,
     pub(super) redis: Arc<Registry>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) certificates: Arc<Certificates>,
@@ -39,18 +36,8 @@ pub(super) struct PeerService {
 }
 
 impl PeerService {
-    /// The group that a request is for.
-    fn group(&self, request: &PeerRequest) -> Result<&GroupService, HandleError> {
-        let (number, group) = &self.group;
-        if request.group == *number {
-            return Ok(group);
-        }
-        let text = format!("group {} is not here", request.group);
-        Err(HandleError::Malformed(text))
-    }
-
     fn known_features(&self) -> Bytes {
-        let known = self.group.1.raft.known_features();
+        let known = self.group.raft.known_features();
         features::encode_reply(self.clock.wall(), known)
     }
 
@@ -86,10 +73,11 @@ impl PeerHandler for PeerService {
             Ok(decoded) => decoded,
             Err(error) => return refused(HandleError::Malformed(error.to_string())),
         };
-        let group = match self.group(&decoded) {
-            Ok(group) => group,
-            Err(error) => return refused(error),
-        };
+        let group = &self.group;
+        if decoded.group != group.id {
+            let text = format!("group {} is not here", decoded.group);
+            return refused(HandleError::Malformed(text));
+        }
         let answer = match decoded.kind {
             discovery::DISCOVER => group.discover(from, &decoded),
             kind if self.certificates.refuses(from, kind < NODE_KIND_FIRST) => {
@@ -122,7 +110,7 @@ impl PeerHandler for PeerService {
     }
 
     fn features(&self) -> u32 {
-        self.group.1.raft.known_features().newest
+        self.group.raft.known_features().newest
     }
 }
 

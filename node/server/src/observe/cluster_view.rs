@@ -167,7 +167,7 @@ impl ClusterView {
             .collect();
         let checker = Checker::new(answers);
         let (leader, health) = (checker.leader, checker.health());
-        let nodes = answers
+        let mut nodes: Vec<_> = answers
             .iter()
             .map(|answer| {
                 let heartbeat = heartbeat_of(answer.member.id, leader, &reports);
@@ -176,7 +176,11 @@ impl ClusterView {
             .collect();
         let quarantined = quarantined(&reports);
         let leads = leader.filter(|_| health != Health::NoQuorum);
-        let nodes = with_quarantined(nodes, &quarantined);
+        for node in &mut nodes {
+            if quarantined.iter().any(|other| other.node == node.id) {
+                node.state = "quarantined";
+            }
+        }
         Self {
             cluster_id,
             // A leader without a majority is not reported.
@@ -231,11 +235,11 @@ impl ClusterView {
                 or_dash(node.applied),
                 or_dash(node.lag),
                 node.heartbeat(),
-                text_or_dash(node.round_trip_us.map(milliseconds)),
-                text_or_dash(node.lost_permille.map(percent)),
-                text_or_dash(node.clock_offset_ms.map(|offset| format!("{offset:+} ms"))),
+                or_dash(node.round_trip_us.map(milliseconds)),
+                or_dash(node.lost_permille.map(percent)),
+                or_dash(node.clock_offset_ms.map(|offset| format!("{offset:+} ms"))),
                 node.serves().to_owned(),
-                text_or_dash(node.version.clone()),
+                or_dash(node.version.as_ref()),
             ]);
         }
         let lines: Vec<String> = table
@@ -275,18 +279,12 @@ impl ClusterView {
         if self.heartbeats_blocked.is_empty() {
             return String::new();
         }
-        let named = self.heartbeats_blocked.iter().take(BLOCKED_NAMED_MAX);
-        let mut named: Vec<String> = named
-            .map(|blocked| format!("from node {} at node {}", blocked.from, blocked.at))
-            .collect();
-        let others = self.heartbeats_blocked.len() - named.len();
-        if others > 0 {
-            named.push(format!("{others} more"));
-        }
+        let blocked = self.heartbeats_blocked.iter();
+        let blocked = blocked.map(|Blocked { from, at }| format!("from node {from} at node {at}"));
         format!(
             "udp heartbeats do not arrive: {}; it works without them, let udp through to the peer \
              ports\n",
-            named.join(", ")
+            list_some(blocked, BLOCKED_NAMED_MAX)
         )
     }
 
@@ -357,7 +355,7 @@ impl NodeView {
             return "udp blocked".to_owned();
         }
         let age = self.heartbeat_age_ms;
-        text_or_dash(age.map(|age| format!("{age} ms ago")))
+        or_dash(age.map(|age| format!("{age} ms ago")))
     }
 }
 
@@ -410,21 +408,16 @@ fn quarantined(reports: &[&StatusReport]) -> Vec<ReportedQuarantine> {
     by_node.into_values().cloned().collect()
 }
 
-fn with_quarantined(mut nodes: Vec<NodeView>, quarantined: &[ReportedQuarantine]) -> Vec<NodeView> {
-    for node in &mut nodes {
-        if quarantined.iter().any(|other| other.node == node.id) {
-            node.state = "quarantined";
-        }
-    }
-    nodes
+/// The first `count_max` of `items`, and how many more there are.
+fn list_some(items: impl ExactSizeIterator<Item = String>, count_max: usize) -> String {
+    let others = items.len().saturating_sub(count_max);
+    let more = (others > 0).then(|| format!("{others} more"));
+    let named: Vec<String> = items.take(count_max).chain(more).collect();
+    named.join(", ")
 }
 
-fn or_dash(number: Option<u64>) -> String {
-    text_or_dash(number.map(|number| number.to_string()))
-}
-
-fn text_or_dash(text: Option<String>) -> String {
-    text.unwrap_or_else(|| "-".to_owned())
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 /// Microseconds as milliseconds with two decimals.

@@ -19,7 +19,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_client::Transport;
-use kelp_raft::NodeId;
 use kelp_seams::Clock;
 use kelp_wire::{Datagram, DatagramOpcode, Telemetry};
 
@@ -133,20 +132,13 @@ impl Heartbeats {
         self.refused[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    fn now(&self) -> ClockReading {
-        ClockReading {
-            monotonic: self.clock.monotonic(),
-            wall: self.clock.wall(),
-        }
-    }
-
     /// Handles one untrusted datagram.
     fn handle_datagram(&self, bytes: &[u8], from: SocketAddr) {
         let Ok(datagram) = Datagram::decode(bytes) else {
             self.count_refused(RefusedHeartbeat::Malformed);
             return;
         };
-        let now = self.now();
+        let now = ClockReading::of(&*self.clock);
         match datagram.opcode {
             DatagramOpcode::Telemetry => {
                 let telemetry = Telemetry::decode(&datagram);

@@ -11,16 +11,11 @@ pub(super) fn read(values: &mut ValueReader<'_>) -> Option<CertificateFiles> {
         "the bundle of this node, as in --certs /etc/kelp/certs; `kelp certs issue` makes it",
     );
     let renews = values.switch("renew-certs");
-    let directory = |option| {
-        values
-            .text(option)
-            .filter(|text| !text.is_empty())
-            .map(PathBuf::from)
-    };
+    let text = |option| values.text(option).filter(|text| !text.is_empty());
     Some(CertificateFiles {
         certs: certs?.into(),
-        client_certs: directory("client-certs"),
+        client_certs: text("client-certs").map(PathBuf::from),
         renews: renews?,
-        renewal_ca: directory("renewal-ca"),
+        renewal_ca: text("renewal-ca").map(PathBuf::from),
     })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{HandleError, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit};
+use kelp_raft::{GroupId, HandleError, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit};
 use kelp_seams::Clock;
 use tokio::time::sleep;
 
@@ -28,6 +28,7 @@ const UNCHECKED_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers the requests for one group.
 pub(in crate::node) struct GroupService {
+    pub(in crate::node) id: GroupId,
     pub(in crate::node) raft: Raft,
     /// The handler of Raft messages.
     pub(in crate::node) messages: Arc<dyn PeerHandler>,

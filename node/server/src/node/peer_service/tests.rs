@@ -85,6 +85,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
     let material = material(&node_bundle(&authority(1), 1));
     let certificates = Certificates::new(material, GROUP, raft.clone(), Arc::new(NoPeers), seams);
     let group = GroupService {
+        id: GROUP,
         messages: raft.handler(),
         raft,
         packer,
@@ -95,7 +96,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
         clock: clock.clone(),
     };
     PeerService {
-        group: (GROUP, group),
+        group,
         redis,
         alarms: Arc::new(Alarms::new(node)),
         certificates,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Answer;
+use super::{Answer, list_some};
 use crate::observe::status_report::{ReportedAccess, ReportedOpenClient};
 
 /// The most clients that the line names; the JSON has all.
@@ -32,12 +32,7 @@ pub(super) fn note(access: &ReportedAccess) -> String {
     if access.open_users.is_empty() {
         return String::new();
     }
-    let named = access.open_clients.iter().take(CLIENTS_NAMED_MAX);
-    let mut named: Vec<String> = named.map(describe).collect();
-    let others = access.open_clients.len() - named.len();
-    if others > 0 {
-        named.push(format!("{others} more"));
-    }
+    let named = list_some(access.open_clients.iter().map(describe), CLIENTS_NAMED_MAX);
     let reach = if access.exposed {
         "other hosts"
     } else {
@@ -46,7 +41,7 @@ pub(super) fn note(access: &ReportedAccess) -> String {
     let clients = if named.is_empty() {
         String::new()
     } else {
-        format!("; used by {}", named.join(", "))
+        format!("; used by {named}")
     };
     format!("open to {reach} until `kelp auth enable`{clients}\n")
 }

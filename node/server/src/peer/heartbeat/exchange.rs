@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use kelp_raft::{Boot, ClusterId, GroupId, NodeId};
-use kelp_seams::{Monotonic, WallMillis};
+use kelp_seams::{Clock, Monotonic, WallMillis};
 use kelp_wire::{
     Datagram, DatagramFault, Heartbeat, HeartbeatKeyId, HeartbeatStamp, SealedHeartbeat,
 };
@@ -23,6 +23,22 @@ use crate::security::link_secret::LinkSecret;
 pub(super) struct ClockReading {
     pub(super) monotonic: Monotonic,
     pub(super) wall: WallMillis,
+}
+
+impl ClockReading {
+    pub(super) fn of(clock: &dyn Clock) -> Self {
+        Self {
+            monotonic: clock.monotonic(),
+            wall: clock.wall(),
+        }
+    }
+
+    pub(super) fn stamp(self) -> HeartbeatStamp {
+        HeartbeatStamp {
+            monotonic_nanos: self.monotonic.as_nanos(),
+            wall_millis: self.wall.get(),
+        }
+    }
 }
 
 /// The sender of this node's heartbeats.
@@ -81,10 +97,7 @@ impl Exchange {
             interval_millis: millis(HEARTBEAT_INTERVAL)
                 .and_then(|millis| u16::try_from(millis).ok())
                 .unwrap_or(u16::MAX),
-            sent: HeartbeatStamp {
-                monotonic_nanos: now.monotonic.as_nanos(),
-                wall_millis: now.wall.get(),
-            },
+            sent: now.stamp(),
             term: vitals.term,
             committed: vitals.committed,
             applied: vitals.applied,

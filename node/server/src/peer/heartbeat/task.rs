@@ -9,6 +9,7 @@ use kelp_raft::NodeId;
 use kelp_wire::{DATAGRAM_BYTES_MAX, HEARTBEAT_BYTES_MAX};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
+use super::exchange::ClockReading;
 use super::host::HostSample;
 use super::intake::{Intake, Verdict};
 use super::silence::UdpEvent;
@@ -115,7 +116,7 @@ impl Heartbeats {
             return;
         };
         buffer.clear();
-        let now = self.now();
+        let now = ClockReading::of(&*self.clock);
         lock(&self.exchange).beat(peer, &sample.vitals, &secret, now, buffer);
         if !buffer.is_empty() && socket.try_send_to(buffer, address).is_err() {
             self.count_dropped();

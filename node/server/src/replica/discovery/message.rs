@@ -18,10 +18,10 @@ const MEMBERS_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MemberStatus {
     /// There is no log or no majority.
-    Unknown,
-    Member,
+    Unknown = 0,
+    Member = 1,
     /// It was removed or never added. This is final for its id.
-    NotMember,
+    NotMember = 2,
 }
 
 /// A discovery reply.
@@ -52,11 +52,7 @@ pub(crate) fn decode_request(body: &Bytes) -> Result<Option<String>, MessageErro
 pub(crate) fn encode_reply(wall: WallMillis, reply: &DiscoveryReply) -> Bytes {
     let mut body = BytesMut::with_capacity(64);
     body.put_u8(u8::from(reply.has_log));
-    body.put_u8(match reply.member_status {
-        MemberStatus::Unknown => 0,
-        MemberStatus::Member => 1,
-        MemberStatus::NotMember => 2,
-    });
+    body.put_u8(reply.member_status as u8);
     for (node, address) in reply.addresses.iter().take(MEMBERS_MAX) {
         body.put_u16(node.get());
         put_text(&mut body, address);

@@ -33,10 +33,7 @@ impl Pair {
     }
 
     fn now(&self) -> ClockReading {
-        ClockReading {
-            monotonic: self.here.monotonic(),
-            wall: self.here.wall(),
-        }
+        ClockReading::of(&self.here)
     }
 
     /// A heartbeat that takes `out`, is held for `held`, and whose echo takes `back`.
@@ -75,10 +72,7 @@ impl Pair {
 }
 
 fn stamp(clock: &ManualClock) -> HeartbeatStamp {
-    HeartbeatStamp {
-        monotonic_nanos: clock.monotonic().as_nanos(),
-        wall_millis: clock.wall().get(),
-    }
+    ClockReading::of(clock).stamp()
 }
 
 #[test]

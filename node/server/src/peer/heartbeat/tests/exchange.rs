@@ -1,7 +1,7 @@
 //! Two state machines that exchange datagrams.
 
 use bytes::BytesMut;
-use kelp_seams::{Clock, ManualClock, Monotonic, WallMillis};
+use kelp_seams::{ManualClock, Monotonic, WallMillis};
 use kelp_wire::Datagram;
 
 use super::*;
@@ -28,11 +28,7 @@ impl Pair {
     }
 
     fn now(&self, number: u16) -> ClockReading {
-        let clock = &self.clocks[index_of(number)];
-        ClockReading {
-            monotonic: clock.monotonic(),
-            wall: clock.wall(),
-        }
+        ClockReading::of(&self.clocks[index_of(number)])
     }
 
     fn pass(&self, millis: u64) {
