@@ -8,6 +8,7 @@ use super::shutdown::{ORPHAN_GRACE, ShutdownCause};
 use super::*;
 use crate::config::Layers;
 use crate::node::StartError;
+use crate::security::tls::fixtures::CLUSTER;
 
 fn settings(members: &[u16]) -> NodeSettings {
     let member = |id: &u16| format!("id={id},peer=127.0.0.{id}:4801");
@@ -28,8 +29,14 @@ fn directory_failure(kind: io::ErrorKind) -> Failure {
     }))
 }
 
-fn cluster() -> ClusterId {
-    ClusterId::new([7; 16])
+/// Checks that the settings are a usage error for `node`, whose message has all of `parts`.
+#[track_caller]
+fn assert_refused(settings: &NodeSettings, node: u16, parts: &[&str]) {
+    let failure = initial_peers(settings, NodeId::new(node), CLUSTER).unwrap_err();
+    assert_eq!(failure.exit, Exit::Usage);
+    for part in parts {
+        assert!(failure.message.contains(part), "{failure}");
+    }
 }
 
 #[test]
@@ -39,19 +46,14 @@ fn an_empty_node_does_not_bootstrap_without_a_member_list() {
         directory: directory.path().to_owned(),
         ..settings(&[])
     };
-    let failure = initial_peers(&alone, NodeId::new(4), cluster()).unwrap_err();
-    assert_eq!(failure.exit, Exit::Usage);
-    assert!(
-        failure.message.contains("--join 127.0.0.1:4801"),
-        "{failure}"
-    );
+    assert_refused(&alone, 4, &["--join 127.0.0.1:4801"]);
     files::write_atomically(&directory.path().join(IDENTITY_FILE), b"").unwrap();
     assert_eq!(
-        initial_peers(&alone, NodeId::new(4), cluster()),
+        initial_peers(&alone, NodeId::new(4), CLUSTER),
         Ok(InitialPeers::default())
     );
     assert_eq!(
-        initial_peers(&settings(&[1]), NodeId::new(1), cluster())
+        initial_peers(&settings(&[1]), NodeId::new(1), CLUSTER)
             .map(|initial_peers| initial_peers.members.len()),
         Ok(1)
     );
@@ -59,23 +61,11 @@ fn an_empty_node_does_not_bootstrap_without_a_member_list() {
 
 #[test]
 fn a_node_not_listening_on_its_listed_addresses_is_refused() {
-    let failure = initial_peers(&settings(&[1, 2]), NodeId::new(2), cluster()).unwrap_err();
-    assert_eq!(failure.exit, Exit::Usage);
-    for port in ["client", "peer", "http"] {
-        assert!(
-            failure.message.contains(&format!("--{port} 127.0.0.1")),
-            "{failure}"
-        );
-    }
-    let named = NodeSettings {
-        name: Some("west".to_owned()),
-        ..settings(&[1, 2])
-    };
-    let failure = initial_peers(&named, NodeId::new(1), cluster()).unwrap_err();
-    assert!(
-        failure.message.contains("name n1 but --name west"),
-        "{failure}"
-    );
+    let mut settings = settings(&[1, 2]);
+    let flags = ["--client 127.0.0.1", "--peer 127.0.0.1", "--http 127.0.0.1"];
+    assert_refused(&settings, 2, &flags);
+    settings.name = Some("west".to_owned());
+    assert_refused(&settings, 1, &["name n1 but --name west"]);
 }
 
 #[test]
@@ -148,7 +138,7 @@ fn a_joining_node_gets_seeds_and_does_not_bootstrap() {
             seeds: seeds.collect(),
             ..settings
         };
-        initial_peers(&settings, NodeId::new(own), cluster())
+        initial_peers(&settings, NodeId::new(own), CLUSTER)
     };
     let joiner = joins(4).unwrap();
     assert_eq!(joiner.members, BTreeMap::new());
@@ -169,9 +159,7 @@ fn a_joining_node_gets_seeds_and_does_not_bootstrap() {
 
 #[test]
 fn members_without_this_node_are_refused() {
-    let failure = initial_peers(&settings(&[1, 2]), NodeId::new(3), cluster()).unwrap_err();
-    assert_eq!(failure.exit, Exit::Usage);
-    assert!(failure.message.contains("node 3"), "{failure}");
+    assert_refused(&settings(&[1, 2]), 3, &["node 3"]);
 }
 
 #[tokio::test]
@@ -215,7 +203,7 @@ fn directories_of_others_are_refused() {
     });
     let foreign = StartError::Raft(kelp_raft::StartError::ForeignData {
         node: NodeId::new(9),
-        cluster: cluster(),
+        cluster: CLUSTER,
     });
     for error in [locked, foreign] {
         let failure = start_failure(&error);

@@ -73,41 +73,27 @@ fn health_follows_from_who_follows_whom() {
 
 #[test]
 fn a_node_that_is_up_but_does_not_take_its_part_makes_it_degraded() {
-    let check = |spoil: fn(&mut StatusReport), expected| {
-        let third = up_with(3, Some(1), |report| {
-            report.committed = Some(12);
-            spoil(report);
-        });
-        let leader = up_with(1, Some(1), |report| {
+    let current = |id| {
+        up_with(id, Some(1), |report| {
             report.committed = Some(checker::LAG_MAX + 50);
             report.applied = report.committed;
-        });
-        let mut second = leader.clone();
-        second.member = member(2);
-        if let Some(report) = &mut second.report {
-            (report.node, report.role) = (2, ReportedRole::Follower);
-        }
-        assert_eq!(view(&[leader, second, third]).health(), expected);
+        })
     };
-    check(|report| report.applied = Some(50), Health::Healthy);
-    check(|report| report.applied = Some(49), Health::Degraded);
-    check(|report| report.applied = None, Health::Degraded);
-    let caught_up = |report: &mut StatusReport| report.applied = Some(checker::LAG_MAX);
-    check(caught_up, Health::Healthy);
-    check(
-        |report| {
-            report.applied = Some(checker::LAG_MAX);
-            report.stopping = true;
-        },
-        Health::Degraded,
-    );
-    check(
-        |report| {
-            report.applied = Some(checker::LAG_MAX);
-            report.role = ReportedRole::Learner;
-        },
-        Health::Degraded,
-    );
+    let (follower, caught_up) = (ReportedRole::Follower, Some(checker::LAG_MAX));
+    for (applied, role, stopping, expected) in [
+        (Some(50), follower, false, Health::Healthy),
+        (Some(49), follower, false, Health::Degraded),
+        (None, follower, false, Health::Degraded),
+        (caught_up, follower, false, Health::Healthy),
+        (caught_up, follower, true, Health::Degraded),
+        (caught_up, ReportedRole::Learner, false, Health::Degraded),
+    ] {
+        let third = up_with(3, Some(1), |report| {
+            (report.applied, report.role, report.stopping) = (applied, role, stopping);
+        });
+        let health = view(&[current(1), current(2), third]).health();
+        assert_eq!(health, expected, "{applied:?} {role:?} {stopping}");
+    }
 }
 
 #[test]

@@ -1,6 +1,3 @@
-use std::net::SocketAddr;
-
-use kelp_client::{Datagrams, Listener};
 use kelp_raft::SendPermit;
 
 use super::*;
@@ -70,7 +67,6 @@ async fn calls_of_a_class_are_delivered_in_order() {
 #[tokio::test]
 async fn reply_overtakes_a_slower_one() {
     let (_node, links) = pair().await;
-
     let stuck = stuck(&links, TEST_TIMEOUT);
     assert_eq!(call(&links, 1, "echo").await.unwrap(), "echo");
     assert!(stuck.now_or_never().is_none());
@@ -80,7 +76,6 @@ async fn reply_overtakes_a_slower_one() {
 async fn call_ends_at_its_deadline() {
     let (_node, links) = pair().await;
     call(&links, 1, "echo").await.unwrap();
-
     let reply = stuck(&links, Duration::from_millis(100));
     assert_eq!(reply.await, Err(BusError::Timeout));
     assert_eq!(call(&links, 1, "echo").await.unwrap(), "echo");
@@ -89,7 +84,6 @@ async fn call_ends_at_its_deadline() {
 #[tokio::test]
 async fn broken_link_loses_sent_calls_and_the_next_call_dials_again() {
     let (_node, links) = pair().await;
-
     let stuck = stuck(&links, TEST_TIMEOUT);
     assert!(matches!(
         call(&links, 1, "break").await,
@@ -152,7 +146,6 @@ async fn node_does_not_call_itself_or_an_unknown_peer() {
 #[tokio::test]
 async fn newer_connection_of_a_class_ends_the_older_one() {
     let node = TestNode::start(1).await;
-
     let mut older = say_hello(node.connect_as(2).await, &hello(2, 1), FrameKind::Welcome).await;
     let mut newer = say_hello(node.connect_as(2).await, &hello(2, 1), FrameKind::Welcome).await;
     assert!(is_closed(&mut older).await);
@@ -168,7 +161,6 @@ async fn newer_connection_of_a_class_ends_the_older_one() {
 async fn stopped_links_fail_open_and_later_calls() {
     let (_node, links) = pair().await;
     call(&links, 1, "echo").await.unwrap();
-
     let stuck = stuck(&links, TEST_TIMEOUT);
     links.stop().await;
     assert!(stuck.await.is_err());
@@ -219,7 +211,6 @@ async fn pings_keep_an_idle_connection_and_a_slow_handler_does_not_break_it() {
     let node = TestNode::start(1).await;
     let links = node.introduce(links_with(2, short_silence));
     call(&links, 1, "echo").await.unwrap();
-
     let stuck = stuck(&links, Duration::from_millis(150));
     assert_eq!(stuck.await, Err(BusError::Timeout));
     assert_eq!(health_of(&links, 1).dials, 1);
@@ -231,7 +222,6 @@ async fn connection_lives_while_its_acceptor_is_full_and_does_not_read() {
     let node = TestNode::over(links_with(1, short_silence)).await;
     let links = node.introduce(links_with(2, short_silence));
     call(&links, 1, "echo").await.unwrap();
-
     let running: Vec<_> = (0..crate::peer::server::session::RUNNING_MAX)
         .map(|_| stuck(&links, TEST_TIMEOUT))
         .collect();
@@ -249,27 +239,6 @@ async fn acceptor_gives_up_on_a_silent_peer() {
     let mut pipe = say_hello(stream, &hello(2, 1), FrameKind::Welcome).await;
     assert!(is_closed(&mut pipe).await);
     wait_until(|| health_of(&node.links, 2).accepted == 0).await;
-}
-
-/// A network on which nothing ever connects.
-struct Void;
-
-impl Transport for Void {
-    fn listen(&self, _: SocketAddr) -> BoxFuture<'_, std::io::Result<Box<dyn Listener>>> {
-        pending().boxed()
-    }
-
-    fn connect<'a>(&'a self, _: &'a str) -> BoxFuture<'a, std::io::Result<BoxStream>> {
-        pending().boxed()
-    }
-
-    fn bind_datagrams(&self, _: SocketAddr) -> BoxFuture<'_, std::io::Result<Box<dyn Datagrams>>> {
-        pending().boxed()
-    }
-
-    fn resolve<'a>(&'a self, _: &'a str) -> BoxFuture<'a, std::io::Result<Vec<SocketAddr>>> {
-        pending().boxed()
-    }
 }
 
 #[tokio::test]
@@ -312,21 +281,4 @@ async fn a_request_that_the_peer_does_not_know_is_never_sent() {
     assert_eq!(call(b"known", FEATURES).await.unwrap(), "known");
     assert_eq!(call(b"newer", FEATURES + 1).await, Err(BusError::Outdated));
     assert_eq!(node.requests().len(), 1);
-}
-
-#[tokio::test]
-async fn unsent_calls_are_bounded_and_surely_not_delivered() {
-    let links = links_with(2, |setup| setup.transport = Arc::new(Void));
-    links.set_peer_address(node_id(1), "nowhere:1".to_owned());
-    let request = Bytes::from(vec![0; 16 * 1024 * 1024]);
-    let call = |deadline| links.call(node_id(1), PeerClass::Append, request.clone(), deadline);
-    let queued: Vec<_> = (0..4).map(|_| call(Duration::from_millis(20))).collect();
-    let over = call(TEST_TIMEOUT).now_or_never();
-    assert!(
-        matches!(over, Some(Err(BusError::Unreachable(_)))),
-        "{over:?}"
-    );
-    for reply in queued {
-        assert!(matches!(reply.await, Err(BusError::Unreachable(_))));
-    }
 }

@@ -39,13 +39,7 @@ impl Transport for Names {
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
-        Box::pin(async move {
-            let socket = match address.parse() {
-                Ok(socket) => socket,
-                Err(_) => self.resolve(address).await?[0],
-            };
-            TokioTransport.connect(&socket.to_string()).await
-        })
+        TokioTransport.connect(address)
     }
 
     fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
@@ -130,7 +124,10 @@ async fn a_lookup_that_is_slower_than_a_dial_serves_the_next_one() {
     let dialler = Dialler::new();
     let node = TestNode::start(1).await;
     dialler.names.answer.send_replace(Answer::Waits);
+    // No socket is involved yet, so the time of the dial can pass at once.
+    tokio::time::pause();
     dialler.call(PeerClass::Control).await.unwrap_err();
+    tokio::time::resume();
     dialler.names.point_at(&[&node]);
     dialler.call(PeerClass::Control).await.unwrap();
     assert_eq!(dialler.names.lookups.load(Ordering::Relaxed), 1);
@@ -152,4 +149,21 @@ async fn a_link_that_cannot_be_dialled_is_reported_until_it_is_open_without_a_ca
     dialler.links.keep_open(node_id(1));
     wait_until(|| health_of(&dialler.links, 1).dialled == 2).await;
     assert_eq!(book.dial_failure(node_id(1)), None);
+}
+
+#[tokio::test]
+async fn unsent_calls_are_bounded_and_surely_not_delivered() {
+    let Dialler { names, links } = Dialler::new();
+    names.answer.send_replace(Answer::Waits);
+    let request = Bytes::from(vec![0; 16 * 1024 * 1024]);
+    let call = |deadline| links.call(node_id(1), PeerClass::Append, request.clone(), deadline);
+    let queued: Vec<_> = (0..4).map(|_| call(Duration::from_millis(20))).collect();
+    let over = call(TEST_TIMEOUT).now_or_never();
+    assert!(
+        matches!(over, Some(Err(BusError::Unreachable(_)))),
+        "{over:?}"
+    );
+    for reply in queued {
+        assert!(matches!(reply.await, Err(BusError::Unreachable(_))));
+    }
 }

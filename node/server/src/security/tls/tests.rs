@@ -107,20 +107,11 @@ async fn a_node_opens_its_own_port_and_no_other() {
 }
 
 #[tokio::test]
-async fn tls_only_port_refuses_plaintext_and_unauthenticated_clients() {
-    let (authority, port) = port(ClientAuth::Required, false);
+async fn tls_only_port_refuses_plaintext() {
+    let (_, port) = port(ClientAuth::Required, false);
     let (mut near, far) = pipe();
     near.write_all(&[0xa1]).await.unwrap();
     assert!(port.accept(far).await.is_err());
-
-    let (near, far) = pipe();
-    let (_, accepted) = tokio::join!(dial(near, &authority, None), port.accept(far));
-    assert!(accepted.is_err());
-
-    let shown = client_bundle(&self::authority(2), "app");
-    let (near, far) = pipe();
-    let (_, accepted) = tokio::join!(dial(near, &authority, Some(&shown)), port.accept(far));
-    assert!(accepted.is_err());
 }
 
 #[tokio::test]

@@ -38,10 +38,6 @@ fn every_answer() -> Vec<SubmitResult> {
     ]
 }
 
-fn reply_round_trip(result: &SubmitResult) -> SubmitResult {
-    decode_reply(encode_reply(WallMillis::new(9), result)).expect("it was just encoded")
-}
-
 #[test]
 fn a_sub_batch_arrives_as_it_was_sent() {
     let sent = sub_batch(2);
@@ -73,7 +69,8 @@ fn a_sub_batch_with_a_wrong_count_is_refused() {
 #[test]
 fn every_answer_survives_the_round_trip() {
     for result in every_answer() {
-        assert_eq!(reply_round_trip(&result), result);
+        let reply = encode_reply(WallMillis::new(9), &result);
+        assert_eq!(decode_reply(reply), Ok(result));
     }
 }
 

@@ -171,8 +171,7 @@ fn the_open_sub_batch_collects_while_enough_are_in_flight() {
 fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
     let mut outbox = outbox();
     let first = submit(&mut outbox, "a");
-    push(&mut outbox, "b");
-    let second = outbox.next_to_send().expect("waits");
+    let second = submit(&mut outbox, "b");
 
     outbox.attempt_failed(&first, AttemptFailure::Unknown);
     outbox.attempt_failed(&second, AttemptFailure::Unknown);
@@ -194,8 +193,7 @@ fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
 fn a_gap_sends_again_from_the_oldest_unanswered() {
     let mut outbox = outbox();
     let _lost = submit(&mut outbox, "a");
-    push(&mut outbox, "b");
-    let second = outbox.next_to_send().expect("waits");
+    let second = submit(&mut outbox, "b");
 
     let gap = SubBatchOutcome::Gap {
         expected: BatchNumber::new(1),
