@@ -10,9 +10,9 @@ use std::path::Path;
 use bytes::Bytes;
 use kelp_seams::Rng;
 
-use crate::base::codec::{Reader, long};
+use crate::base::codec::Reader;
 use crate::base::error::{Corruption, OpenError, StorageError};
-use crate::disk::vfs::{Vfs, read_full};
+use crate::disk::vfs::{Vfs, exists, read_small, replace_file};
 
 pub(crate) const FILE_NAME: &str = "IDENTITY";
 /// New content is written here and then renamed.
@@ -120,13 +120,14 @@ impl Identity {
     /// Reads IDENTITY of `directory`; none when there is none.
     pub(crate) fn load(vfs: &dyn Vfs, directory: &Path) -> Result<Option<Self>, OpenError> {
         let path = directory.join(FILE_NAME);
-        if !vfs
-            .exists(&path)
-            .map_err(OpenError::io("look for", &path))?
-        {
+        if !exists(vfs, &path)? {
             return Ok(None);
         }
-        let bytes = read_small(vfs, &path).map_err(OpenError::io("read", &path))?;
+        // One byte beyond the limit, so that a longer file fails its checksum.
+        let bytes_max = FIXED_BYTES + OWNER_BYTES_MAX + 1;
+        let file = vfs.open_to_read(&path);
+        let bytes = file.and_then(|file| read_small(&*file, bytes_max));
+        let bytes = bytes.map_err(OpenError::io("read", &path))?;
         match Self::decode(&bytes) {
             Ok(identity) => Ok(Some(identity)),
             Err(IdentityFault::Newer(found)) => Err(OpenError::NewerFormat {
@@ -142,15 +143,7 @@ impl Identity {
 
     /// Replaces IDENTITY atomically and durably.
     pub(crate) fn store(&self, vfs: &dyn Vfs, directory: &Path) -> std::io::Result<()> {
-        let temporary = directory.join(TEMPORARY_NAME);
-        if vfs.exists(&temporary)? {
-            vfs.remove(&temporary)?;
-        }
-        let file = vfs.create(&temporary)?;
-        file.write_at(&self.encode(), 0)?;
-        file.sync_all()?;
-        vfs.rename(&temporary, &directory.join(FILE_NAME))?;
-        vfs.sync_dir(directory)
+        replace_file(vfs, directory, FILE_NAME, TEMPORARY_NAME, &self.encode())
     }
 }
 
@@ -183,16 +176,6 @@ pub(crate) fn bind(
     bound.store(vfs, directory)?;
     *identity = bound;
     Ok(())
-}
-
-/// Reads a file that is a few kilobytes at most; of a longer one, enough to fail its checksum.
-fn read_small(vfs: &dyn Vfs, path: &Path) -> std::io::Result<Vec<u8>> {
-    let file = vfs.open_to_read(path)?;
-    let length = file.len()?.min(long(FIXED_BYTES + OWNER_BYTES_MAX + 1));
-    let mut bytes = vec![0; usize::try_from(length).expect("bounded just above")];
-    let count = read_full(&*file, &mut bytes, 0)?;
-    bytes.truncate(count);
-    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::base::codec::{index, long};
 use crate::base::error::OpenError;
 pub use fault::{Fault, FaultFs, FaultOperation, FaultRule};
 pub use hooked::{Call, Hook, HookedFs};
@@ -157,11 +158,16 @@ pub(crate) fn absolute(vfs: &dyn Vfs, directory: &Path) -> Result<PathBuf, OpenE
         .map_err(OpenError::io("find", directory))
 }
 
+/// Like [`Vfs::exists`], with the error of an open.
+pub(crate) fn exists(vfs: &dyn Vfs, path: &Path) -> Result<bool, OpenError> {
+    vfs.exists(path).map_err(OpenError::io("look for", path))
+}
+
 /// Reads until `out` is full or the file ends; returns the number of bytes read.
 pub(crate) fn read_full(file: &dyn VfsFile, out: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < out.len() {
-        let position = offset.saturating_add(u64::try_from(filled).unwrap_or(u64::MAX));
+        let position = offset.saturating_add(long(filled));
         let count = file.read_at(&mut out[filled..], position)?;
         if count == 0 {
             break;
@@ -169,6 +175,40 @@ pub(crate) fn read_full(file: &dyn VfsFile, out: &mut [u8], offset: u64) -> io::
         filled += count;
     }
     Ok(filled)
+}
+
+/// Reads `length` bytes; fewer only at the end of the file.
+pub(crate) fn read_up_to(file: &dyn VfsFile, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; length];
+    let count = read_full(file, &mut bytes, offset)?;
+    bytes.truncate(count);
+    Ok(bytes)
+}
+
+/// Reads a whole file, or its first `bytes_max` bytes if it is longer.
+pub(crate) fn read_small(file: &dyn VfsFile, bytes_max: usize) -> io::Result<Vec<u8>> {
+    read_up_to(file, 0, index(file.len()?.min(long(bytes_max))))
+}
+
+/// Replaces file `name` atomically and durably, by renaming `temporary_name`. After an error, it
+/// has either its old or its new content.
+pub(crate) fn replace_file(
+    vfs: &dyn Vfs,
+    directory: &Path,
+    name: &str,
+    temporary_name: &str,
+    content: &[u8],
+) -> io::Result<()> {
+    let temporary = directory.join(temporary_name);
+    if vfs.exists(&temporary)? {
+        vfs.remove(&temporary)?;
+    }
+    let file = vfs.create(&temporary)?;
+    file.write_at(content, 0)?;
+    // Before the rename, or a crash could leave the file without its content.
+    file.sync_all()?;
+    vfs.rename(&temporary, &directory.join(name))?;
+    vfs.sync_dir(directory)
 }
 
 #[cfg(test)]

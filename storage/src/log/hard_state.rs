@@ -19,7 +19,7 @@ use crate::base::damage::is_medium_error;
 use crate::base::error::{Corruption, MISSING, OpenError, StorageError, file_error};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
-use crate::disk::vfs::{Vfs, VfsFile, read_full};
+use crate::disk::vfs::{Vfs, VfsFile, read_up_to};
 use crate::log::LogNumber;
 use crate::log::wal::record::StoredVote;
 
@@ -311,9 +311,8 @@ impl HardState {
 
 /// Reads the slot `number`, 0 or 1.
 fn read_slot(file: &dyn VfsFile, number: u64) -> io::Result<Result<Slot, SlotFault>> {
-    let mut bytes = vec![0; SLOT_BYTES];
-    let count = read_full(file, &mut bytes, number * long(SLOT_BYTES))?;
-    Ok(Slot::decode(&bytes[..count]))
+    let bytes = read_up_to(file, number * long(SLOT_BYTES), SLOT_BYTES)?;
+    Ok(Slot::decode(&bytes))
 }
 
 /// The intact slot with the higher sequence. A crash during a write may damage one slot. An

@@ -1,15 +1,13 @@
 //! The QUARANTINE file: human-readable lines with a version and a checksum.
 
-use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
 
 use kelp_seams::WallMillis;
 
-use crate::base::codec::{index, long};
 use crate::base::damage::{Damage, DamageKind, Quarantine};
 use crate::base::error::OpenError;
-use crate::disk::vfs::{Vfs, read_full};
+use crate::disk::vfs::{Vfs, exists, read_small};
 
 pub(super) const FILE_NAME: &str = "QUARANTINE";
 
@@ -27,21 +25,9 @@ impl Quarantine {
     /// Creates a marker. Reduces the path to its file name, and texts to one bounded line.
     pub fn new(damage: &Damage, found_at: WallMillis) -> Self {
         let plain = |text: &str, bytes_max| {
-            let one_line = text.chars().map(|character| {
-                if character.is_control() {
-                    ' '
-                } else {
-                    character
-                }
-            });
-            let mut short = String::new();
-            for character in one_line {
-                if short.len() + character.len_utf8() > bytes_max {
-                    break;
-                }
-                short.push(character);
-            }
-            short
+            let mut line = text.replace(char::is_control, " ");
+            line.truncate(line.floor_char_boundary(bytes_max));
+            line
         };
         Self {
             damage: Damage {
@@ -60,14 +46,12 @@ impl Quarantine {
             offset,
             fault,
         } = &self.damage;
-        let mut text = format!("{HEAD}\nreason {kind}\nfile {}\n", path.display());
-        let when = self.found_at.get();
-        let rest = write!(text, "offset {offset}\ntime {when}\nfault {fault}\n");
-        rest.expect("a text takes what is written to it");
+        let (path, time) = (path.display(), self.found_at.get());
+        let text = format!(
+            "{HEAD}\nreason {kind}\nfile {path}\noffset {offset}\ntime {time}\nfault {fault}\n"
+        );
         let check = crc32fast::hash(text.as_bytes());
-        let last = writeln!(text, "check {check:08x}");
-        last.expect("a text takes what is written to it");
-        text.into_bytes()
+        format!("{text}check {check:08x}\n").into_bytes()
     }
 
     /// None for anything but what this version writes.
@@ -122,28 +106,15 @@ impl Quarantine {
     /// [`OpenError::Quarantined`] if the marker exists, [`OpenError::Io`] if the check fails.
     pub fn refuse(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
         let path = directory.join(FILE_NAME);
-        let found = vfs
-            .exists(&path)
-            .map_err(OpenError::io("look for", &path))?;
-        if !found {
+        if !exists(vfs, &path)? {
             return Ok(());
         }
-        let quarantine = read(vfs, &path)
-            .ok()
-            .and_then(|bytes| Self::decode(&bytes))
-            .map(Box::new);
+        let file = vfs.open_to_read(&path);
+        let bytes = file.and_then(|file| read_small(&*file, BYTES_MAX + 1));
+        let quarantine = bytes.ok().and_then(|bytes| Self::decode(&bytes));
         Err(OpenError::Quarantined {
             directory: directory.to_owned(),
-            quarantine,
+            quarantine: quarantine.map(Box::new),
         })
     }
-}
-
-fn read(vfs: &dyn Vfs, path: &Path) -> io::Result<Vec<u8>> {
-    let file = vfs.open_to_read(path)?;
-    let length = file.len()?.min(long(BYTES_MAX + 1));
-    let mut bytes = vec![0; index(length)];
-    let count = read_full(&*file, &mut bytes, 0)?;
-    bytes.truncate(count);
-    Ok(bytes)
 }

@@ -11,7 +11,7 @@ use crate::disk::check::{Check, CheckStep};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
-use crate::disk::vfs::{VfsFile, read_full};
+use crate::disk::vfs::{VfsFile, read_up_to};
 
 /// The durable, immutable prefix of a manifest.
 pub(crate) struct ManifestPart {
@@ -41,10 +41,9 @@ impl ManifestCheck {
 
     /// Reads `count` bytes at the current offset.
     fn read(&self, count: u64) -> Result<Vec<u8>, ReadError> {
-        let mut bytes = vec![0; index(count)];
-        let read = read_full(&*self.part.file, &mut bytes, self.offset)
+        let bytes = read_up_to(&*self.part.file, self.offset, index(count))
             .map_err(ReadError::io(&self.part.path, self.offset))?;
-        if read < bytes.len() {
+        if long(bytes.len()) < count {
             return Err(self.corrupt("the file ends early"));
         }
         Ok(bytes)

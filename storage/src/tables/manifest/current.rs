@@ -6,17 +6,16 @@
 use std::io;
 use std::path::Path;
 
-use crate::base::codec::index;
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Vfs, read_full};
+use crate::disk::vfs::{Vfs, exists, read_small, replace_file};
 
 pub(crate) const FILE_NAME: &str = "CURRENT";
 /// New contents are written here and then renamed.
 pub(crate) const TEMPORARY_NAME: &str = "CURRENT.new";
 
 /// The read limit. It exceeds any valid length, so an overlong file is still refused.
-const BYTES_MAX: u64 = 64;
+const BYTES_MAX: usize = 64;
 
 /// The content that names the manifest `number`.
 pub(super) fn encode(number: FileNumber) -> Vec<u8> {
@@ -36,13 +35,12 @@ pub(super) fn decode(bytes: &[u8]) -> Option<FileNumber> {
 /// Reads CURRENT, or returns `None` if it does not exist.
 pub(crate) fn load(vfs: &dyn Vfs, directory: &Path) -> Result<Option<FileNumber>, OpenError> {
     let path = directory.join(FILE_NAME);
-    let found = vfs
-        .exists(&path)
-        .map_err(OpenError::io("look for", &path))?;
-    if !found {
+    if !exists(vfs, &path)? {
         return Ok(None);
     }
-    let bytes = read_small(vfs, &path).map_err(OpenError::io("read", &path))?;
+    let file = vfs.open(&path);
+    let bytes = file.and_then(|file| read_small(&*file, BYTES_MAX));
+    let bytes = bytes.map_err(OpenError::io("read", &path))?;
     match decode(&bytes) {
         Some(number) => Ok(Some(number)),
         None => Err(Corruption::new(path, 0, "its checksum does not hold").into()),
@@ -52,22 +50,5 @@ pub(crate) fn load(vfs: &dyn Vfs, directory: &Path) -> Result<Option<FileNumber>
 /// Points CURRENT at the durable manifest `number`, atomically and durably. After an error, CURRENT
 /// is either unchanged or switched.
 pub(super) fn store(vfs: &dyn Vfs, directory: &Path, number: FileNumber) -> io::Result<()> {
-    let temporary = directory.join(TEMPORARY_NAME);
-    if vfs.exists(&temporary)? {
-        vfs.remove(&temporary)?;
-    }
-    let file = vfs.create(&temporary)?;
-    file.write_at(&encode(number), 0)?;
-    // Before the rename, or a crash could leave CURRENT without its content.
-    file.sync_all()?;
-    vfs.rename(&temporary, &directory.join(FILE_NAME))?;
-    vfs.sync_dir(directory)
-}
-
-fn read_small(vfs: &dyn Vfs, path: &Path) -> io::Result<Vec<u8>> {
-    let file = vfs.open(path)?;
-    let mut bytes = vec![0; index(file.len()?.min(BYTES_MAX))];
-    let count = read_full(&*file, &mut bytes, 0)?;
-    bytes.truncate(count);
-    Ok(bytes)
+    replace_file(vfs, directory, FILE_NAME, TEMPORARY_NAME, &encode(number))
 }

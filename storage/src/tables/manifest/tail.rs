@@ -10,7 +10,7 @@ use crate::base::error::OpenError;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
-use crate::disk::vfs::{Vfs, VfsFile, read_full};
+use crate::disk::vfs::{Vfs, VfsFile, read_up_to};
 
 /// The first read at a frame. It holds a usual edit.
 const READ_BYTES: usize = 4096;
@@ -78,19 +78,19 @@ impl ManifestPosition {
 
     fn read_frames(mut self, file: &dyn VfsFile, salt: Salt) -> io::Result<Option<Appended>> {
         let (offset, header) = self.last_frame;
-        if read(file, offset, FRAME_HEADER_BYTES)? != header {
+        if read_up_to(file, offset, FRAME_HEADER_BYTES)? != header {
             return Ok(None);
         }
         let mut edits = Vec::new();
         loop {
-            let mut bytes = read(file, self.end, READ_BYTES)?;
+            let mut bytes = read_up_to(file, self.end, READ_BYTES)?;
             if bytes.iter().all(|byte| *byte == 0) {
                 let position = self;
                 return Ok(Some(Appended { edits, position }));
             }
             if let FrameStatus::Longer(length) = check_frame(&bytes, self.end, salt) {
                 let left = index(file.len()?.saturating_sub(self.end));
-                bytes = read(file, self.end, length.min(left))?;
+                bytes = read_up_to(file, self.end, length.min(left))?;
             }
             let FrameStatus::Intact(length) = check_frame(&bytes, self.end, salt) else {
                 return Ok(None);
@@ -107,12 +107,4 @@ impl ManifestPosition {
 
 fn header_of(frame: &[u8]) -> [u8; FRAME_HEADER_BYTES] {
     frame.first_chunk().copied().unwrap_or_default()
-}
-
-/// Reads `length` bytes; fewer at the end of the file.
-fn read(file: &dyn VfsFile, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; length];
-    let count = read_full(file, &mut bytes, offset)?;
-    bytes.truncate(count);
-    Ok(bytes)
 }

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use super::crash::{Crash, CrashPart, LARGE_SECTOR_BYTES};
-use super::image::{Image, index, position};
+use super::image::Image;
 use super::{MemFs, lock};
+use crate::base::codec::{index, long};
 use crate::disk::vfs::VfsFile;
 
 /// Invariants:
@@ -49,7 +50,7 @@ impl Change {
         let Self::Write { offset, data } = self else {
             return;
         };
-        let end = *offset + position(data.len());
+        let end = *offset + long(data.len());
         match later {
             Self::SetLength(length) => {
                 let left = length.saturating_sub(*offset).min(end - *offset);
@@ -60,7 +61,7 @@ impl Change {
                 data: newer,
             } => {
                 let from = (*start).max(*offset);
-                let to = (*start + position(newer.len())).min(end);
+                let to = (*start + long(newer.len())).min(end);
                 if from < to {
                     data[index(from - *offset)..index(to - *offset)]
                         .copy_from_slice(&newer[index(from - *start)..index(to - *start)]);
@@ -117,9 +118,9 @@ impl Content {
         let Change::Write { offset, data } = change else {
             return;
         };
-        let end = offset + position(data.len());
+        let end = offset + long(data.len());
         let mut start = offset - offset % LARGE_SECTOR_BYTES;
-        while start < end.min(position(self.durable.stored.len())) {
+        while start < end.min(long(self.durable.stored.len())) {
             let mut bytes = vec![0; index(LARGE_SECTOR_BYTES)];
             let count = self.durable.read(&mut bytes, start);
             bytes.truncate(count);
@@ -149,13 +150,13 @@ impl Content {
 
     /// Replaces durable bytes; false if the range is not durable or has a pending change.
     pub(super) fn overwrite(&mut self, offset: u64, bytes: &[u8]) -> bool {
-        let end = offset + position(bytes.len());
+        let end = offset + long(bytes.len());
         let touched = self.pending.iter().any(|pending| match &pending.change {
             Change::SetLength(length) => *length < end,
             Change::Write {
                 offset: start,
                 data,
-            } => *start < end && offset < *start + position(data.len()),
+            } => *start < end && offset < *start + long(data.len()),
         });
         if touched || end > self.durable.length {
             return false;
@@ -229,7 +230,7 @@ impl Write<'_> {
     /// Writes the surviving sectors; a sector beyond the end needs the growth to survive too.
     fn survive(&self, image: &mut Image, crash: &mut dyn Crash) {
         let former = image.length;
-        let end = self.offset + position(self.data.len());
+        let end = self.offset + long(self.data.len());
         let grows = end > former && crash.survives(CrashPart::Growth(self.path));
         let mut lost = Vec::new();
         let mut start = self.offset;
@@ -284,7 +285,7 @@ impl VfsFile for MemFile {
     }
 
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()> {
-        let end = offset.saturating_add(position(data.len()));
+        let end = offset.saturating_add(long(data.len()));
         self.disk.check_growth(self.len()?, end)?;
         self.change(Change::Write {
             offset,

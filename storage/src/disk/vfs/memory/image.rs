@@ -1,5 +1,7 @@
 //! The bytes of one file, without a history.
 
+use crate::base::codec::{index, long};
+
 /// Sparse content: bytes between `stored` and `length` are zero, so preallocation is free.
 #[derive(Clone, Default)]
 pub(super) struct Image {
@@ -9,7 +11,7 @@ pub(super) struct Image {
 
 impl Image {
     pub(super) fn of(stored: Vec<u8>) -> Self {
-        let length = position(stored.len());
+        let length = long(stored.len());
         Self { stored, length }
     }
 
@@ -35,7 +37,7 @@ impl Image {
         let (inside, beyond) = data.split_at(data.len().min(self.stored.len() - start));
         self.stored[start..start + inside.len()].copy_from_slice(inside);
         self.stored.extend_from_slice(beyond);
-        self.length = self.length.max(position(end));
+        self.length = self.length.max(long(end));
     }
 
     pub(super) fn set_length(&mut self, length: u64) {
@@ -43,12 +45,4 @@ impl Image {
         self.stored
             .truncate(usize::try_from(length).unwrap_or(usize::MAX));
     }
-}
-
-pub(super) fn index(offset: u64) -> usize {
-    usize::try_from(offset).expect("a file in memory is smaller than the address space")
-}
-
-pub(super) fn position(length: usize) -> u64 {
-    u64::try_from(length).expect("a length fits 64 bits")
 }
