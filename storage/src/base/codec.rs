@@ -2,11 +2,50 @@
 //!
 //! [`Reader`] returns `None` on short input. [`StackBuffer`] holds an encoded record on the stack.
 
+use std::ops::RangeInclusive;
+
+const UNKNOWN_VERSION: &str = "it has a version that is not known";
+
+/// Why bytes are not the header or the content of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FormatFault {
+    Damaged,
+    /// They are intact and have this version, which is newer than all that are known.
+    Newer(u16),
+}
+
+/// Appends the CRC-32 of `bytes`, which begin with a magic number and a version.
+pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
+    let check = crc32fast::hash(&bytes);
+    bytes.extend_from_slice(&check.to_le_bytes());
+    bytes
+}
+
 /// Verifies the magic number, version and trailing CRC-32, and returns the body between them.
 ///
 /// # Errors
 /// A description of the failed check.
 pub(crate) fn unseal(bytes: &[u8], magic: u32, version: u16) -> Result<Reader<'_>, &'static str> {
+    let (found, body) = version_and_body(bytes, magic)?;
+    (found == version).then_some(body).ok_or(UNKNOWN_VERSION)
+}
+
+/// Like [`unseal`], but distinguishes a newer version from damage, and decodes the body.
+pub(crate) fn decode_sealed<T>(
+    bytes: &[u8],
+    magic: u32,
+    versions: RangeInclusive<u16>,
+    decode_body: fn(Reader<'_>) -> Option<T>,
+) -> Result<T, FormatFault> {
+    let decoded = match version_and_body(bytes, magic) {
+        Ok((version, _)) if version > *versions.end() => return Err(FormatFault::Newer(version)),
+        Ok((version, body)) if versions.contains(&version) => decode_body(body),
+        _ => None,
+    };
+    decoded.ok_or(FormatFault::Damaged)
+}
+
+fn version_and_body(bytes: &[u8], magic: u32) -> Result<(u16, Reader<'_>), &'static str> {
     let (content, check) = bytes.split_last_chunk().ok_or("it is cut off")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*check) {
         return Err("it does not match its check");
@@ -15,10 +54,7 @@ pub(crate) fn unseal(bytes: &[u8], magic: u32, version: u16) -> Result<Reader<'_
     if reader.u32() != Some(magic) {
         return Err("wrong magic number");
     }
-    if reader.u16() != Some(version) {
-        return Err("it has a version that is not known");
-    }
-    Ok(reader)
+    Ok((reader.u16().ok_or(UNKNOWN_VERSION)?, reader))
 }
 
 /// Takes values off the front of a slice.

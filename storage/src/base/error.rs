@@ -330,6 +330,14 @@ impl From<Corruption> for OpenError {
 }
 
 impl OpenError {
+    pub(crate) fn newer_format(path: impl Into<PathBuf>, found: u16, supported: u16) -> Self {
+        Self::NewerFormat {
+            path: path.into(),
+            found,
+            supported,
+        }
+    }
+
     pub(crate) fn io(
         action: &'static str,
         path: impl Into<PathBuf>,

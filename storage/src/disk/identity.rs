@@ -10,7 +10,7 @@ use std::path::Path;
 use bytes::Bytes;
 use kelp_seams::Rng;
 
-use crate::base::codec::Reader;
+use crate::base::codec::{FormatFault, Reader, decode_sealed, seal};
 use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::disk::vfs::{Vfs, exists, read_small, replace_file};
 
@@ -68,13 +68,6 @@ pub(crate) struct Identity {
     pub(crate) owner: Option<Bytes>,
 }
 
-/// A decoding error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum IdentityFault {
-    Newer(u16),
-    Damaged,
-}
-
 impl Identity {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let owner = self.owner.as_deref().unwrap_or_default();
@@ -85,36 +78,21 @@ impl Identity {
         bytes.extend_from_slice(&length.to_le_bytes());
         bytes.extend_from_slice(self.database.as_bytes());
         bytes.extend_from_slice(owner);
-        let check = crc32fast::hash(&bytes);
-        bytes.extend_from_slice(&check.to_le_bytes());
-        bytes
+        seal(bytes)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, IdentityFault> {
-        let (content, check) = bytes.split_last_chunk().ok_or(IdentityFault::Damaged)?;
-        if crc32fast::hash(content) != u32::from_le_bytes(*check) {
-            return Err(IdentityFault::Damaged);
-        }
-        let mut reader = Reader::new(content);
-        if reader.u32() != Some(MAGIC) {
-            return Err(IdentityFault::Damaged);
-        }
-        match reader.u16().ok_or(IdentityFault::Damaged)? {
-            VERSION => {}
-            newer if newer > VERSION => return Err(IdentityFault::Newer(newer)),
-            _ => return Err(IdentityFault::Damaged),
-        }
-        let owner_bytes = reader.u16().ok_or(IdentityFault::Damaged)?;
-        let database = reader
-            .array()
-            .map(DatabaseId)
-            .ok_or(IdentityFault::Damaged)?;
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatFault> {
+        decode_sealed(bytes, MAGIC, VERSION..=VERSION, Self::decode_fields)
+    }
+
+    fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {
+        let (owner_bytes, database) = (reader.u16()?, DatabaseId(reader.array()?));
         let owner = reader.rest();
         if owner.len() != usize::from(owner_bytes) || owner.len() > OWNER_BYTES_MAX {
-            return Err(IdentityFault::Damaged);
+            return None;
         }
         let owner = (!owner.is_empty()).then(|| Bytes::copy_from_slice(owner));
-        Ok(Self { database, owner })
+        Some(Self { database, owner })
     }
 
     /// Reads IDENTITY of `directory`; none when there is none.
@@ -130,12 +108,8 @@ impl Identity {
         let bytes = bytes.map_err(OpenError::io("read", &path))?;
         match Self::decode(&bytes) {
             Ok(identity) => Ok(Some(identity)),
-            Err(IdentityFault::Newer(found)) => Err(OpenError::NewerFormat {
-                path,
-                found,
-                supported: VERSION,
-            }),
-            Err(IdentityFault::Damaged) => {
+            Err(FormatFault::Newer(found)) => Err(OpenError::newer_format(path, found, VERSION)),
+            Err(FormatFault::Damaged) => {
                 Err(Corruption::new(path, 0, "its checksum does not hold").into())
             }
         }

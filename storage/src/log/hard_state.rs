@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use kelp_seams::mutant;
 
-use self::slot::{SLOT_BYTES, Slot, SlotFault};
-use crate::base::codec::long;
+use self::slot::{SLOT_BYTES, Slot};
+use crate::base::codec::{FormatFault, long};
 use crate::base::damage::is_medium_error;
 use crate::base::error::{Corruption, MISSING, OpenError, StorageError, file_error};
 use crate::disk::file_number::FileNumber;
@@ -310,7 +310,7 @@ impl HardState {
 }
 
 /// Reads the slot `number`, 0 or 1.
-fn read_slot(file: &dyn VfsFile, number: u64) -> io::Result<Result<Slot, SlotFault>> {
+fn read_slot(file: &dyn VfsFile, number: u64) -> io::Result<Result<Slot, FormatFault>> {
     let bytes = read_up_to(file, number * long(SLOT_BYTES), SLOT_BYTES)?;
     Ok(Slot::decode(&bytes))
 }
@@ -341,15 +341,10 @@ fn newest(file: &dyn VfsFile, path: &Path) -> Result<Slot, OpenError> {
                     best = Some(slot);
                 }
             }
-            Err(SlotFault::Newer(found)) => {
-                let path = path.to_owned();
-                return Err(OpenError::NewerFormat {
-                    path,
-                    found,
-                    supported: slot::VERSION,
-                });
+            Err(FormatFault::Newer(found)) => {
+                return Err(OpenError::newer_format(path, found, slot::VERSION));
             }
-            Err(SlotFault::Damaged) => {}
+            Err(FormatFault::Damaged) => {}
         }
     }
     best.ok_or_else(|| match unreadable {

@@ -15,8 +15,6 @@ proptest! {
         let _ = Identity::decode(&bytes);
         // A valid checksum lets the decoder reach the fields.
         bytes.splice(0..0, MAGIC.to_le_bytes());
-        let check = crc32fast::hash(&bytes);
-        bytes.extend_from_slice(&check.to_le_bytes());
-        let _ = Identity::decode(&bytes);
+        let _ = Identity::decode(&seal(bytes));
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::base::codec::{Reader, index, long};
+use crate::base::codec::{FormatFault, Reader, decode_sealed, index, seal};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::log::LogNumber;
@@ -36,12 +36,6 @@ pub(super) struct Slot {
     /// The durable length of that file.
     pub(super) wal_synced: u64,
     pub(super) votes: Vec<(LogNumber, StoredVote)>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SlotFault {
-    Damaged,
-    Newer(u16),
 }
 
 impl Slot {
@@ -91,27 +85,17 @@ impl Slot {
             bytes.extend_from_slice(&stored.vote);
         }
         bytes.resize(CHECK_AT, 0);
-        let check = crc32fast::hash(&bytes);
-        bytes.extend_from_slice(&check.to_le_bytes());
-        debug_assert_eq!(long(bytes.len()), long(SLOT_BYTES));
-        bytes
+        seal(bytes)
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, SlotFault> {
-        let (content, check) = bytes.split_last_chunk().ok_or(SlotFault::Damaged)?;
-        let intact = crc32fast::hash(content) == u32::from_le_bytes(*check);
-        let mut reader = Reader::new(content);
-        if bytes.len() != SLOT_BYTES || !intact || reader.u32() != Some(MAGIC) {
-            return Err(SlotFault::Damaged);
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, FormatFault> {
+        if bytes.len() != SLOT_BYTES {
+            return Err(FormatFault::Damaged);
         }
-        let version = reader.u16().ok_or(SlotFault::Damaged)?;
-        if version > VERSION {
-            return Err(SlotFault::Newer(version));
-        }
-        Self::decode_fields(&mut reader).ok_or(SlotFault::Damaged)
+        decode_sealed(bytes, MAGIC, 0..=VERSION, Self::decode_fields)
     }
 
-    fn decode_fields(reader: &mut Reader<'_>) -> Option<Self> {
+    fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {
         let vote_count = reader.u16()?;
         let (sequence, boot) = (reader.u64()?, reader.u64()?);
         let (wal_file, wal_synced) = (FileNumber::new(reader.u64()?), reader.u64()?);

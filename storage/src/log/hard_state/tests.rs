@@ -2,6 +2,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::codec::seal;
 
 fn slot() -> impl Strategy<Value = Slot> {
     let vote = (
@@ -54,9 +55,7 @@ proptest! {
         let mut whole = b"KHRD\x01\x00".to_vec();
         whole.extend_from_slice(&bytes);
         whole.resize(SLOT_BYTES - 4, 7);
-        let check = crc32fast::hash(&whole);
-        whole.extend_from_slice(&check.to_le_bytes());
-        let _ = Slot::decode(&whole);
+        let _ = Slot::decode(&seal(whole));
     }
 }
 
@@ -71,6 +70,6 @@ fn a_count_near_overflow_is_damage() {
         },
         Slot { boot, ..empty },
     ] {
-        assert_eq!(Slot::decode(&slot.encode()), Err(SlotFault::Damaged));
+        assert_eq!(Slot::decode(&slot.encode()), Err(FormatFault::Damaged));
     }
 }

@@ -6,7 +6,7 @@
 use crc32fast::Hasher;
 use kelp_seams::mutant;
 
-use crate::base::codec::{Reader, index, long, short};
+use crate::base::codec::{FormatFault, Reader, decode_sealed, index, long, short};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -66,13 +66,6 @@ pub(crate) struct FileHeader {
     pub(crate) predecessor: Option<Predecessor>,
 }
 
-/// A decoding error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HeaderFault {
-    Damaged,
-    Newer(u16),
-}
-
 impl FileHeader {
     /// The header of a file of `version`.
     pub(crate) fn encode(&self, version: u16) -> [u8; FILE_HEADER_BYTES] {
@@ -95,18 +88,8 @@ impl FileHeader {
         bytes
     }
 
-    pub(crate) fn decode(bytes: &[u8; FILE_HEADER_BYTES]) -> Result<Self, HeaderFault> {
-        let (content, check) = bytes.split_last_chunk().ok_or(HeaderFault::Damaged)?;
-        let mut reader = Reader::new(content);
-        let intact = crc32fast::hash(content) == u32::from_le_bytes(*check);
-        if reader.u32() != Some(FILE_MAGIC) || !intact {
-            return Err(HeaderFault::Damaged);
-        }
-        let version = reader.u16().ok_or(HeaderFault::Damaged)?;
-        if version > VERSION {
-            return Err(HeaderFault::Newer(version));
-        }
-        Self::decode_fields(reader).ok_or(HeaderFault::Damaged)
+    pub(crate) fn decode(bytes: &[u8; FILE_HEADER_BYTES]) -> Result<Self, FormatFault> {
+        decode_sealed(bytes, FILE_MAGIC, 0..=VERSION, Self::decode_fields)
     }
 
     fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {

@@ -19,10 +19,10 @@ use kelp_seams::mutant;
 
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
 use super::files::WalFile;
-use super::format::{self, FileHeader, HeaderFault, Predecessor};
+use super::format::{self, FileHeader, Predecessor};
 use super::queue::Place;
 use super::record::Record;
-use crate::base::codec::short;
+use crate::base::codec::{FormatFault, short};
 use crate::base::error::{Corruption, OpenError};
 use crate::base::ids::{KeyspaceId, Lsn};
 use crate::disk::file_number::FileNumber;
@@ -316,15 +316,10 @@ impl Found {
                 };
                 self.headed.insert(number, (header, wal_file));
             }
-            Err(HeaderFault::Newer(version)) => {
-                let supported = format::VERSION;
-                return Err(OpenError::NewerFormat {
-                    path,
-                    found: version,
-                    supported,
-                });
+            Err(FormatFault::Newer(version)) => {
+                return Err(OpenError::newer_format(path, version, format::VERSION));
             }
-            Err(HeaderFault::Damaged) => {
+            Err(FormatFault::Damaged) => {
                 let witness =
                     find_witness(&*file, salt, 0).map_err(OpenError::io("read", &path))?;
                 self.headless.insert(number, (path, witness));

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
-use super::format::{self, FILE_HEADER_BYTES, FileHeader, HeaderFault, Predecessor};
+use super::format::{self, FILE_HEADER_BYTES, FileHeader, Predecessor};
 use super::record::Record;
 use super::recover::scan::{
     Boundary, Frame, Scanner, Witness, find_near_witness, find_witness, read_header,
 };
-use crate::base::codec::long;
+use crate::base::codec::{FormatFault, long};
 use crate::base::error::{Corruption, MISSING, OpenError};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
@@ -187,7 +187,7 @@ impl WalTail {
             return Ok(None);
         };
         let io = || OpenError::io("read", self.path(number));
-        if read_header(&*file).map_err(io())? == Err(HeaderFault::Damaged) {
+        if read_header(&*file).map_err(io())? == Err(FormatFault::Damaged) {
             let witness = search.witness(&*file, Salt::new(self.database, number), 0);
             if witness.map_err(io())?.synced_upto == 0 {
                 return Ok(None);
@@ -213,15 +213,11 @@ impl WalTail {
                 return Err(OpenError::ForeignFile { path });
             }
             Ok(header) if header.number == number => header,
-            Ok(_) | Err(HeaderFault::Damaged) => {
+            Ok(_) | Err(FormatFault::Damaged) => {
                 return Err(Corruption::new(path, 0, "the file header is damaged").into());
             }
-            Err(HeaderFault::Newer(found)) => {
-                return Err(OpenError::NewerFormat {
-                    path,
-                    found,
-                    supported: format::VERSION,
-                });
+            Err(FormatFault::Newer(found)) => {
+                return Err(OpenError::newer_format(path, found, format::VERSION));
             }
         };
         let resume = Boundary {

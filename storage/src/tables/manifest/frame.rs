@@ -5,7 +5,7 @@
 //! spans two sectors, and a frame's last byte is never zero. So a frame counts as torn only if a
 //! part of it is zero; any other checksum mismatch is damage.
 
-use crate::base::codec::{Reader, index, long, short};
+use crate::base::codec::{FormatFault, Reader, decode_sealed, index, long, short};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -37,13 +37,6 @@ pub(super) struct FileHeader {
     pub(super) state_end: u64,
 }
 
-/// Why bytes are not the header of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HeaderFault {
-    Damaged,
-    Newer(u16),
-}
-
 impl FileHeader {
     pub(super) fn encode(&self) -> [u8; FILE_HEADER_BYTES] {
         let mut bytes = [0; FILE_HEADER_BYTES];
@@ -58,21 +51,11 @@ impl FileHeader {
         bytes
     }
 
-    pub(super) fn decode(bytes: &[u8; FILE_HEADER_BYTES]) -> Result<Self, HeaderFault> {
-        let (content, check) = bytes.split_at(CHECKED_BYTES);
-        let mut reader = Reader::new(content);
-        let intact = crc32fast::hash(content).to_le_bytes() == *check;
-        if !intact || reader.u32() != Some(MAGIC) {
-            return Err(HeaderFault::Damaged);
-        }
-        let version = reader.u16().ok_or(HeaderFault::Damaged)?;
-        if version > VERSION {
-            return Err(HeaderFault::Newer(version));
-        }
-        Self::decode_fields(&mut reader).ok_or(HeaderFault::Damaged)
+    pub(super) fn decode(bytes: &[u8; FILE_HEADER_BYTES]) -> Result<Self, FormatFault> {
+        decode_sealed(bytes, MAGIC, 0..=VERSION, Self::decode_fields)
     }
 
-    fn decode_fields(reader: &mut Reader<'_>) -> Option<Self> {
+    fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {
         let flags = reader.u16()?;
         let header = Self {
             number: FileNumber::from_encoded(reader.u64()?)?,

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::frame::{
-    FILE_BYTES_MAX, FILE_HEADER_BYTES, FileHeader, FrameFault, HeaderFault, VERSION, read_frames,
+    FILE_BYTES_MAX, FILE_HEADER_BYTES, FileHeader, FrameFault, VERSION, read_frames,
 };
 use super::{Edit, Record, current, edit};
-use crate::base::codec::{index, long};
+use crate::base::codec::{FormatFault, index, long};
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
@@ -127,14 +127,10 @@ fn read_file(file: &dyn VfsFile, path: &Path) -> Result<(FileHeader, Vec<u8>), O
         return Err(Corruption::new(path, long(count), "the file has no header").into());
     }
     let header = FileHeader::decode(&header).map_err(|fault| match fault {
-        HeaderFault::Damaged => {
+        FormatFault::Damaged => {
             Corruption::new(path, 0, "the header does not match its check").into()
         }
-        HeaderFault::Newer(found) => OpenError::NewerFormat {
-            path: path.to_owned(),
-            found,
-            supported: VERSION,
-        },
+        FormatFault::Newer(found) => OpenError::newer_format(path, found, VERSION),
     })?;
     if length != header.file_bytes || length > FILE_BYTES_MAX {
         let expected = header.file_bytes;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::codec::{Reader, index, long, push_bytes32, short, unseal};
+use crate::base::codec::{Reader, index, long, push_bytes32, seal, short, unseal};
 use crate::base::kind::KeyspaceKind;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::KeyspaceOptions;
@@ -55,9 +55,7 @@ impl Description {
             out.push(u8::try_from(*level).expect("levels are few"));
             encode_table(&mut out, table);
         }
-        let check = crc32fast::hash(&out);
-        out.extend_from_slice(&check.to_le_bytes());
-        out
+        seal(out)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {

@@ -40,17 +40,7 @@ impl fmt::Display for SstableError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Corruption(corruption) => corruption.fmt(out),
-            Self::Newer {
-                path,
-                found,
-                supported,
-            } => {
-                let path = path.display();
-                write!(
-                    out,
-                    "{path} has format version {found}, at most {supported} is known"
-                )
-            }
+            Self::Newer { .. } => OpenError::from(self.clone()).fmt(out),
             Self::Io {
                 action,
                 path,
@@ -132,11 +122,7 @@ impl From<SstableError> for OpenError {
                 path,
                 found,
                 supported,
-            } => Self::NewerFormat {
-                path,
-                found,
-                supported,
-            },
+            } => Self::newer_format(path, found, supported),
             SstableError::Io {
                 action,
                 path,

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
-use crate::base::codec::{Reader, index, long, push_varint};
+use crate::base::codec::{Reader, push_field};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::entries::range_tombstone::RangeSet;
@@ -81,11 +81,7 @@ impl Properties {
             flags |= EXPIRES;
         }
         let mut out = flags.to_le_bytes().to_vec();
-        let mut field = |tag, value: &[u8]| {
-            push_varint(&mut out, tag);
-            push_varint(&mut out, long(value.len()));
-            out.extend_from_slice(value);
-        };
+        let mut field = |tag, value: &[u8]| push_field(&mut out, tag, value);
         field(ENTRIES, &self.entry_count.to_le_bytes());
         field(TOMBSTONES, &self.tombstone_count.to_le_bytes());
         field(USER_KEYS, &self.user_key_count.to_le_bytes());
@@ -174,14 +170,9 @@ impl<'a> Fields<'a> {
 
     /// The next tag and value.
     fn next(&mut self) -> Option<(u64, &'a [u8])> {
-        let (tag, length) = (self.reader.varint()?, self.reader.varint()?);
-        let ascending = tag > self.tag_before;
-        self.tag_before = tag;
-        let bounded = length <= long(self.reader.rest().len());
-        if !ascending || !bounded {
-            return None;
-        }
-        Some((tag, self.reader.take(index(length))?))
+        let (tag, value) = self.reader.field()?;
+        let is_ascending = tag > std::mem::replace(&mut self.tag_before, tag);
+        is_ascending.then_some((tag, value))
     }
 
     /// The field `wanted`; unknown ones before it are skipped.
@@ -216,9 +207,7 @@ impl<'a> Fields<'a> {
     }
 
     fn sequence(&mut self, wanted: u64) -> Result<SequenceNumber, &'static str> {
-        let number = self.number(wanted)?;
-        let possible = number <= SequenceNumber::MAX.get();
-        possible.then(|| SequenceNumber::new(number)).ok_or(DAMAGED)
+        SequenceNumber::from_encoded(self.number(wanted)?).ok_or(DAMAGED)
     }
 
     /// Skips fields added by newer versions.

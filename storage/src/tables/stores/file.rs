@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::codec::{Reader, index, long};
+use crate::base::codec::{FormatFault, decode_sealed, index, long, seal};
 use crate::base::damage::{ReadError, Suspect};
 use crate::base::error::{Corruption, MISSING, OpenError, StorageError};
 use crate::base::kind::KeyspaceKind;
@@ -125,18 +125,10 @@ impl StoreFile {
     /// Checks that this is the expected file, and that it has at least `bytes_min` bytes.
     pub(crate) fn check_header(&self, bytes_min: u64) -> Result<(), OpenError> {
         let found = self.read_once(0, HEADER_BYTES)?;
-        let (content, check) = found.split_at(HEADER_BYTES - 4);
-        let mut reader = Reader::new(content);
-        if reader.u32() != Some(MAGIC) || *check != crc32fast::hash(content).to_le_bytes() {
-            return Err(Corruption::new(&self.path, 0, "the header is damaged").into());
-        }
-        if let Some(version) = reader.u16().filter(|version| *version > VERSION) {
-            return Err(OpenError::NewerFormat {
-                path: self.path.clone(),
-                found: version,
-                supported: VERSION,
-            });
-        }
+        decode_sealed(&found, MAGIC, 0..=VERSION, |_| Some(())).map_err(|fault| match fault {
+            FormatFault::Damaged => Corruption::new(&self.path, 0, "the header is damaged").into(),
+            FormatFault::Newer(version) => OpenError::newer_format(&self.path, version, VERSION),
+        })?;
         if found != header(self.kind, self.birth) {
             let fault = "the file is another store than the one that is expected here";
             return Err(Corruption::new(&self.path, 0, fault).into());
@@ -322,7 +314,5 @@ fn header(kind: StoreKind, birth: Birth) -> Vec<u8> {
     header.push(kind as u8);
     header.extend_from_slice(birth.origin.as_bytes());
     header.extend_from_slice(&birth.number.get().to_le_bytes());
-    let check = crc32fast::hash(&header);
-    header.extend_from_slice(&check.to_le_bytes());
-    header
+    seal(header)
 }

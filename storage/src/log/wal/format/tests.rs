@@ -29,7 +29,7 @@ proptest! {
             prop_assert_eq!(FileHeader::decode(&header.encode(version)), Ok(header));
         }
         let newer = FileHeader::decode(&header.encode(VERSION + 1));
-        prop_assert_eq!(newer, Err(HeaderFault::Newer(VERSION + 1)));
+        prop_assert_eq!(newer, Err(FormatFault::Newer(VERSION + 1)));
     }
 
     #[test]

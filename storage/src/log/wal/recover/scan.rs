@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Range;
 
-use crate::base::codec::{index, long};
+use crate::base::codec::{FormatFault, index, long};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -12,7 +12,7 @@ use crate::log::wal::batch_record::Pieces;
 use crate::log::wal::format::RECORD_HEADER_BYTES;
 use crate::log::wal::format::{
     ALIGNMENT, FILE_HEADER_BYTES, FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FileHeader,
-    FrameHeader, FrameKind, HeaderFault, RawRecord, padded, record_at,
+    FrameHeader, FrameKind, RawRecord, padded, record_at,
 };
 
 /// How much is searched for frames at a time.
@@ -22,11 +22,11 @@ const SEARCH_BYTES: usize = 1 << 20;
 const NEAR_SEARCH_BYTES: usize = 16 << 10;
 
 /// Reads the header of a file. A file too short to have one is damaged.
-pub(crate) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, HeaderFault>> {
+pub(crate) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, FormatFault>> {
     let mut bytes = [0; FILE_HEADER_BYTES];
     let count = read_full(file, &mut bytes, 0)?;
     if count < bytes.len() {
-        return Ok(Err(HeaderFault::Damaged));
+        return Ok(Err(FormatFault::Damaged));
     }
     Ok(FileHeader::decode(&bytes))
 }

@@ -75,10 +75,8 @@ fn a_count_of_files_is_bounded_before_any_is_read() {
     let options = KeyspaceOptions::unlogged().encode().len();
     let count = 4 + 2 + 4 + options + 8;
     bytes[count..count + 4].copy_from_slice(&u32::MAX.to_le_bytes());
-    let end = bytes.len() - 4;
-    let check = crc32fast::hash(&bytes[..end]);
-    bytes[end..].copy_from_slice(&check.to_le_bytes());
-    assert!(Description::decode(&bytes).is_err());
+    bytes.truncate(bytes.len() - 4);
+    assert!(Description::decode(&seal(bytes)).is_err());
 }
 
 proptest! {
@@ -88,8 +86,6 @@ proptest! {
         let mut sealed = description().encode();
         sealed.truncate(30);
         sealed.extend_from_slice(&bytes);
-        let check = crc32fast::hash(&sealed);
-        sealed.extend_from_slice(&check.to_le_bytes());
-        let _ = Description::decode(&sealed);
+        let _ = Description::decode(&seal(sealed));
     }
 }
