@@ -11,4 +11,5 @@ pub(crate) mod ids;
 pub(crate) mod kind;
 pub(crate) mod limits;
 pub(crate) mod metrics;
+pub(crate) mod one_time_event;
 pub(crate) mod sync;

@@ -24,7 +24,7 @@ pub(crate) use self::state::LogState;
 pub use self::types::{Durable, EntryTerm, LogEntry, LogNumber, LogPosition};
 use crate::base::error::StorageError;
 pub use crate::base::ids::LogIndex;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::log::wal::files::Located;
 use crate::log::wal::format::{RECORD_BYTES_MAX, record_check};
 use crate::log::wal::record::{
@@ -71,7 +71,7 @@ impl LogShared {
     }
 
     fn lock(&self) -> MutexGuard<'_, LogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

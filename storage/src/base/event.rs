@@ -1,13 +1,13 @@
 //! Notifications about flushes, compactions, ingests and write stalls.
 
 use std::cell::Cell;
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::sync::{Mutex, PoisonError};
 use kelp_seams::Completion;
+
+use crate::base::sync::{Mutex, lock};
 
 /// An event that a database reports to its listeners.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,13 +94,13 @@ pub(crate) struct Events(Mutex<Vec<EventListener>>);
 
 impl Events {
     pub(crate) fn add(&self, listener: EventListener) {
-        self.lock().push(listener);
+        lock(&self.0).push(listener);
     }
 
     /// A completion that notifies all listeners, if any. Run it without locks, because listeners
     /// may call the database.
     pub(crate) fn notifier(&self, event: impl FnOnce() -> Event) -> Option<Completion> {
-        let listeners = self.lock().clone();
+        let listeners = lock(&self.0).clone();
         if listeners.is_empty() {
             return None;
         }
@@ -111,16 +111,5 @@ impl Events {
                 call("on_event", || listener(&event));
             }
         }))
-    }
-
-    fn lock(&self) -> crate::base::sync::MutexGuard<'_, Vec<EventListener>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl fmt::Debug for Events {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = self.lock().len();
-        formatter.debug_tuple("Events").field(&count).finish()
     }
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::sync::atomic::{AtomicBool, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, lock};
 use kelp_seams::{Boottime, Clock, WallMillis};
 
 /// Larger than any normal clock drift or correction.
@@ -117,7 +117,7 @@ impl GuardedClock {
     fn read(&self) -> Reading {
         self.was_read.store(true, Ordering::Relaxed);
         let (at, wall) = (self.clock.boottime(), self.clock.wall());
-        let mut last = self.lock();
+        let mut last = lock(&self.last);
         let elapsed = at.saturating_duration_since(last.at).as_millis();
         let elapsed = u64::try_from(elapsed).unwrap_or(u64::MAX);
         let expected = last.time.get().saturating_add(elapsed);
@@ -166,16 +166,12 @@ impl GuardedClock {
 
     /// Accepts the current wall clock.
     pub(crate) fn confirm(&self) {
-        let mut last = self.lock();
+        let mut last = lock(&self.last);
         last.time = last.time.max(self.clock.wall());
         last.at = self.clock.boottime();
         last.settled = last.time;
         last.trust = Trust::Trusted;
         self.jumped.store(false, Ordering::Relaxed);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Reading> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,3 +9,9 @@ pub(crate) use std::sync::{
 pub(crate) use shuttle::sync::{
     Condvar, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, TryLockError, atomic, mpsc,
 };
+
+/// Locks `mutex`, also if a thread has panicked while it held it.
+#[inline]
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -23,7 +23,7 @@ use crate::disk::vfs::{Vfs, VfsFile, read_up_to};
 use crate::log::LogNumber;
 use crate::log::wal::record::StoredVote;
 
-use crate::base::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
+use crate::base::sync::{Mutex, TryLockError, lock};
 pub(crate) use slot::VOTES_MAX;
 
 /// The length of the file.
@@ -138,7 +138,7 @@ impl HardState {
         let path = directory.join(FILE_NAME);
         for number in 0..2 {
             let slot = read_slot(&*loaded.file, number).map_err(OpenError::io("read", &path))?;
-            let newest = loaded.lock().content.sequence;
+            let newest = lock(&loaded.state).content.sequence;
             if slot.is_ok_and(|slot| slot.sequence <= newest) {
                 continue;
             }
@@ -152,7 +152,7 @@ impl HardState {
     /// the content as durable: after a kill or failed sync the slot may be only in the page cache,
     /// and the next change overwrites the other slot.
     pub(crate) fn make_durable(&self, directory: &Path) -> Result<(), OpenError> {
-        let state = self.lock();
+        let state = lock(&self.state);
         let content = &state.content;
         self.file
             .write_at(&content.encode(), content.offset())
@@ -161,7 +161,7 @@ impl HardState {
     }
 
     pub(crate) fn boot(&self) -> Boot {
-        Boot(self.lock().content.boot)
+        Boot(lock(&self.state).content.boot)
     }
 
     /// Increments the boot counter in both slots, so that losing one never restores an old count.
@@ -176,7 +176,7 @@ impl HardState {
     }
 
     fn count(&self, next: impl FnOnce(u64) -> u64) -> Result<Boot, StorageError> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let mut content = state.content.clone();
         content.boot = next(content.boot);
         let boot = Boot(content.boot);
@@ -197,7 +197,7 @@ impl HardState {
         wal_file: FileNumber,
         wal_synced: u64,
     ) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let content = Slot {
             votes: votes.to_vec(),
             wal_file,
@@ -209,7 +209,7 @@ impl HardState {
 
     /// Stores how far the write-ahead log is durable.
     pub(crate) fn put_durable(&self, wal_file: FileNumber, wal_synced: u64) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let content = Slot {
             wal_file,
             wal_synced,
@@ -266,12 +266,12 @@ impl HardState {
 
     /// The votes of the newest slot.
     pub(crate) fn votes(&self) -> Vec<(LogNumber, StoredVote)> {
-        self.lock().content.votes.clone()
+        lock(&self.state).content.votes.clone()
     }
 
     /// The durable end of the write-ahead log, as file and length, if one was recorded.
     pub(crate) fn wal_mark(&self) -> Option<(FileNumber, u64)> {
-        let state = self.lock();
+        let state = lock(&self.state);
         let file = state.content.wal_file;
         (file.get() != 0).then_some((file, state.content.wal_synced))
     }
@@ -302,10 +302,6 @@ impl HardState {
                 Err(io::Error::new(error.kind(), error))
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

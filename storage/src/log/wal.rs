@@ -37,7 +37,7 @@ use self::queue::{Queue, Status};
 use crate::base::error::StorageError;
 use crate::base::ids::Lsn;
 use crate::base::metrics::Counters;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::disk::quarantine::DamageWatch;
 use crate::log::{Durable, LogNumber, LogPosition};
 
@@ -154,7 +154,7 @@ impl Wal {
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Queue> {
         // Only a broken invariant panics under this lock, and that aborts the process.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queue)
     }
 
     pub(crate) fn notify_flusher(&self) {

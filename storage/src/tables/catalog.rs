@@ -37,7 +37,7 @@ use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::Version;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
+use crate::base::sync::{Mutex, MutexGuard, TryLockError, lock};
 pub(crate) use dead_files::DeadFiles;
 pub(crate) use open::{CatalogRecovery, CatalogSetup};
 pub use options::{CompactionStyle, KeyspaceOptions};
@@ -143,11 +143,11 @@ impl Catalog {
 
     /// Sets the format of new tables.
     pub(crate) fn write_format(&self, format: SstableFormat) {
-        *self.format.lock().unwrap_or_else(PoisonError::into_inner) = format;
+        *lock(&self.format) = format;
     }
 
     pub(crate) fn table_options(&self, version: &Version, level: usize) -> SstableOptions {
-        let format = *self.format.lock().unwrap_or_else(PoisonError::into_inner);
+        let format = *lock(&self.format);
         version.options().table(level, format)
     }
 
@@ -236,7 +236,7 @@ impl Catalog {
     /// the next open.
     pub(crate) fn stop(&self) {
         {
-            let _edits = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+            let _edits = lock(&self.inner);
             self.closed.store(true, Ordering::Release);
         }
         self.dead_files.stop();

@@ -20,7 +20,7 @@ use kelp_seams::mutant;
 
 use crate::base::codec::{index, long};
 use crate::base::sync::atomic::{AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
 use crate::entries::sequence_number::SequenceNumber;
@@ -65,14 +65,7 @@ impl RowCache {
     /// The lookups that it has answered.
     pub(crate) fn hit_count(&self) -> u64 {
         let shards = self.shards.iter();
-        shards
-            .map(|shard| {
-                shard
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .hit_count
-            })
-            .sum()
+        shards.map(|shard| lock(shard).hit_count).sum()
     }
 
     fn count_growth(&self, shard: &mut Shard) {
@@ -148,11 +141,8 @@ impl Rows {
             .hash
             .wrapping_add(self.owner.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         let shards = &self.cache.shards;
-        let shard = shards[index(id >> 32) & (shards.len() - 1)].lock();
+        let shard = &shards[index(id >> 32) & (shards.len() - 1)];
         let bytes = key.bytes;
-        (
-            shard.unwrap_or_else(PoisonError::into_inner),
-            RowKey { id, bytes },
-        )
+        (lock(shard), RowKey { id, bytes })
     }
 }

@@ -1,6 +1,5 @@
 //! Records damage and notifies listeners.
 
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use kelp_mapped::OwnProcess;
@@ -8,10 +7,8 @@ use kelp_seams::JobHandle;
 
 use crate::base::damage::{Damage, Suspect};
 use crate::base::error::StorageError;
+use crate::base::one_time_event::{Listener, OneTimeEvent};
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
-
-pub(crate) type DamageListener = Box<dyn FnOnce(&Damage) + Send>;
 
 /// Keeps the first reported damage and notifies listeners.
 ///
@@ -21,26 +18,13 @@ pub(crate) type DamageListener = Box<dyn FnOnce(&Damage) + Send>;
 #[derive(Default)]
 pub(crate) struct DamageWatch {
     damage: OnceLock<Arc<Damage>>,
-    found: Listeners,
-    marked: Listeners,
+    found: OneTimeEvent<Damage>,
+    marked: OneTimeEvent<Damage>,
     job: OnceLock<JobHandle>,
     rereads: AtomicU64,
     is_stopped: AtomicBool,
     /// The process that opened the database.
     process: OwnProcess,
-}
-
-/// Listeners for a one-time event.
-#[derive(Default)]
-struct Listeners {
-    waiting: Mutex<Waiting>,
-}
-
-#[derive(Default)]
-struct Waiting {
-    listeners: Vec<DamageListener>,
-    /// The damage that the event was about, once it has happened.
-    happened: Option<Arc<Damage>>,
 }
 
 impl DamageWatch {
@@ -125,13 +109,13 @@ impl DamageWatch {
     }
 
     /// Runs `listener` when damage is found, at once if it was, on the thread that found it.
-    pub(crate) fn on_damage(&self, listener: DamageListener) {
-        self.found.add(listener);
+    pub(crate) fn on_damage(&self, listener: Listener<Damage>) {
+        self.found.listen(listener);
     }
 
     /// Runs `listener` once the marker was written, or could not be.
-    pub(crate) fn on_marked(&self, listener: DamageListener) {
-        self.marked.add(listener);
+    pub(crate) fn on_marked(&self, listener: Listener<Damage>) {
+        self.marked.listen(listener);
     }
 
     /// Registers the job that writes the marker.
@@ -157,7 +141,7 @@ impl DamageWatch {
 
     /// Whether writing the marker was attempted.
     pub(crate) fn is_marked(&self) -> bool {
-        self.marked.lock().happened.is_some()
+        self.marked.has_happened()
     }
 
     /// Records that writing the marker was attempted.
@@ -165,40 +149,5 @@ impl DamageWatch {
         if let Some(damage) = self.damage.get() {
             self.marked.notify(damage);
         }
-    }
-}
-
-impl Listeners {
-    fn add(&self, listener: DamageListener) {
-        let mut waiting = self.lock();
-        let Some(damage) = waiting.happened.clone() else {
-            waiting.listeners.push(listener);
-            return;
-        };
-        drop(waiting);
-        listener(&damage);
-    }
-
-    fn notify(&self, damage: &Arc<Damage>) {
-        let mut waiting = self.lock();
-        waiting.happened = Some(Arc::clone(damage));
-        let listeners = std::mem::take(&mut waiting.listeners);
-        drop(waiting);
-        for listener in listeners {
-            listener(damage);
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl fmt::Debug for DamageWatch {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("DamageWatch")
-            .field("damage", &self.damage.get())
-            .finish_non_exhaustive()
     }
 }

@@ -15,7 +15,7 @@ use crossbeam_skiplist::base::SkipList;
 use super::key::MemKey;
 use super::sort::sorted;
 use super::versions::Versions;
-use crate::base::sync::{Mutex, PoisonError};
+use crate::base::sync::{Mutex, lock};
 
 /// Invariant: each version before `Missing::end` is either in `list` or in `Missing::by_first_byte`.
 pub(super) struct Order {
@@ -46,7 +46,7 @@ impl Order {
         versions: &Versions,
         bounds: &(Bound<Bytes>, Bound<Bytes>),
     ) -> usize {
-        let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut missing = lock(&self.missing);
         let Missing { end, by_first_byte } = &mut *missing;
         while let Some(version) = versions.get(*end) {
             let first = first_byte(version.key.as_slice());

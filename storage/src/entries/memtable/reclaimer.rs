@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use kelp_seams::JobHandle;
 
 use super::{Order, Versions};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, lock};
 
 /// Lists with fewer entries are freed at once; that takes less than a millisecond.
 const FREED_AT_ONCE_MAX: usize = 1024;
@@ -39,14 +39,14 @@ impl Reclaimer {
 
     /// Frees one list; false when there is none.
     pub(crate) fn free_one(&self) -> bool {
-        let list = self.lock().waiting.pop();
+        let list = lock(&self.lists).waiting.pop();
         list.is_some()
     }
 
     /// Frees the queued lists. Later lists are freed by the thread that drops them.
     pub(crate) fn close(&self) {
         let waiting = {
-            let mut lists = self.lock();
+            let mut lists = lock(&self.lists);
             lists.closed = true;
             std::mem::take(&mut lists.waiting)
         };
@@ -58,16 +58,12 @@ impl Reclaimer {
         let Some(job) = self.job.get().filter(|_| entries > FREED_AT_ONCE_MAX) else {
             return;
         };
-        let mut lists = self.lock();
+        let mut lists = lock(&self.lists);
         if lists.closed {
             return;
         }
         lists.waiting.push(list);
         drop(lists);
         job.notify();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Lists> {
-        self.lists.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::base::sync::{Mutex, PoisonError};
+use crate::base::sync::{Mutex, lock};
 
 /// The largest buffer, and so the most memory that one copied value keeps alive.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
@@ -35,7 +35,7 @@ impl Values {
         if value.is_empty() || value.len() > COPIED_BYTES_MAX || !value.is_unique() {
             return value;
         }
-        let mut buffer = self.buffer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buffer = lock(&self.buffer);
         if buffer.free.capacity() < value.len() {
             buffer.bytes = (buffer.bytes * 2).clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX);
             buffer.free = BytesMut::with_capacity(buffer.bytes);

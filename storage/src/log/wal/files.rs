@@ -15,7 +15,7 @@ use crate::base::damage::ReadError;
 use crate::base::error::Corruption;
 use crate::base::ids::Lsn;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, lock};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -407,8 +407,4 @@ impl Job for FileJob {
             Next::Idle
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -26,7 +26,7 @@ use super::files::{FIRST_FILE_BYTES, Prepared};
 use super::queue::Status;
 use crate::base::error::{StorageError, file_error, is_no_space};
 use crate::base::ids::Lsn;
-use crate::base::sync::{Mutex, PoisonError};
+use crate::base::sync::{Mutex, lock};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::VfsFile;
 use crate::log::Durable;
@@ -425,7 +425,7 @@ pub(crate) struct Flusher(pub(crate) Arc<Mutex<Writer>>);
 
 impl Job for Flusher {
     fn step(&mut self) -> Step {
-        let mut writer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = lock(&self.0);
         let step = writer.step();
         let wal = Arc::clone(&writer.wal);
         // Unlock first: a thread that is woken tries to take the writer, and else waits again.

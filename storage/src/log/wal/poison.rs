@@ -1,13 +1,10 @@
 //! Notifies listeners when an I/O error has stopped writes permanently.
 
-use std::fmt;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
 use crate::base::error::StorageError;
-use crate::base::sync::{Mutex, PoisonError};
-
-pub(crate) type PoisonListener = Box<dyn FnOnce(&io::Error) + Send>;
+use crate::base::one_time_event::{Listener, OneTimeEvent};
 
 /// Keeps the write or sync error that poisoned the log.
 ///
@@ -17,13 +14,7 @@ pub(crate) type PoisonListener = Box<dyn FnOnce(&io::Error) + Send>;
 #[derive(Default)]
 pub(crate) struct PoisonWatch {
     error: OnceLock<Arc<io::Error>>,
-    listeners: Mutex<Listeners>,
-}
-
-#[derive(Default)]
-struct Listeners {
-    waiting: Vec<PoisonListener>,
-    notified: bool,
+    listeners: OneTimeEvent<io::Error>,
 }
 
 impl PoisonWatch {
@@ -35,19 +26,8 @@ impl PoisonWatch {
 
     /// Runs the listeners. The caller must hold no lock.
     pub(super) fn notify(&self) {
-        let Some(error) = self.error.get() else {
-            return;
-        };
-        let waiting = {
-            let mut listeners = self
-                .listeners
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            listeners.notified = true;
-            std::mem::take(&mut listeners.waiting)
-        };
-        for listener in waiting {
-            listener(error);
+        if let Some(error) = self.error.get() {
+            self.listeners.notify(error);
         }
     }
 
@@ -60,26 +40,7 @@ impl PoisonWatch {
     }
 
     /// Runs `listener` when the log is poisoned, at once if it already is.
-    pub(crate) fn on_poisoned(&self, listener: PoisonListener) {
-        let mut listeners = self
-            .listeners
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        match self.error.get() {
-            Some(error) if listeners.notified => {
-                drop(listeners);
-                listener(error);
-            }
-            _ => listeners.waiting.push(listener),
-        }
-    }
-}
-
-impl fmt::Debug for PoisonWatch {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("PoisonWatch")
-            .field("error", &self.error.get())
-            .finish_non_exhaustive()
+    pub(crate) fn on_poisoned(&self, listener: Listener<io::Error>) {
+        self.listeners.listen(listener);
     }
 }

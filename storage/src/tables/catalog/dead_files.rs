@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use kelp_seams::{Completion, Job, JobHandle, Next, Step};
 
 use crate::base::sync::atomic::{AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, lock};
 use crate::disk::vfs::Vfs;
 
 /// The remover's queue, and counters of dead tables that readers still hold.
@@ -154,8 +154,4 @@ impl Job for Remover {
         }
         Step::then(Next::Again)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

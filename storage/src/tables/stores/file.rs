@@ -14,7 +14,7 @@ use crate::base::codec::{FormatFault, decode_sealed, index, long, seal};
 use crate::base::damage::{ReadError, Suspect};
 use crate::base::error::{Corruption, MISSING, OpenError, StorageError};
 use crate::base::kind::KeyspaceKind;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, lock};
 use crate::disk::file_number::FileNumber;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::{Vfs, VfsFile, read_full};
@@ -244,7 +244,7 @@ impl StoreFile {
     }
 
     pub(crate) fn pin(self: &Arc<Self>, generation: u64) -> Pin {
-        *self.lock_pins().entry(generation).or_default() += 1;
+        *lock(&self.pins).entry(generation).or_default() += 1;
         let file = Arc::clone(self);
         Pin { file, generation }
     }
@@ -252,7 +252,7 @@ impl StoreFile {
     /// Whether a state of one of `generations` is alive. Space that was written in generation `a`
     /// and freed in generation `b` can be reused when `a..b` is not pinned.
     pub(crate) fn is_pinned(&self, generations: Range<u64>) -> bool {
-        !generations.is_empty() && self.lock_pins().range(generations).next().is_some()
+        !generations.is_empty() && lock(&self.pins).range(generations).next().is_some()
     }
 
     /// Marks the file obsolete: it is removed after the last reference is dropped.
@@ -264,10 +264,6 @@ impl StoreFile {
 
     pub(super) fn is_dead(&self) -> bool {
         self.dead.get().is_some()
-    }
-
-    fn lock_pins(&self) -> MutexGuard<'_, BTreeMap<u64, usize>> {
-        self.pins.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The file, open for reading. The database bounds the count of open files.
@@ -298,7 +294,7 @@ impl Drop for StoreFile {
 
 impl Drop for Pin {
     fn drop(&mut self) {
-        let mut pins = self.file.lock_pins();
+        let mut pins = lock(&self.file.pins);
         let count = pins.get_mut(&self.generation).expect("a pin is counted");
         *count -= 1;
         if *count == 0 {
