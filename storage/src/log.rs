@@ -22,7 +22,7 @@ pub use self::marks::LogMarks;
 pub(crate) use self::replay::ReplayLogs;
 pub(crate) use self::state::LogState;
 pub use self::types::{Durable, EntryTerm, LogEntry, LogNumber, LogPosition};
-use crate::base::error::StorageError;
+use crate::base::error::{StorageError, check_size};
 pub use crate::base::ids::LogIndex;
 use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::log::wal::files::Located;
@@ -212,11 +212,8 @@ impl Log {
     /// # Errors
     /// As [`append`](Self::append); a vote may have 64 bytes.
     pub fn put_vote(&self, vote: &[u8], on_durable: Durable) -> Result<(), StorageError> {
-        if vote.len() > VOTE_BYTES_MAX {
-            let error = too_large("vote", vote.len(), VOTE_BYTES_MAX);
-            return refuse(error, Some(on_durable));
-        }
-        if let Err(error) = self.shared.wal.damage.check_process() {
+        let checked = check_size("vote", vote.len(), VOTE_BYTES_MAX);
+        if let Err(error) = checked.and_then(|()| self.shared.wal.damage.check_process()) {
             return refuse(error, Some(on_durable));
         }
         let mut state = self.shared.lock();
@@ -393,9 +390,7 @@ enum Source {
 /// Checks sizes and order, and makes the checksums, before any lock is taken.
 fn check_entries(number: LogNumber, entries: &[LogEntry]) -> Result<Vec<u32>, StorageError> {
     for entry in entries {
-        if entry.payload.len() > ENTRY_BYTES_MAX {
-            return Err(too_large("log entry", entry.payload.len(), ENTRY_BYTES_MAX));
-        }
+        check_size("log entry", entry.payload.len(), ENTRY_BYTES_MAX)?;
     }
     for pair in entries.windows(2) {
         let expected = pair[0].index.next();
@@ -411,14 +406,6 @@ fn check_entries(number: LogNumber, entries: &[LogEntry]) -> Result<Vec<u32>, St
         record_check([prefix.as_slice(), &entry.payload])
     });
     Ok(checks.collect())
-}
-
-fn too_large(what: &'static str, size: usize, size_max: usize) -> StorageError {
-    StorageError::TooLarge {
-        what,
-        size,
-        size_max,
-    }
 }
 
 /// Runs the callback of a call that fails, with no lock held.

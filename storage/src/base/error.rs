@@ -199,6 +199,14 @@ impl From<io::Error> for StorageError {
 }
 
 impl StorageError {
+    pub(crate) const fn too_large(what: &'static str, size: usize, size_max: usize) -> Self {
+        Self::TooLarge {
+            what,
+            size,
+            size_max,
+        }
+    }
+
     /// Adds the file to an I/O error that does not name one.
     pub(crate) fn at(self, action: &'static str, path: &Path) -> Self {
         let Self::Io(error) = self else {
@@ -243,6 +251,19 @@ pub(crate) fn file_error(action: &'static str, path: &Path, source: io::Error) -
         source,
     };
     io::Error::new(kind, error)
+}
+
+/// Fails with [`StorageError::TooLarge`] if `size` is over its limit.
+#[inline]
+pub(crate) fn check_size(
+    what: &'static str,
+    size: usize,
+    size_max: usize,
+) -> Result<(), StorageError> {
+    if size > size_max {
+        return Err(StorageError::too_large(what, size, size_max));
+    }
+    Ok(())
 }
 
 /// Whether the disk, or a quota, is full.

@@ -31,7 +31,6 @@ use crate::log::hard_state::HardState;
 use crate::log::wal::batch_record::{BatchPlace, DecodedBatch};
 use crate::log::wal::recover::scan::{SEALED, walk};
 use crate::log::wal::{record, recover};
-use crate::tables::catalog::append_error;
 use crate::tables::manifest::{CURRENT_NAME, Edit, Loaded, ManifestWriter, Record};
 
 /// The directory for the old files.
@@ -254,8 +253,7 @@ fn save_tables(
         0,
     );
     let stores = stores::save_stores(inspection, loaded, new, &seams.vfs, faults)?;
-    let written = writer.roll(loaded.number, &edits.chain(stores).collect::<Vec<_>>(), &[]);
-    written.map_err(append_error)?;
+    writer.roll(loaded.number, &edits.chain(stores).collect::<Vec<_>>(), &[])?;
     Ok(())
 }
 

@@ -128,12 +128,13 @@ pub(crate) fn bind(
     vfs: &dyn Vfs,
     directory: &Path,
 ) -> Result<(), StorageError> {
-    if owner.is_empty() || owner.len() > OWNER_BYTES_MAX {
-        return Err(StorageError::TooLarge {
-            what: "owner record",
-            size: owner.len(),
-            size_max: OWNER_BYTES_MAX,
-        });
+    let size = owner.len();
+    if size == 0 || size > OWNER_BYTES_MAX {
+        return Err(StorageError::too_large(
+            "owner record",
+            size,
+            OWNER_BYTES_MAX,
+        ));
     }
     if let Some(found) = &identity.owner {
         if **found == *owner {

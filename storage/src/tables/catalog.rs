@@ -19,7 +19,6 @@ use std::sync::Arc;
 
 use kelp_seams::{Completion, WallMillis};
 
-use crate::base::codec::index;
 use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::base::event::Events;
 use crate::base::guarded_clock::GuardedClock;
@@ -29,8 +28,7 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::manifest::{
-    AppendError, CURRENT_NAME, Edit, ManifestCounters, ManifestPart, ManifestWriter, Record,
-    load_current,
+    CURRENT_NAME, Edit, ManifestCounters, ManifestPart, ManifestWriter, Record, load_current,
 };
 use crate::tables::sstable::{Birth, BlockCache, SstableFormat, SstableOptions};
 use crate::tables::table::{Table, TableMeta};
@@ -192,8 +190,7 @@ impl Catalog {
             setup.database,
             setup.manifest_bytes_min,
         );
-        let written = writer.roll(number, &inner.state(number.next()), &[]);
-        written.map_err(append_error)?;
+        writer.roll(number, &inner.state(number.next()), &[])?;
         let found = inspect()?;
         let versions = inner.keyspaces.values();
         let versions = versions.map(|entry| Arc::clone(&entry.version));
@@ -339,8 +336,8 @@ impl Catalog {
         appended.map_err(|error| self.manifest_error(error))
     }
 
-    fn manifest_error(&self, error: AppendError) -> StorageError {
-        append_error(error).at("write the manifest in", self.directory())
+    fn manifest_error(&self, error: StorageError) -> StorageError {
+        error.at("write the manifest in", self.directory())
     }
 
     /// Makes sure that no crash brings back an edit that has failed.
@@ -416,17 +413,6 @@ fn added_file(record: &Record) -> Option<String> {
         Record::AddTable { table, .. } => Some(table.number.sstable_name()),
         Record::SetStore(_, store) => Some(store.name()),
         _ => None,
-    }
-}
-
-pub(crate) fn append_error(error: AppendError) -> StorageError {
-    match error {
-        AppendError::Io(error) => error.into(),
-        AppendError::TooLarge { bytes, bytes_max } => StorageError::TooLarge {
-            what: "manifest",
-            size: index(bytes),
-            size_max: index(bytes_max),
-        },
     }
 }
 

@@ -27,4 +27,4 @@ pub(crate) use edit::{Edit, NAME_BYTES_MAX, Record};
 pub(crate) use read::{Loaded, load, load_number};
 pub(crate) use table_record::{decode_table, encode_table};
 pub(crate) use tail::ManifestPosition;
-pub(crate) use writer::{AppendError, ManifestCounters, ManifestWriter};
+pub(crate) use writer::{ManifestCounters, ManifestWriter};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::{Catalog, Entry, Inner, KeyspaceOptions};
 use crate::base::codec::index;
-use crate::base::error::StorageError;
+use crate::base::error::{StorageError, check_size};
 use crate::base::ids::KeyspaceId;
 use crate::base::limits::KEYSPACES_MAX;
 use crate::entries::sequence_number::SequenceNumber;
@@ -140,15 +140,4 @@ pub(super) fn added(id: KeyspaceId, name: &Arc<str>, options: KeyspaceOptions) -
     let name = Arc::clone(name);
     let added = Record::AddKeyspace { id, name, options };
     [Record::NextKeyspace(id.next()), added]
-}
-
-fn check_size(what: &'static str, size: usize, size_max: usize) -> Result<(), StorageError> {
-    if size > size_max {
-        return Err(StorageError::TooLarge {
-            what,
-            size,
-            size_max,
-        });
-    }
-    Ok(())
 }

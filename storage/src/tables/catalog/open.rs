@@ -9,7 +9,7 @@ use kelp_seams::{Clock, Executor, WallMillis};
 use super::dead_files::Remover;
 use super::replay::{KeyspaceState, State};
 use super::{Catalog, DeadFiles, Entry, Inner};
-use crate::base::error::{Corruption, OpenError};
+use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::base::guarded_clock::GuardedClock;
 use crate::base::ids::KeyspaceId;
 use crate::base::sync::Mutex;
@@ -19,9 +19,7 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::Vfs;
-use crate::tables::manifest::{
-    self, AppendError, CURRENT_TEMPORARY_NAME, Edit, Loaded, ManifestWriter,
-};
+use crate::tables::manifest::{self, CURRENT_TEMPORARY_NAME, Edit, Loaded, ManifestWriter};
 use crate::tables::sstable::BlockCache;
 use crate::tables::stores::{FileParts, Store};
 use crate::tables::table::{Table, TableMeta};
@@ -269,7 +267,11 @@ fn create(inner: &mut Inner, directory: &Path) -> Result<FileNumber, OpenError> 
     let state = inner.state(first.next());
     match inner.writer.roll(first, &state, &[]) {
         Ok(_) => Ok(first.next()),
-        Err(AppendError::Io(error)) => Err(OpenError::io("make CURRENT in", directory)(error)),
-        Err(AppendError::TooLarge { .. }) => unreachable!("an empty state is small"),
+        Err(StorageError::Io(source)) => Err(OpenError::Io {
+            action: "make CURRENT in",
+            path: directory.to_owned(),
+            source,
+        }),
+        Err(error) => unreachable!("an empty state is small: {error}"),
     }
 }

@@ -4,7 +4,7 @@
 //! decoder's memory use is bounded.
 
 use crate::base::codec::index;
-use crate::base::error::StorageError;
+use crate::base::error::{StorageError, check_size};
 use crate::base::kind::KeyspaceKind;
 use crate::tables::sstable::{Compression, FilterKind, SstableFormat, SstableOptions};
 use crate::tables::stores::StoreKind;
@@ -59,7 +59,7 @@ type Tables = (u32, bool, u8);
 type Kind = (bool, bool);
 
 /// Larger blocks would not be kept in the cache.
-const BLOCK_BYTES_MAX: u32 = 256 * 1024;
+const BLOCK_BYTES_MAX: usize = 256 * 1024;
 /// More bits do not help.
 const FILTER_BITS_MAX: u8 = 20;
 
@@ -137,18 +137,16 @@ impl KeyspaceOptions {
 
     /// Fails if an option is out of range.
     pub(crate) fn check(self) -> Result<(), StorageError> {
-        let size = |what, size: u32, size_max: u32| {
-            let (size, size_max) = (index(u64::from(size)), index(u64::from(size_max)));
-            (size == 0 || size > size_max).then_some(StorageError::TooLarge {
-                what,
-                size,
-                size_max,
-            })
-        };
-        let block = size("block length", self.block_bytes, BLOCK_BYTES_MAX);
-        let bits = u32::from(self.filter_bits()).max(1);
-        let filter = size("filter bits per key", bits, u32::from(FILTER_BITS_MAX));
-        block.or(filter).map_or(Ok(()), Err)
+        let block_bytes = index(u64::from(self.block_bytes));
+        if block_bytes == 0 || block_bytes > BLOCK_BYTES_MAX {
+            return Err(StorageError::too_large(
+                "block length",
+                block_bytes,
+                BLOCK_BYTES_MAX,
+            ));
+        }
+        let bits = usize::from(self.filter_bits());
+        check_size("filter bits per key", bits, usize::from(FILTER_BITS_MAX))
     }
 
     /// The size of filters, without the marker of a kind.
@@ -206,10 +204,8 @@ impl KeyspaceOptions {
 
     /// The writer options for a table of `format` in `level`.
     pub(crate) fn table(self, level: usize, format: SstableFormat) -> SstableOptions {
-        let defaults = SstableOptions::default();
         SstableOptions {
-            block_bytes_target: usize::try_from(self.block_bytes)
-                .unwrap_or(defaults.block_bytes_target),
+            block_bytes_target: index(u64::from(self.block_bytes)),
             compression: if self.compressed {
                 Compression::Lz4
             } else {
@@ -221,7 +217,7 @@ impl KeyspaceOptions {
                 (_, _, SstableFormat::V2) => FilterKind::Fuse,
             },
             hash_index: format == SstableFormat::V2,
-            ..defaults
+            ..SstableOptions::default()
         }
     }
 }

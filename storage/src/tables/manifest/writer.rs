@@ -9,6 +9,7 @@ use super::frame::{
 };
 use super::{Edit, Loaded, ManifestPart, Record, current, edit};
 use crate::base::codec::{index, long};
+use crate::base::error::{StorageError, check_size};
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
@@ -20,26 +21,6 @@ const FIRST_FILE_BYTES: u64 = 64 << 10;
 
 /// The growth factor from one manifest to the next.
 const GROWTH: u64 = 4;
-
-/// Why an append failed.
-#[derive(Debug)]
-pub(crate) enum AppendError {
-    /// The edit may or may not be on disk. The next edit starts a new manifest without it.
-    Io(io::Error),
-    /// The state would not fit a manifest; nothing was written.
-    TooLarge {
-        /// The required size.
-        bytes: u64,
-        /// The size limit.
-        bytes_max: u64,
-    },
-}
-
-impl From<io::Error> for AppendError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
 
 /// The manifest, for writing.
 ///
@@ -137,7 +118,7 @@ impl ManifestWriter {
         let open = self.open.as_ref()?;
         Some(ManifestPart {
             file: Arc::clone(&open.file),
-            path: self.directory.join(open.number.manifest_name()),
+            path: self.path(open.number),
             number: open.number,
             database: self.database,
             end: open.end,
@@ -157,9 +138,12 @@ impl ManifestWriter {
 
     /// Appends `edit` to the open file and syncs it.
     ///
+    /// # Errors
+    /// The edit may or may not be on disk. The next edit starts a new manifest without it.
+    ///
     /// # Panics
     /// If the edit does not fit.
-    pub(crate) fn append(&mut self, edit: &[Record]) -> Result<(), AppendError> {
+    pub(crate) fn append(&mut self, edit: &[Record]) -> Result<(), StorageError> {
         assert!(self.fits(edit), "the caller rolls a full manifest");
         let mut open = self.open.take().expect("the edit fits an open file");
         let mut frame = Vec::new();
@@ -180,12 +164,15 @@ impl ManifestWriter {
 
     /// Writes `state` to a new file `number` with space for `next`, and switches CURRENT to it.
     /// Returns the names of the obsolete manifests.
+    ///
+    /// # Errors
+    /// [`StorageError::TooLarge`]: the state would not fit a manifest; nothing was written.
     pub(crate) fn roll(
         &mut self,
         number: FileNumber,
         state: &[Edit],
         next: &[Record],
-    ) -> Result<Vec<String>, AppendError> {
+    ) -> Result<Vec<String>, StorageError> {
         let (bytes, file_bytes) = self.encode_file(number, state, next)?;
         self.stale.extend(self.open.take().map(|open| open.number));
         let before = self.stale.len();
@@ -228,9 +215,7 @@ impl ManifestWriter {
         bytes: &[u8],
         file_bytes: u64,
     ) -> io::Result<Arc<dyn VfsFile>> {
-        let file = self
-            .vfs
-            .create(&self.directory.join(number.manifest_name()))?;
+        let file = self.vfs.create(&self.path(number))?;
         file.write_at(bytes, 0)?;
         // Preallocation is optional, but the length is part of the format.
         if let Err(error) = file.allocate(file_bytes) {
@@ -244,10 +229,12 @@ impl ManifestWriter {
 
     /// Removes a manifest that was perhaps made; false when it may still be there.
     fn remove_file(&self, number: FileNumber) -> bool {
-        let removed = self
-            .vfs
-            .remove(&self.directory.join(number.manifest_name()));
+        let removed = self.vfs.remove(&self.path(number));
         removed.map_or_else(|error| error.kind() == io::ErrorKind::NotFound, |()| true)
+    }
+
+    fn path(&self, number: FileNumber) -> PathBuf {
+        self.directory.join(number.manifest_name())
     }
 
     pub(crate) fn counters(&self) -> &Arc<ManifestCounters> {
@@ -260,7 +247,7 @@ impl ManifestWriter {
         number: FileNumber,
         state: &[Edit],
         next: &[Record],
-    ) -> Result<(Vec<u8>, u64), AppendError> {
+    ) -> Result<(Vec<u8>, u64), StorageError> {
         let salt = Salt::new(self.database, number);
         let mut bytes = vec![0; FILE_HEADER_BYTES];
         for edit in state {
@@ -269,21 +256,13 @@ impl ManifestWriter {
         }
         let state_end = long(bytes.len());
         let needed = state_end + long(frame_bytes(edit::encode(next).len()));
-        let file_bytes = needed
+        check_size("manifest", index(needed), index(FILE_BYTES_MAX))?;
+        let grown_bytes = self.file_bytes_min.min(self.grown_bytes);
+        let wanted = needed
             .max(state_end * 2)
-            .max(
-                self.file_bytes_min
-                    .min(self.grown_bytes)
-                    .min(FILE_BYTES_MAX),
-            )
-            .next_multiple_of(long(FRAME_HEADER_BYTES));
-        if needed > FILE_BYTES_MAX {
-            return Err(AppendError::TooLarge {
-                bytes: needed,
-                bytes_max: FILE_BYTES_MAX,
-            });
-        }
-        let file_bytes = file_bytes.min(FILE_BYTES_MAX);
+            .max(grown_bytes)
+            .min(FILE_BYTES_MAX);
+        let file_bytes = wanted.next_multiple_of(long(FRAME_HEADER_BYTES));
         let header = FileHeader {
             number,
             database: self.database,
