@@ -11,11 +11,7 @@ pub(super) fn collect(shared: &Shared) -> StorageMetrics {
     add_keyspaces(shared, &mut metrics);
     shared.flush.counters().fill(&mut metrics);
     shared.compaction.counters.fill(&mut metrics);
-    let catalog = shared.catalog.metrics();
-    metrics.zombie_bytes = catalog.zombie_bytes;
-    metrics.zombie_tables = catalog.zombie_tables;
-    metrics.manifest_bytes = catalog.manifest_bytes;
-    metrics.manifest_rolls = catalog.manifest_rolls;
+    shared.catalog.fill(&mut metrics);
     shared
         .scrub
         .counters

@@ -23,6 +23,7 @@ use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::base::event::Events;
 use crate::base::guarded_clock::GuardedClock;
 use crate::base::ids::KeyspaceId;
+use crate::base::metrics::StorageMetrics;
 use crate::disk::disk_space::DiskSpace;
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
@@ -71,18 +72,6 @@ pub(crate) enum Locked<T> {
     Got(T),
     /// An edit is in progress.
     Busy,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct CatalogMetrics {
-    /// Bytes of the manifest that are in use.
-    pub(crate) manifest_bytes: u64,
-    /// Manifest rewrites since the open.
-    pub(crate) manifest_rolls: u64,
-    /// Tables that no version needs but a reader still holds.
-    pub(crate) zombie_tables: u64,
-    /// Their length.
-    pub(crate) zombie_bytes: u64,
 }
 
 /// The versions of all keyspaces of a database.
@@ -183,13 +172,7 @@ impl Catalog {
     ) -> Result<(Vec<Arc<Version>>, T), StorageError> {
         let inner = self.lock();
         let number = self.next_number();
-        let setup = &self.setup;
-        let mut writer = ManifestWriter::new(
-            Arc::clone(&setup.vfs),
-            directory.to_owned(),
-            setup.database,
-            setup.manifest_bytes_min,
-        );
+        let mut writer = self.setup.manifest_writer(directory);
         writer.roll(number, &inner.state(number.next()), &[])?;
         let found = inspect()?;
         let versions = inner.keyspaces.values();
@@ -208,15 +191,11 @@ impl Catalog {
         self.dead_files.when_idle(callback);
     }
 
-    /// A snapshot of the counters; waits for nothing.
-    pub(crate) fn metrics(&self) -> CatalogMetrics {
-        let (zombie_tables, zombie_bytes) = self.dead_files.zombies();
-        CatalogMetrics {
-            manifest_bytes: self.manifest.bytes(),
-            manifest_rolls: self.manifest.rolls(),
-            zombie_tables,
-            zombie_bytes,
-        }
+    /// Adds its counters to a snapshot of the engine's; waits for nothing.
+    pub(crate) fn fill(&self, metrics: &mut StorageMetrics) {
+        (metrics.zombie_tables, metrics.zombie_bytes) = self.dead_files.zombies();
+        metrics.manifest_bytes = self.manifest.bytes();
+        metrics.manifest_rolls = self.manifest.rolls();
     }
 
     /// Persists the expiry time if a reader has used it, so expired values stay so after a restart.
@@ -246,15 +225,7 @@ impl Catalog {
 
     /// Opens a table that was just written or shipped.
     pub(crate) fn open_table(&self, meta: TableMeta) -> Result<Table, StorageError> {
-        let setup = &self.setup;
-        let table = Table::open(
-            &*setup.vfs,
-            &setup.directory,
-            meta,
-            &setup.cache,
-            &self.dead_files,
-        );
-        table.map_err(StorageError::from)
+        Ok(self.setup.open_table(meta, &self.dead_files)?)
     }
 
     /// The manifest in use.
@@ -267,12 +238,9 @@ impl Catalog {
         self.try_inspect(|inner| {
             let mut numbers = Vec::new();
             for (id, Entry { version, .. }) in &inner.keyspaces {
-                numbers.extend(
-                    version
-                        .tables()
-                        .map(|(_, table)| (table.meta().number, *id)),
-                );
-                numbers.extend(version.store().map(|store| (store.file().number(), *id)));
+                let tables = version.tables().map(|(_, table)| table.meta().number);
+                let store = version.store().map(|store| store.file().number());
+                numbers.extend(tables.chain(store).map(|number| (number, *id)));
             }
             numbers.sort_unstable_by(|left, right| right.cmp(left));
             numbers
@@ -321,8 +289,7 @@ impl Catalog {
         if self.is_closed() {
             return Err(StorageError::Closed);
         }
-        let next = FileNumber::new(self.next_number.load(Ordering::Relaxed));
-        edit.insert(0, Record::NextNumber(next));
+        edit.insert(0, Record::NextNumber(self.numbers_end()));
         inner.note_time(&self.time);
         edit.extend(inner.time.map(Record::Time));
         if !inner.writer.fits(&edit) {
@@ -395,16 +362,19 @@ impl Inner {
             edits.push([added, last].into_iter().chain(store).collect());
             let tables: Vec<_> = version.tables().collect();
             for chunk in tables.chunks(STATE_TABLES_PER_EDIT) {
-                let add = |&(level, table): &(usize, &Arc<Table>)| Record::AddTable {
-                    id,
-                    level,
-                    table: table.meta().clone(),
-                };
-                edits.push(chunk.iter().map(add).collect());
+                let records = chunk
+                    .iter()
+                    .map(|(level, table)| add_table(id, *level, table));
+                edits.push(records.collect());
             }
         }
         edits
     }
+}
+
+fn add_table(id: KeyspaceId, level: usize, table: &Table) -> Record {
+    let table = table.meta().clone();
+    Record::AddTable { id, level, table }
 }
 
 /// The file that a record needs.

@@ -89,19 +89,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Opens the file and checks that it matches `meta`.
-    pub(crate) fn open(
-        vfs: &dyn Vfs,
-        directory: &Path,
-        meta: TableMeta,
-        cache: &Arc<BlockCache>,
-        dead_files: &Arc<DeadFiles>,
-    ) -> Result<Self, SstableError> {
-        let path = directory.join(meta.number.sstable_name());
-        Self::open_at(vfs, &path, meta, cache, dead_files)
-    }
-
-    /// Like `open`, for a file of any name.
+    /// Opens the file at `path` and checks that it matches `meta`.
     pub(crate) fn open_at(
         vfs: &dyn Vfs,
         path: &Path,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Catalog, Committed, Entry, Inner, KeyspaceOptions, TableChange};
+use super::{Catalog, Committed, Entry, Inner, KeyspaceOptions, TableChange, add_table};
 use crate::base::error::{Corruption, StorageError};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
@@ -38,10 +38,9 @@ impl Catalog {
         // Outside the lock, because it reads the disk. The version is therefore read again below.
         let added = self.open_tables(added, &current)?;
         let mut inner = self.lock();
-        let Some(Entry { version: old, .. }) = inner.keyspaces.get(&id) else {
+        let Some(old) = inner.version(id) else {
             return Ok(Committed::Declined);
         };
-        let old = Arc::clone(old);
         let mut added = with_epochs(added, &old);
         if to_deepest {
             let level = lowest_free(&old, &added);
@@ -60,11 +59,8 @@ impl Catalog {
         let mut edit = vec![Record::LastSequence(id, last)];
         let remove = |&(level, number)| Record::RemoveTable { id, level, number };
         edit.extend(removed.iter().map(remove));
-        edit.extend(
-            added
-                .iter()
-                .map(|(level, table)| add_table(id, *level, table)),
-        );
+        let tables = added.iter();
+        edit.extend(tables.map(|(level, table)| add_table(id, *level, table)));
         // Durable before it is visible: no reader sees a state that a crash could undo.
         self.append(&mut inner, edit)?;
         let version = Arc::new(Version::new(id, old.options(), last, levels));
@@ -74,7 +70,12 @@ impl Catalog {
         let stays = |number| added.iter().any(|(_, table)| table.meta().number == number);
         let goes = |number| removed.iter().any(|&(_, gone)| gone == number);
         // Last: a dead table is removed with its last reader, so no manifest may still need it.
-        mark_dead(&old, |number| goes(number) && !stays(number));
+        for (_, table) in old.tables() {
+            let number = table.meta().number;
+            if goes(number) && !stays(number) {
+                table.mark_dead();
+            }
+        }
         Ok(Committed::Published(version))
     }
 
@@ -201,20 +202,4 @@ fn with_epochs(mut added: Vec<(usize, Arc<Table>)>, old: &Version) -> Vec<(usize
         }
     }
     added
-}
-
-fn add_table(id: KeyspaceId, level: usize, table: &Arc<Table>) -> Record {
-    Record::AddTable {
-        id,
-        level,
-        table: table.meta().clone(),
-    }
-}
-
-fn mark_dead(version: &Version, gone: impl Fn(FileNumber) -> bool) {
-    for (_, table) in version.tables() {
-        if gone(table.meta().number) {
-            table.mark_dead();
-        }
-    }
 }

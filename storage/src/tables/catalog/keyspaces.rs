@@ -130,8 +130,7 @@ impl Inner {
     }
 
     fn named(&self, name: &str) -> Option<Arc<Version>> {
-        let entry = self.keyspaces.get(self.ids.get(name)?)?;
-        Some(Arc::clone(&entry.version))
+        self.version(*self.ids.get(name)?)
     }
 }
 

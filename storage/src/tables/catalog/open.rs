@@ -19,8 +19,8 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::Vfs;
-use crate::tables::manifest::{self, CURRENT_TEMPORARY_NAME, Edit, Loaded, ManifestWriter};
-use crate::tables::sstable::BlockCache;
+use crate::tables::manifest::{self, CURRENT_TEMPORARY_NAME, Loaded, ManifestWriter};
+use crate::tables::sstable::{BlockCache, SstableError};
 use crate::tables::stores::{FileParts, Store};
 use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::{Levels, Version};
@@ -40,6 +40,22 @@ pub(crate) struct CatalogSetup {
     /// Receives reports of damaged tables.
     pub(crate) damage: Arc<DamageWatch>,
     pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl CatalogSetup {
+    pub(super) fn manifest_writer(&self, directory: &Path) -> ManifestWriter {
+        let (vfs, directory) = (Arc::clone(&self.vfs), directory.to_owned());
+        ManifestWriter::new(vfs, directory, self.database, self.manifest_bytes_min)
+    }
+
+    pub(super) fn open_table(
+        &self,
+        meta: TableMeta,
+        dead_files: &Arc<DeadFiles>,
+    ) -> Result<Table, SstableError> {
+        let path = self.directory.join(meta.number.sstable_name());
+        Table::open_at(&*self.vfs, &path, meta, &self.cache, dead_files)
+    }
 }
 
 /// A catalog that was read and checked; nothing has been changed yet.
@@ -64,24 +80,21 @@ impl CatalogRecovery {
             .list(directory)
             .map_err(OpenError::io("list", directory))?;
         let mut loaded = manifest::load(vfs, directory, setup.database)?;
-        let state = match &mut loaded {
-            Some(loaded) => replay(loaded)?,
-            None => State::new(),
-        };
+        let mut state = State::new();
+        if let Some(loaded) = &mut loaded {
+            state.apply_edits(&loaded.path, std::mem::take(&mut loaded.edits))?;
+        }
         let dead_files = Arc::new(DeadFiles::default());
         let mut keyspaces = BTreeMap::new();
         let source = loaded.as_ref().map_or(directory, |loaded| &loaded.path);
+        let mut open_table = |meta: &TableMeta| {
+            let table = setup.open_table(meta.clone(), &dead_files)?;
+            table.watch(&setup.damage);
+            Ok(Arc::new(table))
+        };
         for (id, keyspace) in &state.keyspaces {
-            let version = open_keyspace(
-                setup.file_parts(&dead_files),
-                source,
-                *id,
-                keyspace,
-                &mut |meta| {
-                    open_table(&setup, meta, &dead_files)
-                        .inspect(|table| table.watch(&setup.damage))
-                },
-            )?;
+            let parts = setup.file_parts(&dead_files);
+            let version = open_keyspace(parts, source, *id, keyspace, &mut open_table)?;
             let name = Arc::clone(&keyspace.name);
             keyspaces.insert(*id, Entry { name, version });
         }
@@ -118,12 +131,7 @@ impl CatalogRecovery {
         let ids = entries.map(|(id, entry)| (Arc::clone(&entry.name), *id));
         let mut inner = Inner {
             ids: ids.collect(),
-            writer: ManifestWriter::new(
-                Arc::clone(vfs),
-                directory.clone(),
-                setup.database,
-                setup.manifest_bytes_min,
-            ),
+            writer: setup.manifest_writer(directory),
             keyspaces: self.keyspaces,
             next_keyspace: self.next_keyspace,
             time: self.time,
@@ -136,11 +144,8 @@ impl CatalogRecovery {
             let path = loaded.path.clone();
             let resumed = inner.writer.resume(loaded);
             resumed.map_err(OpenError::io("make durable", path))?;
-            for store in inner
-                .keyspaces
-                .values()
-                .filter_map(|entry| entry.version.store())
-            {
+            let entries = inner.keyspaces.values();
+            for store in entries.filter_map(|entry| entry.version.store()) {
                 store.trim();
             }
             remove(&**vfs, directory, &self.orphans);
@@ -172,38 +177,6 @@ impl CatalogRecovery {
     }
 }
 
-fn replay(loaded: &mut Loaded) -> Result<State, OpenError> {
-    let mut state = State::new();
-    replay_edits(&mut state, &loaded.path, std::mem::take(&mut loaded.edits))?;
-    Ok(state)
-}
-
-/// Applies `edits`, each with its offset in the manifest at `path`.
-pub(super) fn replay_edits(
-    state: &mut State,
-    path: &Path,
-    edits: Vec<(u64, Edit)>,
-) -> Result<(), OpenError> {
-    for (offset, edit) in edits {
-        for record in edit {
-            let corrupt =
-                |fault: super::replay::ReplayFault| Corruption::new(path, offset, fault.0);
-            state.apply(record).map_err(corrupt)?;
-        }
-    }
-    Ok(())
-}
-
-pub(super) fn open_table(
-    setup: &CatalogSetup,
-    meta: &TableMeta,
-    dead_files: &Arc<DeadFiles>,
-) -> Result<Arc<Table>, OpenError> {
-    let (vfs, directory) = (&*setup.vfs, &setup.directory);
-    let table = Table::open(vfs, directory, meta.clone(), &setup.cache, dead_files)?;
-    Ok(Arc::new(table))
-}
-
 /// Builds the version of a keyspace from the tables that `table` provides.
 pub(super) fn open_keyspace(
     store_parts: FileParts,
@@ -212,10 +185,10 @@ pub(super) fn open_keyspace(
     keyspace: &KeyspaceState,
     table: &mut dyn FnMut(&TableMeta) -> Result<Arc<Table>, OpenError>,
 ) -> Result<Arc<Version>, OpenError> {
+    let (options, last) = (keyspace.options, keyspace.last_sequence);
     if let Some(meta) = &keyspace.store {
         let store = Store::open(store_parts, meta.clone())?;
-        let version = Version::of_store(id, keyspace.options, keyspace.last_sequence, store);
-        return Ok(Arc::new(version));
+        return Ok(Arc::new(Version::of_store(id, options, last, store)));
     }
     let mut tables = Vec::with_capacity(keyspace.tables.len());
     for (level, meta) in keyspace.tables.values() {
@@ -223,12 +196,7 @@ pub(super) fn open_keyspace(
     }
     let levels = Levels::new(tables);
     let levels = levels.map_err(|fault| Corruption::new(manifest, 0, fault.0))?;
-    Ok(Arc::new(Version::new(
-        id,
-        keyspace.options,
-        keyspace.last_sequence,
-        levels,
-    )))
+    Ok(Arc::new(Version::new(id, options, last, levels)))
 }
 
 /// A number above all those in the manifest and in the directory.

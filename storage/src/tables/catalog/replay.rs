@@ -1,15 +1,17 @@
 //! Replays manifest edits into a state. Does no I/O and opens no tables.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use kelp_seams::WallMillis;
 
 use super::KeyspaceOptions;
+use crate::base::error::{Corruption, OpenError};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
 use crate::entries::sequence_number::SequenceNumber;
-use crate::tables::manifest::Record;
+use crate::tables::manifest::{Edit, Record};
 use crate::tables::stores::{StoreKind, StoreMeta};
 use crate::tables::table::TableMeta;
 
@@ -38,12 +40,8 @@ pub(super) struct KeyspaceState {
     pub(super) store: Option<StoreMeta>,
 }
 
-/// Why a record cannot follow the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ReplayFault(pub(super) &'static str);
-
-const NO_KEYSPACE: ReplayFault = ReplayFault("an edit changes a keyspace that is not there");
-const WRONG_KIND: ReplayFault = ReplayFault("a file does not fit the kind of its keyspace");
+const NO_KEYSPACE: &str = "an edit changes a keyspace that is not there";
+const WRONG_KIND: &str = "a file does not fit the kind of its keyspace";
 
 impl State {
     /// The state of a new database.
@@ -63,7 +61,21 @@ impl State {
         self.numbers.contains(&number)
     }
 
-    pub(super) fn apply(&mut self, record: Record) -> Result<(), ReplayFault> {
+    /// Applies `edits`, each with its offset in the manifest at `path`.
+    pub(super) fn apply_edits(
+        &mut self,
+        path: &Path,
+        edits: Vec<(u64, Edit)>,
+    ) -> Result<(), OpenError> {
+        for (offset, edit) in edits {
+            let applied = edit.into_iter().try_for_each(|record| self.apply(record));
+            applied.map_err(|fault| Corruption::new(path, offset, fault))?;
+        }
+        Ok(())
+    }
+
+    /// An error says why the record cannot follow the ones before it.
+    fn apply(&mut self, record: Record) -> Result<(), &'static str> {
         match record {
             Record::NextNumber(next) => self.next_number = self.next_number.max(next),
             Record::Time(time) => self.time = self.time.max(Some(time)),
@@ -82,14 +94,14 @@ impl State {
             Record::LastSequence(id, last) => {
                 let keyspace = self.keyspace(id)?;
                 if last < keyspace.last_sequence {
-                    return Err(ReplayFault("a sequence number decreases"));
+                    return Err("a sequence number decreases");
                 }
                 keyspace.last_sequence = last;
             }
             Record::RemoveTable { id, level, number } => {
                 let removed = self.keyspace(id)?.tables.remove(&number);
                 if removed.is_none_or(|(found, _)| found != level) {
-                    return Err(ReplayFault("an edit removes a table that is not there"));
+                    return Err("an edit removes a table that is not there");
                 }
                 self.numbers.remove(&number);
             }
@@ -104,12 +116,12 @@ impl State {
         id: KeyspaceId,
         name: Arc<str>,
         options: KeyspaceOptions,
-    ) -> Result<(), ReplayFault> {
+    ) -> Result<(), &'static str> {
         if id >= self.next_keyspace {
-            return Err(ReplayFault("a keyspace has an id that was not given"));
+            return Err("a keyspace has an id that was not given");
         }
         if self.keyspaces.contains_key(&id) || !self.names.insert(Arc::clone(&name)) {
-            return Err(ReplayFault("a keyspace is there already"));
+            return Err("a keyspace is there already");
         }
         let added = KeyspaceState {
             name,
@@ -127,28 +139,28 @@ impl State {
         id: KeyspaceId,
         level: usize,
         table: TableMeta,
-    ) -> Result<(), ReplayFault> {
+    ) -> Result<(), &'static str> {
         if table.number >= self.next_number {
-            return Err(ReplayFault("a table has a number that was not given"));
+            return Err("a table has a number that was not given");
         }
         let keyspace = self.keyspaces.get_mut(&id).ok_or(NO_KEYSPACE)?;
         if StoreKind::of(keyspace.options.kind()).is_some() {
             return Err(WRONG_KIND);
         }
         if table.sequence_max > keyspace.last_sequence {
-            return Err(ReplayFault("a table is newer than its keyspace"));
+            return Err("a table is newer than its keyspace");
         }
         if !self.numbers.insert(table.number) {
-            return Err(ReplayFault("a table is added twice"));
+            return Err("a table is added twice");
         }
         keyspace.tables.insert(table.number, (level, table));
         Ok(())
     }
 
-    fn set_store(&mut self, id: KeyspaceId, store: StoreMeta) -> Result<(), ReplayFault> {
+    fn set_store(&mut self, id: KeyspaceId, store: StoreMeta) -> Result<(), &'static str> {
         let number = store.birth.number;
         if number >= self.next_number {
-            return Err(ReplayFault("a store has a number that was not given"));
+            return Err("a store has a number that was not given");
         }
         let keyspace = self.keyspace(id)?;
         if StoreKind::of(keyspace.options.kind()) != Some(store.kind) {
@@ -158,12 +170,12 @@ impl State {
             self.numbers.remove(&old.birth.number);
         }
         if !self.numbers.insert(number) {
-            return Err(ReplayFault("a store is added twice"));
+            return Err("a store is added twice");
         }
         Ok(())
     }
 
-    fn keyspace(&mut self, id: KeyspaceId) -> Result<&mut KeyspaceState, ReplayFault> {
+    fn keyspace(&mut self, id: KeyspaceId) -> Result<&mut KeyspaceState, &'static str> {
         self.keyspaces.get_mut(&id).ok_or(NO_KEYSPACE)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kelp_seams::WallMillis;
 
-use super::open::{open_keyspace, open_table, replay_edits};
+use super::open::open_keyspace;
 use super::replay::{KeyspaceState, State};
 use super::{CatalogSetup, DeadFiles};
 use crate::base::error::OpenError;
@@ -87,7 +87,7 @@ impl CatalogTail {
             let path = directory.join(position.number.manifest_name());
             let records = appended.edits.iter().flat_map(|(_, edit)| edit);
             self.changed.extend(records.filter_map(keyspace_of));
-            let replayed = replay_edits(&mut self.state, &path, appended.edits);
+            let replayed = self.state.apply_edits(&path, appended.edits);
             self.is_doubted = replayed.is_err();
             replayed?;
             self.position = Some(appended.position);
@@ -96,7 +96,7 @@ impl CatalogTail {
         let (mut state, mut position) = (State::new(), None);
         if let Some(loaded) = manifest::load(vfs, directory, self.setup.database)? {
             position = Some(loaded.position());
-            replay_edits(&mut state, &loaded.path, loaded.edits)?;
+            state.apply_edits(&loaded.path, loaded.edits)?;
         }
         let number = |position: Option<ManifestPosition>| position.map(|found| found.number);
         if number(position) < number(self.position) {
@@ -135,13 +135,11 @@ impl CatalogTail {
         let tables = self.tables.entry(id).or_default();
         tables.retain(|number, _| keyspace.tables.contains_key(number));
         let mut table = |meta: &TableMeta| {
-            if let Some(known) = tables
-                .get(&meta.number)
-                .filter(|known| known.meta() == meta)
-            {
+            let known = tables.get(&meta.number);
+            if let Some(known) = known.filter(|known| known.meta() == meta) {
                 return Ok(Arc::clone(known));
             }
-            let table = open_table(&self.setup, meta, &self.dead_files)?;
+            let table = Arc::new(self.setup.open_table(meta.clone(), &self.dead_files)?);
             tables.insert(meta.number, Arc::clone(&table));
             Ok(table)
         };

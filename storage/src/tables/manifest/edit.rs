@@ -71,12 +71,8 @@ pub(crate) enum Record {
     SetStore(KeyspaceId, StoreMeta),
 }
 
-/// Why bytes are not an edit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct EditFault(pub(super) &'static str);
-
-const DAMAGED: EditFault = EditFault("an edit cannot be read");
-const UNKNOWN: EditFault = EditFault("an edit needs a feature that is not known");
+const DAMAGED: &str = "an edit cannot be read";
+const UNKNOWN: &str = "an edit needs a feature that is not known";
 
 /// The payload of the frame of `edit`.
 pub(super) fn encode(edit: &[Record]) -> Vec<u8> {
@@ -91,7 +87,7 @@ pub(super) fn encode(edit: &[Record]) -> Vec<u8> {
 }
 
 /// The edit in the payload of a frame.
-pub(crate) fn decode(payload: &[u8]) -> Result<Edit, EditFault> {
+pub(crate) fn decode(payload: &[u8]) -> Result<Edit, &'static str> {
     let mut reader = Reader::new(payload);
     let mut edit = Vec::new();
     while !reader.rest().is_empty() {

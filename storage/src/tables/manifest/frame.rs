@@ -5,7 +5,10 @@
 //! spans two sectors, and a frame's last byte is never zero. So a frame counts as torn only if a
 //! part of it is zero; any other checksum mismatch is damage.
 
+use std::path::Path;
+
 use crate::base::codec::{FormatFault, Reader, decode_sealed, index, long, short};
+use crate::base::error::Corruption;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -115,17 +118,12 @@ pub(super) struct Frames<'a> {
     pub(super) torn: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FrameFault {
-    pub(super) offset: u64,
-    pub(super) fault: &'static str,
-}
-
 /// Reads the frames of `file`, which begins with `header` and has its full length.
 pub(super) fn read_frames<'a>(
     file: &'a [u8],
     header: &FileHeader,
-) -> Result<Frames<'a>, FrameFault> {
+    path: &Path,
+) -> Result<Frames<'a>, Corruption> {
     let salt = Salt::new(header.database, header.number);
     let mut found = Frames {
         end: FILE_HEADER_BYTES,
@@ -133,6 +131,7 @@ pub(super) fn read_frames<'a>(
     };
     loop {
         let start = found.end;
+        let damaged = |fault: &str| Corruption::new(path, long(start), fault);
         let tail = match frame_at(file, start, salt) {
             Place::Frame { payload, end } => {
                 let offset = long(start);
@@ -140,17 +139,17 @@ pub(super) fn read_frames<'a>(
                 found.end = end;
                 continue;
             }
-            Place::Damaged(fault) => return Err(damaged(start, fault)),
+            Place::Damaged(fault) => return Err(damaged(fault)),
             Place::Unfinished => true,
             Place::Nothing => false,
         };
         // Frames that were durable before CURRENT named the file cannot be torn.
         if long(start) < header.state_end {
-            return Err(damaged(start, "a part of the state is missing"));
+            return Err(damaged("a part of the state is missing"));
         }
         // No frame is written before the one before it is durable.
         if tail && is_followed(file, start + FRAME_HEADER_BYTES, salt) {
-            return Err(damaged(start, "a frame in front of another one is missing"));
+            return Err(damaged("a frame in front of another one is missing"));
         }
         found.torn = tail;
         return Ok(found);
@@ -285,11 +284,4 @@ fn is_zero(bytes: &[u8]) -> bool {
     const ZEROS: [u8; SECTOR_BYTES] = [0; SECTOR_BYTES];
     let mut pieces = bytes.chunks(SECTOR_BYTES);
     pieces.all(|piece| *piece == ZEROS[..piece.len()])
-}
-
-fn damaged(offset: usize, fault: &'static str) -> FrameFault {
-    FrameFault {
-        offset: long(offset),
-        fault,
-    }
 }

@@ -4,12 +4,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::frame::{
-    FILE_BYTES_MAX, FILE_HEADER_BYTES, FileHeader, FrameFault, VERSION, read_frames,
-};
+use super::frame::{FILE_BYTES_MAX, FILE_HEADER_BYTES, FileHeader, VERSION, read_frames};
 use super::{Edit, Record, current, edit};
 use crate::base::codec::{FormatFault, index, long};
-use crate::base::error::{Corruption, OpenError};
+use crate::base::error::{Corruption, MISSING, OpenError};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::vfs::{Vfs, VfsFile, read_full};
@@ -88,7 +86,7 @@ pub(crate) fn load_number(
 ) -> Result<Loaded, OpenError> {
     let path = directory.join(number.manifest_name());
     let file = vfs.open(&path).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => Corruption::new(&path, 0, "the file is missing").into(),
+        io::ErrorKind::NotFound => Corruption::new(&path, 0, MISSING).into(),
         _ => OpenError::io("open", &path)(error),
     })?;
     let (header, bytes) = read_file(&*file, &path)?;
@@ -98,11 +96,10 @@ pub(crate) fn load_number(
     if header.number != number {
         return Err(Corruption::new(path, 0, "the file is another manifest").into());
     }
-    let corrupt = |fault: FrameFault| Corruption::new(&path, fault.offset, fault.fault);
-    let found = read_frames(&bytes, &header).map_err(corrupt)?;
+    let found = read_frames(&bytes, &header, &path)?;
     let mut edits = Vec::with_capacity(found.intact.len());
     for frame in &found.intact {
-        let corrupt = |fault: edit::EditFault| Corruption::new(&path, frame.offset, fault.0);
+        let corrupt = |fault: &str| Corruption::new(&path, frame.offset, fault);
         edits.push((frame.offset, edit::decode(frame.payload).map_err(corrupt)?));
     }
     let last = found.intact.last().map_or(0, |frame| frame.offset);

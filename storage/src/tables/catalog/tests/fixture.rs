@@ -78,6 +78,14 @@ impl Fixture {
     }
 }
 
+impl Catalog {
+    pub(super) fn metrics(&self) -> StorageMetrics {
+        let mut metrics = StorageMetrics::default();
+        self.fill(&mut metrics);
+        metrics
+    }
+}
+
 /// Writes a durable table in which each of `keys` has the value `value` at `sequence`.
 pub(crate) fn write(catalog: &Catalog, keys: &[&str], sequence: u64) -> TableMeta {
     try_write(catalog, keys, sequence).unwrap()

@@ -172,7 +172,7 @@ fn records_that_are_not_known_are_skipped_or_refuse_the_edit() {
         let mut bytes = edit::encode(&edits()[0]);
         crate::base::codec::push_field(&mut bytes, tag, b"later");
         let fault = edit::decode(&bytes).unwrap_err();
-        assert!(fault.0.contains("not known"), "{fault:?}");
+        assert!(fault.contains("not known"), "{fault:?}");
     }
 }
 
