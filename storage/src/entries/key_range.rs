@@ -76,6 +76,26 @@ pub(crate) fn key_bounds(key: Bytes) -> Bounds {
     (Bound::Included(key.clone()), Bound::Included(key))
 }
 
+/// Whether the lower bound `start` admits `key`.
+#[inline]
+pub(crate) fn is_after_start(key: &[u8], start: &Bound<Bytes>) -> bool {
+    match start {
+        Bound::Included(start) => key >= start.as_ref(),
+        Bound::Excluded(start) => key > start.as_ref(),
+        Bound::Unbounded => true,
+    }
+}
+
+/// Whether the upper bound `end` admits `key`.
+#[inline]
+pub(crate) fn is_before_end(key: &[u8], end: &Bound<Bytes>) -> bool {
+    match end {
+        Bound::Included(end) => key <= end.as_ref(),
+        Bound::Excluded(end) => key < end.as_ref(),
+        Bound::Unbounded => true,
+    }
+}
+
 /// Whether the bounds are crossed or empty, which can make `BTreeMap::range` panic.
 pub(crate) fn is_crossed(bounds: &Bounds) -> bool {
     match bounds {

@@ -19,15 +19,13 @@ mod tests;
 mod values;
 mod versions;
 
-use std::ops::Bound;
 use std::sync::Arc;
-
-use bytes::Bytes;
 
 use crate::base::ids::Lsn;
 use crate::entries::batch::{Change, Operation, WriteBatch};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeVersions;
 use crate::entries::sequence_number::SequenceNumber;
 
@@ -183,7 +181,7 @@ impl Memtable {
     }
 
     /// Brings the skip list up to date within `bounds`.
-    fn prepare_scan(&self, bounds: &(Bound<Bytes>, Bound<Bytes>)) {
+    fn prepare_scan(&self, bounds: &Bounds) {
         let inserted = self.order.cover(&self.versions, bounds);
         self.bytes
             .fetch_add(inserted * NODE_BYTES, Ordering::Relaxed);

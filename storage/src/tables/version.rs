@@ -11,12 +11,10 @@ mod levels;
 mod tests;
 
 use std::fmt;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::direction::Direction;
 use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
 use crate::entries::batch::Change;
@@ -53,12 +51,13 @@ impl Version {
         last_sequence: SequenceNumber,
         levels: Levels,
     ) -> Self {
-        let has_ranges = levels
-            .tables()
-            .any(|(_, table)| !table.deleted().is_empty());
-        let mut tables = levels.tables();
-        let expires = tables.any(|(_, table)| table.reader().properties().expires);
-        drop(tables);
+        let properties = || {
+            levels
+                .tables()
+                .map(|(_, table)| table.reader().properties())
+        };
+        let has_ranges = properties().any(|table| !table.deleted.is_empty());
+        let expires = properties().any(|table| table.expires);
         Self {
             id,
             options,
@@ -183,17 +182,6 @@ impl Version {
     /// Whether the store or some table may have a version of `key`.
     pub(crate) fn may_hold(&self, key: &[u8]) -> bool {
         self.store.is_some() || self.levels.candidates(key).next().is_some()
-    }
-
-    /// Cursors over everything within `bounds` as seen at `sequence`, newest source first. Opens
-    /// and reads nothing yet.
-    pub(crate) fn cursors(
-        self: &Arc<Self>,
-        sequence: SequenceNumber,
-        bounds: &(Bound<Bytes>, Bound<Bytes>),
-        direction: Direction,
-    ) -> Vec<VersionCursor> {
-        cursor::cursors(self, sequence, bounds, direction)
     }
 }
 

@@ -17,6 +17,7 @@ use super::{Memtable, Probe};
 use crate::base::direction::Direction;
 use crate::entries::batch::Change;
 use crate::entries::internal_key::Trailer;
+use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
 use crate::entries::sequence_number::SequenceNumber;
 
 /// The first run: about one screen of a paged scan, cheaper than the search that leads to it.
@@ -34,7 +35,7 @@ pub(crate) struct MemtableCursor {
     sequence: SequenceNumber,
     direction: Direction,
     /// The key range not yet read into `run`.
-    rest: (Bound<Bytes>, Bound<Bytes>),
+    rest: Bounds,
     run: VecDeque<Stop>,
     run_stops: usize,
     exhausted: bool,
@@ -64,7 +65,7 @@ impl MemtableCursor {
     pub(crate) fn new(
         memtable: Arc<Memtable>,
         sequence: SequenceNumber,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
+        bounds: Bounds,
         direction: Direction,
     ) -> Self {
         Self {
@@ -155,7 +156,7 @@ impl MemtableCursor {
         };
         while let Some(first) = position {
             let key = first.key().user_key();
-            if self.run.len() == self.run_stops || !before_end(key, &self.rest.1) {
+            if self.run.len() == self.run_stops || !is_before_end(key, &self.rest.1) {
                 return;
             }
             let Some(candidate) = self.newest_visible(memtable, &first, guard) else {
@@ -201,7 +202,7 @@ impl MemtableCursor {
         // list.
         while let Some(oldest) = position {
             let key = oldest.key().user_key();
-            if self.run.len() == self.run_stops || !after_start(key, &self.rest.0) {
+            if self.run.len() == self.run_stops || !is_after_start(key, &self.rest.0) {
                 return;
             }
             let before = oldest.prev();
@@ -250,10 +251,8 @@ fn seek_forward<'a: 'g, 'g>(
     trailer: Trailer,
     guard: &'g Guard,
 ) -> Option<ListEntry<'a, 'g>> {
-    memtable
-        .order
-        .list
-        .lower_bound(Bound::Included(Probe::new(key, trailer).as_dyn()), guard)
+    let (list, probe) = (&memtable.order.list, Probe::new(key, trailer));
+    list.lower_bound(Bound::Included(probe.as_dyn()), guard)
 }
 
 /// The last entry before (`key`, `trailer`).
@@ -263,24 +262,6 @@ fn seek_reverse<'a: 'g, 'g>(
     trailer: Trailer,
     guard: &'g Guard,
 ) -> Option<ListEntry<'a, 'g>> {
-    memtable
-        .order
-        .list
-        .upper_bound(Bound::Included(Probe::new(key, trailer).as_dyn()), guard)
-}
-
-fn before_end(key: &[u8], end: &Bound<Bytes>) -> bool {
-    match end {
-        Bound::Included(end) => key <= end.as_ref(),
-        Bound::Excluded(end) => key < end.as_ref(),
-        Bound::Unbounded => true,
-    }
-}
-
-fn after_start(key: &[u8], start: &Bound<Bytes>) -> bool {
-    match start {
-        Bound::Included(start) => key >= start.as_ref(),
-        Bound::Excluded(start) => key > start.as_ref(),
-        Bound::Unbounded => true,
-    }
+    let (list, probe) = (&memtable.order.list, Probe::new(key, trailer));
+    list.upper_bound(Bound::Included(probe.as_dyn()), guard)
 }

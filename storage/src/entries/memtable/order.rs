@@ -16,6 +16,7 @@ use super::key::MemKey;
 use super::sort::sorted;
 use super::versions::Versions;
 use crate::base::sync::{Mutex, lock};
+use crate::entries::key_range::Bounds;
 
 /// Invariant: each version before `Missing::end` is either in `list` or in `Missing::by_first_byte`.
 pub(super) struct Order {
@@ -41,11 +42,7 @@ impl Default for Order {
 
 impl Order {
     /// Inserts at least the versions within `bounds`, and returns how many it inserted.
-    pub(super) fn cover(
-        &self,
-        versions: &Versions,
-        bounds: &(Bound<Bytes>, Bound<Bytes>),
-    ) -> usize {
+    pub(super) fn cover(&self, versions: &Versions, bounds: &Bounds) -> usize {
         let mut missing = lock(&self.missing);
         let Missing { end, by_first_byte } = &mut *missing;
         while let Some(version) = versions.get(*end) {

@@ -12,6 +12,7 @@ use super::reader::SstableReader;
 use crate::base::direction::Direction;
 use crate::entries::batch::Change;
 use crate::entries::internal_key::Trailer;
+use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
 use crate::entries::sequence_number::SequenceNumber;
 
 /// Versions of one key to step over before seeking past the rest.
@@ -22,7 +23,7 @@ pub(crate) struct SstableCursor {
     entries: EntryCursor,
     sequence: SequenceNumber,
     direction: Direction,
-    bounds: (Bound<Bytes>, Bound<Bytes>),
+    bounds: Bounds,
     stop: Stop,
 }
 
@@ -43,7 +44,7 @@ impl SstableCursor {
     pub(crate) fn new(
         reader: Arc<SstableReader>,
         sequence: SequenceNumber,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
+        bounds: Bounds,
         direction: Direction,
     ) -> Self {
         Self {
@@ -84,36 +85,27 @@ impl SstableCursor {
     }
 
     fn find(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
-        let unplaced = matches!(self.stop, Stop::Unplaced);
+        if matches!(self.stop, Stop::Unplaced) {
+            self.seek_start()?;
+        }
         match self.direction {
-            Direction::Forward => {
-                if unplaced {
-                    self.place_forward()?;
-                }
-                self.find_forward()
-            }
-            Direction::Reverse => {
-                if unplaced {
-                    self.place_reverse()?;
-                }
-                self.find_reverse()
-            }
+            Direction::Forward => self.find_forward(),
+            Direction::Reverse => self.find_reverse(),
         }
     }
 
-    fn place_forward(&mut self) -> Result<(), SstableError> {
-        match &self.bounds.0 {
-            Bound::Included(key) => self.entries.seek(key, Trailer::BEFORE_ALL),
-            Bound::Excluded(key) => self.entries.seek(key, Trailer::AFTER_ALL),
-            Bound::Unbounded => self.entries.seek_first(),
-        }
-    }
-
-    fn place_reverse(&mut self) -> Result<(), SstableError> {
-        match &self.bounds.1 {
-            Bound::Included(key) => self.entries.seek_before(key, Trailer::AFTER_ALL),
-            Bound::Excluded(key) => self.entries.seek_before(key, Trailer::BEFORE_ALL),
-            Bound::Unbounded => self.entries.seek_last(),
+    fn seek_start(&mut self) -> Result<(), SstableError> {
+        match self.direction {
+            Direction::Forward => match &self.bounds.0 {
+                Bound::Included(key) => self.entries.seek(key, Trailer::BEFORE_ALL),
+                Bound::Excluded(key) => self.entries.seek(key, Trailer::AFTER_ALL),
+                Bound::Unbounded => self.entries.seek_first(),
+            },
+            Direction::Reverse => match &self.bounds.1 {
+                Bound::Included(key) => self.entries.seek_before(key, Trailer::AFTER_ALL),
+                Bound::Excluded(key) => self.entries.seek_before(key, Trailer::BEFORE_ALL),
+                Bound::Unbounded => self.entries.seek_last(),
+            },
         }
     }
 
@@ -123,12 +115,7 @@ impl SstableCursor {
             let Some((key, trailer)) = self.entries.entry() else {
                 return Ok(None);
             };
-            let in_bounds = match &self.bounds.1 {
-                Bound::Included(end) => key <= end.as_ref(),
-                Bound::Excluded(end) => key < end.as_ref(),
-                Bound::Unbounded => true,
-            };
-            if !in_bounds {
+            if !is_before_end(key, &self.bounds.1) {
                 return Ok(None);
             }
             let key = Bytes::copy_from_slice(key);
@@ -165,12 +152,7 @@ impl SstableCursor {
             let Some((key, _)) = self.entries.entry() else {
                 return Ok(None);
             };
-            let in_bounds = match &self.bounds.0 {
-                Bound::Included(start) => key >= start.as_ref(),
-                Bound::Excluded(start) => key > start.as_ref(),
-                Bound::Unbounded => true,
-            };
-            if !in_bounds {
+            if !is_after_start(key, &self.bounds.0) {
                 return Ok(None);
             }
             let key = Bytes::copy_from_slice(key);

@@ -29,8 +29,6 @@ mod walk;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::{CachedValue, Pin, Root, State, StoreCursor, StoreFile, Update};
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
@@ -38,6 +36,7 @@ use crate::disk::check::Check;
 use crate::disk::vfs::VfsFile;
 use crate::entries::batch::Change;
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeSet;
 use extent::{Address, Extent};
 use index::Index;
@@ -134,11 +133,7 @@ impl State for HashState {
         CachedValue::Known(None)
     }
 
-    fn cursor(
-        self: Arc<Self>,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
-        _direction: Direction,
-    ) -> Box<dyn StoreCursor> {
+    fn cursor(self: Arc<Self>, bounds: Bounds, _direction: Direction) -> Box<dyn StoreCursor> {
         let is_full = matches!(bounds, (Bound::Unbounded, Bound::Unbounded));
         assert!(is_full, "a hash store has no order to scan a range in");
         Box::new(HashCursor::new(self))

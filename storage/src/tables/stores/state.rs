@@ -14,6 +14,7 @@ use crate::disk::vfs::VfsFile;
 use crate::entries::batch::Change;
 use crate::entries::internal_key::Kind;
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeSet;
 
 /// The limit on [`Root::detail`]: enough for a few references and checksums.
@@ -32,11 +33,7 @@ pub(crate) trait State: Send + Sync {
 
     /// Scans the entries within `bounds`; none if they are crossed. Reads nothing yet. A hash store
     /// is only asked for all entries, and yields them in an order that its file determines.
-    fn cursor(
-        self: Arc<Self>,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
-        direction: Direction,
-    ) -> Box<dyn StoreCursor>;
+    fn cursor(self: Arc<Self>, bounds: Bounds, direction: Direction) -> Box<dyn StoreCursor>;
 
     /// Begins the next generation, without the keys in `deleted`, which is empty for a hash store.
     ///

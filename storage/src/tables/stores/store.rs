@@ -3,7 +3,6 @@
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kelp_seams::WallMillis;
 
 use super::{
@@ -17,6 +16,7 @@ use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::disk::check::Check;
 use crate::entries::batch::Change;
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::Bounds;
 
 /// A file this many times as long as its data is rewritten. Twice is normal, because an update
 /// that changes everything cannot use the space of the state before it.
@@ -94,11 +94,7 @@ impl Store {
     }
 
     /// See [`State::cursor`].
-    pub(crate) fn cursor(
-        &self,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
-        direction: Direction,
-    ) -> Box<dyn StoreCursor> {
+    pub(crate) fn cursor(&self, bounds: Bounds, direction: Direction) -> Box<dyn StoreCursor> {
         Arc::clone(&self.state).cursor(bounds, direction)
     }
 

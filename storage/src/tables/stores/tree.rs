@@ -22,7 +22,6 @@ mod tests;
 mod update;
 mod writer;
 
-use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -43,6 +42,7 @@ use crate::disk::check::Check;
 use crate::disk::vfs::VfsFile;
 use crate::entries::batch::Change;
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeSet;
 
 /// The limit on the inner nodes that a state keeps outside the block cache. With short keys, these
@@ -98,11 +98,7 @@ impl State for Tree {
         found.map_or(CachedValue::NeedsDisk, CachedValue::Known)
     }
 
-    fn cursor(
-        self: Arc<Self>,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
-        direction: Direction,
-    ) -> Box<dyn StoreCursor> {
+    fn cursor(self: Arc<Self>, bounds: Bounds, direction: Direction) -> Box<dyn StoreCursor> {
         Box::new(TreeCursor::new(self, bounds, direction))
     }
 

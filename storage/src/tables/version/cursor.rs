@@ -8,9 +8,10 @@ use bytes::Bytes;
 use super::{LEVELS, Version};
 use crate::base::direction::Direction;
 use crate::entries::batch::Change;
+use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::sstable::{SstableCursor, SstableError};
-use crate::tables::table::{Table, TableMeta};
+use crate::tables::table::Table;
 
 /// An owned scan over disjoint tables that yields the newest visible version of each key.
 pub(crate) struct VersionCursor {
@@ -21,38 +22,41 @@ pub(crate) struct VersionCursor {
     /// The first of them, which is the only one in level 0.
     first: usize,
     sequence: SequenceNumber,
-    bounds: (Bound<Bytes>, Bound<Bytes>),
+    bounds: Bounds,
     direction: Direction,
     open: Option<SstableCursor>,
 }
 
-/// See [`Version::cursors`].
-pub(super) fn cursors(
-    version: &Arc<Version>,
-    sequence: SequenceNumber,
-    bounds: &(Bound<Bytes>, Bound<Bytes>),
-    direction: Direction,
-) -> Vec<VersionCursor> {
-    let cursor = |level, left: Range<usize>| VersionCursor {
-        version: Arc::clone(version),
-        level,
-        first: left.start,
-        left,
-        sequence,
-        bounds: bounds.clone(),
-        direction,
-        open: None,
-    };
-    let newest = version.level(0).iter().enumerate();
-    let newest = newest
-        .filter(|(_, table)| !ends_before(table.meta(), &bounds.0))
-        .filter(|(_, table)| !starts_behind(table.meta(), &bounds.1))
-        .map(|(place, _)| cursor(0, place..place + 1));
-    let deeper = (1..LEVELS)
-        .map(|level| (level, within(version.level(level), bounds)))
-        .filter(|(_, left)| !left.is_empty())
-        .map(|(level, left)| cursor(level, left));
-    newest.chain(deeper).collect()
+impl Version {
+    /// Cursors over everything within `bounds` as seen at `sequence`, newest source first. Opens
+    /// and reads nothing yet.
+    pub(crate) fn cursors(
+        self: &Arc<Self>,
+        sequence: SequenceNumber,
+        bounds: &Bounds,
+        direction: Direction,
+    ) -> Vec<VersionCursor> {
+        let cursor = |level, left: Range<usize>| VersionCursor {
+            version: Arc::clone(self),
+            level,
+            first: left.start,
+            left,
+            sequence,
+            bounds: bounds.clone(),
+            direction,
+            open: None,
+        };
+        let newest = self.level(0).iter().enumerate();
+        let newest = newest
+            .filter(|(_, table)| is_after_start(&table.meta().largest, &bounds.0))
+            .filter(|(_, table)| is_before_end(&table.meta().smallest, &bounds.1))
+            .map(|(place, _)| cursor(0, place..place + 1));
+        let deeper = (1..LEVELS)
+            .map(|level| (level, within(self.level(level), bounds)))
+            .filter(|(_, left)| !left.is_empty())
+            .map(|(level, left)| cursor(level, left));
+        newest.chain(deeper).collect()
+    }
 }
 
 impl VersionCursor {
@@ -115,26 +119,8 @@ impl VersionCursor {
 }
 
 /// The tables of a deeper level that may hold a key within `bounds`.
-fn within(tables: &[Arc<Table>], bounds: &(Bound<Bytes>, Bound<Bytes>)) -> Range<usize> {
-    let start = tables.partition_point(|table| ends_before(table.meta(), &bounds.0));
-    let end = tables.partition_point(|table| !starts_behind(table.meta(), &bounds.1));
+fn within(tables: &[Arc<Table>], bounds: &Bounds) -> Range<usize> {
+    let start = tables.partition_point(|table| !is_after_start(&table.meta().largest, &bounds.0));
+    let end = tables.partition_point(|table| is_before_end(&table.meta().smallest, &bounds.1));
     start..end.max(start)
-}
-
-/// Whether the table lies entirely below the lower `bound`.
-fn ends_before(table: &TableMeta, bound: &Bound<Bytes>) -> bool {
-    match bound {
-        Bound::Included(key) => table.largest < key,
-        Bound::Excluded(key) => table.largest <= key,
-        Bound::Unbounded => false,
-    }
-}
-
-/// Whether the table lies entirely above the upper `bound`.
-fn starts_behind(table: &TableMeta, bound: &Bound<Bytes>) -> bool {
-    match bound {
-        Bound::Included(key) => table.smallest > key,
-        Bound::Excluded(key) => table.smallest >= key,
-        Bound::Unbounded => false,
-    }
 }

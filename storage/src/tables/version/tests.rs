@@ -9,7 +9,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::direction::Direction;
 use crate::entries::batch::Change;
+use crate::entries::key_range::Bounds;
 use crate::tables::catalog::tests::fixture::{Fixture, published, state, write_changes};
 use crate::tables::catalog::{Catalog, TableChange};
 
@@ -60,11 +62,7 @@ fn note(model: &mut Model, sequence: u64, flush: &Flush) {
 }
 
 /// Merges the items of all cursors; the newest source wins.
-fn scan(
-    version: &Arc<Version>,
-    bounds: &(Bound<Bytes>, Bound<Bytes>),
-    direction: Direction,
-) -> Model {
+fn scan(version: &Arc<Version>, bounds: &Bounds, direction: Direction) -> Model {
     let mut found = Model::new();
     for mut cursor in version.cursors(SequenceNumber::MAX, bounds, direction) {
         let mut before: Option<Bytes> = None;
@@ -82,7 +80,7 @@ fn scan(
     found
 }
 
-fn within(model: &Model, bounds: &(Bound<Bytes>, Bound<Bytes>)) -> Model {
+fn within(model: &Model, bounds: &Bounds) -> Model {
     let mut inside = model.clone();
     inside.retain(|key, _| bounds.contains(key));
     inside

@@ -9,6 +9,8 @@ mod model;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
+
 use super::*;
 use crate::base::error::StorageError;
 use crate::disk::vfs::{FaultFs, MemFs, Vfs};

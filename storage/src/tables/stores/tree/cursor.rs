@@ -11,6 +11,7 @@ use super::read_ahead::ReadAhead;
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
 use crate::entries::batch::Change;
+use crate::entries::key_range::Bounds;
 use crate::tables::stores::StoreCursor;
 
 /// A scan. A call that fails leaves it where it was.
@@ -82,11 +83,7 @@ impl StoreCursor for TreeCursor {
 }
 
 impl TreeCursor {
-    pub(super) fn new(
-        tree: Arc<Tree>,
-        (lower, upper): (Bound<Bytes>, Bound<Bytes>),
-        direction: Direction,
-    ) -> Self {
+    pub(super) fn new(tree: Arc<Tree>, (lower, upper): Bounds, direction: Direction) -> Self {
         let (seek, limit) = match direction {
             Direction::Forward => (lower, upper),
             Direction::Reverse => (upper, lower),

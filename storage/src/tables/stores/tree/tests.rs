@@ -6,7 +6,7 @@ mod format;
 mod model;
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{Bound, ControlFlow};
 
 use super::subtree::Subtree;
 use super::*;
