@@ -262,7 +262,7 @@ impl Block {
 }
 
 /// The length of the common prefix of two keys.
-fn shared_bytes(left: &[u8], right: &[u8]) -> usize {
+pub(super) fn shared_bytes(left: &[u8], right: &[u8]) -> usize {
     let same = |(left, right): &(&u8, &u8)| left == right;
     left.iter().zip(right).take_while(same).count()
 }

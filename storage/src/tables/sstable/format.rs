@@ -274,11 +274,6 @@ impl Footer {
             && self.index.end() == Some(self.properties.offset)
             && self.properties.end() == file_bytes.checked_sub(long(FOOTER_BYTES))
     }
-
-    /// The offset below which all index entries must point.
-    pub(super) fn index_offset(&self) -> u64 {
-        self.index.offset
-    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! before the next block's first. An index over [`IndexLimits`] is split into partitions under a
 //! top-level index.
 
-use super::block::BlockBuilder;
+use super::block::{BlockBuilder, shared_bytes};
 use super::format::Handle;
 use crate::entries::internal_key::Trailer;
 
@@ -119,8 +119,7 @@ fn separator(last: (&[u8], Trailer), next: Option<&[u8]>) -> (Vec<u8>, Trailer) 
     if user_key == next {
         return (user_key.to_vec(), trailer);
     }
-    let same = |(left, right): &(&u8, &u8)| left == right;
-    let shared = user_key.iter().zip(next).take_while(same).count();
+    let shared = shared_bytes(user_key, next);
     // `next` is greater, so it has a byte after the common prefix.
     if next.len() > shared + 1 {
         return (next[..=shared].to_vec(), Trailer::AFTER_ALL);

@@ -72,6 +72,26 @@ pub(crate) struct Properties {
 }
 
 impl Properties {
+    /// The properties before the first entry is counted. They are not valid yet.
+    pub(super) fn empty(birth: Birth) -> Self {
+        Self {
+            entry_count: 0,
+            tombstone_count: 0,
+            user_key_count: 0,
+            raw_key_bytes: 0,
+            raw_value_bytes: 0,
+            data_block_count: 0,
+            sequence_min: SequenceNumber::MAX,
+            sequence_max: SequenceNumber::ZERO,
+            smallest: Bytes::new(),
+            largest: Bytes::new(),
+            birth,
+            deleted: RangeSet::default(),
+            expires: false,
+            half_expired: None,
+        }
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut flags = 0;
         if !self.deleted.is_empty() {

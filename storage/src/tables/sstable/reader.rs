@@ -17,7 +17,7 @@ use super::format::{FOOTER_BYTES, Footer, FooterFault, Handle, SstableFormat, op
 use super::properties::{Birth, Properties};
 use crate::base::codec::long;
 use crate::base::damage::Suspect;
-use crate::base::error::Corruption;
+use crate::base::error::{Corruption, MISSING};
 use crate::disk::file_number::FileNumber;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::salt::Salt;
@@ -56,6 +56,7 @@ pub(crate) struct SstableReader {
     salt: Salt,
     index: Block,
     fences: Fences,
+    /// All index entries must point below it.
     index_offset: u64,
     two_level_index: bool,
     filter: Option<Filter>,
@@ -95,9 +96,7 @@ impl SstableReader {
         cache: Arc<BlockCache>,
     ) -> Result<Self, SstableError> {
         let file = open_file(vfs, &path, table.bytes)?;
-        let footer_offset = table.bytes.saturating_sub(long(FOOTER_BYTES));
-        let footer = read(&*file, &path, footer_offset, FOOTER_BYTES)?;
-        let footer = decode_footer(&footer, &path, table.bytes)?;
+        let footer = read_footer(&*file, &path, table.bytes)?;
         let block = |handle: Handle| read_block(&*file, &path, handle, footer.salt);
 
         let corrupt = |handle: Handle| {
@@ -134,7 +133,7 @@ impl SstableReader {
             salt: footer.salt,
             index,
             fences,
-            index_offset: footer.index_offset(),
+            index_offset: footer.index.offset,
             two_level_index: footer.two_level_index,
             filter,
             properties,
@@ -157,8 +156,7 @@ impl SstableReader {
             .open_to_read(&path)
             .map_err(SstableError::io("open", &path, 0))?;
         let bytes = file.len().map_err(SstableError::io("measure", &path, 0))?;
-        let offset = bytes.saturating_sub(long(FOOTER_BYTES));
-        let footer = decode_footer(&read(&*file, &path, offset, FOOTER_BYTES)?, &path, bytes)?;
+        let footer = read_footer(&*file, &path, bytes)?;
         let properties = read_block(&*file, &path, footer.properties, footer.salt)?;
         let properties = Properties::decode(&properties)
             .map_err(|fault| Corruption::new(&path, footer.properties.offset, fault))?;
@@ -422,7 +420,7 @@ impl SstableReader {
 /// Opens a file that must be there at its full length.
 fn open_file(vfs: &dyn Vfs, path: &Path, bytes: u64) -> Result<Arc<dyn VfsFile>, SstableError> {
     let file = vfs.open_to_read(path).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => Corruption::new(path, 0, "the file is missing").into(),
+        io::ErrorKind::NotFound => Corruption::new(path, 0, MISSING).into(),
         _ => SstableError::io("open", path, 0)(error),
     })?;
     let found = file.len().map_err(SstableError::io("measure", path, 0))?;
@@ -433,23 +431,18 @@ fn open_file(vfs: &dyn Vfs, path: &Path, bytes: u64) -> Result<Arc<dyn VfsFile>,
     Ok(file)
 }
 
-fn decode_footer(bytes: &[u8], path: &Path, file_bytes: u64) -> Result<Footer, SstableError> {
+fn read_footer(file: &dyn VfsFile, path: &Path, file_bytes: u64) -> Result<Footer, SstableError> {
     let offset = file_bytes.saturating_sub(long(FOOTER_BYTES));
-    let fault = match bytes.first_chunk() {
-        Some(bytes) => match Footer::decode(bytes, file_bytes) {
-            Ok(footer) => return Ok(footer),
-            Err(FooterFault::Damaged(fault)) => fault,
-            Err(FooterFault::Newer(found)) => {
-                return Err(SstableError::Newer {
-                    path: path.to_owned(),
-                    found,
-                    supported: SstableFormat::NEWEST.version(),
-                });
-            }
+    let bytes = read(file, path, offset, FOOTER_BYTES)?;
+    let bytes = bytes.first_chunk().expect("a short read is an error");
+    Footer::decode(bytes, file_bytes).map_err(|fault| match fault {
+        FooterFault::Damaged(fault) => Corruption::new(path, offset, fault).into(),
+        FooterFault::Newer(found) => SstableError::Newer {
+            path: path.to_owned(),
+            found,
+            supported: SstableFormat::NEWEST.version(),
         },
-        None => "the footer is cut off",
-    };
-    Err(Corruption::new(path, offset, fault).into())
+    })
 }
 
 /// The payload of a block, checked.

@@ -10,7 +10,6 @@ use super::properties::{Birth, Properties};
 use crate::base::codec::long;
 use crate::disk::salt::Salt;
 use crate::entries::internal_key::Trailer;
-use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 
 /// Sorts after all keys of interest.
@@ -37,19 +36,13 @@ pub(crate) fn table(birth: Birth, data: &[u8], filter: &[u8], index: Option<&[u8
     });
     let properties = Properties {
         entry_count: 1,
-        tombstone_count: 0,
         user_key_count: 1,
-        raw_key_bytes: 0,
-        raw_value_bytes: 0,
         data_block_count: 1,
         sequence_min: SequenceNumber::ZERO,
         sequence_max: SequenceNumber::MAX,
-        smallest: Bytes::new(),
         largest: Bytes::from_static(LAST_KEY),
-        birth,
-        deleted: RangeSet::default(),
         expires: true,
-        half_expired: None,
+        ..Properties::empty(birth)
     };
     let footer = Footer {
         properties: append(&properties.encode()),

@@ -104,42 +104,18 @@ impl From<&SstableSummary> for SstableFile {
 pub(crate) struct SstableWriter {
     output: Output,
     options: SstableOptions,
-    birth: Birth,
     block: BlockBuilder,
     index: IndexBuilder,
     /// One hash per user key.
     hashes: Vec<u64>,
     last_key: Vec<u8>,
     last_trailer: Trailer,
-    /// None before the first entry.
-    totals: Option<Totals>,
-    /// Receives the data blocks, if set.
-    cache: Option<Arc<BlockCache>>,
-}
-
-struct Totals {
-    entries: u64,
-    tombstones: u64,
-    user_keys: u64,
-    key_bytes: u64,
-    value_bytes: u64,
-    sequence_min: SequenceNumber,
-    sequence_max: SequenceNumber,
-    smallest: Bytes,
+    /// Those of the entries so far; `finish` adds the rest.
+    properties: Properties,
     /// The expiry times of the values that have one.
     expiries: Vec<u64>,
-}
-
-impl Totals {
-    /// The time by which half of the entries have expired, if that many expire.
-    fn half_expired(&mut self) -> Option<WallMillis> {
-        let last = index(self.entries.div_ceil(2)).checked_sub(1)?;
-        if last >= self.expiries.len() {
-            return None;
-        }
-        let (_, time, _) = self.expiries.select_nth_unstable(last);
-        Some(WallMillis::new(*time))
-    }
+    /// Receives the data blocks, if set.
+    cache: Option<Arc<BlockCache>>,
 }
 
 impl SstableWriter {
@@ -165,7 +141,6 @@ impl SstableWriter {
                 hasher: Xxh3::new(),
             },
             options,
-            birth,
             block: if options.hash_index {
                 BlockBuilder::hashed()
             } else {
@@ -175,7 +150,8 @@ impl SstableWriter {
             hashes: Vec::new(),
             last_key: Vec::new(),
             last_trailer: Trailer::BEFORE_ALL,
-            totals: None,
+            properties: Properties::empty(birth),
+            expiries: Vec::new(),
             cache: None,
         })
     }
@@ -206,7 +182,7 @@ impl SstableWriter {
             Trailer::AFTER_ALL,
             "no tombstone has sequence number 0"
         );
-        let first = self.totals.is_none();
+        let first = self.properties.entry_count == 0;
         if !first {
             let last = (self.last_key.as_slice(), self.last_trailer);
             let order = compare(last, (user_key, trailer));
@@ -240,35 +216,25 @@ impl SstableWriter {
     /// # Panics
     /// When nothing was added, and nothing is deleted.
     pub(crate) fn finish(mut self, deleted: RangeSet) -> Result<SstableSummary, SstableError> {
-        if let (None, Some(first)) = (&self.totals, deleted.smallest()) {
+        if let (0, Some(first)) = (self.properties.entry_count, deleted.smallest()) {
             // A table needs at least one entry, so add a tombstone that the range implies.
             self.add(first, Trailer::new(FIRST_NUMBER, Kind::Delete), &[])?;
         }
         self.finish_block(None)?;
-        let mut totals = self.totals.take().expect("a table has at least one entry");
-        let half_expired = totals.half_expired();
-        let largest = Bytes::from(std::mem::take(&mut self.last_key));
-        let properties = Properties {
-            entry_count: totals.entries,
-            tombstone_count: totals.tombstones,
-            user_key_count: totals.user_keys,
-            raw_key_bytes: totals.key_bytes,
-            raw_value_bytes: totals.value_bytes,
-            data_block_count: long(self.index.len()),
-            sequence_min: totals.sequence_min,
-            sequence_max: totals.sequence_max,
-            smallest: match deleted.smallest() {
-                Some(start) => totals.smallest.min(start.clone()),
-                None => totals.smallest,
-            },
-            largest: deleted
-                .largest()
-                .map_or(largest.clone(), |end| largest.max(end)),
-            birth: self.birth,
-            deleted,
-            expires: !totals.expiries.is_empty(),
-            half_expired,
-        };
+        let mut properties = self.properties;
+        properties.data_block_count = long(self.index.len());
+        properties.largest = Bytes::from(self.last_key);
+        if let Some((start, end)) = deleted.smallest().zip(deleted.largest()) {
+            properties.smallest = properties.smallest.min(start.clone());
+            properties.largest = properties.largest.max(end);
+        }
+        properties.deleted = deleted;
+        properties.expires = !self.expiries.is_empty();
+        let half = index(properties.entry_count.div_ceil(2));
+        if self.expiries.len() >= half {
+            let (_, time, _) = self.expiries.select_nth_unstable(half - 1);
+            properties.half_expired = Some(WallMillis::new(*time));
+        }
         let mut output = self.output;
         let filter = filter::build(&self.hashes, self.options.filter)
             .map(|filter| output.append(&filter, Compression::None))
@@ -299,7 +265,7 @@ impl SstableWriter {
         };
         let (bytes, hash) = output.finish(&footer.encode())?;
         Ok(SstableSummary {
-            number: self.birth.number,
+            number: properties.birth.number,
             bytes,
             hash,
             properties,
@@ -324,7 +290,7 @@ impl SstableWriter {
         let (output, compression) = (&mut self.output, self.options.compression);
         let handle = self.block.finish(|block| {
             if let Some(cache) = &self.cache {
-                let (table, offset) = (TableId::new(self.birth), output.offset());
+                let (table, offset) = (TableId::new(self.properties.birth), output.offset());
                 let block = Block::decode(Bytes::copy_from_slice(block));
                 cache.insert(
                     BlockKey { table, offset },
@@ -339,28 +305,20 @@ impl SstableWriter {
     }
 
     fn count(&mut self, user_key: &[u8], trailer: Trailer, value: &[u8], same_key: bool) {
-        let sequence = trailer.sequence();
-        let totals = self.totals.get_or_insert_with(|| Totals {
-            entries: 0,
-            tombstones: 0,
-            user_keys: 0,
-            key_bytes: 0,
-            value_bytes: 0,
-            sequence_min: sequence,
-            sequence_max: sequence,
-            smallest: Bytes::copy_from_slice(user_key),
-            expiries: Vec::new(),
-        });
-        if trailer.kind() == Kind::PutUntil {
-            totals.expiries.extend(expires_at(value));
+        let (properties, sequence) = (&mut self.properties, trailer.sequence());
+        if properties.entry_count == 0 {
+            properties.smallest = Bytes::copy_from_slice(user_key);
         }
-        totals.entries += 1;
-        totals.tombstones += u64::from(trailer.kind() == Kind::Delete);
-        totals.user_keys += u64::from(!same_key);
-        totals.key_bytes += long(user_key.len());
-        totals.value_bytes += long(value.len());
-        totals.sequence_min = totals.sequence_min.min(sequence);
-        totals.sequence_max = totals.sequence_max.max(sequence);
+        if trailer.kind() == Kind::PutUntil {
+            self.expiries.extend(expires_at(value));
+        }
+        properties.entry_count += 1;
+        properties.tombstone_count += u64::from(trailer.kind() == Kind::Delete);
+        properties.user_key_count += u64::from(!same_key);
+        properties.raw_key_bytes += long(user_key.len());
+        properties.raw_value_bytes += long(value.len());
+        properties.sequence_min = properties.sequence_min.min(sequence);
+        properties.sequence_max = properties.sequence_max.max(sequence);
     }
 }
 
