@@ -140,7 +140,7 @@ impl Log {
                 for (entry, check) in entries.into_iter().zip(checks) {
                     let position = entry.position();
                     let prefix = append_prefix(number, position);
-                    let place = queue.push_append(prefix.as_slice(), &entry.payload, check);
+                    let place = queue.push_parts([prefix.as_slice(), &entry.payload], check);
                     let known = queue.head(number);
                     let first = known.head.entries.map_or(position, |(first, _)| first);
                     if known.head.entries.is_none() {
@@ -255,11 +255,7 @@ impl Log {
 
     /// The last vote put.
     pub fn vote(&self) -> Option<Bytes> {
-        self.shared
-            .lock()
-            .vote
-            .as_ref()
-            .map(|stored| stored.vote.clone())
+        Some(self.shared.lock().vote.as_ref()?.vote.clone())
     }
 
     /// The last committed position put.
@@ -313,26 +309,18 @@ impl Log {
         range: Range<LogIndex>,
         bytes_max: usize,
     ) -> Result<Vec<LogEntry>, StorageError> {
-        let planned: Vec<Planned> = self.plan(range, bytes_max);
-        let number = self.shared.number;
-        planned
-            .into_iter()
-            .map(|planned| {
-                let payload = match planned.source {
-                    Source::Hot(payload) => payload,
-                    Source::Cold(located) => {
-                        let wal = &self.shared.wal;
-                        wal.read_entry(&located, number, planned.position)?
-                    }
-                };
-                let LogPosition { index, term } = planned.position;
-                Ok(LogEntry {
-                    index,
-                    term,
-                    payload,
-                })
-            })
-            .collect()
+        let (wal, number) = (&self.shared.wal, self.shared.number);
+        let read = |Planned { position, source }| {
+            let payload = match source {
+                Source::Hot(payload) => payload,
+                Source::Cold(located) => {
+                    let read = || located.read_entry(number, position);
+                    wal.damage.read_twice(read)?
+                }
+            };
+            Ok(LogEntry::at(position, payload))
+        };
+        self.plan(range, bytes_max).into_iter().map(read).collect()
     }
 
     /// Like [`read`](Self::read), but from memory alone; none when the disk is needed.
@@ -341,12 +329,7 @@ impl Log {
         let mut entries = Vec::new();
         for index in state.select(range, bytes_max) {
             let payload = state.hot(index)?.clone();
-            let LogPosition { index, term } = state.position(index)?;
-            entries.push(LogEntry {
-                index,
-                term,
-                payload,
-            });
+            entries.push(LogEntry::at(state.position(index)?, payload));
         }
         Some(entries)
     }

@@ -59,6 +59,14 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
+    pub(super) fn at(position: LogPosition, payload: Bytes) -> Self {
+        Self {
+            index: position.index,
+            term: position.term,
+            payload,
+        }
+    }
+
     /// Its index and term.
     pub const fn position(&self) -> LogPosition {
         LogPosition {

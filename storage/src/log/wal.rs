@@ -30,7 +30,7 @@ use std::sync::{Arc, OnceLock};
 
 use kelp_seams::{JobHandle, Monotonic};
 
-use self::files::{Located, WalFiles};
+use self::files::WalFiles;
 use self::poison::PoisonWatch;
 use self::progress::Progress;
 use self::queue::{Queue, Status};
@@ -39,7 +39,7 @@ use crate::base::ids::Lsn;
 use crate::base::metrics::Counters;
 use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::disk::quarantine::DamageWatch;
-use crate::log::{Durable, LogNumber, LogPosition};
+use crate::log::Durable;
 
 /// The shared side of the write-ahead log.
 pub(crate) struct Wal {
@@ -217,17 +217,6 @@ impl Wal {
         }
         // Waiting threads must now do the writing themselves.
         self.moved();
-    }
-
-    /// Reads the entry at `position` of `log`, which has been written.
-    pub(crate) fn read_entry(
-        &self,
-        located: &Located,
-        log: LogNumber,
-        position: LogPosition,
-    ) -> Result<bytes::Bytes, StorageError> {
-        let read = || located.read_entry(log, position);
-        Ok(self.damage.read_twice(read)?)
     }
 
     /// Takes the callbacks that will never succeed, once damage was found.

@@ -6,7 +6,6 @@ use crate::base::codec::{index, long};
 use crate::base::damage::ReadError;
 use crate::base::error::Corruption;
 use crate::disk::check::{Check, CheckStep};
-use crate::log::wal::format::FILE_HEADER_BYTES;
 
 /// Walks over one file.
 pub(crate) struct WalCheck {
@@ -38,11 +37,7 @@ impl WalCheck {
         if header.number != self.file.number {
             return Err(self.corrupt(0, "the header is that of another file"));
         }
-        let before = header.predecessor.map_or(0, |known| known.last_sequence);
-        Ok(Boundary {
-            offset: long(FILE_HEADER_BYTES),
-            next_sequence: before + 1,
-        })
+        Ok(Boundary::first(&header))
     }
 }
 

@@ -149,35 +149,25 @@ impl WalFiles {
 
     /// Registers a file that is about to be written.
     pub(crate) fn add(&self, number: FileNumber, start: Lsn, file: Arc<dyn VfsFile>) {
-        let path = self.path(number);
-        let salt = Salt::new(self.database, number);
-        lock(&self.open).insert(
+        let file = WalFile {
+            number,
+            path: self.path(number),
+            file,
+            salt: Salt::new(self.database, number),
             start,
-            WalFile {
-                number,
-                path,
-                file,
-                salt,
-                start,
-            },
-        );
+        };
+        lock(&self.open).insert(start, file);
     }
 
     /// Queues the files that end before `live_from` for deletion; returns whether there were any.
     pub(crate) fn retire(&self, live_from: Lsn) -> bool {
         let mut open = lock(&self.open);
-        let starts: Vec<Lsn> = open.keys().copied().collect();
+        let count = open.len();
         // A file ends where the next one starts; the newest one always stays.
-        let retired: Vec<Lsn> = starts
-            .windows(2)
-            .filter(|pair| pair[1] <= live_from)
-            .map(|pair| pair[0])
-            .collect();
-        let mut dead = lock(&self.dead);
-        for start in &retired {
-            dead.extend(open.remove(start).map(|file| file.path));
+        while open.keys().nth(1).is_some_and(|end| *end <= live_from) {
+            lock(&self.dead).extend(open.pop_first().map(|(_, file)| file.path));
         }
-        !retired.is_empty()
+        open.len() < count
     }
 
     /// Whether any file ends before `live_from`, which is at most the current file's start.
@@ -373,14 +363,13 @@ impl Located {
         }
         let record = format::record_at(&bytes, 0, self.file.salt, offset)
             .ok_or_else(|| self.corruption("the checksum of an entry does not hold"))?;
-        let length = match Record::decode(record.payload) {
-            Some((
-                found,
-                Record::Append {
-                    position: at,
-                    payload,
-                },
-            )) if found == log && at == position => payload.len(),
+        let expected = (log, position);
+        let length = match Record::decode(record) {
+            Some((found, Record::Append { position, payload }))
+                if (found, position) == expected =>
+            {
+                payload.len()
+            }
             _ => return Err(self.corruption("expected an entry, found another record")),
         };
         let start = bytes.len() - length;

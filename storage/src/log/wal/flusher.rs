@@ -270,7 +270,7 @@ impl Writer {
         self.wal.files.set_written(group.end_lsn());
         self.wal
             .counters
-            .wrote(group.bytes.len(), group.frame_count());
+            .wrote(group.bytes.len(), group.frames.len());
         self.wal.counters.set_disk_full(false);
         Ok(())
     }

@@ -67,6 +67,11 @@ pub(crate) struct FileHeader {
 }
 
 impl FileHeader {
+    /// The sequence of the first record in the file.
+    pub(crate) fn first_sequence(&self) -> u64 {
+        self.predecessor.map_or(0, |known| known.last_sequence) + 1
+    }
+
     /// The header of a file of `version`.
     pub(crate) fn encode(&self, version: u16) -> [u8; FILE_HEADER_BYTES] {
         let none = Predecessor {
@@ -216,28 +221,20 @@ pub(crate) fn record_check(parts: [&[u8]; 2]) -> u32 {
     hasher.finalize()
 }
 
-/// A record found in a body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RawRecord<'a> {
-    /// Where it starts, header included, from the start of the body.
-    pub(crate) position: usize,
-    pub(crate) payload: &'a [u8],
-}
-
-/// Reads the record at `position` of `body`, which starts at file offset `body_offset`. `None` if
-/// its length or checksum is invalid.
+/// The payload of the record at `position` of `body`, which starts at file offset `body_offset`.
+/// `None` if its length or checksum is invalid.
 pub(crate) fn record_at(
     body: &[u8],
     position: usize,
     salt: Salt,
     body_offset: u64,
-) -> Option<RawRecord<'_>> {
+) -> Option<&[u8]> {
     let mut reader = Reader::new(body.get(position..)?);
     let (length, check) = (reader.u32()?, reader.u32()?);
     let payload = reader.take(index(u64::from(length)))?;
     let expected = salt.apply(crc32fast::hash(payload), body_offset + long(position));
     let intact = check == expected || mutant!("accept_torn_tail");
-    intact.then_some(RawRecord { position, payload })
+    intact.then_some(payload)
 }
 
 #[cfg(test)]

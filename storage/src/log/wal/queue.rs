@@ -200,12 +200,7 @@ impl Queue {
         self.heads.entry(log).or_default()
     }
 
-    /// Queues an entry whose payload has the checksum `check`.
-    pub(crate) fn push_append(&mut self, prefix: &[u8], payload: &[u8], check: u32) -> Place {
-        self.push_parts([prefix, payload], check)
-    }
-
-    /// Queues any other record.
+    /// Queues a record other than an entry.
     pub(crate) fn push(&mut self, log: LogNumber, record: &Record<'_>) -> Place {
         let encoded = record.encode(log);
         if matches!(record, Record::PutVote(_)) {
@@ -387,7 +382,8 @@ impl Queue {
         with_vote.collect()
     }
 
-    fn push_parts(&mut self, parts: [&[u8]; 2], check: u32) -> Place {
+    /// Queues a record whose payload is `parts`, and has the checksum `check`.
+    pub(crate) fn push_parts(&mut self, parts: [&[u8]; 2], check: u32) -> Place {
         let payload_bytes = parts[0].len() + parts[1].len();
         let record_bytes = RECORD_HEADER_BYTES + padded(payload_bytes);
         let fits = self.frames.last().is_some_and(|frame| {

@@ -66,7 +66,7 @@ pub(crate) fn append_prefix(log: LogNumber, position: LogPosition) -> EncodedRec
     out
 }
 
-impl Record<'_> {
+impl<'a> Record<'a> {
     /// The record without the payload of an append.
     pub(crate) fn encode(&self, log: LogNumber) -> EncodedRecord {
         match self {
@@ -94,9 +94,7 @@ impl Record<'_> {
             Self::Head(head) => encode_head(log, head),
         }
     }
-}
 
-impl<'a> Record<'a> {
     /// Decodes the log number and the record; `None` if `payload` is not a valid record.
     pub(crate) fn decode(payload: &'a [u8]) -> Option<(LogNumber, Self)> {
         let mut reader = Reader::new(payload);
@@ -108,13 +106,8 @@ impl<'a> Record<'a> {
         let record = match kind {
             KIND_APPEND => {
                 let position = take_position(&mut reader)?;
-                return Some((
-                    log,
-                    Self::Append {
-                        position,
-                        payload: reader.rest(),
-                    },
-                ));
+                let payload = reader.rest();
+                return Some((log, Self::Append { position, payload }));
             }
             KIND_TRUNCATE_SUFFIX => Self::TruncateSuffix {
                 from: LogIndex::new(reader.u64()?),
@@ -175,21 +168,15 @@ fn take_vote(reader: &mut Reader<'_>) -> Option<StoredVote> {
 
 fn encode_head(log: LogNumber, head: &Head) -> EncodedRecord {
     let mut out = start(KIND_HEAD, log);
-    match &head.vote {
-        Some(vote) => {
-            out.push_u8(1);
-            push_vote(&mut out, vote);
-        }
-        None => out.push_u8(0),
+    out.push_u8(u8::from(head.vote.is_some()));
+    if let Some(vote) = &head.vote {
+        push_vote(&mut out, vote);
     }
     let (first, last) = head.entries.unzip();
     for position in [head.committed, head.purged, first, last] {
-        match position {
-            Some(position) => {
-                out.push_u8(1);
-                push_position(&mut out, position);
-            }
-            None => out.push_u8(0),
+        out.push_u8(u8::from(position.is_some()));
+        if let Some(position) = position {
+            push_position(&mut out, position);
         }
     }
     out

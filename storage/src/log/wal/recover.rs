@@ -94,8 +94,7 @@ pub(crate) fn read(
     for (position, (header, mut file)) in chain.files.iter().cloned().enumerate() {
         file.start = start;
         if position == 0 {
-            let before = header.predecessor.map_or(0, |known| known.last_sequence);
-            recovery.next_sequence = before + 1;
+            recovery.next_sequence = header.first_sequence();
         }
         let successor = chain
             .files
@@ -148,8 +147,8 @@ impl Recovery {
             self.note_boundary(&scanner);
             match scanner.next_frame().map_err(io())? {
                 Frame::Data => {
-                    for (offset, raw) in scanner.records() {
-                        let Some((offset, payload)) = pieces.take(offset, raw.payload) else {
+                    for (offset, payload) in scanner.records() {
+                        let Some((offset, payload)) = pieces.take(offset, payload) else {
                             continue;
                         };
                         let place = Place {

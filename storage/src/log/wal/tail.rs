@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
-use super::format::{self, FILE_HEADER_BYTES, FileHeader, Predecessor};
+use super::format::{self, FileHeader, Predecessor};
 use super::record::Record;
 use super::recover::scan::{
     Boundary, Frame, Scanner, Witness, find_near_witness, find_witness, read_header,
 };
-use crate::base::codec::{FormatFault, long};
+use crate::base::codec::FormatFault;
 use crate::base::error::{Corruption, MISSING, OpenError};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
@@ -220,10 +220,7 @@ impl WalTail {
                 return Err(OpenError::newer_format(path, found, format::VERSION));
             }
         };
-        let resume = Boundary {
-            offset: long(FILE_HEADER_BYTES),
-            next_sequence: header.predecessor.map_or(0, |known| known.last_sequence) + 1,
-        };
+        let resume = Boundary::first(&header);
         Ok(TailFile {
             header,
             path,
@@ -289,8 +286,8 @@ impl TailFile {
     /// The records that the scanner's last frame completes.
     fn decode(&mut self, scanner: &Scanner<'_>) -> Result<Vec<TailRecord>, Corruption> {
         let mut records = Vec::new();
-        for (offset, raw) in scanner.records() {
-            let Some((offset, payload)) = self.pieces.take(offset, raw.payload) else {
+        for (offset, payload) in scanner.records() {
+            let Some((offset, payload)) = self.pieces.take(offset, payload) else {
                 continue;
             };
             if let Some(batch) = DecodedBatch::decode(payload) {
@@ -329,10 +326,8 @@ impl TailFile {
 
     /// Whether records that were read are cut off. Recovery does so if a failed sync lost them.
     fn has_shrunk(&self) -> Result<bool, OpenError> {
-        let length = self
-            .file
-            .len()
-            .map_err(OpenError::io("measure", &self.path))?;
+        let length = self.file.len();
+        let length = length.map_err(OpenError::io("measure", &self.path))?;
         Ok(length < self.resume.offset)
     }
 }

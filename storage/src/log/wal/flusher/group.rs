@@ -78,10 +78,6 @@ impl Group {
         self.offset + last.map_or(0, |frame| long(frame.position))
     }
 
-    pub(crate) fn frame_count(&self) -> usize {
-        self.frames.len()
-    }
-
     /// Where the file ends once the group is written.
     pub(crate) fn end_offset(&self) -> u64 {
         self.offset + long(self.bytes.len())

@@ -71,7 +71,7 @@ proptest! {
         let mut body = vec![0; 16];
         push_record(&mut body, parts, record_check(parts), salt(3), offset + 16);
         prop_assert_eq!(body.len() % ALIGNMENT, 0);
-        let found = record_at(&body, 16, salt(3), offset).map(|record| record.payload.to_vec());
+        let found = record_at(&body, 16, salt(3), offset).map(<[u8]>::to_vec);
         prop_assert_eq!(found, Some(parts.concat()));
         prop_assert_eq!(record_at(&body, 16, salt(3), offset + 8), None);
         prop_assert_eq!(record_at(&body, 16, salt(4), offset), None);

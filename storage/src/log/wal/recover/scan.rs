@@ -9,10 +9,9 @@ use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
 use crate::disk::vfs::{VfsFile, read_full};
 use crate::log::wal::batch_record::Pieces;
-use crate::log::wal::format::RECORD_HEADER_BYTES;
 use crate::log::wal::format::{
     ALIGNMENT, FILE_HEADER_BYTES, FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FileHeader,
-    FrameHeader, FrameKind, RawRecord, padded, record_at,
+    FrameHeader, FrameKind, RECORD_HEADER_BYTES, padded, record_at,
 };
 
 /// How much is searched for frames at a time.
@@ -48,6 +47,16 @@ pub(crate) struct Boundary {
     pub(crate) offset: u64,
     /// The sequence that the next record has there.
     pub(crate) next_sequence: u64,
+}
+
+impl Boundary {
+    /// The position before the first frame of a file.
+    pub(crate) fn first(header: &FileHeader) -> Self {
+        Self {
+            offset: long(FILE_HEADER_BYTES),
+            next_sequence: header.first_sequence(),
+        }
+    }
 }
 
 /// Read size, so that a log of small frames needs few system calls.
@@ -161,18 +170,13 @@ impl<'a> Scanner<'a> {
         &self.window[self.frame.clone()]
     }
 
-    /// The records of the last intact frame with their offsets in the file.
-    pub(crate) fn records(&self) -> impl Iterator<Item = (u64, RawRecord<'_>)> {
+    /// The payloads of the last intact frame with their offsets in the file.
+    pub(crate) fn records(&self) -> impl Iterator<Item = (u64, &[u8])> {
         let body = &self.window[self.body.clone()];
         let body_offset = self.window_offset + long(self.body.start);
         self.records.iter().map(move |(position, length)| {
             let start = position + RECORD_HEADER_BYTES;
-            let payload = &body[start..start + length];
-            let record = RawRecord {
-                position: *position,
-                payload,
-            };
-            (body_offset + long(*position), record)
+            (body_offset + long(*position), &body[start..start + length])
         })
     }
 
@@ -182,10 +186,10 @@ impl<'a> Scanner<'a> {
         let body = &self.window[self.body.clone()];
         let mut position = 0;
         for _ in 0..record_count {
-            let Some(record) = record_at(body, position, self.salt, body_offset) else {
+            let Some(payload) = record_at(body, position, self.salt, body_offset) else {
                 return false;
             };
-            let length = record.payload.len();
+            let length = payload.len();
             self.records.push((position, length));
             position += RECORD_HEADER_BYTES + padded(length);
         }
@@ -277,14 +281,13 @@ pub(crate) fn walk<E>(
     let Ok(header) = read_header(file)? else {
         return Ok(Ok("the file has no header"));
     };
-    let before = header.predecessor.map_or(0, |known| known.last_sequence);
-    let mut scanner = Scanner::new(file, Salt::new(database, number), before + 1)?;
+    let mut scanner = Scanner::new(file, Salt::new(database, number), header.first_sequence())?;
     let mut pieces = Pieces::default();
     loop {
         match scanner.next_frame()? {
             Frame::Data => {
-                for (offset, record) in scanner.records() {
-                    let whole = pieces.take(offset, record.payload);
+                for (offset, payload) in scanner.records() {
+                    let whole = pieces.take(offset, payload);
                     if let Some(Err(error)) = whole.map(|(offset, payload)| see(offset, payload)) {
                         return Ok(Err(error));
                     }
