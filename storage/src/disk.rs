@@ -7,4 +7,6 @@ pub(crate) mod identity;
 pub(crate) mod quarantine;
 pub(crate) mod reserve;
 pub(crate) mod salt;
+#[cfg(test)]
+pub(crate) mod testing;
 pub(crate) mod vfs;

@@ -95,17 +95,12 @@ impl Reserve {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
-
-    fn on(vfs: impl Vfs) -> Reserve {
-        let directory = Path::new("/data");
-        vfs.create_dir_all(directory).unwrap();
-        Reserve::new(Arc::new(vfs), directory, 4_096)
-    }
+    use crate::disk::testing::{ENOSPC, directory, disk};
+    use crate::disk::vfs::{FaultFs, FaultOperation};
 
     #[test]
     fn bytes_are_held_once_and_given_back() {
-        let reserve = on(MemFs::new());
+        let reserve = Reserve::new(Arc::new(disk()), directory(), 4_096);
         assert!(!reserve.is_held().unwrap());
         reserve.release().unwrap();
         for _ in 0..2 {
@@ -120,12 +115,9 @@ mod tests {
 
     #[test]
     fn nothing_is_reserved_on_a_full_disk() {
-        let faults = FaultFs::over(MemFs::new());
-        let reserve = on(faults.clone());
-        faults.add(FaultRule {
-            name: Some("RESERVE".to_owned()),
-            ..FaultRule::once(Some(FaultOperation::Resize), 0, Fault::Errno(28))
-        });
+        let faults = FaultFs::over(disk());
+        let reserve = Reserve::new(Arc::new(faults.clone()), directory(), 4_096);
+        faults.fail_once(FaultOperation::Resize, "RESERVE", ENOSPC);
         assert!(reserve.hold().is_err());
         assert!(!reserve.is_held().unwrap());
     }

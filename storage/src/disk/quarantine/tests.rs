@@ -1,5 +1,4 @@
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -7,20 +6,16 @@ use kelp_seams::WallMillis;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::damage::Quarantine;
-use crate::base::damage::{Damage, DamageKind, Suspect};
+use crate::base::damage::{Damage, DamageKind, Quarantine, Suspect};
 use crate::base::error::{OpenError, StorageError};
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
+use crate::disk::testing::{EIO, ENOSPC, directory, disk, failing, path_of, put_file};
+use crate::disk::vfs::{FaultFs, FaultOperation, MemFs, Vfs};
 use crate::golden;
-
-fn directory() -> &'static Path {
-    Path::new("/data")
-}
 
 fn damage() -> Damage {
     Damage {
         kind: DamageKind::Corrupt,
-        path: directory().join("000012.sst"),
+        path: path_of("000012.sst"),
         offset: 4096,
         fault: "a block does not match its check".to_owned(),
     }
@@ -28,12 +23,6 @@ fn damage() -> Damage {
 
 fn marker() -> Quarantine {
     Quarantine::new(&damage(), WallMillis::new(1_796_083_200_000))
-}
-
-fn disk() -> MemFs {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    disk
 }
 
 /// The outcome of an open.
@@ -57,10 +46,8 @@ fn outcome(disk: &dyn Vfs) -> Outcome {
 #[test]
 fn a_marker_has_the_bytes_of_its_golden_file() {
     golden::check("QUARANTINE", &marker().encode());
-    assert_eq!(
-        Quarantine::decode(&golden::load("QUARANTINE")),
-        Some(marker())
-    );
+    let bytes = golden::load("QUARANTINE");
+    assert_eq!(Quarantine::decode(&bytes), Some(marker()));
 }
 
 proptest! {
@@ -73,7 +60,7 @@ proptest! {
         fault in any::<String>(),
     ) {
         let kind = if unreadable { DamageKind::Unreadable } else { DamageKind::Corrupt };
-        let path = directory().join(name.replace('/', "_"));
+        let path = path_of(&name.replace('/', "_"));
         let damage = Damage { kind, path, offset, fault };
         let marker = Quarantine::new(&damage, WallMillis::new(millis));
         prop_assert_eq!(Quarantine::decode(&marker.encode()), Some(marker));
@@ -110,18 +97,13 @@ fn part_of_a_marker_refuses_as_well() {
     let whole = marker().encode();
     for length in [0, 1, 20, whole.len() - 1] {
         let disk = disk();
-        let file = disk.create(&directory().join("QUARANTINE")).unwrap();
-        file.write_at(&whole[..length], 0).unwrap();
+        put_file(&disk, &path_of("QUARANTINE"), &whole[..length]);
         assert_eq!(outcome(&disk), Outcome::Refused, "{length} bytes of it");
     }
     let disk = disk();
     marker().store(&disk, directory()).unwrap();
     let unreadable = FaultFs::new(Arc::new(disk));
-    unreadable.add(FaultRule::once(
-        Some(FaultOperation::Read),
-        0,
-        Fault::Errno(5),
-    ));
+    unreadable.add(failing(FaultOperation::Read, 0, EIO));
     assert_eq!(outcome(&unreadable), Outcome::Refused);
 }
 
@@ -131,16 +113,12 @@ fn a_marker_of_which_only_the_name_is_durable_refuses() {
     let names: Arc<std::sync::Mutex<Vec<bool>>> = Arc::default();
     let seen = Arc::clone(&names);
     disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let present = disk.exists(&directory().join("QUARANTINE")).unwrap();
+        let present = disk.exists(&path_of("QUARANTINE")).unwrap();
         seen.lock().unwrap().push(present);
     }));
-    let failing = FaultFs::new(Arc::new(disk.clone()));
-    failing.add(FaultRule::once(
-        Some(FaultOperation::Write),
-        0,
-        Fault::Errno(28),
-    ));
-    marker().store(&failing, directory()).unwrap_err();
+    let full = FaultFs::new(Arc::new(disk.clone()));
+    full.add(failing(FaultOperation::Write, 0, ENOSPC));
+    marker().store(&full, directory()).unwrap_err();
     assert_eq!(*names.lock().unwrap(), [true], "the name was synced first");
     assert_eq!(outcome(&disk), Outcome::Refused);
 }
@@ -168,13 +146,10 @@ fn only_what_fails_twice_is_damage() {
     };
     assert_eq!(watch.read_twice(&mut once).unwrap(), 2);
     assert_eq!((watch.rereads(), watch.damage()), (1, None));
-    watch
-        .read_twice(|| Err::<(), _>(FakeError(None)))
-        .unwrap_err();
+    let fail = |found: Option<Damage>| watch.read_twice(|| Err::<(), _>(FakeError(found.clone())));
+    fail(None).unwrap_err();
     assert_eq!((watch.rereads(), watch.damage()), (1, None));
-    watch
-        .read_twice(|| Err::<(), _>(FakeError(Some(damage()))))
-        .unwrap_err();
+    fail(Some(damage())).unwrap_err();
     assert_eq!(watch.rereads(), 2);
     assert_eq!(watch.damage().map(|found| &**found), Some(&damage()));
 }

@@ -4,30 +4,25 @@ mod codec;
 mod damage;
 mod golden;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::*;
+use crate::base::codec::index;
 use crate::base::error::OpenError;
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
-use crate::disk::identity::DatabaseId;
-use crate::disk::vfs::{MemFs, Vfs};
+use crate::disk::testing::{DATABASE, directory, disk, path_of, put_file};
+use crate::disk::vfs::MemFs;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::KeyspaceOptions;
 use crate::tables::sstable::Birth;
 use crate::tables::table::TableMeta;
 
-const DATABASE: DatabaseId = DatabaseId::from_bytes([7; 16]);
 const NUMBER: FileNumber = FileNumber::new(3);
 
-fn directory() -> &'static Path {
-    Path::new("/data")
-}
-
-fn id(number: u32) -> KeyspaceId {
+pub(crate) fn id(number: u32) -> KeyspaceId {
     KeyspaceId::from_encoded(number).unwrap()
 }
 
@@ -50,69 +45,75 @@ pub(crate) fn table(number: u64, smallest: &[u8], largest: &[u8]) -> TableMeta {
     }
 }
 
-fn add(number: u64, smallest: &[u8], largest: &[u8]) -> Record {
-    Record::AddTable {
-        id: id(1),
-        level: 0,
-        table: table(number, smallest, largest),
-    }
+pub(crate) fn add_keyspace(number: u32, name: &str, options: KeyspaceOptions) -> Record {
+    let (id, name) = (id(number), name.into());
+    Record::AddKeyspace { id, name, options }
+}
+
+pub(crate) fn add_table(keyspace: u32, level: usize, table: TableMeta) -> Record {
+    let id = id(keyspace);
+    Record::AddTable { id, level, table }
+}
+
+pub(crate) fn remove_table(keyspace: u32, level: usize, number: u64) -> Record {
+    let (id, number) = (id(keyspace), FileNumber::new(number));
+    Record::RemoveTable { id, level, number }
+}
+
+pub(crate) fn last_sequence(keyspace: u32, sequence: u64) -> Record {
+    Record::LastSequence(id(keyspace), SequenceNumber::new(sequence))
+}
+
+pub(crate) fn next_number(number: u64) -> Record {
+    Record::NextNumber(FileNumber::new(number))
 }
 
 /// The initial state of the test manifest.
 fn state() -> Vec<Edit> {
-    let added = Record::AddKeyspace {
-        id: id(1),
-        name: "state".into(),
-        options: KeyspaceOptions::unlogged(),
-    };
+    let added = add_keyspace(1, "state", KeyspaceOptions::unlogged());
     vec![
-        vec![
-            Record::NextNumber(FileNumber::new(4)),
-            Record::NextKeyspace(id(2)),
-        ],
-        vec![added, Record::LastSequence(id(1), SequenceNumber::ZERO)],
+        vec![next_number(4), Record::NextKeyspace(id(2))],
+        vec![added, last_sequence(1, 0)],
     ]
 }
 
 /// The appended edits: a flush, a flush that spans sectors, and a compaction.
 fn edits() -> Vec<Edit> {
-    let next = |number| Record::NextNumber(FileNumber::new(number));
-    let last = |number| Record::LastSequence(id(1), SequenceNumber::new(number));
-    let remove = |number| Record::RemoveTable {
-        id: id(1),
-        level: 0,
-        number: FileNumber::new(number),
-    };
-    let merged = Record::AddTable {
-        id: id(1),
-        level: 6,
-        table: table(6, b"apple", b"quince"),
-    };
+    let first = add_table(1, 0, table(4, b"apple", b"pear"));
+    let second = add_table(1, 0, table(5, &[b'b'; 700], b"quince"));
+    let merged = add_table(1, 6, table(6, b"apple", b"quince"));
+    let (last, remove) = (|last| last_sequence(1, last), |old| remove_table(1, 0, old));
     vec![
-        vec![next(5), last(10), add(4, b"apple", b"pear")],
-        vec![next(6), last(20), add(5, &[b'b'; 700], b"quince")],
-        vec![next(7), last(20), remove(4), remove(5), merged],
+        vec![next_number(5), last(10), first],
+        vec![next_number(6), last(20), second],
+        vec![next_number(7), last(20), remove(4), remove(5), merged],
     ]
 }
 
-/// A disk with the state and the edits, and the end of each of the edits.
-fn written() -> (MemFs, Vec<usize>) {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    let mut writer = writer(&disk);
-    writer.roll(NUMBER, &state(), &[]).unwrap();
-    let mut ends = vec![writer.counters().bytes()];
-    for edit in edits() {
-        writer.append(&edit).unwrap();
-        ends.push(writer.counters().bytes());
-    }
-    let ends = ends.into_iter().map(|end| usize::try_from(end).unwrap());
-    (disk, ends.collect())
+/// A manifest on a disk of its own.
+struct Written {
+    disk: MemFs,
+    bytes: Vec<u8>,
+    /// The end of the state, and that of each edit.
+    ends: Vec<usize>,
 }
 
-fn writer(disk: &MemFs) -> ManifestWriter {
-    let vfs = Arc::new(disk.clone()) as Arc<dyn Vfs>;
-    ManifestWriter::new(vfs, directory().to_owned(), DATABASE, 4096)
+fn write(number: FileNumber, state: &[Edit], edits: &[Edit]) -> Written {
+    let disk = disk();
+    let vfs = Arc::new(disk.clone());
+    let mut writer = ManifestWriter::new(vfs, directory().to_owned(), DATABASE, 4096);
+    writer.roll(number, state, &[]).unwrap();
+    let mut ends = vec![index(writer.counters().bytes())];
+    for edit in edits {
+        writer.append(edit).unwrap();
+        ends.push(index(writer.counters().bytes()));
+    }
+    let bytes = disk.read_whole(&path_of(&number.manifest_name()));
+    Written { disk, bytes, ends }
+}
+
+fn written() -> Written {
+    write(NUMBER, &state(), &edits())
 }
 
 /// All edits, or the error.
@@ -125,13 +126,8 @@ fn all() -> Vec<Edit> {
     state().into_iter().chain(edits()).collect()
 }
 
-fn bytes_of(disk: &MemFs, name: &str) -> Vec<u8> {
-    disk.read_whole(&directory().join(name))
-}
-
 /// Replaces the manifest with `bytes` and reads it.
 fn read_instead(disk: &MemFs, bytes: &[u8]) -> Result<Vec<Edit>, OpenError> {
-    let path = directory().join(NUMBER.manifest_name());
-    disk.corrupt(&path, |file| *file = bytes.to_vec()).unwrap();
+    put_file(disk, &path_of(&NUMBER.manifest_name()), bytes);
     read(disk)
 }

@@ -7,13 +7,13 @@ mod golden;
 mod limits;
 mod model;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::*;
 use crate::base::metrics::StorageMetrics;
 use crate::disk::file_number::FileNumber;
-use crate::disk::identity::DatabaseId;
+use crate::disk::testing::{DATABASE, directory, disk, path_of, put_file};
 use crate::disk::vfs::{MemFs, Vfs};
 use crate::entries::internal_key::Trailer;
 use crate::entries::range_tombstone::RangeSet;
@@ -21,25 +21,20 @@ use crate::entries::range_tombstone::RangeSet;
 /// User key, sequence number, and a value or none for a tombstone.
 type Version = (Vec<u8>, u64, Option<Vec<u8>>);
 
-fn directory() -> &'static Path {
-    Path::new("/data")
-}
-
 fn birth(number: u64) -> Birth {
     Birth {
-        origin: DatabaseId::from_bytes([7; 16]),
+        origin: DATABASE,
         number: FileNumber::new(number),
     }
 }
 
 fn path(number: u64) -> PathBuf {
-    directory().join(FileNumber::new(number).sstable_name())
+    path_of(&FileNumber::new(number).sstable_name())
 }
 
-fn disk() -> MemFs {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    disk
+fn trailer(sequence: u64, is_put: bool) -> Trailer {
+    let kind = if is_put { Kind::Put } else { Kind::Delete };
+    Trailer::new(SequenceNumber::new(sequence), kind)
 }
 
 /// Writes `versions`, which are in order.
@@ -51,12 +46,7 @@ fn write(
 ) -> Result<SstableSummary, SstableError> {
     let mut writer = SstableWriter::create(vfs, directory(), birth(number), options)?;
     for (key, sequence, value) in versions {
-        let kind = if value.is_some() {
-            Kind::Put
-        } else {
-            Kind::Delete
-        };
-        let trailer = Trailer::new(SequenceNumber::new(*sequence), kind);
+        let trailer = trailer(*sequence, value.is_some());
         writer.add(key, trailer, value.as_deref().unwrap_or_default())?;
     }
     writer.finish(RangeSet::default())
@@ -65,6 +55,14 @@ fn write(
 fn open(vfs: &dyn Vfs, summary: &SstableSummary) -> Result<Arc<SstableReader>, SstableError> {
     let cache = Arc::new(BlockCache::new(64 << 20));
     SstableReader::open(vfs, directory(), summary.into(), cache).map(Arc::new)
+}
+
+/// Writes and opens a table on a disk of its own.
+fn build(options: SstableOptions, versions: &[Version]) -> Arc<SstableReader> {
+    let disk = disk();
+    let summary = write(&disk, 3, options, versions).unwrap();
+    assert_eq!(summary.properties.entry_count, versions.len() as u64);
+    open(&disk, &summary).unwrap()
 }
 
 /// Every version that the table gives, forward; at most `count_max`.

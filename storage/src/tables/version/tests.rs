@@ -12,7 +12,7 @@ use super::*;
 use crate::base::direction::Direction;
 use crate::entries::batch::Change;
 use crate::entries::key_range::Bounds;
-use crate::tables::catalog::tests::fixture::{Fixture, published, state, write_changes};
+use crate::tables::catalog::tests::fixture::{Fixture, commit, published, state, write_changes};
 use crate::tables::catalog::{Catalog, TableChange};
 
 /// The keys of one flush, and whether each is deleted.
@@ -40,14 +40,16 @@ type Model = BTreeMap<Bytes, Change>;
 
 /// Adds `flush` on `level`, cut into tables of at most `table_keys` keys.
 fn add(catalog: &Catalog, level: usize, table_keys: usize, sequence: u64, flush: &Flush) {
-    let changes: Vec<_> = flush.iter().collect();
+    let value = |is_deleted: bool| (!is_deleted).then(|| sequence.to_string());
+    let changes = flush.iter().map(|(key, gone)| (key.clone(), value(*gone)));
+    let changes: Vec<_> = changes.collect();
     let tables = changes.chunks(if level == 0 { usize::MAX } else { table_keys });
     let added = tables.map(|keys| (level, write_changes(catalog, keys, sequence)));
     let change = TableChange {
         added: added.collect(),
         ..TableChange::default()
     };
-    published(catalog.commit(state(catalog).id(), change, |_| {}).unwrap());
+    published(commit(catalog, change).unwrap());
 }
 
 fn note(model: &mut Model, sequence: u64, flush: &Flush) {

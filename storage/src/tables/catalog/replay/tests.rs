@@ -1,65 +1,26 @@
 //! Edits that cannot follow the ones before them.
 
-use bytes::Bytes;
-
 use super::*;
-use crate::tables::catalog::tests::fixture::DATABASE;
-use crate::tables::sstable::Birth;
-
-fn id(number: u32) -> KeyspaceId {
-    KeyspaceId::from_encoded(number).unwrap()
-}
+use crate::tables::manifest::tests::{
+    self as records, id, last_sequence, next_number, remove_table,
+};
 
 fn add_keyspace(number: u32, name: &str) -> Record {
-    Record::AddKeyspace {
-        id: id(number),
-        name: name.into(),
-        options: KeyspaceOptions::unlogged(),
-    }
+    records::add_keyspace(number, name, KeyspaceOptions::unlogged())
 }
 
 fn add_table(keyspace: u32, number: u64, sequence: u64) -> Record {
-    let (number, sequence) = (FileNumber::new(number), SequenceNumber::new(sequence));
-    let table = TableMeta {
-        number,
-        bytes: 1000,
-        hash: 0,
-        birth: Birth {
-            origin: DATABASE,
-            number,
-        },
-        smallest: Bytes::from_static(b"a"),
-        largest: Bytes::from_static(b"b"),
-        sequence_min: sequence,
-        sequence_max: sequence,
-        entries: 1,
-        tombstones: 0,
-        epoch: 1,
-    };
-    Record::AddTable {
-        id: id(keyspace),
-        level: 2,
-        table,
-    }
-}
-
-fn remove_table(keyspace: u32, level: usize, number: u64) -> Record {
-    Record::RemoveTable {
-        id: id(keyspace),
-        level,
-        number: FileNumber::new(number),
-    }
-}
-
-fn last_sequence(keyspace: u32, sequence: u64) -> Record {
-    Record::LastSequence(id(keyspace), SequenceNumber::new(sequence))
+    let mut table = records::table(number, b"a", b"b");
+    table.sequence_min = SequenceNumber::new(sequence);
+    table.sequence_max = table.sequence_min;
+    records::add_table(keyspace, 2, table)
 }
 
 /// Two keyspaces, the first one with the tables 3 and 4.
 fn state() -> State {
     let mut state = State::new();
     for record in [
-        Record::NextNumber(FileNumber::new(9)),
+        next_number(9),
         Record::NextKeyspace(id(5)),
         add_keyspace(1, "state"),
         add_keyspace(2, "logs"),
@@ -110,7 +71,7 @@ fn a_dropped_keyspace_leaves_its_name_and_its_tables_free() {
 #[test]
 fn counters_never_go_back() {
     let mut state = state();
-    state.apply(Record::NextNumber(FileNumber::new(2))).unwrap();
+    state.apply(next_number(2)).unwrap();
     state.apply(Record::NextKeyspace(id(2))).unwrap();
     assert_eq!(state.next_number, FileNumber::new(9));
     assert_eq!(state.next_keyspace, id(5));

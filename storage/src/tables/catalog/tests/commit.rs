@@ -12,9 +12,7 @@ fn a_keyspace_is_made_once_and_keeps_its_options() {
         ..KeyspaceOptions::unlogged()
     };
     let made = catalog.keyspace("logs", options).unwrap();
-    let other = catalog
-        .keyspace("state", KeyspaceOptions::unlogged())
-        .unwrap();
+    let other = state(&catalog);
     assert_ne!(made.id(), other.id());
     drop(catalog);
     let catalog = fixture.open().unwrap();
@@ -32,12 +30,8 @@ fn a_commit_is_published_and_is_there_after_a_reopen() {
     let (fixture, catalog) = Fixture::opened();
     let id = state(&catalog).id();
     let meta = write(&catalog, &["a", "b"], 7);
-    let change = TableChange {
-        to_deepest: false,
-        added: vec![(0, meta)],
-        removed: Vec::new(),
-        last_sequence: Some(SequenceNumber::new(9)),
-    };
+    let mut change = change(0, meta, Vec::new());
+    change.last_sequence = Some(SequenceNumber::new(9));
     let mut seen = None;
     let committed = catalog.commit(id, change, |version| seen = Some(shape(version)));
     let version = published(committed.unwrap());
@@ -79,12 +73,7 @@ fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
         (version.id(), vec![(2, FileNumber::new(99))]),
         (KeyspaceId::from_encoded(77).unwrap(), Vec::new()),
     ] {
-        let change = TableChange {
-            to_deepest: false,
-            added: vec![(1, write(&catalog, &["b"], 3))],
-            removed,
-            last_sequence: None,
-        };
+        let change = change(1, write(&catalog, &["b"], 3), removed);
         let committed = catalog.commit(id, change, |_| panic!("nothing is published"));
         assert!(matches!(committed.unwrap(), Committed::Declined));
     }
@@ -98,11 +87,7 @@ fn tables_that_overlap_on_a_deeper_level_are_refused() {
     merge(&catalog, &["c", "f"], 1, 3);
     let before = shape(&state(&catalog));
     for keys in [["a", "c"], ["f", "g"], ["d", "e"], ["a", "z"]] {
-        let change = TableChange {
-            added: vec![(3, write(&catalog, &keys, 2))],
-            ..TableChange::default()
-        };
-        let refused = catalog.commit(state(&catalog).id(), change, |_| {});
+        let refused = add(&catalog, 3, &write(&catalog, &keys, 2));
         assert!(matches!(refused, Err(StorageError::Corruption(_))));
     }
     assert_eq!(shape(&state(&catalog)), before);
@@ -118,11 +103,7 @@ fn a_table_that_is_there_already_is_refused() {
         epoch: 0,
         ..table.meta().clone()
     };
-    let change = TableChange {
-        added: vec![(0, again)],
-        ..TableChange::default()
-    };
-    let refused = catalog.commit(version.id(), change, |_| {});
+    let refused = add(&catalog, 0, &again);
     assert!(matches!(refused, Err(StorageError::Corruption(_))));
     assert_eq!(shape(&state(&fixture.open().unwrap())), shape(&version));
 }

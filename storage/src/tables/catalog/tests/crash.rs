@@ -59,13 +59,8 @@ impl Workload {
         meta.epoch = epochs.max().unwrap_or(0) + 1;
         let (id, last, mut tables) = shape(&old);
         tables.insert(0, (0, meta.clone()));
-        let change = TableChange {
-            added: vec![(0, meta)],
-            ..TableChange::default()
-        };
-        self.edit(&(id, last.max(self.sequence), tables), || {
-            self.catalog.commit(old.id(), change, |_| {}).unwrap()
-        });
+        let expected = (id, last.max(self.sequence), tables);
+        self.edit(&expected, || add(&self.catalog, 0, &meta).unwrap());
     }
 
     fn merge(&mut self) {
@@ -77,15 +72,8 @@ impl Workload {
         let mut meta = write(&self.catalog, &["a", "b", "m", "z"], last);
         meta.epoch = 1;
         let expected = (id, last, vec![(6, meta.clone())]);
-        let change = TableChange {
-            to_deepest: false,
-            added: vec![(6, meta)],
-            removed: all_of(&old),
-            last_sequence: None,
-        };
-        self.edit(&expected, || {
-            self.catalog.commit(old.id(), change, |_| {}).unwrap()
-        });
+        let change = change(6, meta, all_of(&old));
+        self.edit(&expected, || commit(&self.catalog, change).unwrap());
     }
 
     /// Installs a copy of the keyspace in its own place.
@@ -100,12 +88,9 @@ impl Workload {
         let staged = staging.finish().unwrap();
         let (_, last, tables) = shape(staged.version());
         let expected = (old.id().get() + 1, last, tables);
-        self.edit(&expected, || {
-            let sequence_min = SequenceNumber::ZERO;
-            self.catalog
-                .replace(old.id(), staged, sequence_min, |_| {})
-                .unwrap()
-        });
+        let (catalog, sequence_min) = (&self.catalog, SequenceNumber::ZERO);
+        let replace = || catalog.replace(old.id(), staged, sequence_min, |_| {});
+        self.edit(&expected, || replace().unwrap());
     }
 
     fn reopen(&mut self) {
@@ -152,10 +137,8 @@ fn check(image: &Image<Shape>, rng: &SeededRng) {
     drop((catalog, version));
     let catalog = fixture.open().unwrap();
     assert_eq!(shape(&state(&catalog)), expected, "it goes on");
-    assert_eq!(
-        value(&state(&catalog), "more").unwrap(),
-        "more@1099511627776"
-    );
+    let more = value(&state(&catalog), "more").unwrap();
+    assert_eq!(more, "more@1099511627776");
 }
 
 /// The directory holds CURRENT, one manifest and the tables of the state, nothing else.

@@ -3,25 +3,15 @@
 use kelp_seams::SeededRng;
 
 use super::fixture::*;
+use crate::disk::testing::{EIO, ENOSPC, failing};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
 use crate::tables::catalog::*;
-
-const EIO: i32 = 5;
-const ENOSPC: i32 = 28;
 
 fn faulty() -> (Fixture, FaultFs) {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
     let fixture = Fixture::over(disk, Arc::new(faults.clone()));
     (fixture, faults)
-}
-
-fn add(catalog: &Catalog, meta: &TableMeta) -> Result<Committed, StorageError> {
-    let change = TableChange {
-        added: vec![(0, meta.clone())],
-        ..TableChange::default()
-    };
-    catalog.commit(state(catalog).id(), change, |_| {})
 }
 
 /// Rules that fail an append to the manifest in every way.
@@ -52,7 +42,7 @@ fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
         let before = shape(&flush(&catalog, &["a"], 1));
         let meta = write(&catalog, &["b"], 2);
         faults.add(rule.clone());
-        assert!(add(&catalog, &meta).is_err(), "{rule:?}");
+        assert!(add(&catalog, 0, &meta).is_err(), "{rule:?}");
         assert_eq!(shape(&state(&catalog)), before, "nothing was published");
         let manifest = fixture.names().pop().unwrap();
         let path = directory().join(&manifest);
@@ -61,9 +51,9 @@ fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
         // After a crash the edit may be present; if so, its table must exist.
         for seed in 0..8 {
             let disk = fixture.disk.crash_clone(&SeededRng::new(seed));
-            check_failed(disk, &before, 1);
+            check_failed(disk, &before);
         }
-        check_failed(fixture.disk.kill_clone(), &before, 1);
+        check_failed(fixture.disk.kill_clone(), &before);
 
         catalog.discard(&[meta.number]);
         let kept = fixture.files();
@@ -85,11 +75,11 @@ fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
 }
 
 /// Opens a disk twice after a failed edit; expects the old state, with or without the edit.
-fn check_failed(disk: MemFs, before: &Shape, more: usize) {
+fn check_failed(disk: MemFs, before: &Shape) {
     let fixture = Fixture::new(disk);
     let catalog = fixture.open().unwrap();
     let shown = shape(&state(&catalog));
-    let grown = shown.2.len() == before.2.len() + more;
+    let grown = shown.2.len() == before.2.len() + 1;
     assert!(grown || shown == *before, "{shown:?}");
     drop(catalog);
     let cut = fixture.disk.crash_clone(&SeededRng::new(1));
@@ -107,8 +97,8 @@ fn a_failed_edit_may_be_committed_again() {
         flush(&catalog, &["a"], 1);
         let meta = write(&catalog, &["b"], 2);
         faults.add(rule);
-        assert!(add(&catalog, &meta).is_err());
-        let version = published(add(&catalog, &meta).unwrap());
+        assert!(add(&catalog, 0, &meta).is_err());
+        let version = published(add(&catalog, 0, &meta).unwrap());
         assert_eq!(value(&version, "b").unwrap(), "b@2");
         assert_eq!(shape(&state(&fixture.open().unwrap())), shape(&version));
     }
@@ -136,10 +126,10 @@ fn every_operation_of_a_roll_may_fail_and_the_next_edit_tries_again() {
             // The first edit fails and makes the second one write a new manifest, in which
             // something fails.
             faults.add(append_faults().pop().unwrap());
-            assert!(add(&catalog, &metas[0]).is_err());
+            assert!(add(&catalog, 0, &metas[0]).is_err());
             faults.clear();
-            faults.add(FaultRule::once(Some(operation), skip, Fault::Errno(EIO)));
-            let second = add(&catalog, &metas[1]);
+            faults.add(failing(operation, skip, EIO));
+            let second = add(&catalog, 0, &metas[1]);
             faults.clear();
             let expected = if second.is_err() { 1 } else { 2 };
             failures += usize::from(second.is_err());
@@ -147,9 +137,9 @@ fn every_operation_of_a_roll_may_fail_and_the_next_edit_tries_again() {
             let shown = shape(&state(&catalog));
             for seed in 0..4 {
                 let disk = fixture.disk.crash_clone(&SeededRng::new(seed));
-                check_failed(disk, &shown, 1);
+                check_failed(disk, &shown);
             }
-            let version = published(add(&catalog, &metas[2]).unwrap());
+            let version = published(add(&catalog, 0, &metas[2]).unwrap());
             assert_eq!(version.tables().count(), expected + 1);
             assert_eq!(shape(&state(&fixture.open().unwrap())), shape(&version));
         }
@@ -168,7 +158,7 @@ fn a_failed_read_at_open_is_an_error_that_may_be_tried_again() {
         FaultOperation::Sync,
     ] {
         for skip in 0..20 {
-            faults.add(FaultRule::once(Some(operation), skip, Fault::Errno(EIO)));
+            faults.add(failing(operation, skip, EIO));
             let opened = fixture.open();
             faults.clear();
             if let Ok(catalog) = opened {
@@ -183,10 +173,7 @@ fn a_failed_read_at_open_is_an_error_that_may_be_tried_again() {
 fn an_edit_that_finds_no_space_may_be_tried_again() {
     let (fixture, faults) = faulty();
     let catalog = fixture.open().unwrap();
-    faults.add(FaultRule {
-        count: 3,
-        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
-    });
+    faults.fail_times(FaultOperation::Write, "*", 3, ENOSPC);
     for _ in 0..3 {
         let refused = catalog.keyspace("state", KeyspaceOptions::unlogged());
         assert!(matches!(refused, Err(StorageError::Io(_))));

@@ -1,24 +1,17 @@
 //! Test fixture: a catalog on an in-memory disk with a manually stepped remover.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::{Clock, ManualClock, SteppedExecutor};
 
 use crate::base::error::OpenError;
-use crate::disk::identity::DatabaseId;
+pub(crate) use crate::disk::testing::{DATABASE, directory};
 use crate::disk::vfs::MemFs;
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
 use crate::tables::catalog::*;
 use crate::tables::sstable::{SstableFormat, SstableWriter};
-
-pub(crate) const DATABASE: DatabaseId = DatabaseId::from_bytes([7; 16]);
-
-pub(crate) fn directory() -> &'static Path {
-    Path::new("/data")
-}
 
 pub(crate) struct Fixture {
     pub(crate) disk: MemFs,
@@ -86,54 +79,30 @@ impl Catalog {
     }
 }
 
-/// Writes a durable table in which each of `keys` has the value `value` at `sequence`.
+/// Writes a durable table in which each of `keys` has the value `key@sequence`.
 pub(crate) fn write(catalog: &Catalog, keys: &[&str], sequence: u64) -> TableMeta {
-    try_write(catalog, keys, sequence).unwrap()
+    let put = |key: &&str| (key.as_bytes().to_vec(), Some(format!("{key}@{sequence}")));
+    write_changes(catalog, &keys.iter().map(put).collect::<Vec<_>>(), sequence)
 }
 
-pub(crate) fn try_write(
-    catalog: &Catalog,
-    keys: &[&str],
-    sequence: u64,
-) -> Result<TableMeta, StorageError> {
-    let entries = keys.iter().map(|key| {
-        let value = format!("{key}@{sequence}");
-        (key.as_bytes(), Kind::Put, Bytes::from(value))
-    });
-    write_entries(catalog, entries, sequence)
-}
-
-/// Writes a durable table in which each key is deleted or has its sequence number as value.
+/// Writes a durable table in which each key has its value, or else a tombstone.
 pub(crate) fn write_changes(
     catalog: &Catalog,
-    changes: &[(&Vec<u8>, &bool)],
+    changes: &[(Vec<u8>, Option<String>)],
     sequence: u64,
 ) -> TableMeta {
-    let entries = changes.iter().map(|(key, deleted)| {
-        if **deleted {
-            (key.as_slice(), Kind::Delete, Bytes::new())
-        } else {
-            (key.as_slice(), Kind::Put, sequence.to_string().into())
-        }
-    });
-    write_entries(catalog, entries, sequence).unwrap()
-}
-
-fn write_entries<'a>(
-    catalog: &Catalog,
-    entries: impl Iterator<Item = (&'a [u8], Kind, Bytes)>,
-    sequence: u64,
-) -> Result<TableMeta, StorageError> {
-    let birth = catalog.birth(catalog.next_number());
+    let (vfs, birth) = (&**catalog.vfs(), catalog.birth(catalog.next_number()));
     let options = KeyspaceOptions::unlogged().table(0, SstableFormat::default());
-    let mut writer = SstableWriter::create(&**catalog.vfs(), catalog.directory(), birth, options)?;
-    for (key, kind, value) in entries {
+    let mut writer = SstableWriter::create(vfs, directory(), birth, options).unwrap();
+    for (key, value) in changes {
+        let kind = value.as_ref().map_or(Kind::Delete, |_| Kind::Put);
         let trailer = Trailer::new(SequenceNumber::new(sequence), kind);
-        writer.add(key, trailer, &value)?;
+        let value = value.as_deref().unwrap_or_default();
+        writer.add(key, trailer, value.as_bytes()).unwrap();
     }
-    let summary = writer.finish(RangeSet::default())?;
-    catalog.vfs().sync_dir(catalog.directory())?;
-    Ok(TableMeta::new(&summary))
+    let summary = writer.finish(RangeSet::default()).unwrap();
+    vfs.sync_dir(directory()).unwrap();
+    TableMeta::new(&summary)
 }
 
 /// The state of a keyspace, in a form that can be compared.
@@ -155,26 +124,42 @@ pub(crate) fn state(catalog: &Catalog) -> Arc<Version> {
         .unwrap()
 }
 
+/// The change that adds `table` to `level` in place of `removed`.
+pub(crate) fn change(
+    level: usize,
+    table: TableMeta,
+    removed: Vec<(usize, FileNumber)>,
+) -> TableChange {
+    TableChange {
+        added: vec![(level, table)],
+        removed,
+        ..TableChange::default()
+    }
+}
+
+pub(crate) fn commit(catalog: &Catalog, change: TableChange) -> Result<Committed, StorageError> {
+    catalog.commit(state(catalog).id(), change, |_| {})
+}
+
+/// Adds `table` to `level`.
+pub(crate) fn add(
+    catalog: &Catalog,
+    level: usize,
+    table: &TableMeta,
+) -> Result<Committed, StorageError> {
+    commit(catalog, change(level, table.clone(), Vec::new()))
+}
+
 /// A flush of `keys` at `sequence` into level 0.
 pub(crate) fn flush(catalog: &Catalog, keys: &[&str], sequence: u64) -> Arc<Version> {
-    let meta = write(catalog, keys, sequence);
-    let change = TableChange {
-        added: vec![(0, meta)],
-        ..TableChange::default()
-    };
-    published(catalog.commit(state(catalog).id(), change, |_| {}).unwrap())
+    published(add(catalog, 0, &write(catalog, keys, sequence)).unwrap())
 }
 
 /// Moves everything into one table of level `level`.
 pub(crate) fn merge(catalog: &Catalog, keys: &[&str], sequence: u64, level: usize) -> Arc<Version> {
-    let old = state(catalog);
-    let change = TableChange {
-        to_deepest: false,
-        added: vec![(level, write(catalog, keys, sequence))],
-        removed: all_of(&old),
-        last_sequence: None,
-    };
-    published(catalog.commit(old.id(), change, |_| {}).unwrap())
+    let old = all_of(&state(catalog));
+    let change = change(level, write(catalog, keys, sequence), old);
+    published(commit(catalog, change).unwrap())
 }
 
 pub(crate) fn all_of(version: &Version) -> Vec<(usize, FileNumber)> {

@@ -4,6 +4,7 @@ use super::super::*;
 use super::fixture::*;
 use crate::base::error::OpenError;
 use crate::disk::identity::DatabaseId;
+use crate::disk::testing::{path_of, put_file};
 use crate::disk::vfs::MemFs;
 
 fn fixture_with_tables() -> (Fixture, String) {
@@ -18,52 +19,26 @@ fn fixture_with_tables() -> (Fixture, String) {
 fn refused(fixture: &Fixture) -> OpenError {
     let before = fixture.names();
     let error = fixture.open().map(drop).unwrap_err();
-    assert_eq!(
-        fixture.names(),
-        before,
-        "a refused directory is not changed"
-    );
+    let after = fixture.names();
+    assert_eq!(after, before, "a refused directory is not changed");
     error
 }
 
 #[test]
-fn a_missing_table_is_an_error_that_names_it() {
+fn a_missing_or_wrong_table_is_an_error_that_names_it() {
     let (fixture, name) = fixture_with_tables();
-    fixture.disk.remove(&directory().join(&name)).unwrap();
-    let error = refused(&fixture);
-    assert!(matches!(error, OpenError::Corruption(_)));
-    assert!(error.to_string().contains(&name), "{error}");
-}
-
-#[test]
-fn a_table_of_another_length_is_an_error_that_names_it() {
-    let (fixture, name) = fixture_with_tables();
-    let path = directory().join(&name);
-    for change in [true, false] {
-        fixture
-            .disk
-            .corrupt(&path, |bytes| {
-                if change {
-                    bytes.push(0);
-                } else {
-                    bytes.truncate(bytes.len() - 2);
-                }
-            })
-            .unwrap();
+    let path = path_of(&name);
+    let bytes = fixture.disk.read_whole(&path);
+    let longer = [&bytes[..], &[0]].concat();
+    let other = fixture.disk.read_whole(&path_of("000003.sst"));
+    for wrong in [&longer[..], &bytes[..bytes.len() - 1], &other[..]] {
+        put_file(&fixture.disk, &path, wrong);
         let error = refused(&fixture);
         assert!(error.to_string().contains(&name), "{error}");
     }
-}
-
-#[test]
-fn another_table_in_its_place_is_an_error_that_names_it() {
-    let (fixture, name) = fixture_with_tables();
-    let bytes = fixture.disk.read_whole(&directory().join("000003.sst"));
-    fixture
-        .disk
-        .corrupt(&directory().join(&name), |file| *file = bytes)
-        .unwrap();
+    fixture.disk.remove(&path).unwrap();
     let error = refused(&fixture);
+    assert!(matches!(error, OpenError::Corruption(_)));
     assert!(error.to_string().contains(&name), "{error}");
 }
 

@@ -5,6 +5,9 @@ use proptest::prelude::*;
 
 use super::super::{current, edit};
 use super::*;
+use crate::base::codec::{push_field, push_varint};
+use crate::disk::identity::DatabaseId;
+use crate::tables::catalog::CompactionStyle;
 use crate::tables::stores::expiry::ExpirySummary;
 use crate::tables::stores::{Root, StoreKind, StoreMeta};
 use crate::tables::version::LEVELS;
@@ -21,91 +24,73 @@ fn any_sequence() -> impl Strategy<Value = SequenceNumber> {
     (0..=SequenceNumber::MAX.get()).prop_map(SequenceNumber::new)
 }
 
-fn any_table() -> impl Strategy<Value = TableMeta> {
-    let keys = (vec(any::<u8>(), 0..40), vec(any::<u8>(), 0..40));
-    let numbers = (any_number(), any_number(), any::<(u64, u64)>());
-    let counts = (1..u64::MAX, any::<u64>(), 0..1_u64 << 62);
-    let sequences = (any_sequence(), any_sequence());
-    (keys, numbers, counts, sequences, any::<[u8; 16]>()).prop_map(
-        |(
-            keys,
-            (number, born, (bytes, hash)),
-            (entries, tombstones, epoch),
-            sequences,
-            database,
-        )| {
-            TableMeta {
-                number,
-                bytes,
-                hash,
-                birth: Birth {
-                    origin: DatabaseId::from_bytes(database),
-                    number: born,
-                },
-                smallest: keys.0.clone().min(keys.1.clone()).into(),
-                largest: keys.0.max(keys.1).into(),
-                sequence_min: sequences.0.min(sequences.1),
-                sequence_max: sequences.0.max(sequences.1),
-                entries,
-                tombstones: tombstones % entries,
-                epoch,
-            }
-        },
-    )
+prop_compose! {
+    fn any_birth()(origin in any::<[u8; 16]>(), number in any_number()) -> Birth {
+        let origin = DatabaseId::from_bytes(origin);
+        Birth { origin, number }
+    }
 }
 
-fn any_store() -> impl Strategy<Value = StoreMeta> {
-    let kind = prop_oneof![Just(StoreKind::Tree), Just(StoreKind::Hash)];
-    let numbers = proptest::array::uniform4(4096..=1_u64 << 60);
-    let (detail, expiring) = (vec(any::<u8>(), 0..=256), vec(any::<(u64, u64)>(), 0..20));
-    let parts = (
-        kind,
-        any::<[u8; 16]>(),
-        any_number(),
-        numbers,
-        detail,
-        expiring,
-    );
-    parts.prop_map(|(kind, origin, number, numbers, detail, expiring)| {
+prop_compose! {
+    fn any_table()(
+        number in any_number(),
+        (bytes, hash) in any::<(u64, u64)>(),
+        birth in any_birth(),
+        keys in (vec(any::<u8>(), 0..40), vec(any::<u8>(), 0..40)),
+        sequences in (any_sequence(), any_sequence()),
+        (entries, tombstones) in (1..u64::MAX, any::<u64>()),
+        epoch in 0..1_u64 << 62,
+    ) -> TableMeta {
+        TableMeta {
+            number,
+            bytes,
+            hash,
+            birth,
+            smallest: keys.0.clone().min(keys.1.clone()).into(),
+            largest: keys.0.max(keys.1).into(),
+            sequence_min: sequences.0.min(sequences.1),
+            sequence_max: sequences.0.max(sequences.1),
+            entries,
+            tombstones: tombstones % entries,
+            epoch,
+        }
+    }
+}
+
+prop_compose! {
+    fn any_store()(
+        kind in prop_oneof![Just(StoreKind::Tree), Just(StoreKind::Hash)],
+        birth in any_birth(),
+        numbers in proptest::array::uniform4(4096..=1_u64 << 60),
+        detail in vec(any::<u8>(), 0..=256).prop_map(Bytes::from),
+        expiring in vec(any::<(u64, u64)>(), 0..20),
+    ) -> StoreMeta {
         let [generation, file_bytes, used_bytes, entries] = numbers;
+        let root = Root { generation, file_bytes, used_bytes, entries, detail };
         let mut expiry = ExpirySummary::default();
         for (time, bytes) in expiring {
             expiry.add(time, bytes);
         }
-        let (origin, detail) = (DatabaseId::from_bytes(origin), detail.into());
-        StoreMeta {
-            kind,
-            birth: Birth { origin, number },
-            root: Root {
-                generation,
-                file_bytes,
-                used_bytes,
-                entries,
-                detail,
-            },
-            expiry,
-        }
-    })
+        StoreMeta { kind, birth, root, expiry }
+    }
+}
+
+prop_compose! {
+    fn any_options()(
+        (is_logged, compressed) in any::<(bool, bool)>(),
+        compaction in prop_oneof![Just(CompactionStyle::Leveled), Just(CompactionStyle::SizeTiered)],
+        block_bytes in 1..=262_144_u32,
+        filter_bits_per_key in prop_oneof![
+            0..=20_u8,
+            Just(KeyspaceOptions::tree().filter_bits_per_key),
+            Just(KeyspaceOptions::hash().filter_bits_per_key),
+        ],
+    ) -> KeyspaceOptions {
+        KeyspaceOptions { is_logged, compaction, block_bytes, compressed, filter_bits_per_key }
+    }
 }
 
 fn any_record() -> impl Strategy<Value = Record> {
-    let marker = |options: KeyspaceOptions| Just(options.filter_bits_per_key);
-    let (tree, hash) = (KeyspaceOptions::tree(), KeyspaceOptions::hash());
-    let bits = prop_oneof![0..=20_u8, marker(tree), marker(hash)];
-    let options = (any::<bool>(), 1..=262_144_u32, any::<bool>(), bits);
-    let options = options.prop_map(
-        |(is_logged, block_bytes, compressed, bits)| KeyspaceOptions {
-            is_logged,
-            compaction: if compressed {
-                crate::CompactionStyle::Leveled
-            } else {
-                crate::CompactionStyle::SizeTiered
-            },
-            block_bytes,
-            compressed,
-            filter_bits_per_key: bits,
-        },
-    );
     prop_oneof![
         any_number().prop_map(Record::NextNumber),
         any::<u64>().prop_map(|time| Record::Time(kelp_seams::WallMillis::new(time))),
@@ -113,21 +98,21 @@ fn any_record() -> impl Strategy<Value = Record> {
         any_id().prop_map(Record::DropKeyspace),
         (any_id(), any_store()).prop_map(|(id, store)| Record::SetStore(id, store)),
         (any_id(), any_sequence()).prop_map(|(id, last)| Record::LastSequence(id, last)),
-        (any_id(), ".{0,20}", options).prop_map(|(id, name, options)| Record::AddKeyspace {
-            id,
-            name: name.into(),
+        (any_id(), ".{0,20}", any_options()).prop_map(|(id, name, options)| add_keyspace(
+            id.get(),
+            &name,
             options
-        }),
-        (any_id(), 0..LEVELS, any_number()).prop_map(|(id, level, number)| Record::RemoveTable {
-            id,
+        )),
+        (any_id(), 0..LEVELS, any_number()).prop_map(|(id, level, number)| remove_table(
+            id.get(),
             level,
-            number
-        }),
-        (any_id(), 0..LEVELS, any_table()).prop_map(|(id, level, table)| Record::AddTable {
-            id,
+            number.get()
+        )),
+        (any_id(), 0..LEVELS, any_table()).prop_map(|(id, level, table)| add_table(
+            id.get(),
             level,
             table
-        }),
+        )),
     ]
 }
 
@@ -166,11 +151,11 @@ proptest! {
 #[test]
 fn records_that_are_not_known_are_skipped_or_refuse_the_edit() {
     let mut bytes = edit::encode(&edits()[0]);
-    crate::base::codec::push_field(&mut bytes, 129, b"later");
+    push_field(&mut bytes, 129, b"later");
     assert_eq!(edit::decode(&bytes), Ok(edits()[0].clone()));
     for tag in [0, 9, 127] {
         let mut bytes = edit::encode(&edits()[0]);
-        crate::base::codec::push_field(&mut bytes, tag, b"later");
+        push_field(&mut bytes, tag, b"later");
         let fault = edit::decode(&bytes).unwrap_err();
         assert!(fault.contains("not known"), "{fault:?}");
     }
@@ -179,19 +164,17 @@ fn records_that_are_not_known_are_skipped_or_refuse_the_edit() {
 #[test]
 fn the_length_of_a_record_is_bounded_by_what_is_left() {
     let mut bytes = Vec::new();
-    crate::base::codec::push_varint(&mut bytes, 7);
-    crate::base::codec::push_varint(&mut bytes, u64::MAX);
+    push_varint(&mut bytes, 7);
+    push_varint(&mut bytes, u64::MAX);
     bytes.extend_from_slice(b"short");
     assert!(edit::decode(&bytes).is_err());
 }
 
 #[test]
 fn options_of_another_version_are_refused() {
-    let bytes = KeyspaceOptions::unlogged().encode();
-    assert_eq!(
-        KeyspaceOptions::decode(&bytes),
-        Some(KeyspaceOptions::unlogged())
-    );
+    let options = KeyspaceOptions::unlogged();
+    let bytes = options.encode();
+    assert_eq!(KeyspaceOptions::decode(&bytes), Some(options));
     let mut newer = bytes.clone();
     newer[0] = 1;
     assert_eq!(KeyspaceOptions::decode(&newer), None);

@@ -7,42 +7,31 @@ use super::*;
 use crate::golden;
 use crate::tables::catalog::CompactionStyle;
 
-#[test]
-fn a_manifest_has_the_bytes_of_its_golden_file() {
-    let (disk, ends) = written();
-    // The rest of the file is zero.
-    let bytes = bytes_of(&disk, "MANIFEST-000003");
+/// Checks that manifest `number` has the bytes of its golden file, and that this file is read.
+fn check(number: FileNumber, state: &[Edit], edits: &[Edit]) {
+    let Written { disk, bytes, ends } = write(number, state, edits);
     let end = *ends.last().unwrap();
     assert!(bytes[end..].iter().all(|byte| *byte == 0));
-    golden::check("MANIFEST-000003", &bytes);
+    let name = number.manifest_name();
+    golden::check(&name, &bytes);
+    put_file(&disk, &path_of(&name), &golden::load(&name));
+    assert_eq!(read(&disk).unwrap(), [state, edits].concat());
 }
 
 #[test]
-fn current_has_the_bytes_of_its_golden_file() {
+fn the_golden_manifest_is_written_and_read() {
+    check(NUMBER, &state(), &edits());
+}
+
+#[test]
+fn the_golden_current_is_written_and_read() {
     golden::check("CURRENT", &current::encode(NUMBER));
+    assert_eq!(current::decode(&golden::load("CURRENT")), Some(NUMBER));
 }
 
+/// These records came later than the first golden file.
 #[test]
-fn the_golden_manifest_is_read() {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    for name in ["CURRENT", "MANIFEST-000003"] {
-        let file = disk.create(&directory().join(name)).unwrap();
-        file.write_at(&golden::load(name), 0).unwrap();
-    }
-    assert_eq!(read(&disk).unwrap(), all());
-}
-
-/// The manifest of the records that came later than the first golden file.
-const LATER: FileNumber = FileNumber::new(4);
-
-/// The state, in which each keyspace has other options, and one edit.
-fn later() -> [Edit; 2] {
-    let add = |number, name: &str, options| Record::AddKeyspace {
-        id: id(number),
-        name: name.into(),
-        options,
-    };
+fn golden_times_dropped_keyspaces_and_later_options_are_written_and_read() {
     let runs = KeyspaceOptions {
         is_logged: false,
         compaction: CompactionStyle::SizeTiered,
@@ -55,45 +44,17 @@ fn later() -> [Edit; 2] {
         ..runs
     };
     let state = vec![
-        Record::NextNumber(FileNumber::new(5)),
+        next_number(5),
         Record::NextKeyspace(id(5)),
         Record::Time(WallMillis::new(1_700_000_000_000)),
-        add(1, "old", KeyspaceOptions::unlogged()),
-        add(2, "logged", KeyspaceOptions::default()),
-        add(3, "runs", runs),
-        add(4, "logged runs", logged_runs),
+        add_keyspace(1, "old", KeyspaceOptions::unlogged()),
+        add_keyspace(2, "logged", KeyspaceOptions::default()),
+        add_keyspace(3, "runs", runs),
+        add_keyspace(4, "logged runs", logged_runs),
     ];
     let dropped = vec![
         Record::DropKeyspace(id(1)),
         Record::Time(WallMillis::new(1_700_000_000_001)),
     ];
-    [state, dropped]
-}
-
-#[test]
-fn times_dropped_keyspaces_and_their_later_options_have_the_bytes_of_their_golden_file() {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    let mut writer = writer(&disk);
-    let [state, dropped] = later();
-    writer.roll(LATER, &[state], &[]).unwrap();
-    writer.append(&dropped).unwrap();
-    let name = LATER.manifest_name();
-    golden::check(&name, &bytes_of(&disk, &name));
-}
-
-#[test]
-fn the_later_golden_manifest_is_read() {
-    let disk = MemFs::new();
-    disk.create_dir_all(directory()).unwrap();
-    let name = LATER.manifest_name();
-    let files = [
-        ("CURRENT", current::encode(LATER)),
-        (name.as_str(), golden::load(&name)),
-    ];
-    for (name, bytes) in files {
-        let file = disk.create(&directory().join(name)).unwrap();
-        file.write_at(&bytes, 0).unwrap();
-    }
-    assert_eq!(read(&disk).unwrap(), later());
+    check(FileNumber::new(4), &[state], &[dropped]);
 }

@@ -159,15 +159,9 @@ proptest! {
 #[test]
 fn restart_points_are_wide_where_they_must_be() {
     for (value_bytes, wide) in [(1_000, false), (10_000, true)] {
-        let versions: Vec<_> = (0..60_u8)
-            .map(|number| {
-                (
-                    vec![number],
-                    Trailer::new(SequenceNumber::new(1), Kind::Put),
-                    vec![number; value_bytes],
-                )
-            })
-            .collect();
+        let trailer = Trailer::new(SequenceNumber::new(1), Kind::Put);
+        let version = |number| (vec![number], trailer, vec![number; value_bytes]);
+        let versions: Vec<Version> = (0..60_u8).map(version).collect();
         let block = block(&versions);
         assert_eq!((block.wide, block.restart_count), (wide, 4));
         let mut cursor = BlockCursor::new(block);

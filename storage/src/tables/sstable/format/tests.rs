@@ -7,19 +7,11 @@ const SALT: Salt = Salt::from_number(0xDEAD_BEEF);
 const FILE_BYTES: u64 = 1_000;
 
 fn footer() -> Footer {
+    let handle = |offset, length| Handle { offset, length };
     Footer {
-        properties: Handle {
-            offset: 800,
-            length: 131,
-        },
-        index: Handle {
-            offset: 700,
-            length: 95,
-        },
-        filter: Some(Handle {
-            offset: 500,
-            length: 68,
-        }),
+        properties: handle(800, 131),
+        index: handle(700, 95),
+        filter: Some(handle(500, 68)),
         salt: SALT,
         two_level_index: true,
         format: SstableFormat::V2,

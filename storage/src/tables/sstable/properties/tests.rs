@@ -66,23 +66,20 @@ fn a_missing_field_is_a_fault() {
 
 #[test]
 fn counts_that_cannot_be_are_a_fault() {
-    let wrong = [
-        Properties {
-            tombstone_count: 10,
-            ..properties()
+    let changes: [fn(&mut Properties); 3] = [
+        |table| table.tombstone_count = 10,
+        |table| {
+            (
+                table.entry_count,
+                table.tombstone_count,
+                table.user_key_count,
+            ) = (0, 0, 0)
         },
-        Properties {
-            entry_count: 0,
-            tombstone_count: 0,
-            user_key_count: 0,
-            ..properties()
-        },
-        Properties {
-            smallest: Bytes::from_static(b"\xFF\0"),
-            ..properties()
-        },
+        |table| table.smallest = Bytes::from_static(b"\xFF\0"),
     ];
-    for properties in wrong {
+    for change in changes {
+        let mut properties = properties();
+        change(&mut properties);
         assert!(Properties::decode(&properties.encode()).is_err());
     }
 }

@@ -23,23 +23,15 @@ fn content(disk: &MemFs) -> Vec<u8> {
 }
 
 fn put(disk: &MemFs, bytes: &[u8]) {
-    disk.corrupt(&path(3), |content| {
-        content.clear();
-        content.extend_from_slice(bytes);
-    })
-    .unwrap();
+    put_file(disk, &path(3), bytes);
 }
 
 #[track_caller]
 fn check_names_the_place(error: &SstableError, bytes: usize) {
     match error {
-        SstableError::Corruption(Corruption {
-            path: named,
-            offset,
-            ..
-        }) => {
-            assert_eq!(*named, path(3));
-            assert!(*offset <= bytes as u64);
+        SstableError::Corruption(found) => {
+            assert_eq!(found.path, path(3));
+            assert!(found.offset <= bytes as u64);
         }
         SstableError::Newer { path: named, .. } => assert_eq!(*named, path(3)),
         SstableError::Io { .. } => panic!("{error} is no fault of the system"),
@@ -49,36 +41,21 @@ fn check_names_the_place(error: &SstableError, bytes: usize) {
 /// Reads the whole table in every way. Returns true if there was no error.
 fn reads_right(disk: &MemFs, summary: &SstableSummary) -> bool {
     let bytes = content(disk).len();
-    let check = |error: SstableError| check_names_the_place(&error, bytes);
-    let reader = match open(disk, summary) {
-        Ok(reader) => reader,
-        Err(error) => {
-            check(error);
-            return false;
-        }
+    let check = |error: &SstableError| check_names_the_place(error, bytes);
+    let Ok(reader) = open(disk, summary).inspect_err(check) else {
+        return false;
     };
     let versions = small();
-    let mut right = match all(&reader, versions.len()) {
-        Ok(read) => {
-            assert_eq!(read, versions);
-            true
-        }
-        Err(error) => {
-            check(error);
-            false
-        }
-    };
+    let scanned = all(&reader, versions.len()).inspect_err(check);
+    let mut right = scanned.inspect(|read| assert_eq!(*read, versions)).is_ok();
     for (key, sequence, value) in versions {
-        match reader.get(&key, SequenceNumber::new(sequence)) {
-            Ok(found) => {
-                let found = found.expect("a damaged table never hides a key");
-                assert_eq!(value_of(found), value);
-            }
-            Err(error) => {
-                check(error);
-                right = false;
-            }
-        }
+        let found = reader.get(&key, SequenceNumber::new(sequence));
+        let Ok(found) = found.inspect_err(check) else {
+            right = false;
+            continue;
+        };
+        let found = found.expect("a damaged table never hides a key");
+        assert_eq!(value_of(found), value);
     }
     right
 }
@@ -89,16 +66,11 @@ fn every_changed_byte_is_found() {
     assert!(reads_right(&disk, &summary));
     let bytes = content(&disk);
     for at in 0..bytes.len() {
-        let flips = [1 << (at % 8), 0xFF];
-        for flip in flips {
+        for flip in [1 << (at % 8), 0xFF] {
             let mut damaged = bytes.clone();
             damaged[at] ^= flip;
             put(&disk, &damaged);
-            assert!(
-                !reads_right(&disk, &summary),
-                "byte {at} of {}",
-                bytes.len()
-            );
+            assert!(!reads_right(&disk, &summary), "byte {at}");
         }
     }
 }

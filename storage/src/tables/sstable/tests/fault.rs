@@ -6,25 +6,15 @@ use std::ops::Bound;
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule};
-
-const EIO: i32 = 5;
-
-fn failing(operation: FaultOperation, skip: u64) -> FaultRule {
-    FaultRule::once(Some(operation), skip, Fault::Errno(EIO))
-}
+use crate::disk::testing::{EIO, failing};
+use crate::disk::vfs::{FaultFs, FaultOperation};
 
 #[track_caller]
 fn check_is_eio(error: &SstableError) {
-    let SstableError::Io {
-        path: named,
-        source,
-        ..
-    } = error
-    else {
+    let SstableError::Io { path, source, .. } = error else {
         panic!("{error} is not what the system said");
     };
-    assert_eq!(*named, path(3));
+    assert_eq!(*path, super::path(3));
     assert_eq!(source.raw_os_error(), Some(EIO));
 }
 
@@ -48,7 +38,7 @@ fn a_failed_write_or_sync_is_an_error() {
     for (operation, count) in operations {
         for skip in 0..=count {
             let faults = FaultFs::new(Arc::new(disk()));
-            faults.add(failing(operation, skip));
+            faults.add(failing(operation, skip, EIO));
             match write(&faults, 3, options, &large) {
                 Err(error) => check_is_eio(&error),
                 Ok(_) => assert_eq!(skip, count, "{operation:?} {skip} did not matter"),
@@ -62,21 +52,16 @@ fn a_failed_read_is_an_error_and_may_be_tried_again() {
     let faults = FaultFs::new(Arc::new(disk()));
     let summary = write(&faults, 3, small_options(), &small()).unwrap();
     for operation in [FaultOperation::Open, FaultOperation::Read] {
-        let mut skip = 0;
-        loop {
+        for skip in 0.. {
             faults.clear();
-            faults.add(failing(operation, skip));
+            faults.add(failing(operation, skip, EIO));
             let read = open(&faults, &summary).and_then(|reader| all(&reader, 100));
-            match read {
-                Ok(read) => {
-                    assert_eq!(read, small());
-                    break;
-                }
-                Err(error) => check_is_eio(&error),
+            if let Ok(read) = read.inspect_err(check_is_eio) {
+                assert_eq!(read, small());
+                assert!(skip > 0);
+                break;
             }
-            skip += 1;
         }
-        assert!(skip > 0);
     }
 }
 
@@ -85,7 +70,7 @@ fn a_failed_lookup_hides_no_key() {
     let faults = FaultFs::new(Arc::new(disk()));
     let summary = write(&faults, 3, small_options(), &small()).unwrap();
     let reader = open(&faults, &summary).unwrap();
-    faults.add(failing(FaultOperation::Read, 0));
+    faults.add(failing(FaultOperation::Read, 0, EIO));
     let error = reader.get(b"key \x01", SequenceNumber::MAX).err().unwrap();
     check_is_eio(&error);
     let StorageError::Io(error) = StorageError::from(error) else {
@@ -93,12 +78,8 @@ fn a_failed_lookup_hides_no_key() {
     };
     assert_eq!(error.kind(), io::Error::from_raw_os_error(EIO).kind());
     assert!(error.to_string().contains("000003.sst"), "{error}");
-    assert!(
-        reader
-            .get(b"key \x01", SequenceNumber::MAX)
-            .unwrap()
-            .is_some()
-    );
+    let again = reader.get(b"key \x01", SequenceNumber::MAX).unwrap();
+    assert!(again.is_some());
 }
 
 #[test]
@@ -107,7 +88,7 @@ fn a_failed_scan_says_so_until_it_is_dropped() {
     let summary = write(&faults, 3, small_options(), &small()).unwrap();
     for direction in [Direction::Forward, Direction::Reverse] {
         let reader = open(&faults, &summary).unwrap();
-        faults.add(failing(FaultOperation::Read, 2));
+        faults.add(failing(FaultOperation::Read, 2, EIO));
         let bounds = (Bound::Unbounded, Bound::Unbounded);
         let mut cursor = SstableCursor::new(reader, SequenceNumber::MAX, bounds, direction);
         let mut stops = 0;

@@ -25,43 +25,27 @@ fn tables() -> [(u64, SstableOptions); 3] {
 }
 
 #[test]
-fn the_bytes_of_each_version_are_written() {
+fn the_golden_table_of_each_version_is_written_and_read() {
     for (number, options) in tables() {
         let disk = disk();
         write(&disk, number, options, &small()).unwrap();
-        check(&disk, number);
+        assert_eq!(all(&golden_table(&disk, number), 100).unwrap(), small());
     }
 }
 
-#[test]
-fn a_table_of_each_version_is_read() {
-    for (number, _) in tables() {
-        assert_eq!(all(&golden_table(number), 100).unwrap(), small());
-    }
-}
-
-/// Compares a table on `disk` with its golden file.
-fn check(disk: &MemFs, number: u64) {
-    let mut bytes = Vec::new();
-    disk.corrupt(&path(number), |content| bytes.clone_from(content))
-        .unwrap();
-    golden::check(&FileNumber::new(number).sstable_name(), &bytes);
-}
-
-fn golden_table(number: u64) -> Arc<SstableReader> {
-    let disk = disk();
-    let bytes = golden::load(&FileNumber::new(number).sstable_name());
-    disk.create(&path(number))
-        .unwrap()
-        .write_at(&bytes, 0)
-        .unwrap();
+/// Compares a table on `disk` with its golden file, and opens that file.
+fn golden_table(disk: &MemFs, number: u64) -> Arc<SstableReader> {
+    let name = FileNumber::new(number).sstable_name();
+    golden::check(&name, &disk.read_whole(&path(number)));
+    let bytes = golden::load(&name);
+    put_file(disk, &path(number), &bytes);
     let file = SstableFile {
         number: FileNumber::new(number),
         bytes: bytes.len() as u64,
         birth: birth(number),
     };
     let cache = Arc::new(BlockCache::new(1 << 20));
-    Arc::new(SstableReader::open(&disk, directory(), file, cache).unwrap())
+    Arc::new(SstableReader::open(disk, directory(), file, cache).unwrap())
 }
 
 /// A table with features that version 1 lacks.
@@ -115,7 +99,7 @@ fn specials() -> [Special; 4] {
 }
 
 #[test]
-fn the_bytes_of_deleted_ranges_and_of_values_that_expire_are_written() {
+fn golden_deleted_ranges_and_values_that_expire_are_written_and_read() {
     for special in specials() {
         let (disk, birth) = (disk(), birth(special.number));
         let options = SstableOptions {
@@ -128,15 +112,8 @@ fn the_bytes_of_deleted_ranges_and_of_values_that_expire_are_written() {
         for (key, trailer, value) in special.entries.iter().filter(|_| !is_empty) {
             writer.add(key, *trailer, value).unwrap();
         }
-        writer.finish(special.deleted).unwrap();
-        check(&disk, special.number);
-    }
-}
-
-#[test]
-fn deleted_ranges_and_values_that_expire_are_read() {
-    for special in specials() {
-        let reader = golden_table(special.number);
+        writer.finish(special.deleted.clone()).unwrap();
+        let reader = golden_table(&disk, special.number);
         let properties = reader.properties();
         assert_eq!(properties.deleted, special.deleted);
         let expires = |(_, trailer, _): &(_, Trailer, _)| trailer.kind() == Kind::PutUntil;

@@ -18,9 +18,7 @@ fn the_longest_keys_and_large_values_are_kept() {
         (long_key(1), 3, Some(vec![7])),
         (long_key(0xFF), 1, None),
     ];
-    let disk = disk();
-    let summary = write(&disk, 3, SstableOptions::default(), &versions).unwrap();
-    let reader = open(&disk, &summary).unwrap();
+    let reader = build(SstableOptions::default(), &versions);
     assert!(all(&reader, versions.len()).unwrap() == versions);
     for (key, sequence, value) in versions {
         let found = reader.get(&key, SequenceNumber::new(sequence)).unwrap();
@@ -36,10 +34,8 @@ fn a_user_key_lies_in_one_block_up_to_four_targets() {
             .rev()
             .map(|sequence| (b"key".to_vec(), sequence, Some(vec![7; target])))
             .collect();
-        let disk = disk();
-        let summary = write(&disk, 3, SstableOptions::default(), &versions).unwrap();
-        assert_eq!(summary.properties.data_block_count, blocks);
-        let reader = open(&disk, &summary).unwrap();
+        let reader = build(SstableOptions::default(), &versions);
+        assert_eq!(reader.properties().data_block_count, blocks);
         for (key, sequence, _) in &versions {
             let found = reader.get(key, SequenceNumber::new(*sequence)).unwrap();
             assert_eq!(found.unwrap().sequence.get(), *sequence);
@@ -79,10 +75,9 @@ fn the_length_of_a_growing_table_counts_the_open_block() {
         ..SstableOptions::default()
     };
     let mut writer = SstableWriter::create(&disk(), directory(), birth(3), options).unwrap();
-    let trailer = Trailer::new(SequenceNumber::ZERO, Kind::Put);
     let mut before = writer.bytes();
     for number in 0..100_u8 {
-        writer.add(&[number], trailer, &[7; 90]).unwrap();
+        writer.add(&[number], trailer(0, true), &[7; 90]).unwrap();
         let growth = writer.bytes() - before;
         assert!((90..150).contains(&growth), "{growth}");
         before = writer.bytes();
@@ -92,9 +87,7 @@ fn the_length_of_a_growing_table_counts_the_open_block() {
 #[test]
 fn a_tombstone_free_version_may_have_sequence_number_zero() {
     let versions = vec![(b"key".to_vec(), 0, Some(b"value".to_vec()))];
-    let disk = disk();
-    let summary = write(&disk, 3, SstableOptions::default(), &versions).unwrap();
-    let reader = open(&disk, &summary).unwrap();
+    let reader = build(SstableOptions::default(), &versions);
     let found = reader.get(b"key", SequenceNumber::ZERO).unwrap().unwrap();
     assert_eq!(found.value, "value");
     assert_eq!(all(&reader, 1).unwrap(), versions);
@@ -126,8 +119,7 @@ fn behind_the_last_key_ranges_are_deleted_and_nothing_is_damaged() {
         };
         let mut writer = SstableWriter::create(&disk, directory(), birth(3), options).unwrap();
         for key in [b"a", b"b"] {
-            let trailer = Trailer::new(SequenceNumber::new(1), Kind::Put);
-            writer.add(key, trailer, b"value").unwrap();
+            writer.add(key, trailer(1, true), b"value").unwrap();
         }
         let deleted = RangeSet::new([range("m", "n"), range("p", "z")]);
         let summary = writer.finish(deleted).unwrap();

@@ -5,6 +5,7 @@ use std::ops::{Bound, RangeBounds};
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::*;
 use crate::base::direction::Direction;
@@ -39,27 +40,16 @@ fn versions() -> impl Strategy<Value = Vec<Version>> {
     })
 }
 
-fn options() -> impl Strategy<Value = SstableOptions> {
-    let target = prop_oneof![Just(1), Just(100), Just(300), Just(4096)];
-    let index = prop_oneof![Just(1), Just(200), Just(1 << 17)];
-    let filter = prop_oneof![
-        Just(FilterKind::None),
-        Just(FilterKind::Bloom(10)),
-        Just(FilterKind::Fuse)
-    ];
-    (target, index, filter, any::<bool>()).prop_map(|(target, index, filter, compress)| {
-        SstableOptions {
-            block_bytes_target: target,
-            compression: if compress {
-                Compression::Lz4
-            } else {
-                Compression::None
-            },
-            filter,
-            hash_index: target != 100,
-            index_bytes_max: index,
-        }
-    })
+prop_compose! {
+    fn options()(
+        block_bytes_target in select(&[1_usize, 100, 300, 4096]),
+        index_bytes_max in select(&[1_usize, 200, 1 << 17]),
+        filter in select(&[FilterKind::None, FilterKind::Bloom(10), FilterKind::Fuse]),
+        compression in select(&[Compression::None, Compression::Lz4]),
+    ) -> SstableOptions {
+        let hash_index = block_bytes_target != 100;
+        SstableOptions { block_bytes_target, compression, filter, hash_index, index_bytes_max }
+    }
 }
 
 fn bound() -> impl Strategy<Value = Bound<Vec<u8>>> {
@@ -94,13 +84,6 @@ fn stops(
             (Bytes::from(key.clone()), change)
         })
         .collect()
-}
-
-fn build(options: SstableOptions, versions: &[Version]) -> Arc<SstableReader> {
-    let disk = disk();
-    let summary = write(&disk, 3, options, versions).unwrap();
-    assert_eq!(summary.properties.entry_count, versions.len() as u64);
-    open(&disk, &summary).unwrap()
 }
 
 proptest! {
@@ -172,13 +155,10 @@ proptest! {
             cursor.prev().unwrap();
         }
         prop_assert_eq!(current(&cursor), None);
-        let trailer = |sequence| Trailer::newest_at(SequenceNumber::new(sequence));
         for (key, sequence) in probes {
-            let target = (key.as_slice(), trailer(sequence));
+            let target = (key.as_slice(), Trailer::newest_at(SequenceNumber::new(sequence)));
             let at = versions.partition_point(|(key, sequence, value)| {
-                let kind = if value.is_some() { Kind::Put } else { Kind::Delete };
-                let trailer = Trailer::new(SequenceNumber::new(*sequence), kind);
-                compare((key, trailer), target).is_lt()
+                compare((key, trailer(*sequence, value.is_some())), target).is_lt()
             });
             cursor.seek(target.0, target.1).unwrap();
             prop_assert_eq!(current(&cursor), versions.get(at).cloned());
