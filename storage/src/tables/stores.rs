@@ -20,7 +20,7 @@ mod meta;
 mod state;
 mod store;
 #[cfg(test)]
-pub(crate) mod testing;
+mod testing;
 pub(crate) mod tree;
 mod writer;
 

@@ -61,10 +61,7 @@ impl Store {
         emit: &mut dyn FnMut(Salvaged) -> ControlFlow<()>,
     ) {
         let file = Arc::new(StoreFile::new(parts, meta.kind, meta.birth));
-        match meta.kind {
-            StoreKind::Tree => tree::salvage(&file, &meta.root, emit),
-            StoreKind::Hash => hash::salvage(&file, &meta.root, emit),
-        }
+        salvage_state(&file, &meta.root, emit);
     }
 
     pub(crate) fn meta(&self) -> &StoreMeta {
@@ -171,5 +168,16 @@ pub(super) fn open_state(file: &Arc<StoreFile>, root: Root) -> Result<Arc<dyn St
     match file.kind() {
         StoreKind::Tree => tree::open(Arc::clone(file), root),
         StoreKind::Hash => hash::open(Arc::clone(file), root),
+    }
+}
+
+pub(super) fn salvage_state(
+    file: &Arc<StoreFile>,
+    root: &Root,
+    emit: &mut dyn FnMut(Salvaged) -> ControlFlow<()>,
+) {
+    match file.kind() {
+        StoreKind::Tree => tree::salvage(file, root, emit),
+        StoreKind::Hash => hash::salvage(file, root, emit),
     }
 }

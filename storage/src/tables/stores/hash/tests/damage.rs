@@ -4,19 +4,12 @@ use super::*;
 use crate::base::codec::index;
 
 /// A store of two size classes that also holds replaced and deleted records.
-fn small_store() -> Store {
-    let mut store = Store::new();
-    store.commit(&puts(0..5, 1, 8));
+fn small_store() -> Fixture {
+    let mut store = empty_store();
+    store.write(puts(0..5, 1, 8));
     let changes = puts([0], 2, 30).into_iter().chain(deletes([1]));
-    store.commit(&changes.collect());
+    store.write(changes);
     store
-}
-
-fn assert_subset(part: &Model, whole: &Model) {
-    assert!(
-        part.iter()
-            .all(|(key, change)| whole.get(key) == Some(change))
-    );
 }
 
 #[test]
@@ -31,8 +24,7 @@ fn a_flipped_byte_is_harmless_or_an_error() {
         store.output.write_at(&[flipped], offset).unwrap();
         let read_failed = assert_never_wrong(&store.state, &store.model);
         let is_found = check(&store.state).is_err();
-        let (entries, lost) = salvaged(&store.file, &root);
-        assert_subset(&entries, &store.model);
+        let (entries, lost) = store.salvaged();
         assert_eq!(lost > 0, entries != store.model);
         assert!(is_found || (!read_failed && lost == 0));
         assert!(!read_failed || entries.len() == store.model.len() - 1);
@@ -50,29 +42,27 @@ fn a_flipped_byte_is_harmless_or_an_error() {
 #[test]
 fn the_record_of_a_dropped_update_does_not_pass_for_that_of_its_retry() {
     for bytes in [8, 20_000] {
-        let mut store = Store::new();
+        let mut store = empty_store();
         store.prepare(&puts(0..3, 1, bytes)).unwrap();
         store.output.sync_data().unwrap();
         let dropped = store.bytes();
-        store.commit(&puts(0..3, 2, bytes));
+        store.write(puts(0..3, 2, bytes));
         let lost_write = 4096..4096 + bytes.next_multiple_of(4096);
         store.output.write_at(&dropped[lost_write], 4096).unwrap();
         assert!(assert_never_wrong(&store.state, &store.model));
-        assert!(open(file_on(&store.disk), store.root()).is_err());
-        let (entries, lost) = salvaged(&store.file, &store.root());
-        assert_subset(&entries, &store.model);
-        assert_eq!(lost, 1);
+        assert!(open_root(&store, store.root()).is_err());
+        assert_eq!(store.salvaged().1, 1);
     }
 }
 
 #[test]
 fn a_reader_without_a_pin_gets_errors_when_its_pages_are_reused() {
-    let mut store = Store::new();
-    store.commit(&puts(0..100, 0, 1000));
-    let reader = store.reopened();
+    let mut store = empty_store();
+    store.write(puts(0..100, 0, 1000));
+    let reader = store.reopened().state;
     let (model, mut has_failed) = (store.model.clone(), false);
     for version in 1..6 {
-        store.commit(&puts(version..100, version, 1000));
+        store.write(puts(version..100, version, 1000));
         has_failed |= assert_never_wrong(&reader, &model);
     }
     assert!(has_failed);
@@ -85,8 +75,8 @@ fn an_update_neither_copies_nor_replaces_a_damaged_record() {
         (8, deletes([0])),
         (20_000, deletes([0])),
     ] {
-        let mut store = Store::new();
-        store.commit(&puts(0..3, 1, bytes));
+        let mut store = empty_store();
+        store.write(puts(0..3, 1, bytes));
         store.output.write_at(b"?", 4096 + 10).unwrap();
         assert!(store.prepare(&changes).is_err());
     }
@@ -94,12 +84,11 @@ fn an_update_neither_copies_nor_replaces_a_damaged_record() {
 
 #[test]
 fn salvage_goes_on_after_an_unreadable_sector_and_a_damaged_block() {
-    let mut store = Store::new();
-    store.commit(&puts(0..33 * 64, 0, 1000));
+    let mut store = empty_store();
+    store.write(puts(0..33 * 64, 0, 1000));
     let (root, path) = (store.root(), store.file.path());
     store.faults.lose_sector(path, 8192..12_288);
-    let (entries, lost) = salvaged(&store.file, &root);
-    assert_subset(&entries, &store.model);
+    let (entries, lost) = store.salvaged();
     assert_eq!((entries.len(), lost), (33 * 64 - 4, 1));
 
     // The file ends with two blocks and the two copies of the directory.
@@ -107,14 +96,8 @@ fn salvage_goes_on_after_an_unreadable_sector_and_a_damaged_block() {
         let offset = root.file_bytes - page * 4096;
         store.output.write_at(b"?", offset).unwrap();
     }
-    assert!(salvaged(&store.file, &root) == (puts(32 * 64..33 * 64, 0, 1000), 1));
-
-    let mut count = 0;
-    salvage(&store.file, &root, &mut |_| {
-        count += 1;
-        ControlFlow::Break(())
-    });
-    assert_eq!(count, 1);
+    assert!(store.salvaged() == (puts(32 * 64..33 * 64, 0, 1000), 1));
+    store.assert_salvage_can_be_stopped();
 }
 
 #[test]
@@ -131,6 +114,6 @@ fn a_root_that_does_not_fit_the_file_is_refused() {
     for change in changes {
         let mut root = store.root();
         change(&mut root);
-        assert!(open(file_on(&store.disk), root).is_err());
+        assert!(open_root(&store, root).is_err());
     }
 }

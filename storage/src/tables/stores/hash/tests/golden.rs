@@ -3,24 +3,23 @@
 use kelp_seams::WallMillis;
 
 use super::*;
+use crate::disk::testing::put_file;
 use crate::entries::expiring::Expiring;
 use crate::golden;
 
 #[test]
 fn the_golden_store_is_written_and_read() {
-    let mut store = Store::new();
+    let mut store = empty_store();
     let expiring = Change::PutUntil(Expiring::new(WallMillis::new(1234), b"soon"));
     let mut first = puts(0..4, 1, 8);
     first.extend([(Bytes::new(), expiring), (key(9), value(9, 16_400))]);
-    store.commit(&first);
-    store.commit(&puts([0], 2, 8).into_iter().chain(deletes([2])).collect());
+    store.write(first);
+    store.write(puts([0], 2, 8).into_iter().chain(deletes([2])));
     golden::check("hash.store", &store.bytes());
     golden::check("hash_detail.bin", &store.root().detail);
 
-    let disk = MemFs::new();
-    let file = file_on(&disk);
     let bytes = golden::load("hash.store");
-    file.create().unwrap().write_at(&bytes, 0).unwrap();
+    put_file(&store.disk, store.file.path(), &bytes);
     let root = Root {
         generation: 2,
         file_bytes: bytes.len() as u64,
@@ -29,6 +28,6 @@ fn the_golden_store_is_written_and_read() {
         detail: golden::load("hash_detail.bin").into(),
     };
     assert_eq!(root, store.root());
-    file.check_header(root.file_bytes).unwrap();
-    assert_holds(&open(file, root).unwrap(), &store.model);
+    store.file.check_header(root.file_bytes).unwrap();
+    store.reopened().assert_holds_model();
 }

@@ -1,5 +1,7 @@
 //! The store holds what a map holds.
 
+use std::collections::BTreeMap;
+
 use kelp_seams::WallMillis;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -9,6 +11,7 @@ use super::*;
 use crate::base::limits::KEY_BYTES_MAX;
 use crate::entries::expiring::Expiring;
 use crate::tables::stores::hash::extent::slot_bytes_for;
+use crate::tables::stores::testing::apply;
 
 #[derive(Clone, Copy, Debug)]
 enum Outcome {
@@ -57,7 +60,7 @@ proptest! {
         cache_bytes in select(&[0, 200_000, 8 << 20]),
         tag_mask in select(&[u64::MAX, 0xF << 60, 1 << 63]),
     ) {
-        let mut store = Store::with(cache_bytes, tag_mask);
+        let mut store = store_with(cache_bytes, tag_mask);
         let (mut views, mut version) = (Vec::new(), 0);
         for (changes, outcome) in steps {
             let changes: Model = changes.into_iter().map(|(number, bytes)| {
@@ -65,19 +68,19 @@ proptest! {
                 (key(number), change(version, bytes))
             }).collect();
             match outcome {
-                Outcome::Committed => store.commit(&changes),
+                Outcome::Committed => store.write(changes),
                 Outcome::Viewed => {
                     views.push((Arc::clone(&store.state), store.model.clone()));
-                    store.commit(&changes);
+                    store.write(changes);
                 }
                 Outcome::Reopened => {
-                    store.commit(&changes);
-                    store.state = open_with(&store.file, &store.root(), tag_mask);
+                    store.write(changes);
+                    store.state = open_with(&store, tag_mask);
                 }
-                Outcome::DroppedEarly => apply(&mut *store.begin(), &changes).unwrap(),
+                Outcome::DroppedEarly => drop(store.begin(&RangeSet::default(), &changes).unwrap()),
                 Outcome::DroppedFinished => drop(store.prepare(&changes).unwrap()),
             }
-            assert_holds(&store.state, &store.model);
+            store.assert_holds_model();
             if views.len() > 2 {
                 let (state, model) = views.remove(views.len() - 2);
                 assert_holds(&state, &model);
@@ -86,23 +89,23 @@ proptest! {
         for (state, model) in &views {
             assert_holds(state, model);
         }
-        assert!(salvaged(&store.file, &store.root()) == (store.model, 0));
+        assert!(store.salvaged() == (store.model, 0));
     }
 }
 
 #[test]
 fn the_index_grows_and_shrinks_under_an_old_state() {
-    let mut store = Store::with(8 << 20, u64::MAX);
-    store.commit(&puts(0..1000, 1, 1));
+    let mut store = store_with(8 << 20, u64::MAX);
+    store.write(puts(0..1000, 1, 1));
     let (old, old_model) = (Arc::clone(&store.state), store.model.clone());
-    store.commit(&puts(500..25_000, 2, 100));
-    assert_holds(&store.state, &store.model);
-    store.commit(&deletes((0..25_000).filter(|number| number % 100 != 0)));
-    assert_holds(&store.state, &store.model);
-    store.commit(&deletes(0..25_000));
-    assert_holds(&store.reopened(), &Model::new());
-    store.commit(&puts(0..10, 3, 1));
-    assert_holds(&store.state, &store.model);
+    store.write(puts(500..25_000, 2, 100));
+    store.assert_holds_model();
+    store.write(deletes((0..25_000).filter(|number| number % 100 != 0)));
+    store.assert_holds_model();
+    store.write(deletes(0..25_000));
+    assert_holds(&store.reopened().state, &Model::new());
+    store.write(puts(0..10, 3, 1));
+    store.assert_holds_model();
     assert_holds(&old, &old_model);
 }
 
@@ -110,18 +113,15 @@ fn the_index_grows_and_shrinks_under_an_old_state() {
 fn keys_and_values_may_be_empty_or_huge() {
     let longest = |last| Bytes::from([vec![7; KEY_BYTES_MAX - 1], vec![last]].concat());
     for tag_mask in [u64::MAX, 0] {
-        let mut store = Store::with(0, tag_mask);
+        let mut store = store_with(0, tag_mask);
         let keys = [Bytes::new(), longest(0), longest(1), key(1)];
         for (round, sizes) in [[0, 0, 5, 3 << 20], [1 << 20, 9, 0, 0]].iter().enumerate() {
             let values = sizes.iter().map(|bytes| value(round as u64, *bytes));
-            store.commit(&keys.iter().cloned().zip(values).collect());
-            assert_holds(
-                &open_with(&store.file, &store.root(), tag_mask),
-                &store.model,
-            );
+            store.write(keys.iter().cloned().zip(values));
+            assert_holds(&open_with(&store, tag_mask), &store.model);
         }
-        store.commit(&Model::from([(longest(1), Change::Delete)]));
-        assert_holds(&store.state, &store.model);
+        store.write([(longest(1), Change::Delete)]);
+        store.assert_holds_model();
     }
 }
 
@@ -129,20 +129,20 @@ fn keys_and_values_may_be_empty_or_huge() {
 #[test]
 fn an_update_reuses_the_slots_that_it_has_freed() {
     let long_key = |number: u64| Bytes::from(key(number).repeat(KEY_BYTES_MAX / 16));
-    let mut store = Store::new();
-    store.commit(&puts(0..64, 1, 4000));
+    let mut store = empty_store();
+    store.write(puts(0..64, 1, 4000));
     let (old, old_model) = (Arc::clone(&store.state), store.model.clone());
     let freed = deletes((0..64).filter(|number| number % 4 != 0 || *number < 16));
     let absent = (0..256).map(|number| (long_key(number), Change::Delete));
     let mut added = puts(100..160, 2, 4000);
     added.extend(puts([20, 40], 2, 4000));
-    let mut update = store.begin();
-    for changes in [&freed, &absent.collect(), &added] {
+    let mut update = store.begin(&RangeSet::default(), &freed).unwrap();
+    for changes in [&absent.collect(), &added] {
         apply(&mut *update, changes).unwrap();
     }
     let all = freed.into_iter().chain(added).collect();
-    store.install(update.finish().unwrap(), &all);
-    assert_holds(&store.state, &store.model);
+    store.install(update.finish().unwrap(), all);
+    store.assert_holds_model();
     assert_holds(&old, &old_model);
     let (map, _) = map::load(&store.file, &store.root()).unwrap();
     assert_eq!(map.extents().count(), 5, "72 records were in use at once");
@@ -151,12 +151,16 @@ fn an_update_reuses_the_slots_that_it_has_freed() {
 #[test]
 fn the_file_does_not_depend_on_the_hashes() {
     let run = |tag_mask| {
-        let mut store = Store::with(0, tag_mask);
+        let mut store = store_with(0, tag_mask);
         for round in 1..6 {
-            store.commit(&puts((0..200).filter(|at| at % 7 < round), round, 1000));
-            store.commit(&deletes((0..220).filter(|at| at % 5 == round)));
+            store.write(puts((0..200).filter(|at| at % 7 < round), round, 1000));
+            store.write(deletes((0..220).filter(|at| at % 5 == round)));
         }
-        (store.bytes(), store.root(), walk(&store.state).unwrap())
+        (
+            store.bytes(),
+            store.root(),
+            scan(&store.state, Direction::Forward).unwrap(),
+        )
     };
     assert!(run(u64::MAX) == run(0x3F << 58));
 }

@@ -3,14 +3,14 @@
 use super::extent::{PAGE, PAGE_BYTES};
 use super::*;
 
-fn loaded(count: usize) -> Store {
-    let mut store = Store::new(LARGE_CACHE);
+fn loaded(count: usize) -> Fixture {
+    let mut store = empty_tree(LARGE_CACHE);
     store.write(puts(0..count, 0, 128));
     store
 }
 
 /// Overwrites scattered keys, some with values of several pages.
-fn overwrite(store: &mut Store, round: usize) {
+fn overwrite(store: &mut Fixture, round: usize) {
     let mut changes = puts((round * 7 % 90..1000).step_by(90), round, 128);
     changes.extend(puts([1000 + round % 4], round, 4000 + round % 5 * 4000));
     store.write(changes);
@@ -18,7 +18,7 @@ fn overwrite(store: &mut Store, round: usize) {
 
 #[test]
 fn ascending_updates_fill_their_pages() {
-    let mut store = Store::new(LARGE_CACHE);
+    let mut store = empty_tree(LARGE_CACHE);
     for round in 0..60 {
         store.write(puts(round * 37..(round + 1) * 37, 0, 128));
     }
@@ -30,7 +30,7 @@ fn ascending_updates_fill_their_pages() {
 
 #[test]
 fn separators_are_short_and_long_prefixes_are_omitted() {
-    let mut store = Store::new(0);
+    let mut store = empty_tree(0);
     let entry = |number| [&[b'p'; 100], &*key(number), &[b's'; 30]].concat().into();
     store.write((0..2000).map(|number| (entry(number), Change::Put(Bytes::new()))));
     assert!(store.root().file_bytes < 2000 * 146 / 2);
@@ -96,8 +96,7 @@ fn dropped_updates_leave_no_trace_in_the_next_root() {
     for round in 0..5 {
         let other = puts(0..300, round, 5000);
         drop(retried.begin(&RangeSet::default(), &other).unwrap());
-        let update = retried.begin(&RangeSet::default(), &other).unwrap();
-        drop(update.finish().unwrap());
+        drop(retried.prepare(&other).unwrap());
         overwrite(&mut plain, round);
         overwrite(&mut retried, round);
         assert_eq!(retried.root(), plain.root());
@@ -117,20 +116,20 @@ fn a_large_value_is_not_rewritten_with_its_neighbours() {
 
 #[test]
 fn loads_scans_and_range_deletes_need_few_calls() {
-    let mut store = Store::new(LARGE_CACHE);
+    let mut store = empty_tree(LARGE_CACHE);
     store.write(puts(0..10_000, 0, 128));
     assert!(store.root().file_bytes > 380 * PAGE);
-    assert!(store.faults.operation_count() < 15);
+    assert!(store.faults.operation_count() < 10);
     for direction in [Direction::Forward, Direction::Reverse] {
         let cold = store.reopened();
         assert!(cold.faults.operation_count() <= 3, "an open reads one node");
-        let read_all = || assert_eq!(scan(&cold.state, ALL, direction).unwrap().len(), 10_000);
+        let read_all = || assert_eq!(scan(&cold.state, direction).unwrap().len(), 10_000);
         assert!(cold.operations_of(read_all) < 30);
         assert_eq!(cold.operations_of(read_all), 0);
     }
     store = store.reopened();
     store.commit(&RangeSet::new([(key(30), key(9970))]), Model::new());
-    assert!(store.faults.operation_count() < 20);
+    assert!(store.faults.operation_count() < 18);
     store.verify();
 }
 

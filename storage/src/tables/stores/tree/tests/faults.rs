@@ -5,14 +5,15 @@ use kelp_seams::SeededRng;
 use super::extent::PAGE_BYTES;
 use super::*;
 use crate::base::codec::index;
+use crate::disk::testing::{EIO, failing};
 use crate::disk::vfs::{Fault, FaultOperation, FaultRule};
+use crate::tables::stores::testing::ALL;
 
-const EIO: i32 = 5;
 const ENOMEM: i32 = 12;
 
 /// A store with scattered free pages, and changes that use them.
-fn fragmented(cache_bytes: u64) -> (Store, Model) {
-    let mut store = Store::new(cache_bytes);
+fn fragmented(cache_bytes: u64) -> (Fixture, Model) {
+    let mut store = empty_tree(cache_bytes);
     store.write(puts(0..400, 0, 128));
     store.write(puts((0..400).step_by(60), 1, 128));
     let mut changes = puts((10..500).step_by(45), 2, 200);
@@ -21,17 +22,15 @@ fn fragmented(cache_bytes: u64) -> (Store, Model) {
 }
 
 /// Whether all readers succeed. Those that do must yield the entries of the model.
-fn is_readable(store: &Store) -> bool {
-    let root = store.root();
-    let (entries, losses) = salvaged(&store.file, &root);
-    assert!(entries.iter().all(|(key, to)| store.model[key] == *to));
+fn is_readable(store: &Fixture) -> bool {
+    let (entries, losses) = store.salvaged();
     assert_eq!(losses == 0, entries.len() == store.model.len());
-    let Ok(state) = open(Arc::clone(&store.file), root) else {
+    let Ok(state) = open(Arc::clone(&store.file), store.root()) else {
         return false;
     };
-    let scanned = scan(&state, ALL, Direction::Forward);
+    let scanned = scan(&state, Direction::Forward);
     assert_eq!(scanned.is_ok(), losses == 0);
-    assert!(scanned.is_err() || scanned.is_ok_and(|found| found == entries));
+    assert!(scanned.is_err() || scanned.is_ok_and(|found| found.into_iter().eq(entries)));
     for (key, change) in &store.model {
         let found = state.get(HashedKey::new(key));
         assert!(found.map_or(losses > 0, |found| found.as_ref() == Some(change)));
@@ -43,7 +42,7 @@ fn is_readable(store: &Store) -> bool {
 
 #[test]
 fn each_flipped_byte_is_unused_or_an_error() {
-    let mut store = Store::new(0);
+    let mut store = empty_tree(0);
     store.write(puts(0..3, 0, 1400));
     store.write(puts([3], 0, 3100));
     let extents = format::extents(&store).into_iter();
@@ -51,8 +50,7 @@ fn each_flipped_byte_is_unused_or_an_error() {
         .map(|extent| index(extent.offset())..index(extent.offset()) + extent.bytes)
         .collect();
     assert_eq!(used.len(), 5, "two leaves, a root, a value and a free list");
-    let output = store.file.open_to_write().unwrap();
-    let bytes = store.disk.durable_bytes(store.file.path()).unwrap();
+    let (output, bytes) = (&store.output, store.bytes());
     for (offset, &byte) in bytes.iter().enumerate().skip(PAGE_BYTES) {
         let is_used = used.iter().any(|range| range.contains(&offset));
         // Of the unused bytes, those after an extent and a sample of the others.
@@ -87,16 +85,11 @@ fn salvage_loses_only_what_is_damaged_and_can_be_stopped() {
         let zero = |bytes: &mut Vec<u8>| bytes[index(extent.offset())..][..PAGE_BYTES].fill(0);
         store.disk.corrupt(store.file.path(), zero).unwrap();
     }
-    let (entries, losses) = salvaged(&store.file, &store.root());
+    let (entries, losses) = store.salvaged();
     assert_eq!(losses, 2);
     assert_eq!(entries.len(), store.model.len() - leaf.count() - 1);
     assert!(check(&store.state).is_err(), "a check bypasses the cache");
-    let mut calls = 0;
-    salvage(&store.file, &store.root(), &mut |_| {
-        calls += 1;
-        ControlFlow::Break(())
-    });
-    assert_eq!(calls, 1);
+    store.assert_salvage_can_be_stopped();
 }
 
 #[test]
@@ -109,8 +102,7 @@ fn an_update_that_fails_at_any_write_can_be_repeated() {
         let (mut store, changes) = fragmented(LARGE_CACHE);
         let rule = FaultRule::once(Some(FaultOperation::Write), skip, short);
         store.faults.add(rule);
-        let update = store.begin(&RangeSet::default(), &changes);
-        if update.and_then(Update::finish).is_ok() {
+        if store.prepare(&changes).is_ok() {
             assert!(skip > 3, "the update has several writes");
             break;
         }
@@ -125,10 +117,10 @@ fn a_scan_goes_on_after_a_failed_read() {
     let (mut store, changes) = fragmented(0);
     store.write(changes);
     for direction in [Direction::Forward, Direction::Reverse] {
-        let expected = scan(&store.state, ALL, direction).unwrap();
-        let reads = store.operations_of(|| drop(scan(&store.state, ALL, direction)));
+        let expected = scan(&store.state, direction).unwrap();
+        let reads = store.operations_of(|| drop(scan(&store.state, direction)));
         for skip in 0..reads {
-            let rule = FaultRule::once(Some(FaultOperation::Read), skip, Fault::Errno(ENOMEM));
+            let rule = failing(FaultOperation::Read, skip, ENOMEM);
             store.faults.add(FaultRule { count: 3, ..rule });
             let mut cursor = Arc::clone(&store.state).cursor(ALL, direction);
             let results: Vec<_> = std::iter::from_fn(|| cursor.next().transpose()).collect();
@@ -146,7 +138,7 @@ fn a_crash_in_an_update_leaves_the_old_state_whole() {
     let _unsynced = store.begin(&deleted, &changes).unwrap().finish().unwrap();
     for seed in 0..20 {
         let disk = store.disk.crash_clone(&SeededRng::new(seed));
-        let mut after = Store::open(disk, store.root(), store.model.clone(), 0);
+        let mut after = store.reopened_on(disk, 0);
         after.verify();
         after.commit(&deleted, changes.clone());
         after.verify();

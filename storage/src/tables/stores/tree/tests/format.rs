@@ -6,6 +6,7 @@ use super::extent::{PAGE, pages_for};
 use super::level::Level;
 use super::space::encode_list;
 use super::*;
+use crate::disk::testing::put_file;
 use crate::entries::expiring::Expiring;
 use crate::fuzzing::tree::{MARK, is_valid_tree};
 use crate::golden;
@@ -14,9 +15,9 @@ const GOLDEN_DETAIL: &[u8] =
     b"\x02\xcb\x5d\xd5\x83\x05\x81\x02\x02\x04\x46\x45\xdf\x13\x06\x16\x02";
 
 /// Has whole and truncated keys, both kinds of value in and outside a leaf, and free pages.
-fn golden_store() -> Store {
+fn golden_store() -> Fixture {
     let expiring = |bytes| Change::PutUntil(Expiring::new(WallMillis::new(9), &value(1, bytes)));
-    let mut store = Store::new(0);
+    let mut store = empty_tree(0);
     let prefixed = |number| Bytes::from([&[b'k'; 200], &*key(number)].concat());
     store.write((0..30).map(|number| (prefixed(number), Change::Put(value(number, 2)))));
     store.write([
@@ -30,7 +31,7 @@ fn golden_store() -> Store {
 }
 
 /// All extents of the state, each after those that it refers to.
-pub(super) fn extents(store: &Store) -> Vec<Extent> {
+pub(super) fn extents(store: &Fixture) -> Vec<Extent> {
     let (nodes, mut extents) = (store.nodes(), Vec::new());
     for (_, leaf) in nodes.iter().filter(|(_, node)| node.is_leaf()) {
         for index in 0..leaf.count() {
@@ -49,7 +50,7 @@ pub(super) fn extents(store: &Store) -> Vec<Extent> {
 struct Parts(Vec<u8>);
 
 impl Parts {
-    fn of(store: &Store) -> Self {
+    fn of(store: &Fixture) -> Self {
         let (extents, root, mut parts) = (extents(store), store.root(), Self::default());
         let marked = |bytes: &[u8]| {
             let mut bytes = bytes.to_vec();
@@ -125,8 +126,7 @@ fn mark(page: u64) -> u32 {
 #[test]
 fn the_golden_file_is_written_and_read() {
     let store = golden_store();
-    let path = store.file.path();
-    golden::check("tree_store.bin", &store.disk.durable_bytes(path).unwrap());
+    golden::check("tree_store.bin", &store.bytes());
     golden::check("tree_store.parts", &Parts::of(&store).0);
     let root = Root {
         generation: 2,
@@ -136,8 +136,8 @@ fn the_golden_file_is_written_and_read() {
         detail: GOLDEN_DETAIL.into(),
     };
     assert_eq!(store.root(), root);
-    let replace = |bytes: &mut Vec<u8>| *bytes = golden::load("tree_store.bin");
-    store.disk.corrupt(path, replace).unwrap();
+    let bytes = golden::load("tree_store.bin");
+    put_file(&store.disk, store.file.path(), &bytes);
     store.reopened().verify();
 }
 

@@ -1,6 +1,6 @@
 //! The tree against a `BTreeMap`.
 
-use std::ops::RangeBounds;
+use std::ops::{Bound, RangeBounds};
 
 use kelp_seams::WallMillis;
 use proptest::collection::vec;
@@ -10,6 +10,7 @@ use super::node::INLINE_BYTES_MAX;
 use super::*;
 use crate::base::limits::KEY_BYTES_MAX;
 use crate::entries::expiring::Expiring;
+use crate::tables::stores::testing::Entries;
 
 const NUMBERS: usize = 1200;
 
@@ -89,7 +90,7 @@ impl Round {
         changes
     }
 
-    fn verify_scan(&self, store: &Store, keys: Keys, direction: Direction) {
+    fn verify_scan(&self, store: &Fixture, keys: Keys, direction: Direction) {
         let (lower, upper) = self.bounds;
         let bounds = (lower.map(|at| keys.key(at)), upper.map(|at| keys.key(at)));
         let within = store.model.iter().filter(|(key, _)| bounds.contains(*key));
@@ -175,7 +176,7 @@ fn round() -> impl Strategy<Value = Round> {
 }
 
 fn play(keys: Keys, cache_bytes: u64, rounds: &[Round]) {
-    let (mut store, mut kept) = (Store::new(cache_bytes), Vec::new());
+    let (mut store, mut kept) = (empty_tree(cache_bytes), Vec::new());
     for (seed, round) in rounds.iter().enumerate() {
         let ranges = round.deleted.iter();
         let deleted = RangeSet::new(ranges.map(|&(start, end)| (keys.key(start), keys.key(end))));
@@ -214,9 +215,7 @@ fn play(keys: Keys, cache_bytes: u64, rounds: &[Round]) {
     for (old, model) in &kept {
         verify(old, model);
     }
-    let (entries, losses) = salvaged(&store.file, &store.root());
-    assert!(entries.into_iter().eq(store.model));
-    assert_eq!(losses, 0);
+    assert!(store.salvaged() == (store.model, 0));
 }
 
 proptest! {
@@ -235,7 +234,7 @@ proptest! {
 #[test]
 fn the_longest_keys_and_values_of_several_chunks_are_stored() {
     let long_key = |number| Bytes::from([&vec![7; KEY_BYTES_MAX - 16], &*key(number)].concat());
-    let mut store = Store::new(LARGE_CACHE);
+    let mut store = empty_tree(LARGE_CACHE);
     let lengths = [0, INLINE_BYTES_MAX, 1 << 20, (2 << 20) + 1, 3 << 20];
     let length = |number: usize| lengths.get(number).copied().unwrap_or(INLINE_BYTES_MAX);
     store.write((0..20).map(|at| (long_key(at), Change::Put(value(at, length(at))))));
@@ -252,7 +251,7 @@ fn the_longest_keys_and_values_of_several_chunks_are_stored() {
 
 #[test]
 fn lookups_go_on_when_no_more_inner_nodes_may_be_resident() {
-    let mut store = Store::new(LARGE_CACHE);
+    let mut store = empty_tree(LARGE_CACHE);
     store.write((0..300).map(|number| (Keys::Long.key(number), Change::Put(key(number)))));
     let (file, detail) = (Arc::clone(&store.file), store.detail());
     let top = detail.top.unwrap().read(&file, detail.page_count).unwrap();
@@ -261,10 +260,8 @@ fn lookups_go_on_when_no_more_inner_nodes_may_be_resident() {
     let resident = &tree.resident_bytes;
     resident.store(RESIDENT_BYTES_MAX - 1, Ordering::Relaxed);
     for (key, change) in &store.model {
-        assert_eq!(
-            tree.get(HashedKey::new(key)).unwrap().as_ref(),
-            Some(change)
-        );
+        let found = tree.get(HashedKey::new(key)).unwrap();
+        assert_eq!(found.as_ref(), Some(change));
     }
     let slots = tree.top.as_ref().unwrap().children.iter();
     assert_eq!(slots.filter(|slot| slot.get().is_some()).count(), 1);
