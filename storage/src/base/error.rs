@@ -382,35 +382,22 @@ mod tests {
 
     #[test]
     fn each_failure_of_the_system_names_its_file_and_its_cause() {
-        let cause = "permission denied (os error 13)";
+        let text = |failure: &str| format!("{failure}: permission denied (os error 13)");
         let opened = OpenError::io("open", "/data/1.wal")(denied());
-        assert_eq!(
-            opened.to_string(),
-            format!("cannot open /data/1.wal: {cause}")
-        );
+        assert_eq!(opened.to_string(), text("cannot open /data/1.wal"));
         let path = Path::new("/data/1.sst");
         let read = StorageError::from(denied()).at("read", path);
-        assert_eq!(
-            read.to_string(),
-            format!("cannot read /data/1.sst: {cause}")
-        );
+        assert_eq!(read.to_string(), text("cannot read /data/1.sst"));
         let again = read.at("look at", Path::new("/data"));
-        assert_eq!(
-            again.to_string(),
-            format!("cannot read /data/1.sst: {cause}")
-        );
+        assert_eq!(again.to_string(), text("cannot read /data/1.sst"));
         let StorageError::Io(error) = again else {
             panic!("{again}");
         };
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert_eq!(os_cause(&error).raw_os_error(), Some(13));
         let poisoned = StorageError::Poisoned(Arc::new(file_error("write", path, denied())));
-        assert_eq!(
-            poisoned.to_string(),
-            format!(
-                "writing stopped after a failed write or sync: cannot write /data/1.sst: {cause}"
-            )
-        );
+        let failure = "writing stopped after a failed write or sync: cannot write /data/1.sst";
+        assert_eq!(poisoned.to_string(), text(failure));
     }
 
     #[test]

@@ -185,30 +185,18 @@ mod tests {
 
     #[test]
     fn time_never_goes_back_and_forward_jumps_are_ignored() {
-        let clock = Arc::new(ManualClock::new());
-        clock.set_wall(WallMillis::new(1_000_000));
-        let floor = WallMillis::new(2_000_000);
-        let guarded = GuardedClock::new(Arc::clone(&clock) as Arc<dyn Clock>, Some(floor));
-        assert_eq!(guarded.now(), floor);
+        let (clock, guarded) = opened(1_000_000, 2_000_000);
+        let now = || (guarded.now().get(), guarded.has_jumped());
+        assert_eq!(now(), (2_000_000, false));
         clock.set_wall(WallMillis::new(3_000_000));
-        assert_eq!(
-            guarded.now().get(),
-            3_000_000,
-            "less than an hour is believed"
-        );
+        assert_eq!(now(), (3_000_000, false), "less than an hour is believed");
         clock.set_wall(WallMillis::new(2_500_000));
-        assert_eq!(guarded.now().get(), 3_000_000);
+        assert_eq!(now(), (3_000_000, false));
         clock.set_wall(WallMillis::new(300_000_000));
         clock.advance(Duration::from_secs(2));
-        assert_eq!(
-            (guarded.now().get(), guarded.has_jumped()),
-            (3_002_000, true)
-        );
+        assert_eq!(now(), (3_002_000, true));
         guarded.confirm();
-        assert_eq!(
-            (guarded.now().get(), guarded.has_jumped()),
-            (300_002_000, false)
-        );
+        assert_eq!(now(), (300_002_000, false));
     }
 
     const HOUR: u64 = JUMP_MILLIS_MAX;

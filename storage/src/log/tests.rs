@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::base::ids::Lsn;
-use crate::database::tests::stage::{Stage, must};
+use crate::database::tests::stage::{Outcomes, Stage, must};
 use kelp_seams::SteppedExecutor;
 
 fn log() -> (Log, Arc<SteppedExecutor>) {
@@ -33,6 +33,11 @@ fn filled(count: u64, bytes: usize) -> (Log, Arc<SteppedExecutor>) {
     (log, executor)
 }
 
+/// A callback for a write whose outcome does not matter.
+fn ignore() -> Durable {
+    Box::new(|_| ())
+}
+
 fn indexes(entries: &[LogEntry]) -> Vec<u64> {
     entries.iter().map(|entry| entry.index.get()).collect()
 }
@@ -44,47 +49,32 @@ fn range(start: u64, end: u64) -> Range<LogIndex> {
 #[test]
 fn entries_are_readable_before_they_are_durable() {
     let (log, _executor) = log();
-    log.append(vec![entry(0, 10), entry(1, 10)], Box::new(|_| ()))
-        .unwrap();
-    assert_eq!(log.last(), Some(entry(1, 10).position()));
-    assert_eq!(
-        log.read(range(0, 9), 100).unwrap(),
-        [entry(0, 10), entry(1, 10)]
-    );
-    assert_eq!(
-        log.read_cached(range(0, 9), 100).unwrap(),
-        [entry(0, 10), entry(1, 10)]
-    );
+    let entries = [entry(0, 10), entry(1, 10)];
+    log.append(entries.to_vec(), ignore()).unwrap();
+    assert_eq!(log.last(), Some(entries[1].position()));
+    assert_eq!(log.read(range(0, 9), 100).unwrap(), entries);
+    assert_eq!(log.read_cached(range(0, 9), 100).unwrap(), entries);
 }
 
 #[test]
 fn old_entries_are_read_from_the_disk() {
     let (log, _executor) = filled(20, 100);
-    assert_eq!(
-        log.read_cached(range(0, 2), 1_000),
-        None,
-        "the hot tail is bounded"
-    );
-    assert_eq!(
-        log.read(range(0, 2), 1_000).unwrap(),
-        [entry(0, 100), entry(1, 100)]
-    );
-    assert_eq!(
-        indexes(&log.read_cached(range(18, 30), 1_000).unwrap()),
-        [18, 19]
-    );
+    let cached = |start, end| log.read_cached(range(start, end), 1_000);
+    assert_eq!(cached(0, 2), None, "the hot tail is bounded");
+    let read = log.read(range(0, 2), 1_000).unwrap();
+    assert_eq!(read, [entry(0, 100), entry(1, 100)]);
+    assert_eq!(indexes(&cached(18, 30).unwrap()), [18, 19]);
 }
 
 #[test]
 fn unwritten_entries_stay_in_memory_whatever_their_size() {
     let (log, executor) = log();
     for index in 0..20 {
-        log.append(vec![entry(index, 100)], Box::new(|_| ()))
-            .unwrap();
+        log.append(vec![entry(index, 100)], ignore()).unwrap();
     }
     assert_eq!(log.read_cached(range(0, 20), usize::MAX).unwrap().len(), 20);
     executor.run_until_idle();
-    log.append(vec![entry(20, 100)], Box::new(|_| ())).unwrap();
+    log.append(vec![entry(20, 100)], ignore()).unwrap();
     assert_eq!(log.read_cached(range(0, 20), usize::MAX), None);
     assert_eq!(log.read(range(0, 30), usize::MAX).unwrap().len(), 21);
 }
@@ -108,40 +98,23 @@ fn reads_are_cut_by_bytes_but_never_empty() {
 fn only_entries_that_continue_the_log_are_taken() {
     let (log, _executor) = filled(3, 10);
     let refused = |entries| {
-        let called = Arc::new(Mutex::new(0));
-        let inside = Arc::clone(&called);
-        let result = log.append(
-            entries,
-            Box::new(move |result| {
-                assert!(result.is_err());
-                *inside.lock().unwrap() += 1;
-            }),
-        );
-        assert_eq!(
-            *called.lock().unwrap(),
-            1,
-            "the callback of a refused call runs"
-        );
-        result.unwrap_err()
+        let outcomes = Outcomes::default();
+        let error = log.append(entries, outcomes.callback()).unwrap_err();
+        assert_eq!(outcomes.counts(), (0, 1), "the callback gets the error");
+        error
     };
     for entries in [
         vec![entry(2, 1)],
         vec![entry(4, 1)],
         vec![entry(3, 1), entry(5, 1)],
     ] {
-        assert!(matches!(
-            refused(entries),
-            StorageError::NotContiguous { .. }
-        ));
+        let error = refused(entries);
+        assert!(matches!(error, StorageError::NotContiguous { .. }));
     }
     let error = refused(vec![entry(3, ENTRY_BYTES_MAX + 1)]);
-    assert!(matches!(
-        error,
-        StorageError::TooLarge {
-            size_max: ENTRY_BYTES_MAX,
-            ..
-        }
-    ));
+    assert!(
+        matches!(error, StorageError::TooLarge { size_max, .. } if size_max == ENTRY_BYTES_MAX)
+    );
     assert_eq!(log.last(), Some(entry(2, 10).position()));
 }
 
@@ -151,15 +124,12 @@ fn an_empty_log_continues_after_what_was_purged() {
     log.discard_prefix(entry(9, 0).position()).unwrap();
     assert_eq!((log.first(), log.last()), (None, None));
     assert_eq!(log.purged(), Some(entry(9, 0).position()));
-    assert!(log.append(vec![entry(3, 1)], Box::new(|_| ())).is_err());
+    assert!(log.append(vec![entry(3, 1)], ignore()).is_err());
     log.append(vec![entry(10, 1)], must()).unwrap();
     executor.run_until_idle();
     log.discard_prefix(entry(4, 0).position()).unwrap();
-    assert_eq!(
-        log.first(),
-        Some(entry(10, 1).position()),
-        "an older purge changes nothing"
-    );
+    let first = Some(entry(10, 1).position());
+    assert_eq!(log.first(), first, "an older purge changes nothing");
 }
 
 #[test]
@@ -198,23 +168,15 @@ fn an_empty_append_waits_for_what_was_before() {
 #[test]
 fn entries_of_the_largest_size_are_taken() {
     let (log, executor) = log();
-    for (index, bytes) in [ENTRY_BYTES_MAX, 1 << 20, (1 << 20) - 40, 0]
-        .into_iter()
-        .enumerate()
-    {
-        let index = u64::try_from(index).unwrap();
+    let lengths = [ENTRY_BYTES_MAX, 1 << 20, (1 << 20) - 40, 0, 1];
+    for (index, bytes) in (0..4).zip(lengths) {
         log.append(vec![entry(index, bytes)], must()).unwrap();
     }
     executor.run_until_idle();
-    log.append(vec![entry(4, 1)], must()).unwrap();
+    log.append(vec![entry(4, lengths[4])], must()).unwrap();
     let read = log.read(range(0, 9), usize::MAX).unwrap();
-    let expected = [ENTRY_BYTES_MAX, 1 << 20, (1 << 20) - 40, 0, 1];
-    assert_eq!(
-        read.iter()
-            .map(|entry| entry.payload.len())
-            .collect::<Vec<_>>(),
-        expected
-    );
+    let read: Vec<_> = read.iter().map(|entry| entry.payload.len()).collect();
+    assert_eq!(read, lengths);
 }
 
 #[test]
@@ -231,16 +193,13 @@ fn a_vote_too_long_is_refused() {
 #[test]
 fn files_without_live_entries_are_removed() {
     let (log, executor) = filled(200, 100);
-    let count = |log: &Log| log.shared.wal.files.count();
-    assert!(count(&log) > 10);
+    assert!(log.file_count() > 10);
     log.discard_prefix(entry(195, 0).position()).unwrap();
     log.append(vec![entry(200, 1)], must()).unwrap();
     executor.run_until_idle();
-    assert!(count(&log) <= 2, "{} files are left", count(&log));
-    assert_eq!(
-        indexes(&log.read(range(196, 999), 10_000).unwrap()),
-        [196, 197, 198, 199, 200]
-    );
+    assert!(log.file_count() <= 2, "{} are left", log.file_count());
+    let read = log.read(range(196, 999), 10_000).unwrap();
+    assert_eq!(indexes(&read), [196, 197, 198, 199, 200]);
 }
 
 /// An operation of the property tests.
@@ -343,9 +302,9 @@ fn marks_report_the_durable_position() {
     let (log, executor) = filled(3, 10);
     let marks = log.marks();
     assert_eq!(marks.durable, Some(entry(2, 10).position()));
-    log.append(vec![entry(3, 10), entry(4, 10)], Box::new(|_| ()))
+    log.append(vec![entry(3, 10), entry(4, 10)], ignore())
         .unwrap();
-    log.put_vote(b"vote", Box::new(|_| ())).unwrap();
+    log.put_vote(b"vote", ignore()).unwrap();
     let marks = log.marks();
     assert_eq!(marks.vote, Some(Bytes::from_static(b"vote")));
     assert_eq!(marks.last, Some(entry(4, 10).position()));

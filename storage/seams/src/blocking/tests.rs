@@ -1,17 +1,8 @@
-use std::task::Wake;
-
 use super::*;
 use crate::{ManualClock, SteppedExecutor};
 
-struct Ignore;
-
-impl Wake for Ignore {
-    fn wake(self: Arc<Self>) {}
-}
-
 fn poll_once<T>(future: &mut Blocking<T>) -> Poll<Result<T, WorkLost>> {
-    let waker = Waker::from(Arc::new(Ignore));
-    Pin::new(future).poll(&mut Context::from_waker(&waker))
+    Pin::new(future).poll(&mut Context::from_waker(Waker::noop()))
 }
 
 #[test]

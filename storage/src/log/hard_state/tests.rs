@@ -1,43 +1,20 @@
-use bytes::Bytes;
+use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
 use crate::base::codec::seal;
+use crate::log::wal::record::tests::vote;
 
-fn slot() -> impl Strategy<Value = Slot> {
-    let vote = (
-        any::<u32>(),
-        1..u64::MAX,
-        prop::collection::vec(any::<u8>(), 0..=64),
-    );
-    let votes = prop::collection::vec(vote, 0..=VOTES_MAX);
-    (
-        0..=slot::COUNT_MAX,
-        0..=slot::COUNT_MAX,
-        any::<[u8; 16]>(),
-        any::<u64>(),
-        any::<u64>(),
-        votes,
-    )
-        .prop_map(|(sequence, boot, database, wal_file, wal_synced, votes)| {
-            let votes = votes.into_iter().map(|(log, sequence, vote)| {
-                (
-                    LogNumber::new(log),
-                    StoredVote {
-                        sequence,
-                        vote: Bytes::from(vote),
-                    },
-                )
-            });
-            Slot {
-                sequence,
-                boot,
-                database: DatabaseId::from_bytes(database),
-                wal_file: FileNumber::new(wal_file),
-                wal_synced,
-                votes: votes.collect(),
-            }
-        })
+prop_compose! {
+    fn slot()(
+        (sequence, boot) in (0..=slot::COUNT_MAX, 0..=slot::COUNT_MAX),
+        database in any::<[u8; 16]>().prop_map(DatabaseId::from_bytes),
+        wal_file in any::<u64>().prop_map(FileNumber::new),
+        wal_synced in any::<u64>(),
+        votes in vec((any::<u32>().prop_map(LogNumber::new), vote()), 0..=VOTES_MAX),
+    ) -> Slot {
+        Slot { sequence, boot, database, wal_file, wal_synced, votes }
+    }
 }
 
 proptest! {
@@ -49,7 +26,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_slots_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_slots_never_panic(bytes in vec(any::<u8>(), 0..200)) {
         let _ = Slot::decode(&bytes);
         // A valid checksum lets the decoder reach the fields.
         let mut whole = b"KHRD\x01\x00".to_vec();
@@ -61,15 +38,9 @@ proptest! {
 
 #[test]
 fn a_count_near_overflow_is_damage() {
-    let empty = Slot::empty(DatabaseId::from_bytes([7; 16]));
-    let (sequence, boot) = (slot::COUNT_MAX + 1, slot::COUNT_MAX + 1);
-    for slot in [
-        Slot {
-            sequence,
-            ..empty.clone()
-        },
-        Slot { boot, ..empty },
-    ] {
+    for counts in [(slot::COUNT_MAX + 1, 0), (0, slot::COUNT_MAX + 1)] {
+        let mut slot = Slot::empty(DatabaseId::from_bytes([7; 16]));
+        (slot.sequence, slot.boot) = counts;
         assert_eq!(Slot::decode(&slot.encode()), Err(FormatFault::Damaged));
     }
 }

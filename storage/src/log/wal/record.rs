@@ -211,4 +211,4 @@ fn decode_head(reader: &mut Reader<'_>) -> Option<Head> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

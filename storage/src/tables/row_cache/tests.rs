@@ -5,18 +5,13 @@ fn rows(bytes: u64) -> Rows {
 }
 
 fn fill(rows: &Rows, key: &str, sequence: u64, value: &str) {
-    rows.fill(
-        HashedKey::new(key.as_bytes()),
-        SequenceNumber::new(sequence),
-        value.as_bytes(),
-    );
+    let key = HashedKey::new(key.as_bytes());
+    rows.fill(key, SequenceNumber::new(sequence), value.as_bytes());
 }
 
 fn get(rows: &Rows, key: &str, sequence: u64) -> Option<Bytes> {
-    rows.get(
-        HashedKey::new(key.as_bytes()),
-        SequenceNumber::new(sequence),
-    )
+    let key = HashedKey::new(key.as_bytes());
+    rows.get(key, SequenceNumber::new(sequence))
 }
 
 fn flush(rows: &Rows, sequence: u64, kind: Kind, value: &str) {

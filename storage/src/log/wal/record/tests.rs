@@ -1,3 +1,5 @@
+use proptest::collection::vec;
+use proptest::option;
 use proptest::prelude::*;
 
 use super::*;
@@ -9,36 +11,21 @@ fn position() -> impl Strategy<Value = LogPosition> {
     })
 }
 
-fn vote() -> impl Strategy<Value = StoredVote> {
-    (
-        1..u64::MAX,
-        prop::collection::vec(any::<u8>(), 0..=VOTE_BYTES_MAX),
-    )
-        .prop_map(|(sequence, vote)| StoredVote {
-            sequence,
-            vote: vote.into(),
-        })
+pub(crate) fn vote() -> impl Strategy<Value = StoredVote> {
+    let vote = vec(any::<u8>(), 0..=VOTE_BYTES_MAX).prop_map(Bytes::from);
+    (1..u64::MAX, vote).prop_map(|(sequence, vote)| StoredVote { sequence, vote })
 }
 
-fn head() -> impl Strategy<Value = Head> {
-    let entries = prop::option::of((position(), position())).prop_map(|entries| {
-        entries.map(|(one, other)| {
-            if one.index <= other.index {
-                (one, other)
-            } else {
-                (other, one)
-            }
-        })
-    });
-    let optional = || prop::option::of(position());
-    (prop::option::of(vote()), optional(), optional(), entries).prop_map(
-        |(vote, committed, purged, entries)| Head {
-            vote,
-            committed,
-            purged,
-            entries,
-        },
-    )
+prop_compose! {
+    fn head()(
+        vote in option::of(vote()),
+        committed in option::of(position()),
+        purged in option::of(position()),
+        ends in option::of((position(), position())),
+    ) -> Head {
+        let entries = ends.map(|(one, other)| (one.min(other), one.max(other)));
+        Head { vote, committed, purged, entries }
+    }
 }
 
 fn record() -> impl Strategy<Value = Record<'static>> {
@@ -69,7 +56,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_never_panic(kind in 0..8_u8, bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_never_panic(kind in 0..8_u8, bytes in vec(any::<u8>(), 0..200)) {
         let _ = Record::decode(&bytes);
         let mut typed = vec![kind, 0, 0, 0];
         typed.extend_from_slice(&bytes);
