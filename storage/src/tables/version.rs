@@ -51,13 +51,9 @@ impl Version {
         last_sequence: SequenceNumber,
         levels: Levels,
     ) -> Self {
-        let properties = || {
-            levels
-                .tables()
-                .map(|(_, table)| table.reader().properties())
-        };
-        let has_ranges = properties().any(|table| !table.deleted.is_empty());
-        let expires = properties().any(|table| table.expires);
+        let readers = || levels.tables().map(|(_, table)| table.reader());
+        let has_ranges = readers().any(|reader| !reader.properties().deleted.is_empty());
+        let expires = readers().any(|reader| reader.properties().expires);
         Self {
             id,
             options,

@@ -78,7 +78,10 @@ prop_compose! {
 prop_compose! {
     fn any_options()(
         (is_logged, compressed) in any::<(bool, bool)>(),
-        compaction in prop_oneof![Just(CompactionStyle::Leveled), Just(CompactionStyle::SizeTiered)],
+        compaction in prop_oneof![
+            Just(CompactionStyle::Leveled),
+            Just(CompactionStyle::SizeTiered),
+        ],
         block_bytes in 1..=262_144_u32,
         filter_bits_per_key in prop_oneof![
             0..=20_u8,

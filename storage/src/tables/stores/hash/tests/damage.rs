@@ -7,8 +7,7 @@ use crate::base::codec::index;
 fn small_store() -> Fixture {
     let mut store = empty_store();
     store.write(puts(0..5, 1, 8));
-    let changes = puts([0], 2, 30).into_iter().chain(deletes([1]));
-    store.write(changes);
+    store.write(puts([0], 2, 30).into_iter().chain(deletes([1])));
     store
 }
 

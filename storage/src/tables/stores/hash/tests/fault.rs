@@ -8,11 +8,8 @@ use crate::disk::vfs::{Fault, FaultRule};
 /// A store with free pages and sparse extents, and changes that use both and extend the file.
 fn store_and_changes() -> (Fixture, Model) {
     let mut store = empty_store();
-    store.write(
-        puts(0..48, 1, 4000)
-            .into_iter()
-            .chain(puts(50..53, 1, 70_000)),
-    );
+    let large = puts(50..53, 1, 70_000);
+    store.write(puts(0..48, 1, 4000).into_iter().chain(large));
     store.write(deletes((0..52).filter(|number| number % 4 != 0)));
     let changes = puts(30..50, 2, 4000).into_iter().chain(deletes([0, 4]));
     let changes = changes
