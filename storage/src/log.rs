@@ -140,14 +140,14 @@ impl Log {
                 for (entry, check) in entries.into_iter().zip(checks) {
                     let position = entry.position();
                     let prefix = append_prefix(number, position);
-                    let place = queue.push_parts([prefix.as_slice(), &entry.payload], check);
+                    let location = queue.push_parts([prefix.as_slice(), &entry.payload], check);
                     let known = queue.head(number);
                     let first = known.head.entries.map_or(position, |(first, _)| first);
                     if known.head.entries.is_none() {
-                        known.first_lsn = place.lsn;
+                        known.first_lsn = location.lsn;
                     }
                     known.head.entries = Some((first, position));
-                    state.append(position, place);
+                    state.append(position, location);
                     state.push_hot(entry.payload);
                 }
             });
@@ -343,7 +343,7 @@ impl Log {
             let position = state.position(index)?;
             let source = match state.hot(index) {
                 Some(payload) => Source::Hot(payload.clone()),
-                None => Source::Cold(files.locate(state.place(index)?)),
+                None => Source::Cold(files.locate(state.location(index)?)),
             };
             Some(Planned { position, source })
         });

@@ -224,6 +224,6 @@ impl Drop for Memtable {
             std::mem::take(&mut self.versions),
             std::mem::take(&mut self.order),
         );
-        self.reclaimer.take(list, self.entries());
+        self.reclaimer.free(list, self.entries());
     }
 }

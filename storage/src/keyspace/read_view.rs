@@ -26,7 +26,7 @@ use crate::entries::key_range::prefix_bounds;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Sources;
 use crate::tables::pinned::PinnedVersion;
-use crate::tables::sstable::{CachedLookup, Found};
+use crate::tables::sstable::{CachedLookup, KeyVersion};
 use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
@@ -177,7 +177,7 @@ impl ReadView {
     }
 
     /// Offers a plain value to the row cache. Compaction may remove one that expires.
-    fn change_from_table(&self, key: HashedKey<'_>, found: Found) -> Change {
+    fn change_from_table(&self, key: HashedKey<'_>, found: KeyVersion) -> Change {
         if let (Kind::Put, Some(rows)) = (found.kind, self.sources.rows()) {
             rows.fill(key, self.sequence, &found.value);
         }

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::{LogNumber, LogPosition, LogState};
 use crate::base::ids::LogIndex;
-use crate::log::wal::queue::Place;
+use crate::log::wal::queue::RecordLocation;
 use crate::log::wal::record::{Head, Record, StoredVote};
 
 /// All logs while they are rebuilt.
@@ -65,17 +65,17 @@ impl ReplayLogs {
         &mut self,
         log: LogNumber,
         record: Record<'_>,
-        place: Place,
+        location: RecordLocation,
     ) -> Result<(), String> {
         match (self.logs.get_mut(&log), record) {
-            (Some(known), record) => known.apply(record, place),
+            (Some(known), record) => known.apply(record, location),
             (None, Record::Head(head)) => {
                 self.logs.insert(log, ReplayLog::from_head(&head));
                 Ok(())
             }
             (None, record) => {
                 let mut created = ReplayLog::from_head(&Head::default());
-                created.apply(record, place)?;
+                created.apply(record, location)?;
                 self.logs.insert(log, created);
                 Ok(())
             }
@@ -102,11 +102,11 @@ impl ReplayLog {
         Self { state, missing }
     }
 
-    fn apply(&mut self, record: Record<'_>, place: Place) -> Result<(), String> {
+    fn apply(&mut self, record: Record<'_>, location: RecordLocation) -> Result<(), String> {
         match record {
             Record::Append { position, .. } => {
                 self.check_continues(position.index)?;
-                self.state.append(position, place);
+                self.state.append(position, location);
             }
             Record::TruncateSuffix { from } => {
                 self.state.truncate_suffix(from);

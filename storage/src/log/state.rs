@@ -10,13 +10,13 @@ use crate::base::codec::{index, long};
 use crate::base::error::StorageError;
 use crate::base::ids::{LogIndex, Lsn};
 use crate::log::wal::format::{RECORD_HEADER_BYTES, padded};
-use crate::log::wal::queue::{LogHead, Place};
+use crate::log::wal::queue::{LogHead, RecordLocation};
 use crate::log::wal::record::{APPEND_PREFIX_BYTES, Head, StoredVote};
 
 /// An entry that is present.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
-    place: Place,
+    location: RecordLocation,
     term: EntryTerm,
     /// Running byte total up to and including this entry; only differences are meaningful.
     bytes_through: u64,
@@ -56,7 +56,9 @@ impl LogState {
     /// The last entry that begins before `end`; entries are durable by whole groups.
     pub(crate) fn last_before(&self, end: Lsn) -> Option<LogPosition> {
         let unreached = self.slots.iter().rev();
-        let unreached = unreached.take_while(|slot| slot.place.lsn >= end).count();
+        let unreached = unreached
+            .take_while(|slot| slot.location.lsn >= end)
+            .count();
         let reached = self.slots.len() - unreached;
         self.position(LogIndex::new(
             self.first_index + long(reached).checked_sub(1)?,
@@ -71,12 +73,12 @@ impl LogState {
         })
     }
 
-    pub(crate) fn place(&self, index: LogIndex) -> Option<Place> {
-        self.slot(index).map(|slot| slot.place)
+    pub(crate) fn location(&self, index: LogIndex) -> Option<RecordLocation> {
+        self.slot(index).map(|slot| slot.location)
     }
 
     pub(crate) fn first_lsn(&self) -> Option<Lsn> {
-        self.slots.front().map(|slot| slot.place.lsn)
+        self.slots.front().map(|slot| slot.location.lsn)
     }
 
     /// The payload of an entry that is in memory.
@@ -96,14 +98,14 @@ impl LogState {
     }
 
     /// Adds an entry, which must continue the log.
-    pub(crate) fn append(&mut self, position: LogPosition, place: Place) {
+    pub(crate) fn append(&mut self, position: LogPosition, location: RecordLocation) {
         if self.slots.is_empty() {
             self.first_index = position.index.get();
         }
         assert_eq!(position.index.get(), self.end(), "the log stays contiguous");
-        let bytes_through = self.bytes_through_last() + record_bytes(place);
+        let bytes_through = self.bytes_through_last() + record_bytes(location);
         self.slots.push_back(Slot {
-            place,
+            location,
             term: position.term,
             bytes_through,
         });
@@ -122,7 +124,7 @@ impl LogState {
             if self
                 .slots
                 .get(oldest)
-                .is_none_or(|slot| slot.place.lsn >= written)
+                .is_none_or(|slot| slot.location.lsn >= written)
             {
                 return;
             }
@@ -163,8 +165,8 @@ impl LogState {
         let mut bytes = 0_usize;
         let indexes = (range.start.get()..range.end.get()).map(LogIndex::new);
         indexes.enumerate().map_while(move |(count, index)| {
-            let place = self.place(index)?;
-            bytes = bytes.saturating_add(payload_bytes(place));
+            let location = self.location(index)?;
+            bytes = bytes.saturating_add(payload_bytes(location));
             (count == 0 || bytes <= bytes_max).then_some(index)
         })
     }
@@ -237,11 +239,11 @@ impl LogState {
     }
 }
 
-/// The size of the record at `place` in the write-ahead log.
-fn record_bytes(place: Place) -> u64 {
-    long(RECORD_HEADER_BYTES + padded(index(u64::from(place.bytes))))
+/// The size of the record at `location` in the write-ahead log.
+fn record_bytes(location: RecordLocation) -> u64 {
+    long(RECORD_HEADER_BYTES + padded(index(u64::from(location.bytes))))
 }
 
-fn payload_bytes(place: Place) -> usize {
-    index(u64::from(place.bytes)) - APPEND_PREFIX_BYTES
+fn payload_bytes(location: RecordLocation) -> usize {
+    index(u64::from(location.bytes)) - APPEND_PREFIX_BYTES
 }

@@ -233,8 +233,8 @@ proptest! {
             match change {
                 Change::Append(bytes) => {
                     let lsn = Lsn(0);
-                    let place = wal::queue::Place { lsn, bytes };
-                    state.append(entry(next, 0).position(), place);
+                    let location = wal::queue::RecordLocation { lsn, bytes };
+                    state.append(entry(next, 0).position(), location);
                     let bytes = usize::try_from(bytes).unwrap();
                     let padded = wal::format::padded(bytes);
                     let header = wal::format::RECORD_HEADER_BYTES;
@@ -282,11 +282,11 @@ proptest! {
     ) {
         let mut state = LogState::default();
         for index in first..first + count {
-            let place = wal::queue::Place {
+            let location = wal::queue::RecordLocation {
                 lsn: Lsn(index),
                 bytes: 32 + 100,
             };
-            state.append(entry(index, 0).position(), place);
+            state.append(entry(index, 0).position(), location);
         }
         let selected: Vec<u64> =
             state.select(range(start, start + length), bytes_max).map(LogIndex::get).collect();

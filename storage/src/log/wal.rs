@@ -6,7 +6,7 @@
 //! [`record`] for the record types and [`format`](mod@format) for the file layout.
 //!
 //! ```text
-//! append -> Queue (places, bytes, callbacks) -> flusher: write, sync, callbacks -> files
+//! append -> Queue (locations, bytes, callbacks) -> flusher: write, sync, callbacks -> files
 //! a thread that waits does the flusher's work itself ----^                          |
 //!                                                        open: recover <-----------'
 //! ```

@@ -52,14 +52,14 @@ pub(crate) use writer::{SstableOptions, SstableSummary, SstableWriter};
 
 /// One version of a key, as a table holds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct KeyVersion {
     pub(crate) sequence: SequenceNumber,
     pub(crate) kind: Kind,
     /// Empty for a tombstone. Keeps its block's bytes alive.
     pub(crate) value: Bytes,
 }
 
-impl Found {
+impl KeyVersion {
     pub(crate) fn into_change(self) -> Change {
         Change::from_stored(self.kind, self.value)
     }

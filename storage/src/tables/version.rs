@@ -20,7 +20,7 @@ use crate::base::ids::KeyspaceId;
 use crate::entries::batch::Change;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::KeyspaceOptions;
-use crate::tables::sstable::{CachedLookup, Found};
+use crate::tables::sstable::{CachedLookup, KeyVersion};
 use crate::tables::stores::{CachedValue, Store};
 use crate::tables::table::Table;
 
@@ -135,7 +135,7 @@ impl Version {
         &self,
         key: &[u8],
         sequence: SequenceNumber,
-    ) -> Result<Option<Found>, StorageError> {
+    ) -> Result<Option<KeyVersion>, StorageError> {
         if let Some(store) = &self.store {
             return Ok(store.get(key)?.map(|change| self.found_in_store(change)));
         }
@@ -166,9 +166,9 @@ impl Version {
     }
 
     /// A store keeps no sequence numbers, so its entries count as written with its last flush.
-    fn found_in_store(&self, change: Change) -> Found {
+    fn found_in_store(&self, change: Change) -> KeyVersion {
         let (sequence, (kind, value)) = (self.last_sequence, change.into_stored());
-        Found {
+        KeyVersion {
             sequence,
             kind,
             value,

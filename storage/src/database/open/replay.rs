@@ -4,7 +4,7 @@ use crate::base::ids::{KeyspaceId, Lsn};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::replay::ReplayKeyspaces;
 use crate::log::wal::batch_record::DecodedBatch;
-use crate::log::wal::queue::Place;
+use crate::log::wal::queue::RecordLocation;
 use crate::log::wal::record::Record;
 use crate::log::wal::recover::Replay;
 use crate::log::{LogNumber, ReplayLogs};
@@ -17,8 +17,13 @@ pub(crate) struct Replayed {
 }
 
 impl Replay for Replayed {
-    fn apply(&mut self, log: LogNumber, record: Record<'_>, place: Place) -> Result<(), String> {
-        self.logs.apply(log, record, place)
+    fn apply(
+        &mut self,
+        log: LogNumber,
+        record: Record<'_>,
+        location: RecordLocation,
+    ) -> Result<(), String> {
+        self.logs.apply(log, record, location)
     }
 
     fn apply_batch(&mut self, batch: DecodedBatch, start: Lsn) -> Result<(), String> {

@@ -13,12 +13,12 @@ use crate::entries::range_tombstone::RangeSet;
 const PREFETCH_COUNT: usize = 32;
 
 /// The number of a memtable, and the position of a version in it.
-type Place = (u32, u32);
+type VersionId = (u32, u32);
 
 /// Yields each key's newest version in key order, or a tombstone if a later range deleted it.
 pub(crate) struct MemtableMerge {
     memtables: Vec<Arc<Memtable>>,
-    rest: std::vec::IntoIter<Place>,
+    rest: std::vec::IntoIter<VersionId>,
     /// The length of `rest` at which the next versions are prefetched.
     prefetch_at: usize,
 }
@@ -26,14 +26,14 @@ pub(crate) struct MemtableMerge {
 impl MemtableMerge {
     /// Sorts the keys of `memtables`, which take no more writes.
     pub(crate) fn new(memtables: &[Arc<Memtable>]) -> Self {
-        let places = (0..).zip(memtables).flat_map(|(number, memtable)| {
+        let ids = (0..).zip(memtables).flat_map(|(number, memtable)| {
             memtable
                 .versions
                 .newest()
                 .map(move |position| (number, position))
         });
         Self {
-            rest: sorted(places, |place| version_at(memtables, place)).into_iter(),
+            rest: sorted(ids, |id| version_at(memtables, id)).into_iter(),
             memtables: memtables.to_vec(),
             prefetch_at: usize::MAX,
         }
@@ -74,8 +74,8 @@ impl MemtableMerge {
     /// Loads the next versions and values into the CPU cache. In key order they are scattered in
     /// memory, and the loads of a short loop wait for it in parallel.
     fn prefetch(&mut self) {
-        let places = self.rest.as_slice().iter().take(PREFETCH_COUNT);
-        let versions = places.map(|place| version_at(&self.memtables, *place));
+        let ids = self.rest.as_slice().iter().take(PREFETCH_COUNT);
+        let versions = ids.map(|id| version_at(&self.memtables, *id));
         black_box(
             versions
                 .clone()
@@ -92,6 +92,6 @@ impl MemtableMerge {
     }
 }
 
-fn version_at(memtables: &[Arc<Memtable>], (number, position): Place) -> &Version {
+fn version_at(memtables: &[Arc<Memtable>], (number, position): VersionId) -> &Version {
     memtables[number as usize].versions.at(position)
 }

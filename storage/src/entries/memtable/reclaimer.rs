@@ -54,7 +54,7 @@ impl Reclaimer {
     }
 
     /// Frees `list` of `entries` entries now or later.
-    pub(super) fn take(&self, list: List, entries: usize) {
+    pub(super) fn free(&self, list: List, entries: usize) {
         let Some(job) = self.job.get().filter(|_| entries > FREED_AT_ONCE_MAX) else {
             return;
         };

@@ -110,11 +110,7 @@ pub(super) struct Pieces {
 
 impl Pieces {
     /// Adds the record at `offset`. Returns the start offset and payload once they are complete.
-    pub(super) fn take<'a>(
-        &'a mut self,
-        offset: u64,
-        payload: &'a [u8],
-    ) -> Option<(u64, &'a [u8])> {
+    pub(super) fn add<'a>(&'a mut self, offset: u64, payload: &'a [u8]) -> Option<(u64, &'a [u8])> {
         let Some(piece) = payload.strip_prefix(&[KIND_PIECE, 0, 0, 0]) else {
             return Some((offset, payload));
         };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kelp_seams::{Job, Next, Step, mutant};
 
 use super::format::{self, RECORD_HEADER_BYTES};
-use super::queue::Place;
+use super::queue::RecordLocation;
 use super::record::Record;
 use crate::base::codec::index;
 use crate::base::damage::ReadError;
@@ -39,7 +39,7 @@ pub(crate) struct WalFile {
 /// A record of the log that can be read without any lock.
 pub(crate) struct Located {
     file: WalFile,
-    place: Place,
+    location: RecordLocation,
 }
 
 /// Why a file could not be made.
@@ -135,15 +135,15 @@ impl WalFiles {
     }
 
     /// Finds the file of a record that has been written.
-    pub(crate) fn locate(&self, place: Place) -> Located {
+    pub(crate) fn locate(&self, location: RecordLocation) -> Located {
         let open = lock(&self.open);
         let (_, file) = open
-            .range(..=place.lsn)
+            .range(..=location.lsn)
             .next_back()
             .expect("live entries keep their file");
         Located {
             file: file.clone(),
-            place,
+            location,
         }
     }
 
@@ -345,7 +345,7 @@ impl Located {
     }
 
     fn offset(&self) -> u64 {
-        self.place.lsn.0 - self.file.start.0
+        self.location.lsn.0 - self.file.start.0
     }
 
     /// Reads an entry's payload and checks that it is that entry.
@@ -355,7 +355,7 @@ impl Located {
         position: LogPosition,
     ) -> Result<bytes::Bytes, ReadError> {
         let offset = self.offset();
-        let mut bytes = vec![0; RECORD_HEADER_BYTES + index(u64::from(self.place.bytes))];
+        let mut bytes = vec![0; RECORD_HEADER_BYTES + index(u64::from(self.location.bytes))];
         let count = read_full(&*self.file.file, &mut bytes, offset)
             .map_err(ReadError::io(&self.file.path, offset))?;
         if count < bytes.len() {

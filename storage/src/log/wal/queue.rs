@@ -36,7 +36,7 @@ const KEPT_BUFFER_BYTES_MAX: usize = 16 << 20;
 
 /// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct RecordLocation {
     /// Where it starts, header included.
     pub(crate) lsn: Lsn,
     /// The length of its payload.
@@ -201,7 +201,7 @@ impl Queue {
     }
 
     /// Queues a record other than an entry.
-    pub(crate) fn push(&mut self, log: LogNumber, record: &Record<'_>) -> Place {
+    pub(crate) fn push(&mut self, log: LogNumber, record: &Record<'_>) -> RecordLocation {
         let encoded = record.encode(log);
         if matches!(record, Record::PutVote(_)) {
             self.votes_changed = true;
@@ -243,8 +243,8 @@ impl Queue {
         let mut start = None;
         for (prefix, piece) in pieces(payload) {
             let parts = [prefix.as_slice(), piece];
-            let place = self.push_parts(parts, format::record_check(parts));
-            start.get_or_insert(place.lsn);
+            let location = self.push_parts(parts, format::record_check(parts));
+            start.get_or_insert(location.lsn);
         }
         start.expect("a batch has a first piece")
     }
@@ -286,8 +286,8 @@ impl Queue {
 
     /// Undoes one `hold`.
     pub(crate) fn release(&mut self, from: Lsn) {
-        if let Some(place) = self.held.iter().position(|held| *held == from) {
-            self.held.swap_remove(place);
+        if let Some(position) = self.held.iter().position(|held| *held == from) {
+            self.held.swap_remove(position);
         }
     }
 
@@ -383,7 +383,7 @@ impl Queue {
     }
 
     /// Queues a record whose payload is `parts`, and has the checksum `check`.
-    pub(crate) fn push_parts(&mut self, parts: [&[u8]; 2], check: u32) -> Place {
+    pub(crate) fn push_parts(&mut self, parts: [&[u8]; 2], check: u32) -> RecordLocation {
         let payload_bytes = parts[0].len() + parts[1].len();
         let record_bytes = RECORD_HEADER_BYTES + padded(payload_bytes);
         let fits = self.frames.last().is_some_and(|frame| {
@@ -402,7 +402,7 @@ impl Queue {
         frame.body_bytes += record_bytes;
         frame.record_count += 1;
         self.next_sequence += 1;
-        Place {
+        RecordLocation {
             lsn: Lsn(self.file_lsn + offset),
             bytes: short(payload_bytes),
         }

@@ -20,7 +20,7 @@ use kelp_seams::mutant;
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
 use super::files::WalFile;
 use super::format::{self, FileHeader, Predecessor};
-use super::queue::Place;
+use super::queue::RecordLocation;
 use super::record::Record;
 use crate::base::codec::{FormatFault, short};
 use crate::base::error::{Corruption, OpenError};
@@ -36,7 +36,12 @@ use scan::{Boundary, Frame, Scanner, Witness, find_witness, read_header};
 /// Receives the records of the log in order.
 pub(crate) trait Replay {
     /// Applies a record. An error says why it cannot follow those before it.
-    fn apply(&mut self, log: LogNumber, record: Record<'_>, place: Place) -> Result<(), String>;
+    fn apply(
+        &mut self,
+        log: LogNumber,
+        record: Record<'_>,
+        location: RecordLocation,
+    ) -> Result<(), String>;
 
     /// Applies a batch of keyspaces that begins at `start`.
     fn apply_batch(&mut self, batch: DecodedBatch, start: Lsn) -> Result<(), String>;
@@ -76,7 +81,7 @@ pub(crate) fn read(
     durable: Option<(FileNumber, u64)>,
     replay: &mut dyn Replay,
 ) -> Result<Recovery, OpenError> {
-    let found = Found::list(vfs, directory, database)?;
+    let found = ListedFiles::list(vfs, directory, database)?;
     let next_file = found.highest.next();
     let chain = found.chain()?;
     let mut recovery = Recovery {
@@ -118,11 +123,11 @@ pub(crate) fn read(
 }
 
 /// Decodes and applies a record.
-fn apply(replay: &mut dyn Replay, payload: &[u8], place: Place) -> Result<(), String> {
+fn apply(replay: &mut dyn Replay, payload: &[u8], location: RecordLocation) -> Result<(), String> {
     if let Some((log, record)) = Record::decode(payload) {
-        replay.apply(log, record, place)
+        replay.apply(log, record, location)
     } else if let Some(batch) = DecodedBatch::decode(payload) {
-        replay.apply_batch(batch, place.lsn)
+        replay.apply_batch(batch, location.lsn)
     } else if let Some(marks) = decode_keyspaces(payload) {
         replay.check_keyspaces(&marks)
     } else {
@@ -148,14 +153,14 @@ impl Recovery {
             match scanner.next_frame().map_err(io())? {
                 Frame::Data => {
                     for (offset, payload) in scanner.records() {
-                        let Some((offset, payload)) = pieces.take(offset, payload) else {
+                        let Some((offset, payload)) = pieces.add(offset, payload) else {
                             continue;
                         };
-                        let place = Place {
+                        let location = RecordLocation {
                             lsn: Lsn(file.start.0 + offset),
                             bytes: short(payload.len()),
                         };
-                        let applied = apply(replay, payload, place);
+                        let applied = apply(replay, payload, location);
                         applied.map_err(|fault| Corruption::new(&file.path, offset, fault))?;
                     }
                 }
@@ -253,7 +258,7 @@ impl Recovery {
 }
 
 /// The files of the log before they are read.
-struct Found {
+struct ListedFiles {
     directory: PathBuf,
     highest: FileNumber,
     headed: BTreeMap<FileNumber, (FileHeader, WalFile)>,
@@ -268,7 +273,7 @@ struct Chain {
     torn_witness: Witness,
 }
 
-impl Found {
+impl ListedFiles {
     fn list(vfs: &dyn Vfs, directory: &Path, database: DatabaseId) -> Result<Self, OpenError> {
         let names = vfs
             .list(directory)

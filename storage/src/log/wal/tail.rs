@@ -287,7 +287,7 @@ impl TailFile {
     fn decode(&mut self, scanner: &Scanner<'_>) -> Result<Vec<TailRecord>, Corruption> {
         let mut records = Vec::new();
         for (offset, payload) in scanner.records() {
-            let Some((offset, payload)) = self.pieces.take(offset, payload) else {
+            let Some((offset, payload)) = self.pieces.add(offset, payload) else {
                 continue;
             };
             if let Some(batch) = DecodedBatch::decode(payload) {

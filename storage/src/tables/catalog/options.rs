@@ -173,16 +173,16 @@ impl KeyspaceOptions {
 
     /// Returns `None` for damaged bytes, a newer version or an option out of range.
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let (version, tables): (u32, Tables) = take(&mut bytes)?;
+        let (version, tables): (u32, Tables) = decode_next(&mut bytes)?;
         let (block_bytes, compressed, filter_bits_per_key) = tables;
         let (is_logged, is_size_tiered): Kind = match version {
             V1 => (false, false),
-            V2 | V3 => take(&mut bytes)?,
+            V2 | V3 => decode_next(&mut bytes)?,
             _ => return None,
         };
         let filter_bits_per_key = match (version, filter_bits_per_key) {
             (V3, 0) => {
-                let store = StoreKind::from_number(take(&mut bytes)?)?;
+                let store = StoreKind::from_number(decode_next(&mut bytes)?)?;
                 Self::from(store.of_keyspace()).filter_bits_per_key
             }
             (V1 | V2, bits @ ..=FILTER_BITS_MAX) => bits,
@@ -223,7 +223,7 @@ impl KeyspaceOptions {
 }
 
 /// Decodes a value from the front of `bytes` and moves past it.
-fn take<T: bincode::Decode<()>>(bytes: &mut &[u8]) -> Option<T> {
+fn decode_next<T: bincode::Decode<()>>(bytes: &mut &[u8]) -> Option<T> {
     let (value, read) = bincode::decode_from_slice(bytes, CONFIG).ok()?;
     *bytes = bytes.get(read..)?;
     Some(value)

@@ -133,15 +133,15 @@ pub(super) fn read_frames<'a>(
         let start = found.end;
         let damaged = |fault: &str| Corruption::new(path, long(start), fault);
         let tail = match frame_at(file, start, salt) {
-            Place::Frame { payload, end } => {
+            Content::Frame { payload, end } => {
                 let offset = long(start);
                 found.intact.push(Frame { offset, payload });
                 found.end = end;
                 continue;
             }
-            Place::Damaged(fault) => return Err(damaged(fault)),
-            Place::Unfinished => true,
-            Place::Nothing => false,
+            Content::Damaged(fault) => return Err(damaged(fault)),
+            Content::Unfinished => true,
+            Content::Nothing => false,
         };
         // Frames that were durable before CURRENT named the file cannot be torn.
         if long(start) < header.state_end {
@@ -190,7 +190,7 @@ pub(super) fn payload_of(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// The contents of a position where a frame may start.
-enum Place<'a> {
+enum Content<'a> {
     Frame {
         payload: &'a [u8],
         end: usize,
@@ -202,40 +202,40 @@ enum Place<'a> {
     Damaged(&'static str),
 }
 
-fn frame_at(file: &[u8], start: usize, salt: Salt) -> Place<'_> {
+fn frame_at(file: &[u8], start: usize, salt: Salt) -> Content<'_> {
     let rest = file.get(start..).unwrap_or_default();
     let Some((header, behind)) = rest.split_first_chunk::<FRAME_HEADER_BYTES>() else {
-        return Place::Nothing;
+        return Content::Nothing;
     };
     if is_zero(header) {
         return if is_zero(behind) {
-            Place::Nothing
+            Content::Nothing
         } else {
-            Place::Unfinished
+            Content::Unfinished
         };
     }
     let Some((payload_bytes, check)) = decode_header(header, long(start), salt) else {
         // A write that stopped within the header wrote nothing behind it.
         return if is_zero(behind) {
-            Place::Unfinished
+            Content::Unfinished
         } else {
-            Place::Damaged("the header of a frame does not match its check")
+            Content::Damaged("the header of a frame does not match its check")
         };
     };
     let body_bytes = frame_bytes(payload_bytes) - FRAME_HEADER_BYTES;
     let Some(body) = behind.get(..body_bytes) else {
-        return Place::Damaged("a frame reaches beyond the file");
+        return Content::Damaged("a frame reaches beyond the file");
     };
     if salt.apply(crc32fast::hash(body), long(start)) == check {
-        return Place::Frame {
+        return Content::Frame {
             payload: &body[..payload_bytes],
             end: start + FRAME_HEADER_BYTES + body_bytes,
         };
     }
     if lacks_part(body, start + FRAME_HEADER_BYTES) {
-        Place::Unfinished
+        Content::Unfinished
     } else {
-        Place::Damaged("a frame does not match its check")
+        Content::Damaged("a frame does not match its check")
     }
 }
 
@@ -268,13 +268,13 @@ fn lacks_part(body: &[u8], start: usize) -> bool {
 
 /// Whether there is a valid frame header at or after `start`.
 fn is_followed(file: &[u8], start: usize, salt: Salt) -> bool {
-    let places = file.get(start..).unwrap_or_default();
-    let places = places.chunks_exact(FRAME_HEADER_BYTES).enumerate();
-    places
-        .filter_map(|(place, header)| Some((place, header.first_chunk()?)))
+    let headers = file.get(start..).unwrap_or_default();
+    let headers = headers.chunks_exact(FRAME_HEADER_BYTES).enumerate();
+    headers
+        .filter_map(|(number, header)| Some((number, header.first_chunk()?)))
         .filter(|(_, header)| !is_zero(*header))
-        .any(|(place, header)| {
-            let offset = long(start + place * FRAME_HEADER_BYTES);
+        .any(|(number, header)| {
+            let offset = long(start + number * FRAME_HEADER_BYTES);
             decode_header(header, offset, salt).is_some()
         })
 }

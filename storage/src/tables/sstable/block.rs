@@ -55,7 +55,7 @@ pub(super) struct Block {
 
 /// The entry that a search found.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct EntryMatch {
     /// Whether the entry has the user key that was searched for.
     pub(super) is_user_key: bool,
     pub(super) trailer: Trailer,
@@ -119,14 +119,14 @@ impl Block {
         user_key: &[u8],
         hash: u64,
         trailer: Trailer,
-    ) -> Result<Option<Place>, BlockFault> {
+    ) -> Result<Option<EntryMatch>, BlockFault> {
         let buckets = &self.bytes[self.buckets.0..self.buckets.1];
         let found = match hash_index::probe(buckets, hash) {
             Probe::Absent => None,
             Probe::Restart(restart) => self.find_from(restart, user_key, trailer)?,
             Probe::Unknown => self.find(user_key, trailer)?,
         };
-        Ok(found.filter(|place| place.is_user_key))
+        Ok(found.filter(|entry| entry.is_user_key))
     }
 
     /// The first entry at or after (`user_key`, `trailer`), found without a copy of any key.
@@ -134,7 +134,7 @@ impl Block {
         &self,
         user_key: &[u8],
         trailer: Trailer,
-    ) -> Result<Option<Place>, BlockFault> {
+    ) -> Result<Option<EntryMatch>, BlockFault> {
         let restart = self.restart_before(0..self.restart_count, user_key, trailer)?;
         self.find_from(restart, user_key, trailer)
     }
@@ -145,7 +145,7 @@ impl Block {
         fences: &Fences,
         user_key: &[u8],
         trailer: Trailer,
-    ) -> Result<Option<Place>, BlockFault> {
+    ) -> Result<Option<EntryMatch>, BlockFault> {
         let restart = self.restart_before(fences.around(user_key), user_key, trailer)?;
         self.find_from(restart, user_key, trailer)
     }
@@ -156,7 +156,7 @@ impl Block {
         restart: usize,
         user_key: &[u8],
         trailer: Trailer,
-    ) -> Result<Option<Place>, BlockFault> {
+    ) -> Result<Option<EntryMatch>, BlockFault> {
         let mut offset = self.restart(restart)?;
         // The length of the previous key, and of its common prefix with `user_key`.
         let (mut length, mut matched) = (0, 0);
@@ -172,7 +172,7 @@ impl Block {
                 let rest = &user_key[entry.shared..];
                 let order = compare((entry.suffix, entry.trailer), (rest, trailer));
                 if order.is_ge() {
-                    return Ok(Some(Place {
+                    return Ok(Some(EntryMatch {
                         is_user_key: entry.suffix == rest,
                         trailer: entry.trailer,
                         offset,
@@ -186,13 +186,13 @@ impl Block {
         Ok(None)
     }
 
-    /// The value at `place`, sharing the block's bytes.
-    pub(super) fn value(&self, place: &Place) -> Bytes {
-        self.bytes.slice(place.value.0..place.value.1)
+    /// The value at `entry`, sharing the block's bytes.
+    pub(super) fn value(&self, entry: &EntryMatch) -> Bytes {
+        self.bytes.slice(entry.value.0..entry.value.1)
     }
 
-    pub(super) fn value_slice(&self, place: &Place) -> &[u8] {
-        &self.bytes[place.value.0..place.value.1]
+    pub(super) fn value_slice(&self, entry: &EntryMatch) -> &[u8] {
+        &self.bytes[entry.value.0..entry.value.1]
     }
 
     /// The last of `restarts` that sorts before (`user_key`, `trailer`), or else the first.

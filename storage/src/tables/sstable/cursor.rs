@@ -24,13 +24,13 @@ pub(crate) struct SstableCursor {
     sequence: SequenceNumber,
     direction: Direction,
     bounds: Bounds,
-    stop: Stop,
+    next: NextItem,
 }
 
 /// The state of the next item.
-enum Stop {
+enum NextItem {
     /// Not read yet; `entries` is not positioned.
-    Unplaced,
+    Unpositioned,
     /// Not read yet; `entries` is just past the versions of the previous key.
     Unknown,
     Known(Bytes, Change),
@@ -52,32 +52,32 @@ impl SstableCursor {
             sequence,
             direction,
             bounds,
-            stop: Stop::Unplaced,
+            next: NextItem::Unpositioned,
         }
     }
 
     /// The next key. May read the disk. An error ends the scan and every later call repeats it.
     pub(crate) fn peek(&mut self) -> Result<Option<&Bytes>, SstableError> {
-        if matches!(self.stop, Stop::Unplaced | Stop::Unknown) {
-            self.stop = match self.find() {
-                Ok(Some((key, change))) => Stop::Known(key, change),
-                Ok(None) => Stop::None,
-                Err(error) => Stop::Failed(error),
+        if matches!(self.next, NextItem::Unpositioned | NextItem::Unknown) {
+            self.next = match self.find() {
+                Ok(Some((key, change))) => NextItem::Known(key, change),
+                Ok(None) => NextItem::None,
+                Err(error) => NextItem::Failed(error),
             };
         }
-        match &self.stop {
-            Stop::Known(key, _) => Ok(Some(key)),
-            Stop::Failed(error) => Err(error.clone()),
-            Stop::None | Stop::Unplaced | Stop::Unknown => Ok(None),
+        match &self.next {
+            NextItem::Known(key, _) => Ok(Some(key)),
+            NextItem::Failed(error) => Err(error.clone()),
+            NextItem::None | NextItem::Unpositioned | NextItem::Unknown => Ok(None),
         }
     }
 
     /// Returns the next item. Tombstones are included, as they hide keys in older sources.
     pub(crate) fn next(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
         self.peek()?;
-        match std::mem::replace(&mut self.stop, Stop::None) {
-            Stop::Known(key, change) => {
-                self.stop = Stop::Unknown;
+        match std::mem::replace(&mut self.next, NextItem::None) {
+            NextItem::Known(key, change) => {
+                self.next = NextItem::Unknown;
                 Ok(Some((key, change)))
             }
             _ => Ok(None),
@@ -85,7 +85,7 @@ impl SstableCursor {
     }
 
     fn find(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
-        if matches!(self.stop, Stop::Unplaced) {
+        if matches!(self.next, NextItem::Unpositioned) {
             self.seek_start()?;
         }
         match self.direction {

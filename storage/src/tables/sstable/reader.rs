@@ -8,8 +8,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use super::Found;
-use super::block::{Block, BlockFault, Fences, Place};
+use super::KeyVersion;
+use super::block::{Block, BlockFault, EntryMatch, Fences};
 use super::cache::{BlockCache, BlockKey, TableId};
 use super::error::SstableError;
 use super::filter::{self, Filter};
@@ -39,7 +39,7 @@ pub(crate) struct SstableFile {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CachedLookup {
     /// The newest visible version.
-    Hit(Found),
+    Hit(KeyVersion),
     /// The table has no visible version of the key.
     Absent,
     /// Unknown: use [`SstableReader::get`], which may read the disk.
@@ -179,7 +179,7 @@ impl SstableReader {
         &self,
         user_key: &[u8],
         sequence: SequenceNumber,
-    ) -> Result<Option<Found>, SstableError> {
+    ) -> Result<Option<KeyVersion>, SstableError> {
         let load = |handle| self.block(handle, true).map(Some);
         match self.search(user_key, sequence, load)? {
             CachedLookup::Hit(found) => Ok(Some(found)),
@@ -216,11 +216,11 @@ impl SstableReader {
         }
         // Blocks of data, or the partitions of their index, lie in order.
         let offset_of = |key: &[u8]| {
-            let place = self
+            let entry = self
                 .index
                 .find_between(&self.fences, key, Trailer::BEFORE_ALL);
-            let place = place.ok().flatten()?;
-            Handle::decode(self.index.value_slice(&place)).map(|handle| handle.offset)
+            let entry = entry.ok().flatten()?;
+            Handle::decode(self.index.value_slice(&entry)).map(|handle| handle.offset)
         };
         let Some((first, found)) = offset_of(&[]).zip(offset_of(user_key)) else {
             return 0;
@@ -255,7 +255,7 @@ impl SstableReader {
         let found = self.search_versions(user_key, sequence, load)?;
         let deleted = &self.properties.deleted;
         if found == CachedLookup::Absent && deleted.covering(user_key).is_some() {
-            return Ok(CachedLookup::Hit(Found {
+            return Ok(CachedLookup::Hit(KeyVersion {
                 sequence: SequenceNumber::ZERO,
                 kind: Kind::Delete,
                 value: Bytes::new(),
@@ -306,16 +306,16 @@ impl SstableReader {
         let Some(block) = load(handle)? else {
             return Ok(CachedLookup::NeedsDisk);
         };
-        let place = block
+        let entry = block
             .find_key(user_key, hash, trailer)
             .map_err(|fault| self.corrupt(handle.offset, fault))?;
-        if place.is_none() && self.filter.is_some() {
+        if entry.is_none() && self.filter.is_some() {
             self.cache.counters().false_positive();
         }
-        let found = place.map(|place| Found {
-            sequence: place.trailer.sequence(),
-            kind: place.trailer.kind(),
-            value: block.value(&place),
+        let found = entry.map(|entry| KeyVersion {
+            sequence: entry.trailer.sequence(),
+            kind: entry.trailer.kind(),
+            value: block.value(&entry),
         });
         Ok(found.map_or(CachedLookup::Absent, CachedLookup::Hit))
     }
@@ -325,13 +325,13 @@ impl SstableReader {
         &self,
         index: &Block,
         offset: u64,
-        entry: Option<Place>,
+        entry: Option<EntryMatch>,
     ) -> Result<Handle, SstableError> {
-        let Some(place) = entry else {
+        let Some(entry) = entry else {
             let fault = BlockFault("the index ends before the last key of the table");
             return Err(self.corrupt(offset, fault));
         };
-        self.handle(index.value_slice(&place), offset)
+        self.handle(index.value_slice(&entry), offset)
     }
 
     /// The number of blocks on the path to an entry: index, optional partition, data.

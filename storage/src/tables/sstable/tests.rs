@@ -93,7 +93,7 @@ fn current(cursor: &EntryCursor) -> Option<Version> {
 }
 
 /// None for a tombstone.
-fn value_of(found: Found) -> Option<Vec<u8>> {
+fn value_of(found: KeyVersion) -> Option<Vec<u8>> {
     let now = kelp_seams::WallMillis::default();
     found.into_change().into_value(now).map(Vec::from)
 }

@@ -112,7 +112,7 @@ proptest! {
         for key in [&b""[..], b"\x00", b"\x01\x02", b"\x02\x02\x02", b"\x03", b"\x04"] {
             let expected = model.get(key).cloned();
             let found = version.get(key, SequenceNumber::MAX).unwrap();
-            prop_assert_eq!(found.map(Found::into_change), expected.clone());
+            prop_assert_eq!(found.map(KeyVersion::into_change), expected.clone());
             match version.get_cached(key, SequenceNumber::MAX) {
                 CachedLookup::Hit(found) => prop_assert_eq!(Some(found.into_change()), expected),
                 CachedLookup::Absent => prop_assert_eq!(None, expected),

@@ -80,10 +80,10 @@ fn pieces_are_put_together_again() {
     let whole: Vec<_> = (10..)
         .zip(all)
         .filter_map(|(offset, record)| {
-            let (start, payload) = found.take(offset, record)?;
+            let (start, payload) = found.add(offset, record)?;
             Some((start, payload == batch))
         })
         .collect();
     assert_eq!(whole, [(12, true)]);
-    assert_eq!(found.take(20, b"other"), Some((20, &b"other"[..])));
+    assert_eq!(found.add(20, b"other"), Some((20, &b"other"[..])));
 }

@@ -287,7 +287,7 @@ pub(crate) fn walk<E>(
         match scanner.next_frame()? {
             Frame::Data => {
                 for (offset, payload) in scanner.records() {
-                    let whole = pieces.take(offset, payload);
+                    let whole = pieces.add(offset, payload);
                     if let Some(Err(error)) = whole.map(|(offset, payload)| see(offset, payload)) {
                         return Ok(Err(error));
                     }

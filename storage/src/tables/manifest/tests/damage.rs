@@ -114,7 +114,7 @@ fn a_frame_holds_at_its_place_in_its_file_only() {
 }
 
 #[test]
-fn a_header_of_another_database_or_a_newer_version_is_told_apart_from_damage() {
+fn a_header_of_another_database_or_a_newer_version_is_distinguished_from_damage() {
     let disk = written().disk;
     let found = load(&disk, directory(), DatabaseId::from_bytes([8; 16]));
     assert!(matches!(found.err(), Some(OpenError::ForeignFile { .. })));

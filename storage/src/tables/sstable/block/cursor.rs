@@ -71,14 +71,14 @@ impl BlockCursor {
         user_key: &[u8],
         trailer: Trailer,
     ) -> Result<(), BlockFault> {
-        let Some(place) = self.block.find(user_key, trailer)? else {
+        let Some(found) = self.block.find(user_key, trailer)? else {
             self.next = self.block.entries_end;
             return self.next();
         };
         // The prefix that the entry shares with its predecessor is also a prefix of the target.
         self.user_key.clear();
         self.user_key.extend_from_slice(user_key);
-        self.next = place.offset;
+        self.next = found.offset;
         self.next()
     }
 

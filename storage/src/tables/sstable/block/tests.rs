@@ -66,9 +66,11 @@ proptest! {
         prop_assert!(hashed.buckets.0 < hashed.buckets.1);
         for (key, trailer, _) in probes.iter().chain(&versions) {
             let expected = plain.find(key, *trailer).unwrap();
-            let expected = expected.filter(|place| place.is_user_key);
+            let expected = expected.filter(|entry| entry.is_user_key);
             let found = hashed.find_key(key, super::super::filter::hash(key), *trailer).unwrap();
-            let shown = |place: Option<Place>| place.map(|place| (place.trailer, place.offset, place.value));
+            let shown = |entry: Option<EntryMatch>| {
+                entry.map(|entry| (entry.trailer, entry.offset, entry.value))
+            };
             prop_assert_eq!(shown(found), shown(expected));
         }
     }
@@ -89,7 +91,7 @@ proptest! {
         let probes = probes.iter().flat_map(|(key, trailer, _)| [(key.clone(), *trailer), (longer(key), *trailer)]);
         let own = versions.iter().map(|(key, trailer, _)| (key.clone(), *trailer));
         for (key, trailer) in probes.chain(own) {
-            let offset = |place: Option<Place>| place.map(|place| place.offset);
+            let offset = |entry: Option<EntryMatch>| entry.map(|entry| entry.offset);
             let found = block.find_between(&fences, &key, trailer).unwrap();
             prop_assert_eq!(offset(found), offset(block.find(&key, trailer).unwrap()));
         }

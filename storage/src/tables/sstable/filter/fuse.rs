@@ -64,7 +64,7 @@ impl Shape {
     }
 
     /// The slots of a hash, each in another segment, and its fingerprint.
-    fn places(self, hash: u64) -> ([usize; 3], u8) {
+    fn slots(self, hash: u64) -> ([usize; 3], u8) {
         let mixed = mix(hash.wrapping_add(self.seed));
         let first_slots = u64::from(self.segment_count) << self.segment_bits;
         let first = (u128::from(mixed) * u128::from(first_slots)) >> 64;
@@ -93,7 +93,7 @@ pub(super) fn build(hashes: &[u64]) -> Option<Vec<u8>> {
     let (shape, order) = peeled.next()?;
     let mut slots = vec![0_u8; slot_count];
     for (hash, alone) in order.into_iter().rev() {
-        let ([first, second, third], fingerprint) = shape.places(hash);
+        let ([first, second, third], fingerprint) = shape.slots(hash);
         slots[alone] = 0;
         slots[alone] = fingerprint ^ slots[first] ^ slots[second] ^ slots[third];
     }
@@ -109,7 +109,7 @@ fn peel(hashes: &[u64], shape: Shape, slot_count: usize) -> Option<Vec<(u64, usi
     let mut counts = vec![0_u32; slot_count];
     let mut sums = vec![0_u64; slot_count];
     for &hash in hashes {
-        for slot in shape.places(hash).0 {
+        for slot in shape.slots(hash).0 {
             counts[slot] += 1;
             sums[slot] ^= hash;
         }
@@ -122,7 +122,7 @@ fn peel(hashes: &[u64], shape: Shape, slot_count: usize) -> Option<Vec<(u64, usi
         }
         let hash = sums[slot];
         order.push((hash, slot));
-        for other in shape.places(hash).0 {
+        for other in shape.slots(hash).0 {
             counts[other] -= 1;
             sums[other] ^= hash;
             if counts[other] == 1 {
@@ -163,7 +163,7 @@ impl Fuse {
     }
 
     pub(super) fn may_contain(&self, hash: u64) -> bool {
-        let ([first, second, third], fingerprint) = self.shape.places(hash);
+        let ([first, second, third], fingerprint) = self.shape.slots(hash);
         self.slots[first] ^ self.slots[second] ^ self.slots[third] == fingerprint
     }
 

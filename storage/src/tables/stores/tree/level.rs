@@ -21,7 +21,7 @@ pub(super) struct Level {
     number: u8,
     /// The records as in a node, with whole keys.
     bytes: Vec<u8>,
-    records: Vec<Place>,
+    records: Vec<RecordSpan>,
     /// The count of records in the full node; 0 if there is none.
     full: usize,
     /// For leaves: greater than all keys before this level's records, and not greater than these.
@@ -30,7 +30,7 @@ pub(super) struct Level {
 
 /// Where a record is in [`Level::bytes`].
 #[derive(Clone, Copy)]
-struct Place {
+struct RecordSpan {
     start: usize,
     key_start: usize,
     key_end: usize,
@@ -73,7 +73,7 @@ impl Level {
         push_key(&mut self.bytes, key, flags);
         let key_end = self.bytes.len();
         self.bytes.extend_from_slice(payload);
-        self.records.push(Place {
+        self.records.push(RecordSpan {
             start,
             key_start: key_end - key.len(),
             key_end,
@@ -82,7 +82,7 @@ impl Level {
         if self.fits(self.full..self.count()) {
             return None;
         }
-        let packed = (self.full > 0).then(|| self.take(self.full));
+        let packed = (self.full > 0).then(|| self.pack_first(self.full));
         self.full = self.count() - 1;
         packed
     }
@@ -99,7 +99,7 @@ impl Level {
     pub(super) fn take_closing(&mut self, is_end: bool) -> Option<Packed> {
         let count = self.closing_count(is_end);
         self.full = 0;
-        (count > 0).then(|| self.take(count))
+        (count > 0).then(|| self.pack_first(count))
     }
 
     /// The payload of the first record.
@@ -125,7 +125,7 @@ impl Level {
     }
 
     /// Removes the first `count` records, as a node.
-    fn take(&mut self, count: usize) -> Packed {
+    fn pack_first(&mut self, count: usize) -> Packed {
         let lower = if self.number > 0 {
             Bytes::copy_from_slice(self.key(0))
         } else if count < self.count() {
@@ -135,14 +135,14 @@ impl Level {
             std::mem::take(&mut self.lower)
         };
         let bytes = self.encode(count);
-        let has_overflow = self.records[..count].iter().any(Place::is_overflow);
+        let has_overflow = self.records[..count].iter().any(RecordSpan::is_overflow);
         let taken = self.start(count);
         self.bytes.drain(..taken);
         self.records.drain(..count);
-        for place in &mut self.records {
-            place.start -= taken;
-            place.key_start -= taken;
-            place.key_end -= taken;
+        for span in &mut self.records {
+            span.start -= taken;
+            span.key_start -= taken;
+            span.key_end -= taken;
         }
         Packed {
             bytes,
@@ -169,7 +169,7 @@ impl Level {
         out.extend_from_slice(prefix);
         let slots_start = out.len();
         out.resize(slots_start + count * SLOT_BYTES, 0);
-        for (index, place) in self.records[..count].iter().enumerate() {
+        for (index, span) in self.records[..count].iter().enumerate() {
             let (head, stored) = if index < self.keyless() {
                 (0, &[][..])
             } else {
@@ -180,8 +180,8 @@ impl Level {
             let slot = &mut out[slots_start + index * SLOT_BYTES..][..SLOT_BYTES];
             slot[..4].copy_from_slice(&head.to_be_bytes());
             slot[4..].copy_from_slice(&start.to_le_bytes());
-            push_key(&mut out, stored, place.flags);
-            out.extend_from_slice(&self.bytes[place.key_end..self.start(index + 1)]);
+            push_key(&mut out, stored, span.flags);
+            out.extend_from_slice(&self.bytes[span.key_end..self.start(index + 1)]);
         }
         out.into()
     }
@@ -230,17 +230,17 @@ impl Level {
     }
 
     fn key(&self, index: usize) -> &[u8] {
-        let place = &self.records[index];
-        &self.bytes[place.key_start..place.key_end]
+        let span = &self.records[index];
+        &self.bytes[span.key_start..span.key_end]
     }
 
     fn start(&self, index: usize) -> usize {
-        let place = self.records.get(index);
-        place.map_or(self.bytes.len(), |place| place.start)
+        let span = self.records.get(index);
+        span.map_or(self.bytes.len(), |span| span.start)
     }
 }
 
-impl Place {
+impl RecordSpan {
     fn is_overflow(&self) -> bool {
         self.flags & OVERFLOW != 0
     }

@@ -21,7 +21,7 @@ use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{
     Catalog, CatalogRecovery, CatalogSetup, Committed, KeyspaceOptions, TableChange,
 };
-use crate::tables::sstable::{BlockCache, Found, SstableFormat, SstableWriter};
+use crate::tables::sstable::{BlockCache, KeyVersion, SstableFormat, SstableWriter};
 use crate::tables::version::Version;
 
 pub(super) struct JobFixture {
@@ -216,7 +216,7 @@ impl JobFixture {
     pub(super) fn get(&self, key: &str) -> Option<String> {
         let version = self.keyspace.version();
         let found = version.get(key.as_bytes(), SequenceNumber::MAX).unwrap()?;
-        let value = |found: Found| String::from_utf8(found.value.to_vec()).unwrap();
+        let value = |found: KeyVersion| String::from_utf8(found.value.to_vec()).unwrap();
         (found.kind == Kind::Put).then(|| value(found))
     }
 
