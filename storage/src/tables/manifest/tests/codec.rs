@@ -94,6 +94,9 @@ prop_compose! {
 }
 
 fn any_record() -> impl Strategy<Value = Record> {
+    let keyspace = |(id, name, options)| Record::AddKeyspace { id, name, options };
+    let removal = |(id, level, number)| Record::RemoveTable { id, level, number };
+    let addition = |(id, level, table)| Record::AddTable { id, level, table };
     prop_oneof![
         any_number().prop_map(Record::NextNumber),
         any::<u64>().prop_map(|time| Record::Time(kelp_seams::WallMillis::new(time))),
@@ -101,21 +104,9 @@ fn any_record() -> impl Strategy<Value = Record> {
         any_id().prop_map(Record::DropKeyspace),
         (any_id(), any_store()).prop_map(|(id, store)| Record::SetStore(id, store)),
         (any_id(), any_sequence()).prop_map(|(id, last)| Record::LastSequence(id, last)),
-        (any_id(), ".{0,20}", any_options()).prop_map(|(id, name, options)| add_keyspace(
-            id.get(),
-            &name,
-            options
-        )),
-        (any_id(), 0..LEVELS, any_number()).prop_map(|(id, level, number)| remove_table(
-            id.get(),
-            level,
-            number.get()
-        )),
-        (any_id(), 0..LEVELS, any_table()).prop_map(|(id, level, table)| add_table(
-            id.get(),
-            level,
-            table
-        )),
+        (any_id(), ".{0,20}".prop_map(Arc::from), any_options()).prop_map(keyspace),
+        (any_id(), 0..LEVELS, any_number()).prop_map(removal),
+        (any_id(), 0..LEVELS, any_table()).prop_map(addition),
     ]
 }
 
