@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::cursor::MemtableCursor;
 use super::key::{MemKey, Probe, UserKey, VersionedKey};
@@ -18,7 +19,7 @@ use crate::entries::sequence_number::SequenceNumber;
 
 /// Keys that often share eight bytes, or are each other's prefix.
 fn key() -> impl Strategy<Value = Vec<u8>> {
-    let byte = || prop_oneof![Just(0), Just(0xFF), Just(b'a')];
+    let byte = || select(&[0, 0xFF, b'a']);
     let around_inline_max =
         (vec(byte(), 4), 33..36_usize).prop_map(|(end, length)| [vec![0xFF; length], end].concat());
     prop_oneof![3 => vec(byte(), 0..11), 1 => around_inline_max]
@@ -47,7 +48,7 @@ proptest! {
     #[test]
     fn a_merge_yields_the_newest_version_of_each_key_in_order(
         tables in vec(vec(key(), 1..80), 1..4),
-        shared_bytes in prop_oneof![Just(0), Just(7), Just(60)],
+        shared_bytes in select(&[0, 7, 60]),
     ) {
         let (mut memtables, mut model, mut sequence) = (Vec::new(), BTreeMap::new(), 0_u64);
         for keys in tables {

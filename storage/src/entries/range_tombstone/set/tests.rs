@@ -1,11 +1,12 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::*;
 
 /// Short keys from a small alphabet, so that ranges overlap.
 fn key() -> impl Strategy<Value = Bytes> {
-    vec(prop_oneof![Just(0_u8), Just(1), Just(0xFF)], 0..4).prop_map(Bytes::from)
+    vec(select(&[0_u8, 1, 0xFF]), 0..4).prop_map(Bytes::from)
 }
 
 fn set() -> impl Strategy<Value = RangeSet> {

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::*;
 use crate::entries::internal_key::{Kind, compare};
@@ -11,7 +12,7 @@ type Version = (Vec<u8>, Trailer, Vec<u8>);
 
 /// Versions in order.
 fn versions() -> impl Strategy<Value = Vec<Version>> {
-    let byte = || prop_oneof![Just(0), Just(0xFF), Just(b'a')];
+    let byte = || select(&[0, 0xFF, b'a']);
     let version = (
         vec(byte(), 0..6),
         1..9_u64,

@@ -1,11 +1,12 @@
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::*;
 use crate::entries::internal_key::{Kind, compare};
 use crate::entries::sequence_number::SequenceNumber;
 
 fn key() -> impl Strategy<Value = Vec<u8>> {
-    let byte = prop_oneof![Just(0), Just(0xFF), Just(0xFE), Just(b'a')];
+    let byte = select(&[0, 0xFF, 0xFE, b'a']);
     prop::collection::vec(byte, 0..5)
 }
 

@@ -14,7 +14,7 @@ use crate::entries::internal_key::compare;
 const SEQUENCE_MAX: u64 = 24;
 
 fn key() -> impl Strategy<Value = Vec<u8>> {
-    let byte = || prop_oneof![Just(0), Just(0xFF), Just(b'a'), Just(b'b')];
+    let byte = || select(&[0, 0xFF, b'a', b'b']);
     prop_oneof![
         6 => vec(byte(), 0..4),
         1 => vec(byte(), 8..40),
