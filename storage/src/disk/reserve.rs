@@ -95,7 +95,8 @@ impl Reserve {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::testing::{ENOSPC, directory, disk};
+    use crate::database::tests::shorthand::ENOSPC;
+    use crate::disk::testing::{directory, disk};
     use crate::disk::vfs::{FaultFs, FaultOperation};
 
     #[test]

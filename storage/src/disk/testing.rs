@@ -7,9 +7,6 @@ use super::vfs::{Fault, FaultOperation, FaultRule, MemFs, Vfs};
 
 pub(crate) const DATABASE: DatabaseId = DatabaseId::from_bytes([7; 16]);
 
-pub(crate) const EIO: i32 = 5;
-pub(crate) const ENOSPC: i32 = 28;
-
 pub(crate) fn directory() -> &'static Path {
     Path::new("/data")
 }

@@ -11,6 +11,7 @@ use kelp_seams::{
 
 use super::super::*;
 use crate::base::ids::LogIndex;
+pub(crate) use crate::disk::testing::directory;
 use crate::disk::vfs::{FaultFs, MemFs, Vfs};
 use crate::log::{Durable, EntryTerm, LogEntry, LogPosition};
 
@@ -234,10 +235,6 @@ impl Deref for Fixture {
     fn deref(&self) -> &Keyspace {
         &self.keyspace
     }
-}
-
-pub(crate) fn directory() -> &'static Path {
-    Path::new("/data")
 }
 
 pub(crate) fn term(term: u64) -> EntryTerm {

@@ -8,7 +8,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::base::damage::{Damage, DamageKind, Quarantine, Suspect};
 use crate::base::error::{OpenError, StorageError};
-use crate::disk::testing::{EIO, ENOSPC, directory, disk, failing, path_of, put_file};
+use crate::database::tests::shorthand::{EIO, ENOSPC};
+use crate::disk::testing::{directory, disk, failing, path_of, put_file};
 use crate::disk::vfs::{FaultFs, FaultOperation, MemFs, Vfs};
 use crate::golden;
 

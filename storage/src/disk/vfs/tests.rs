@@ -1,5 +1,6 @@
 use super::*;
-use crate::disk::testing::{ENOSPC, disk, path_of};
+use crate::database::tests::shorthand::ENOSPC;
+use crate::disk::testing::{disk, path_of};
 
 fn read_all(vfs: &dyn Vfs, path: &Path) -> Vec<u8> {
     let file = vfs.open(path).unwrap();

@@ -1,7 +1,8 @@
 use kelp_seams::SeededRng;
 
 use super::*;
-use crate::disk::testing::{EIO, directory, disk, path_of};
+use crate::database::tests::shorthand::EIO;
+use crate::disk::testing::{directory, disk, path_of};
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule};
 
 fn durable(disk: &MemFs, name: &str, bytes: &[u8]) -> Arc<dyn VfsFile> {

@@ -3,7 +3,8 @@
 use kelp_seams::SeededRng;
 
 use super::fixture::*;
-use crate::disk::testing::{EIO, ENOSPC, failing};
+use crate::database::tests::shorthand::{EIO, ENOSPC};
+use crate::disk::testing::failing;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
 use crate::tables::catalog::*;
 

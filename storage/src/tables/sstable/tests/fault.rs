@@ -6,7 +6,8 @@ use std::ops::Bound;
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
-use crate::disk::testing::{EIO, failing};
+use crate::database::tests::shorthand::EIO;
+use crate::disk::testing::failing;
 use crate::disk::vfs::{FaultFs, FaultOperation};
 
 #[track_caller]

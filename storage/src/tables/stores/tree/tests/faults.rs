@@ -5,11 +5,10 @@ use kelp_seams::SeededRng;
 use super::extent::PAGE_BYTES;
 use super::*;
 use crate::base::codec::index;
-use crate::disk::testing::{EIO, failing};
+use crate::database::tests::shorthand::{EIO, ENOMEM};
+use crate::disk::testing::failing;
 use crate::disk::vfs::{Fault, FaultOperation, FaultRule};
 use crate::tables::stores::testing::ALL;
-
-const ENOMEM: i32 = 12;
 
 /// A store with scattered free pages, and changes that use them.
 fn fragmented(cache_bytes: u64) -> (Fixture, Model) {
