@@ -5,11 +5,13 @@ use kelp_seams::{Rng, SeededRng};
 
 use super::fixture::*;
 use crate::base::durability::Durability;
-use crate::crash_driver::{CrashDriver, Crashes, Image, with_seed};
+use crate::crash_driver::{CrashDriver, Crashes, Image, scaled_count, with_seed};
 use crate::disk::vfs::MemFs;
 use crate::tables::catalog::*;
 use crate::tables::pinned::PinnedVersion;
 use crate::upkeep::staging::Staging;
+
+const SEEDS: u64 = 12;
 
 struct Workload {
     rng: SeededRng,
@@ -164,13 +166,17 @@ fn run(seed: u64) -> (usize, u64) {
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_acknowledged() {
     let (mut checked, mut rolls) = (0, 0);
-    for seed in 0..12 {
+    let seeds = scaled_count(SEEDS);
+    for seed in 0..seeds {
         let outcome = with_seed(seed, run);
         checked += outcome.0;
         rolls += outcome.1;
     }
-    assert!(checked > 2_000, "only {checked} crashes were tried");
-    assert!(rolls > 12, "only {rolls} manifests were written");
+    // These minimums hold for all seeds together, which CI runs.
+    if seeds == SEEDS {
+        assert!(checked > 2_000, "only {checked} crashes were tried");
+        assert!(rolls > 12, "only {rolls} manifests were written");
+    }
 }
 
 #[test]
