@@ -31,13 +31,13 @@ use slab::Slab;
 
 use super::PortContext;
 use super::disk_read::DiskReads;
-use super::mailbox::Completion;
-use super::mailbox::Mailbox;
+use super::mailbox::{Completion, Mailbox};
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::{ConnectionOrder, WriteOutcome, WriteRefusal};
 use crate::replica::proposer::{Ticket, Waiter};
 use disk_reads::DiskRead;
 use footprint::Footprint;
+use piggybacked::PiggybackedReads;
 
 pub(crate) use pending_request::PendingRequest;
 pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
@@ -48,6 +48,7 @@ pub(crate) mod footprint;
 mod giving_up;
 mod leaving;
 mod pending_request;
+mod piggybacked;
 mod request_outcome;
 mod rounds;
 
@@ -82,8 +83,21 @@ struct ReadJob<M, R> {
     needs_round: bool,
     read: R,
     deadline: Monotonic,
-    /// It was already refused and only waits for its mailbox message.
-    answered: bool,
+    /// Set only by [`PiggybackedReads`].
+    is_refused: bool,
+}
+
+impl<M, R> ReadJob<M, R> {
+    fn new(mark: M, footprint: Footprint, deadline: Monotonic, read: R) -> Self {
+        Self {
+            mark,
+            footprint,
+            needs_round: false,
+            read,
+            deadline,
+            is_refused: false,
+        }
+    }
 }
 
 enum Held<M, R> {
@@ -97,9 +111,7 @@ pub(crate) struct Lane<M, R> {
     mailbox: Arc<Mailbox>,
     order: ConnectionOrder,
     writes: Slab<Submitted<M>>,
-    piggybacked: Slab<ReadJob<M, R>>,
-    /// How many of them, and of the disk reads, were already refused.
-    answered_count: usize,
+    piggybacked: PiggybackedReads<M, R>,
     /// Reads for the next ReadIndex round.
     waiting: Vec<ReadJob<M, R>>,
     /// Reads of the round in flight.
@@ -109,6 +121,8 @@ pub(crate) struct Lane<M, R> {
     pending: Slab<Pending<M>>,
     /// How many of them are disk reads.
     at_disk_count: usize,
+    /// How many of those were already refused.
+    refused_at_disk_count: usize,
     /// The deadline of the read that [`Lane::next_ready`] returned last.
     serving_deadline: Monotonic,
     held: VecDeque<Held<M, R>>,
@@ -128,13 +142,13 @@ impl<M: Copy, R> Lane<M, R> {
             mailbox: Arc::default(),
             order: ConnectionOrder::default(),
             writes: Slab::new(),
-            piggybacked: Slab::new(),
-            answered_count: 0,
+            piggybacked: PiggybackedReads::new(),
             waiting: Vec::new(),
             running: Vec::new(),
             ready: VecDeque::new(),
             pending: Slab::new(),
             at_disk_count: 0,
+            refused_at_disk_count: 0,
             serving_deadline: Monotonic::from_nanos(0),
             held: VecDeque::new(),
             waits_for_proposer: false,
@@ -163,7 +177,8 @@ impl<M: Copy, R> Lane<M, R> {
     /// Requests whose outcome has not been returned yet.
     pub(crate) fn in_flight_count(&self) -> usize {
         self.writes.len()
-            + (self.piggybacked.len() + self.pending.len() - self.answered_count)
+            + self.piggybacked.waiting_count()
+            + (self.pending.len() - self.refused_at_disk_count)
             + self.waiting.len()
             + self.running.len()
             + self.ready.len()
@@ -221,14 +236,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     pub(crate) fn read(&mut self, mark: M, footprint: Footprint, deadline: Monotonic, read: R) {
-        self.queue_read(ReadJob {
-            mark,
-            footprint,
-            needs_round: false,
-            read,
-            deadline,
-            answered: false,
-        });
+        self.queue_read(ReadJob::new(mark, footprint, deadline, read));
     }
 
     /// Like [`Lane::read`], but forces a ReadIndex round, whose result also serves stale reads.
@@ -240,12 +248,8 @@ impl<M: Copy, R> Lane<M, R> {
         read: R,
     ) {
         self.queue_read(ReadJob {
-            mark,
-            footprint,
             needs_round: true,
-            read,
-            deadline,
-            answered: false,
+            ..ReadJob::new(mark, footprint, deadline, read)
         });
     }
 
@@ -261,14 +265,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Queues a read that already has its view, bypassing the ordering rules.
     pub(crate) fn serve(&mut self, mark: M, deadline: Monotonic, read: R, view: StateView) {
-        let job = ReadJob {
-            mark,
-            footprint: Footprint::Everything,
-            needs_round: false,
-            read,
-            deadline,
-            answered: false,
-        };
+        let job = ReadJob::new(mark, Footprint::Everything, deadline, read);
         self.ready.push_back((job, view));
     }
 
@@ -321,27 +318,21 @@ impl<M: Copy, R> Lane<M, R> {
                         .push_back((mark, RequestOutcome::Written(outcome)));
                 }
                 Completion::View { token, view } => {
-                    if let Some(job) = self.take_piggybacked(token) {
+                    if let Some(job) = self.piggybacked.remove(slot(token)) {
                         self.ready.push_back((job, view));
                     }
                 }
                 Completion::PiggybackLost { token } => {
                     // No fallback to a ReadIndex round, which could expose later writes.
-                    if let Some(job) = self.take_piggybacked(token) {
-                        let is_leaderless = self.replica.leadership.is_lost();
-                        let refusal = if is_leaderless {
-                            LaneRefusal::Leaderless
-                        } else {
-                            LaneRefusal::PiggybackLost
-                        };
-                        self.refuse(job.mark, refusal);
+                    if let Some(job) = self.piggybacked.remove(slot(token)) {
+                        self.refuse(job.mark, self.unless_leaderless(LaneRefusal::PiggybackLost));
                     }
                 }
                 Completion::Served { token, result } => {
                     let Pending { mark, at_disk } = self.pending.remove(slot(token));
                     self.at_disk_count -= usize::from(at_disk.is_some());
-                    if at_disk.is_some_and(|read| read.answered) {
-                        self.answered_count -= 1;
+                    if at_disk.is_some_and(|read| read.is_refused) {
+                        self.refused_at_disk_count -= 1;
                     } else {
                         self.outcomes
                             .push_back((mark, RequestOutcome::Served(result)));
@@ -398,12 +389,8 @@ impl<M: Copy, R> Lane<M, R> {
             Held::Read(job) => keep(job.mark, job.deadline, LaneRefusal::LateRead),
             Held::Write(write) => keep(write.mark, write.deadline, LaneRefusal::LateWrite),
         });
-        // These keep their slots: the proposer still has their tokens, and its message would
-        // otherwise reach the next request in that slot.
-        for (_, job) in self.piggybacked.iter_mut().filter(|(_, job)| !job.answered) {
-            job.answered = !keep(job.mark, job.deadline, LaneRefusal::LateRead);
-            self.answered_count += usize::from(job.answered);
-        }
+        self.piggybacked
+            .refuse_unless(|job| keep(job.mark, job.deadline, LaneRefusal::LateRead));
         for (mark, refusal) in refused {
             self.refuse(mark, refusal);
         }
@@ -412,19 +399,6 @@ impl<M: Copy, R> Lane<M, R> {
             self.expire_round(now);
         }
         self.expire_with_view(now);
-    }
-
-    /// Whether a piggybacked read of these keys is in flight.
-    fn is_piggybacked(&self, footprint: Footprint) -> bool {
-        let mut piggybacked = self.piggybacked.iter();
-        piggybacked.any(|(_, job)| !job.answered && job.footprint.overlaps(footprint))
-    }
-
-    /// Removes a piggybacked read. Returns `None` if it was already refused.
-    fn take_piggybacked(&mut self, token: u32) -> Option<ReadJob<M, R>> {
-        let job = self.piggybacked.remove(slot(token));
-        self.answered_count -= usize::from(job.answered);
-        (!job.answered).then_some(job)
     }
 
     fn is_written(&self, footprint: Footprint) -> bool {
@@ -449,7 +423,7 @@ impl<M: Copy, R> Lane<M, R> {
         ticket.awaits_outcome = (self.is_pop)(&mark);
         // A piggybacked read gets its view at the end of its sub-batch, so a later write to its
         // keys must go into the next one.
-        let after_reads = self.is_piggybacked(footprint) && !mutant!("join_ridden_batch");
+        let after_reads = self.piggybacked.overlap(footprint) && !mutant!("join_ridden_batch");
         let proposer = &self.replica.proposer;
         let queued = proposer.write(&mut self.order, after_reads, deadline, ticket, encode);
         if let Err(encode) = queued {
@@ -477,15 +451,24 @@ impl<M: Copy, R> Lane<M, R> {
             if self.replica.proposer.piggyback(&mut self.order, ticket) {
                 return None;
             }
-            self.piggybacked.remove(token)
+            self.piggybacked.withdraw(token)
         };
         // A round covers only what is committed when it starts. So it must start after the earlier
         // writes to these keys have ended, and after the earlier reads have their views.
-        if self.is_written(footprint) || self.is_piggybacked(footprint) {
+        if self.is_written(footprint) || self.piggybacked.overlap(footprint) {
             return Some(job);
         }
         self.waiting.push(job);
         None
+    }
+
+    /// Without a leader, that is the better reason for any refusal.
+    fn unless_leaderless(&self, refusal: LaneRefusal) -> LaneRefusal {
+        if self.replica.leadership.is_lost() {
+            LaneRefusal::Leaderless
+        } else {
+            refusal
+        }
     }
 
     fn refuse(&mut self, mark: M, refusal: LaneRefusal) {

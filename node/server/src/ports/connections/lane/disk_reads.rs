@@ -21,7 +21,7 @@ pub(super) struct DiskRead {
     deadline: Monotonic,
     flags: Arc<Flags>,
     /// It was already refused and only waits for its mailbox message.
-    pub(super) answered: bool,
+    pub(super) is_refused: bool,
 }
 
 /// What the lane and the thread know of each other. A late update only wastes work.
@@ -44,7 +44,7 @@ impl<M: Copy, R> Lane<M, R> {
         let at_disk = Some(DiskRead {
             deadline: self.serving_deadline,
             flags: Arc::clone(&flags),
-            answered: false,
+            is_refused: false,
         });
         let pending_request = self.insert_pending(Pending { mark, at_disk });
         let serve = move |reply: &mut BytesMut, limit| {
@@ -91,12 +91,12 @@ impl<M: Copy, R> Lane<M, R> {
         let mut refused = Vec::new();
         for (_, pending) in &mut self.pending {
             if let Some(read) = &mut pending.at_disk
-                && !read.answered
+                && !read.is_refused
                 && at_disk(read)
             {
                 read.flags.is_refused.store(true, Ordering::Relaxed);
-                read.answered = true;
-                self.answered_count += 1;
+                read.is_refused = true;
+                self.refused_at_disk_count += 1;
                 refused.push(pending.mark);
             }
         }

@@ -4,21 +4,19 @@ use std::sync::Arc;
 
 use kelp_seams::Monotonic;
 
-use super::Held;
-use super::Lane;
+use super::{Held, Lane};
 use crate::replica::proposer::Waiter;
 
 impl<M: Copy, R> Lane<M, R> {
     /// Moves all deadlines to `now`. [`Lane::expire`] and the proposer then report the outcomes.
     pub(crate) fn give_up(&mut self, now: Monotonic) {
         let reads = self.waiting.iter_mut().chain(&mut self.running);
-        let piggybacked = self.piggybacked.iter_mut().map(|(_, job)| job);
-        let deadlines = reads.chain(piggybacked).map(|job| &mut job.deadline);
+        let deadlines = reads.map(|job| &mut job.deadline);
         let held = self.held.iter_mut().map(|held| match held {
             Held::Write(write) => &mut write.deadline,
             Held::Read(job) => &mut job.deadline,
         });
-        for deadline in deadlines.chain(held) {
+        for deadline in deadlines.chain(self.piggybacked.deadlines()).chain(held) {
             *deadline = now.min(*deadline);
         }
         self.refuse_unstarted();

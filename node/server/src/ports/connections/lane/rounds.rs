@@ -41,12 +41,7 @@ impl<M: Copy, R> Lane<M, R> {
     pub(super) fn expire_round(&mut self, now: Monotonic) {
         let late = self.running.extract_if(.., |job| job.deadline <= now);
         for mark in late.map(|job| job.mark).collect::<Vec<_>>() {
-            let refusal = if self.replica.leadership.is_lost() {
-                LaneRefusal::Leaderless
-            } else {
-                LaneRefusal::LateRead
-            };
-            self.refuse(mark, refusal);
+            self.refuse(mark, self.unless_leaderless(LaneRefusal::LateRead));
         }
     }
 
