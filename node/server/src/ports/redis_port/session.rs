@@ -6,7 +6,8 @@
 //!
 //! The session has no socket: the connection feeds it bytes, mailbox messages and ReadIndex
 //! results, and sends its output. The types in `state` hold what a connection has chosen and queued;
-//! the modules here connect them with the lane and the registry. `dispatch` is the place to start.
+//! [`Login`], [`Recipient`] and [`Recorder`] keep its user, messages and metrics in step with the node.
+//! The other modules connect these parts with the lane. `dispatch` is the place to start.
 
 mod audit;
 mod client;
@@ -15,16 +16,17 @@ mod command_memory;
 mod deletion;
 mod dispatch;
 mod failures;
-mod flush;
 mod greetings;
 mod guard;
 mod keys;
+mod login;
 mod messages;
-mod monitor;
 mod pass;
 mod pause;
 mod pops;
 mod reads;
+mod recipient;
+mod recorder;
 mod replies;
 mod rights;
 mod scan;
@@ -32,15 +34,12 @@ mod server;
 mod subscribe;
 mod tasks;
 mod touch;
-mod tracking;
 mod transaction;
 mod upgrade;
 mod writes;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kelp_raft::{ReadError, StateView};
 use kelp_redis::command::Command;
 use kelp_seams::Monotonic;
@@ -51,7 +50,7 @@ use super::answer::Answer;
 use super::clients::{Addresses, Client};
 use super::listener::PortMode;
 use super::read::Read;
-use super::state::{ReplyClock, ReplyOrder, Subscribed, Tracking, Transaction};
+use super::state::{ChunkedDelete, Pipeline, ReplyClock, ReplyOrder, Transaction};
 use crate::access::AccessGate;
 use crate::observe::{ReadAhead, RequestKind};
 use crate::ports::connections::caller::Caller;
@@ -63,9 +62,10 @@ use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{KeyStart, SMALL_REQUEST_BYTES};
 
-use deletion::Deletion;
-use flush::Flush;
+use login::Login;
 use pass::Pass;
+use recipient::Recipient;
+use recorder::Recorder;
 
 /// Maximum command bytes in flight per connection; a larger command runs alone. A cluster that
 /// commits 2 MiB per second answers them all in time.
@@ -92,10 +92,8 @@ enum Wait {
     Request,
     /// A Redis request that waits for its outcome once it was sent.
     Pop,
-    /// One chunk of a flush.
-    Flush,
-    /// One chunk of a large delete.
-    Deletion,
+    /// One chunk of a flush or of a large delete.
+    Chunk,
 }
 
 /// Whether more commands can come, and why not.
@@ -127,34 +125,27 @@ struct Mark {
 pub(super) struct Session {
     context: Arc<RedisContext>,
     client: Arc<Client>,
-    caller: Caller,
-    gate: AccessGate,
     /// Whether it came through the cluster-mode port.
     is_cluster: bool,
     parser: RespParser,
+    input: Input,
     version: RespVersion,
     database: u8,
     lane: Lane<Mark, Read>,
     replies: ReplyOrder,
-    memory_use: MemoryUse,
-    flush: Option<Flush>,
-    deletion: Option<Deletion>,
     reply_clock: ReplyClock,
+    memory_use: MemoryUse,
+    /// While it is set, no further command is parsed.
+    delete: Option<ChunkedDelete>,
     pass: Pass,
     pops: pops::Pops,
-    failures: failures::Failures,
+    pipeline: Pipeline,
     tasks: tasks::Tasks,
-    messages: messages::Messages,
     transaction: Transaction,
-    subscribed: Subscribed,
-    tracking: Tracking,
-    /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
-    observed: BTreeMap<u64, Vec<Bytes>>,
-    input: Input,
-    /// Whether the next command is a login, which waits for all earlier ones.
-    is_login_next: bool,
-    /// Taken when the connection has its first user.
-    client_slot: Option<ClientSlot>,
+    recipient: Recipient,
+    messages: messages::Messages,
+    recorder: Recorder,
+    login: Login,
 }
 
 impl ProtocolSession for Session {
@@ -163,15 +154,15 @@ impl ProtocolSession for Session {
     }
 
     fn caller(&self) -> &Caller {
-        &self.caller
+        &self.login.caller
     }
 
     fn gate(&self) -> &AccessGate {
-        &self.gate
+        &self.login.gate
     }
 
     fn gate_mut(&mut self) -> &mut AccessGate {
-        &mut self.gate
+        &mut self.login.gate
     }
 
     fn user_changed(&mut self) {
@@ -203,7 +194,7 @@ impl ProtocolSession for Session {
     }
 
     fn is_greeted(&self) -> bool {
-        self.client_slot.is_some() && self.gate.user().is_some()
+        self.login.is_complete()
     }
 
     /// Applies backpressure instead of refusing, because Redis clients do not retry. One command
@@ -216,14 +207,13 @@ impl ProtocolSession for Session {
                 && memory_use.has_budget()
                 && !is_behind
         };
-        self.flush.is_none()
-            && self.deletion.is_none()
+        self.delete.is_none()
             && !self.tasks.pause_input()
             && !self.client.is_quitting()
             && !self.holds_invalidations()
             && memory_use.accepts_input(self.replies.len())
             && (memory_use.output.len() < UNAUTHENTICATED_BYTES_MAX || self.is_greeted())
-            && (self.replies.len() == 0 || (!self.is_login_next && may_take()))
+            && (self.replies.len() == 0 || (!self.login.is_next && may_take()))
     }
 
     fn read_ahead(&self) -> Option<ReadAhead> {
@@ -259,7 +249,7 @@ impl ProtocolSession for Session {
 
     fn is_killed(&self) -> bool {
         self.client.is_killed()
-            || self.has_reached_close()
+            || (self.replies.has_reached_close() && self.output().is_empty())
             || (self.client.is_quitting() && self.is_idle() && self.output().is_empty())
     }
 
@@ -280,7 +270,10 @@ impl ProtocolSession for Session {
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
-        if self.refuses_binary(input) {
+        if guard::is_binary(input) && self.replies.is_unused() {
+            let detail = "it speaks the protocol of the client port";
+            guard::note_wrong_protocol(&self.context, &self.login.caller, &detail);
+            self.closing_message(guard::BINARY);
             return Frame::Broken;
         }
         let fresh = RespParser::new(RespLimits::NODE);
@@ -308,7 +301,7 @@ impl ProtocolSession for Session {
             Err(error) => {
                 tracing::debug!(%error, "redis client sent a malformed command");
                 if self.replies.is_unused() {
-                    self.note_wrong_protocol(&error);
+                    guard::note_wrong_protocol(&self.context, &self.login.caller, &error);
                 }
                 self.closing_message(&format!("ERR {error}"));
                 Frame::Broken
@@ -406,38 +399,29 @@ impl Session {
             listener: mode.address,
         };
         let mailbox = Arc::clone(lane.mailbox());
+        let (id, now) = (context.next_client(), port.clock.monotonic());
+        let client = context.registry().clients.add(id, addresses, now, mailbox);
         let session = Self {
-            client: context.registry().clients.add(
-                context.next_client(),
-                addresses,
-                port.clock.monotonic(),
-                mailbox,
-            ),
-            caller,
-            gate,
             is_cluster: mode.is_cluster,
             parser: RespParser::new(RespLimits::NODE),
+            input: Input::Open,
             version: RespVersion::default(),
             database: 0,
             lane,
             replies: ReplyOrder::default(),
+            reply_clock: ReplyClock::new(now),
             memory_use: MemoryUse::new(port),
-            flush: None,
-            deletion: None,
-            reply_clock: ReplyClock::new(port.clock.monotonic()),
+            delete: None,
             pass: Pass::default(),
             pops: pops::Pops::default(),
-            failures: failures::Failures::default(),
+            pipeline: Pipeline::default(),
             tasks: tasks::Tasks::new(),
-            messages: messages::Messages::default(),
             transaction: Transaction::default(),
-            subscribed: Subscribed::default(),
-            tracking: Tracking::default(),
-
-            observed: BTreeMap::new(),
-            input: Input::Open,
-            is_login_next: false,
-            client_slot,
+            recipient: Recipient::new(&context, &client),
+            messages: messages::Messages::default(),
+            recorder: Recorder::default(),
+            login: Login::new(caller, gate, client_slot),
+            client,
             context,
         };
         session.show_user();
@@ -446,10 +430,7 @@ impl Session {
 
     /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.
     fn state_bytes(&self) -> usize {
-        self.transaction.bytes()
-            + self.subscribed.bytes()
-            + self.tracking.bytes()
-            + self.tasks.blocking_bytes
+        self.transaction.bytes() + self.recipient.bytes() + self.tasks.blocking_bytes
     }
 
     /// Refuses to grow that state by `more` bytes beyond the connection's limit or the node's budget.

@@ -3,6 +3,8 @@
 //! The session holds one of each, and connects them with the socket, the lane and the registry. They
 //! know neither the session nor each other, except that a transaction owns its watched keys.
 
+mod chunked_delete;
+mod pipeline;
 mod reply_clock;
 mod reply_order;
 mod subscribed;
@@ -10,9 +12,11 @@ mod tracking;
 mod transaction;
 mod watched_keys;
 
+pub(super) use chunked_delete::ChunkedDelete;
+pub(super) use pipeline::Pipeline;
 pub(super) use reply_clock::ReplyClock;
 pub(super) use reply_order::{ReplyMode, ReplyOrder};
 pub(super) use subscribed::Subscribed;
-pub(super) use tracking::Tracking;
+pub(super) use tracking::{Options as TrackingOptions, Tracking};
 pub(super) use transaction::{Queued, Transaction};
 pub(super) use watched_keys::WatchedKeys;

@@ -9,43 +9,52 @@ use kelp_redis::arguments::is;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{AclCommand, NodeCommand, Route};
 
-use super::Session;
+use super::login::Login;
 use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::redis_port::RedisContext;
 
-impl Session {
-    /// Records a command that is a bulk delete.
-    pub(super) fn audit_deletion(&self, command: &Command, key_count: usize, database: u8) {
-        let (by, name) = (&self.caller, command.name);
-        let log_cleared = |database: u8, database_last: u8| {
-            tracing::info!(target: AUDIT_TARGET, %by, database, database_last, "a client clears databases");
-        };
-        let description = if command.is(Property::ClearsAllDatabases) {
-            log_cleared(0, DATABASE_COUNT - 1);
-            name.to_owned()
-        } else if command.is(Property::ClearsDatabase) {
-            log_cleared(database, database);
-            format!("{name} in database {database}")
-        } else if command.is(Property::DeletesKeys) {
-            tracing::info!(target: AUDIT_TARGET, %by, keys = key_count, "a client deletes many keys");
-            format!("{name} of {key_count} keys in database {database}")
-        } else {
-            name.to_owned()
-        };
-        let access = &self.context.port.access;
-        access.note_deletion(self.gate.actor(), &description);
-    }
+/// Records a command that is a bulk delete.
+pub(super) fn audit_deletion(
+    context: &RedisContext,
+    login: &Login,
+    command: &Command,
+    key_count: usize,
+    database: u8,
+) {
+    let (by, name) = (&login.caller, command.name);
+    let log_cleared = |database: u8, database_last: u8| {
+        tracing::info!(target: AUDIT_TARGET, %by, database, database_last, "a client clears databases");
+    };
+    let description = if command.is(Property::ClearsAllDatabases) {
+        log_cleared(0, DATABASE_COUNT - 1);
+        name.to_owned()
+    } else if command.is(Property::ClearsDatabase) {
+        log_cleared(database, database);
+        format!("{name} in database {database}")
+    } else if command.is(Property::DeletesKeys) {
+        tracing::info!(target: AUDIT_TARGET, %by, keys = key_count, "a client deletes many keys");
+        format!("{name} of {key_count} keys in database {database}")
+    } else {
+        name.to_owned()
+    };
+    let access = &context.port.access;
+    access.note_deletion(login.gate.actor(), &description);
+}
 
-    /// Records a command of the node if it affects other clients or erases a record.
-    pub(super) fn audit_node_command(&self, command: &Command, arguments: &[Bytes]) {
-        let is_log = command.route == Route::Node(NodeCommand::Acl(AclCommand::Log));
-        let description = if command.is(Property::Audited) {
-            command.name.replace('|', " ")
-        } else if is_log && arguments.get(2).is_some_and(|word| is(word, "reset")) {
-            "acl log reset".to_owned()
-        } else {
-            return;
-        };
-        let access = &self.context.port.access;
-        access.note(self.gate.actor(), &description);
-    }
+/// Records a command of the node if it affects other clients or erases a record.
+pub(super) fn audit_node_command(
+    context: &RedisContext,
+    login: &Login,
+    command: &Command,
+    arguments: &[Bytes],
+) {
+    let is_log = command.route == Route::Node(NodeCommand::Acl(AclCommand::Log));
+    let description = if command.is(Property::Audited) {
+        command.name.replace('|', " ")
+    } else if is_log && arguments.get(2).is_some_and(|word| is(word, "reset")) {
+        "acl log reset".to_owned()
+    } else {
+        return;
+    };
+    context.port.access.note(login.gate.actor(), &description);
 }

@@ -29,10 +29,10 @@ impl Session {
                 let name = self.client.details().name.clone();
                 return Ok(Reply::optional((!name.is_empty()).then(|| name.into())));
             }
-            (ClientCommand::GetRedirect, _) => return Ok(self.tracking.redirect_reply()),
+            (ClientCommand::GetRedirect, _) => return Ok(self.recipient.tracking.redirect_reply()),
             (ClientCommand::Tracking, _) => self.set_tracking(arguments)?,
-            (ClientCommand::TrackingInfo, _) => return Ok(self.tracking.describe()),
-            (ClientCommand::Caching, choice) => self.tracking.set_caching(choice)?,
+            (ClientCommand::TrackingInfo, _) => return Ok(self.recipient.tracking.describe()),
+            (ClientCommand::Caching, choice) => self.recipient.tracking.set_caching(choice)?,
             (ClientCommand::SetName, _) => self.client.details().name = client_name(&arguments[0])?,
             (ClientCommand::SetInfo, b"lib-name") => {
                 self.client.details().library = plain(&shown(&arguments[0]), &arguments[1])?;
@@ -61,6 +61,18 @@ impl Session {
             }
         }
         Ok(Reply::ok())
+    }
+
+    /// CLIENT TRACKING. A refused one changes nothing.
+    fn set_tracking(&mut self, arguments: &[Bytes]) -> Result<()> {
+        let exists = |client| self.context.registry().clients.get(client).is_some();
+        if let Some(options) = self.recipient.tracking.parse(arguments, exists)? {
+            self.may_hold(options.bytes())?;
+            self.recipient.start_tracking(options);
+        } else {
+            self.recipient.stop_tracking();
+        }
+        Ok(())
     }
 }
 

@@ -1,102 +1,92 @@
-//! Splits a DEL or UNLINK that exceeds one log command into chunks.
+//! Deletes in chunks: a DEL or UNLINK that exceeds one log command, and FLUSHDB and FLUSHALL while
+//! the feature version has no Redis requests.
 //!
-//! It is not atomic for other clients. Later commands on the same connection wait.
+//! They are not atomic for other clients. At the end of a flush, all keys that existed at its start
+//! are gone, unless they were written again. Later commands on the same connection wait.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
-use kelp_raft::{Batch, BatchBuilder, ENTRY_BYTES_TARGET, OperationRef, ReplyStatus};
-use kelp_redis::{Error, Reply};
+use kelp_raft::{BatchBuilder, ENTRY_BYTES_TARGET, OperationRef};
+use kelp_redis::Error;
 use kelp_wire::RespArguments;
 
-use super::flush::begun_text;
-use super::keys::fault;
+use super::keys::size_error;
 use super::{Mark, Session, Wait};
-use crate::ports::redis_port::answer::{outcome_text, refusal_text};
+use crate::ports::redis_port::answer::{SYNTAX, outcome_text};
+use crate::ports::redis_port::state::ChunkedDelete;
 use crate::replica::proposer::outbox::WriteOutcome;
 
-/// Keys per chunk. Each may need a disk read while other commands wait.
-const PIECE_KEYS: usize = 10_000;
+/// Each key may need a disk read while other commands wait.
+const CHUNK_KEYS_MAX: usize = 10_000;
 
-/// The progress of a chunked delete.
-pub(super) struct Deletion {
-    database: u8,
-    /// The first chunk is in flight.
-    pieces: VecDeque<Batch>,
-    /// Keys that existed; none before the first piece is done.
-    deleted: Option<usize>,
-}
+const IS_DELETING: &str = "a chunked delete stays until the outcome of its chunk";
 
 impl Session {
     /// Deletes all keys, or none if one of them is invalid.
-    pub(super) fn delete_in_pieces(&mut self, mut mark: Mark, arguments: RespArguments<'_>) {
-        let mut pieces = VecDeque::new();
-        let mut piece = BatchBuilder::new();
+    pub(super) fn delete_in_chunks(&mut self, mark: Mark, arguments: RespArguments<'_>) {
+        let mut chunks = VecDeque::new();
+        let mut chunk = BatchBuilder::new();
         for (count, key) in arguments.from(1).enumerate() {
-            if let Some(text) = fault(&OperationRef::Delete { key }) {
+            if let Some(text) = size_error(&OperationRef::Delete { key }) {
                 return self.error(mark, &text);
             }
-            let is_full = count.is_multiple_of(PIECE_KEYS) || piece.bytes() >= ENTRY_BYTES_TARGET;
-            if is_full {
-                pieces.extend(std::mem::take(&mut piece).finish());
+            if count.is_multiple_of(CHUNK_KEYS_MAX) || chunk.bytes() >= ENTRY_BYTES_TARGET {
+                chunks.extend(std::mem::take(&mut chunk).finish());
             }
-            piece
-                .delete(key)
-                .expect("a piece is shorter than a batch can be");
+            let added = chunk.delete(key);
+            added.expect("a chunk is shorter than a batch can be");
         }
-        pieces.extend(piece.finish());
-        mark.wait = Wait::Deletion;
-        self.deletion = Some(Deletion {
-            database: self.database,
-            pieces,
-            deleted: None,
-        });
-        self.delete_piece(mark);
+        chunks.extend(chunk.finish());
+        self.submit_chunk(mark, ChunkedDelete::of_keys(self.database, chunks));
     }
 
-    /// Takes the outcome of one piece.
+    /// FLUSHDB [ASYNC | SYNC] and FLUSHALL alike; both are done when they are answered.
+    pub(super) fn flush(
+        &mut self,
+        mark: Mark,
+        databases: RangeInclusive<u8>,
+        arguments: RespArguments<'_>,
+    ) {
+        let mode = arguments.get(1).unwrap_or(b"sync");
+        let known = mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async");
+        if !known || arguments.len() > 2 {
+            return self.error(mark, SYNTAX);
+        }
+        self.submit_chunk(mark, ChunkedDelete::of_databases(databases));
+    }
+
+    /// Takes the outcome of one chunk.
     pub(super) fn continue_delete(&mut self, mark: Mark, outcome: &WriteOutcome) {
-        let reply = match outcome {
-            WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::Ok => reply,
-            WriteOutcome::Done { reply, .. } => {
-                let text = refusal_text(reply).unwrap_or_default();
-                return self.give_up_deleting(mark, &text);
-            }
-            other => {
-                let text = outcome_text(other, &self.context.port);
-                return self.give_up_deleting(mark, &text);
-            }
+        let mut delete = self.delete.take().expect(IS_DELETING);
+        let advanced = match outcome {
+            WriteOutcome::Done { reply, .. } => delete.advance(reply),
+            other => Err(outcome_text(other, &self.context.port)),
         };
-        let Some(deletion) = self.deletion.as_mut() else {
-            return self.error(mark, "ERR the deletion is gone");
-        };
-        let done = deletion.pieces.pop_front();
-        let keys = done.map_or(0, |piece| piece.borrow().count());
-        let missing = reply.value.iter().filter(|status| **status != 0).count();
-        let deleted = deletion.deleted.unwrap_or_default() + keys - missing;
-        deletion.deleted = Some(deleted);
-        if deletion.pieces.is_empty() {
-            self.deletion = None;
-            return self.answer(mark, Ok(Reply::count(deleted)));
-        }
-        self.delete_piece(mark);
-    }
-
-    /// Replies with an error, which is `INDOUBT` if a chunk was already executed.
-    pub(super) fn give_up_deleting(&mut self, mark: Mark, text: &str) {
-        let deletion = self.deletion.take();
-        if deletion.is_some_and(|deletion| deletion.deleted.is_some()) {
-            self.answer(mark, Err(Error::new(begun_text(text))));
-        } else {
-            self.error(mark, text);
+        match advanced {
+            Ok(None) => self.submit_chunk(mark, delete),
+            Ok(Some(reply)) => self.answer(mark, Ok(reply)),
+            Err(text) => self.fail_delete(mark, &delete, &text),
         }
     }
 
-    fn delete_piece(&mut self, mark: Mark) {
-        if let Some(deletion) = &self.deletion
-            && let Some(piece) = deletion.pieces.front()
-        {
-            let (database, piece) = (deletion.database, piece.clone());
-            self.submit(mark, database, &[OperationRef::Batch(piece.borrow())]);
+    /// Takes the lane's refusal of one chunk.
+    pub(super) fn refuse_chunk(&mut self, mark: Mark, text: &str) {
+        let delete = self.delete.take().expect(IS_DELETING);
+        self.fail_delete(mark, &delete, text);
+    }
+
+    fn fail_delete(&mut self, mark: Mark, delete: &ChunkedDelete, text: &str) {
+        match delete.in_doubt(text) {
+            Some(text) => self.answer(mark, Err(Error::new(text))),
+            None => self.error(mark, text),
         }
+    }
+
+    fn submit_chunk(&mut self, mut mark: Mark, delete: ChunkedDelete) {
+        mark.wait = Wait::Chunk;
+        let (database, operation) = delete.next_chunk();
+        self.submit(mark, database, &[operation]);
+        self.delete = Some(delete);
     }
 }

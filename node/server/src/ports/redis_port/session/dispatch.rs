@@ -11,15 +11,19 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_redis::command::Command;
+use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{
     ConnectionCommand, DirectCommand, NodeCommand, Opcode, Route, TransactionCommand,
 };
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{Error, Reply, Request, arguments};
-use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
+use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion, Status};
 
+use super::audit::audit_deletion;
+use super::cluster_mode::{change_libraries, cluster_refusal};
 use super::command_memory::memory_of;
+use super::recorder::is_observed;
+use super::touch::touches;
 use super::upgrade::upgrade_refusal;
 use super::{Mark, Session, Wait, guard};
 use crate::observe::RequestKind;
@@ -27,6 +31,7 @@ use crate::ports::connections::KeyStart;
 use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::connection::Flow;
 use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::node_call::encoded;
 use crate::ports::redis_port::read::Read;
 
 impl Session {
@@ -39,11 +44,15 @@ impl Session {
         bytes: usize,
     ) -> Option<Flow> {
         if guard::is_http(name) {
-            return Some(self.reject_http());
+            // It gets no reply that a web page could read.
+            let detail = "it sent an HTTP request";
+            guard::note_wrong_protocol(&self.context, &self.login.caller, &detail);
+            self.context.metrics.failed(Status::BadRequest);
+            return Some(Flow::Close);
         }
         let mut found = Command::find(name).filter(|command| !command.has(Flag::Internal));
         // This precedes the check of rights, which may wait or log in.
-        if self.has_failed_pipeline() {
+        if self.pipeline.has_failed() {
             let mark = self.open(found, arguments, bytes);
             self.refuse_behind_failure(mark);
             return Some(Flow::Continue);
@@ -53,7 +62,8 @@ impl Session {
         // The quick check needs no copy. The full one may ask for the command again, so nothing
         // before its end opens a slot or counts the command.
         let mut checked = None;
-        if !plain.is_some_and(|command| self.is_surely_allowed(command, first)) {
+        if !plain.is_some_and(|command| self.login.is_surely_allowed(self.database, command, first))
+        {
             let copy = copied(arguments);
             let allowed = match Command::resolve(&copy) {
                 Ok(command) => {
@@ -73,7 +83,9 @@ impl Session {
         let command = found.expect("an unknown command is refused");
         // A GET that is answered here needs no slot, so this precedes `open`.
         if plain.is_some() && command.is_get() {
-            self.touch_in_place(command, arguments);
+            if touches(command, self.settings(), &self.client) {
+                self.context.registry().samples.add(self.database, first);
+            }
             if self.get_directly(command, arguments).is_some() {
                 return Some(Flow::Continue);
             }
@@ -81,7 +93,8 @@ impl Session {
         let mark = self.open(found, arguments, bytes);
         // The record precedes the delete. A queued delete is recorded at EXEC.
         if mark.is_major && !self.transaction.is_open() {
-            self.audit_deletion(command, arguments.len() - 1, self.database);
+            let (key_count, database) = (arguments.len() - 1, self.database);
+            audit_deletion(&self.context, &self.login, command, key_count, database);
         }
         if plain.is_none() || self.with_own_opcode(mark, command, arguments).is_none() {
             self.admit(mark, command, checked.unwrap_or_else(|| copied(arguments)));
@@ -94,17 +107,17 @@ impl Session {
         Arc::new(Call {
             database: self.database,
             request,
-            credential: self.gate.actor().credential,
+            credential: self.login.gate.actor().credential,
         })
     }
 
     /// Whether nothing needs to see, queue or delay the connection's commands.
     fn is_plain(&self) -> bool {
         !self.transaction.is_open()
-            && self.subscribed.is_empty()
-            && !self.tracking.is_on()
+            && !self.recipient.is_subscribed()
+            && !self.recipient.tracking.is_on()
             && self.replies.is_on()
-            && !self.is_observed()
+            && !is_observed(&self.context)
             && self.context.registry().pause_left(true).is_none()
     }
 
@@ -173,7 +186,9 @@ impl Session {
         {
             return self.reject(mark, Error::new(format!("OOM {reason}")));
         }
-        if let Some(error) = self.cluster_refusal(command, &arguments) {
+        if self.is_cluster
+            && let Some(error) = cluster_refusal(command, &arguments)
+        {
             return self.reject(mark, error);
         }
         if let Some(error) = upgrade_refusal(&self.context, command, &arguments) {
@@ -193,16 +208,29 @@ impl Session {
         arguments: Vec<Bytes>,
     ) {
         // MONITOR shows a command of a transaction when it is queued.
-        self.observe(mark, command, &arguments);
-        self.touch(command, &arguments);
+        let (context, caller, database) = (&self.context, &self.login.caller, self.database);
+        self.recorder
+            .observe(context, caller, database, mark.slot, command, &arguments);
+        if touches(command, self.settings(), &self.client) {
+            for key in command.keys_of(&arguments) {
+                self.context.registry().samples.add(self.database, key);
+            }
+        }
         if self.transaction.is_open() && is_queued(command.route) {
             return self.queue(mark, command, arguments);
         }
         // Keys are registered before they are read, or a write in between would not invalidate them.
-        self.track(command, &arguments);
+        self.recipient.track(command, &arguments);
         self.run(mark, command, arguments);
         // Only now: EXEC registers the keys of its commands while it runs.
         self.forget_caching(command);
+    }
+
+    /// CLIENT CACHING holds for one command or transaction.
+    pub(super) fn forget_caching(&mut self, command: &Command) {
+        if !self.transaction.is_open() && !command.is(Property::KeepsCaching) {
+            self.recipient.tracking.forget_caching();
+        }
     }
 
     fn run(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
@@ -269,15 +297,19 @@ impl Session {
     ) {
         match direct {
             DirectCommand::ChangeLibraries if self.is_cluster => {
-                self.change_libraries(mark, arguments);
+                let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
+                let changed = async move { change_libraries(&context, &call).await };
+                self.reply_alone(mark, changed, Self::executed);
             }
             DirectCommand::ChangeLibraries => self.propose(mark, self.single_call(arguments)),
             DirectCommand::DatabaseSize if self.is_cluster => {
-                self.list_own_slots(mark, self.node_call(command, arguments).own_size());
+                let size = self.node_call(command, arguments).own_size();
+                self.reply_alone(mark, encoded(size, self.version), Self::answer_encoded);
             }
             DirectCommand::DatabaseSize => self.read(mark, Read::Size(self.database)),
             DirectCommand::Keys if self.is_cluster => {
-                self.list_own_slots(mark, self.node_call(command, arguments).own_keys());
+                let keys = self.node_call(command, arguments).own_keys();
+                self.reply_alone(mark, encoded(keys, self.version), Self::answer_encoded);
             }
             DirectCommand::Keys => {
                 self.read(mark, Read::Keys(self.database, arguments[1].clone().into()));
@@ -331,8 +363,8 @@ impl Session {
         command: &Command,
         arguments: &[Bytes],
     ) -> Option<()> {
-        let encoded = Reply::bulks(arguments.to_vec()).encode(self.version);
-        match RespParser::new(RespLimits::NODE).parse(&encoded).ok()? {
+        let sent = Reply::bulks(arguments.to_vec()).encode(self.version);
+        match RespParser::new(RespLimits::NODE).parse(&sent).ok()? {
             RespStep::Command { arguments, .. } => self.with_own_opcode(mark, command, arguments),
             RespStep::Incomplete { .. } => None,
         }
@@ -340,7 +372,7 @@ impl Session {
 
     /// In RESP2, a subscriber cannot tell replies from messages.
     pub(super) fn only_receives(&self) -> bool {
-        self.version == RespVersion::V2 && !self.subscribed.is_empty()
+        self.version == RespVersion::V2 && self.recipient.is_subscribed()
     }
 }
 

@@ -35,7 +35,7 @@ impl Session {
         match arguments {
             [_] if self.context.is_default_open() => {
                 // Another node may just have set the password.
-                self.gate.wait_for_table()?;
+                self.login.gate.wait_for_table()?;
                 Some(Err(Error::of(NO_PASSWORD)))
             }
             [password] => self.log_in(b"default", password),
@@ -49,11 +49,11 @@ impl Session {
         match Hello::parse(arguments).map(|hello| hello.login) {
             Err(error) => Some(Err(error)),
             Ok(Some((user, password))) => self.log_in(user, password),
-            Ok(None) => match self.gate.decide(|_| Ok(RightsCheck::Repeated)) {
+            Ok(None) => match self.login.gate.decide(|_| Ok(RightsCheck::Repeated)) {
                 Verdict::Refused(AccessRefusal::NoLogin) => {
                     Some(Err(Error::of(HELLO_WITHOUT_LOGIN)))
                 }
-                verdict => self.outcome_of(verdict),
+                verdict => self.login.outcome_of(verdict),
             },
         }
     }
@@ -84,7 +84,7 @@ impl Session {
     /// Returns to the state of a new connection, except for its user.
     pub(super) fn reset(&mut self) {
         self.transaction.clear();
-        self.stop_receiving();
+        self.recipient.stop();
         (self.version, self.database) = (RespVersion::default(), 0);
         self.replies.reset_mode();
         let mut details = self.client.details();
@@ -92,18 +92,10 @@ impl Session {
         (details.no_evict, details.no_touch) = (false, false);
     }
 
-    /// Ends subscriptions, tracking and MONITOR, and drops their unsent messages.
-    pub(super) fn stop_receiving(&mut self) {
-        self.unsubscribe_all();
-        self.stop_tracking();
-        self.set_monitor(false);
-        while self.client.next_delivery().is_some() {}
-    }
-
     /// Closes a connection without a user whose command is too long for that. It has one after all
     /// if this node's table was outdated.
     pub(super) fn refuse_long_command(&mut self, needed: usize) -> Frame {
-        match self.gate.decide(|_| Ok(RightsCheck::Repeated)) {
+        match self.login.gate.decide(|_| Ok(RightsCheck::Repeated)) {
             Verdict::Allowed => Frame::Incomplete { needed },
             Verdict::Later => Frame::Later,
             Verdict::Refused(_) => {
@@ -123,18 +115,18 @@ impl Session {
             let text = "ERR Command not allowed inside a transaction";
             return Some(Err(Error::of(text)));
         }
-        self.is_login_next = self.replies.len() > 0;
-        if self.is_login_next {
+        self.login.is_next = self.replies.len() > 0;
+        if self.login.is_next {
             return None;
         }
-        let verdict = self.gate.log_in(user, password);
+        let verdict = self.login.gate.log_in(user, password);
         if verdict == Verdict::Allowed {
-            if !self.take_slot() {
+            if !self.login.take_slot(&self.context, &self.client) {
                 return Some(Err(Error::of(FULL)));
             }
             self.follow_user();
         }
-        self.outcome_of(verdict)
+        self.login.outcome_of(verdict)
     }
 }
 

@@ -51,7 +51,7 @@ impl Session {
             {
                 return None;
             }
-            Opcode::Unlink if !self.may_log_batch(Action::Delete) => return None,
+            Opcode::Unlink if !self.login.may_log_batch(Action::Delete) => return None,
             Opcode::Delete | Opcode::Unlink => self.delete(mark, arguments),
             Opcode::MultiSet | Opcode::Key(_)
                 if settings.is_some_and(|settings| settings != Settings::default()) =>
@@ -59,7 +59,7 @@ impl Session {
                 return None;
             }
             Opcode::MultiSet
-                if arguments.len().is_multiple_of(2) || !self.may_log_batch(Action::Set) =>
+                if arguments.len().is_multiple_of(2) || !self.login.may_log_batch(Action::Set) =>
             {
                 return None;
             }
@@ -76,7 +76,7 @@ impl Session {
             Opcode::FlushAll => self.flush(mark, 0..=DATABASE_LAST, arguments),
             Opcode::Key(opcode) => {
                 let (answer, operation) = single_operation(opcode, arguments)?;
-                self.may_log(&operation).then_some(())?;
+                self.login.may_log(&operation).then_some(())?;
                 self.write(mark, answer, &operation);
             }
         }
@@ -90,7 +90,7 @@ impl Session {
         let mut pairs = arguments.from(1);
         while let (Some(key), Some(value)) = (pairs.next(), pairs.next()) {
             let put = OperationRef::put(key, value);
-            if let Some(text) = fault(&put) {
+            if let Some(text) = size_error(&put) {
                 return self.error(mark, &text);
             }
             if batch.put(key, value, Expiry::Never).is_err() {
@@ -113,11 +113,11 @@ impl Session {
         }
         let mut batch = BatchBuilder::new();
         for key in arguments.from(1) {
-            if let Some(text) = fault(&OperationRef::Delete { key }) {
+            if let Some(text) = size_error(&OperationRef::Delete { key }) {
                 return self.error(mark, &text);
             }
             if batch.delete(key).is_err() {
-                return self.delete_in_pieces(mark, arguments);
+                return self.delete_in_chunks(mark, arguments);
             }
         }
         let batch: Vec<Batch> = batch.finish().into_iter().collect();
@@ -125,7 +125,7 @@ impl Session {
     }
 
     pub(super) fn write(&mut self, mut mark: Mark, answer: Answer, operation: &OperationRef<'_>) {
-        if let Some(text) = fault(operation).or_else(|| self.disk_full_error(operation)) {
+        if let Some(text) = size_error(operation).or_else(|| self.disk_full_error(operation)) {
             return self.error(mark, &text);
         }
         mark.wait = Wait::Write(answer);
@@ -141,7 +141,7 @@ impl Session {
     /// Hands checked operations to the proposer, which are executed together.
     pub(super) fn submit(&mut self, mark: Mark, database: u8, operations: &[OperationRef<'_>]) {
         let now = self.now();
-        if matches!(mark.wait, Wait::Flush | Wait::Deletion) {
+        if matches!(mark.wait, Wait::Chunk) {
             // Each chunk has its own timeout.
             self.reply_clock.begin(now);
             self.reply_clock.allow(PIECE_TIME_MAX);
@@ -153,7 +153,7 @@ impl Session {
             mark,
             Footprint::Everything,
             deadline,
-            self.gate.log_credential(),
+            self.login.gate.log_credential(),
             |buffer| {
                 for operation in operations {
                     let head = operation.head(database);
@@ -256,8 +256,8 @@ fn time_for(operations: &[OperationRef<'_>]) -> Duration {
     REPLY_TIME_MAX + Duration::from_secs(seconds.sum::<usize>() as u64)
 }
 
-/// Validates key and value sizes. Returns the error, if any.
-pub(super) fn fault(operation: &OperationRef<'_>) -> Option<String> {
+/// The error for a key or value of an invalid size.
+pub(super) fn size_error(operation: &OperationRef<'_>) -> Option<String> {
     let (key, value_bytes) = match operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {
             (key, value.len())
@@ -303,7 +303,7 @@ mod tests {
     fn writes_over_the_limits_are_refused_before_proposal() {
         let key = vec![b'k'; KEY_BYTES_MAX + 1];
         let value = vec![b'v'; VALUE_BYTES_MAX + 1];
-        let put = |key, value| fault(&OperationRef::put(key, value));
+        let put = |key, value| size_error(&OperationRef::put(key, value));
         assert_eq!(put(&key[1..], &value[1..]), None);
         assert!(put(&key, b"").is_some());
         assert!(put(b"", b"").is_some());

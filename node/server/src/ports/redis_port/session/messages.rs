@@ -6,6 +6,8 @@
 use std::time::Duration;
 
 use kelp_redis::Reply;
+use kelp_redis::arguments::integer;
+use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 
 use super::Session;
@@ -61,6 +63,21 @@ impl Session {
         }
     }
 
+    /// With NOLOOP, invalidations wait until the revisions of the connection's writes are known.
+    pub(super) fn holds_invalidations(&self) -> bool {
+        self.messages.are_waiting && self.lane.is_writing() && self.recipient.tracking.is_no_loop()
+    }
+
+    /// Whether a message is a keyspace notification that another node delivers, or that names a key
+    /// which the user may not read.
+    fn is_for_others(&self, message: &Reply) -> bool {
+        notified_key(message).is_some_and(|(database, key)| {
+            !self.login.may_read(key)
+                || database.is_some_and(|database| !self.login.may_use(database))
+                || (self.is_cluster && !self.context.own_slots().contains(&slot_of(key)))
+        })
+    }
+
     /// Whether the next message may be copied to the output.
     fn may_copy_next(&self) -> bool {
         !self.memory_use.is_overflowing()
@@ -74,6 +91,7 @@ impl Session {
             // The user may just have lost the right to this message.
             return false;
         }
+        let (login, version) = (&self.login, self.version);
         let made = match delivery {
             None => return false,
             Some(Delivery::Message(message)) if self.is_for_others(&message) => None,
@@ -82,10 +100,14 @@ impl Session {
                 None
             }
             Some(Delivery::Invalidation(keys, revision)) => {
-                self.route_invalidation(keys.map_or(Reply::Null, Reply::bulks), revision)
+                let keys = keys.map_or(Reply::Null, Reply::bulks);
+                self.recipient
+                    .route_invalidation(keys, revision, login, version)
             }
-            Some(Delivery::Change(key, revision)) => self.route_change(key, revision),
-            Some(Delivery::Redirected(keys)) => self.invalidation(keys),
+            Some(Delivery::Change(key, revision)) => {
+                self.recipient.route_change(key, revision, login, version)
+            }
+            Some(Delivery::Redirected(keys)) => self.recipient.invalidation(keys, login, version),
         };
         if let Some(message) = made {
             self.push(&message, goes_first);
@@ -103,4 +125,24 @@ impl Session {
             .answer_with(slot, output, message.encode(self.version));
         self.memory_use.waiting_bytes = self.replies.bytes();
     }
+}
+
+/// The key of a keyspace notification, with its database if the channel names one.
+fn notified_key(message: &Reply) -> Option<(Option<u8>, &[u8])> {
+    let Reply::Push(items) = message else {
+        return None;
+    };
+    let [.., Reply::Bulk(channel), Reply::Bulk(payload)] = &items[..] else {
+        return None;
+    };
+    let database = |rest: &[u8]| {
+        let number = rest.split(|byte| *byte == b'_').next()?;
+        u8::try_from(integer(number).ok()?).ok()
+    };
+    if let Some(rest) = channel.strip_prefix(b"__keyevent@") {
+        return Some((database(rest), payload));
+    }
+    let rest = channel.strip_prefix(b"__keyspace@")?;
+    let key = rest.splitn(2, |byte| *byte == b':').nth(1)?;
+    Some((database(rest), key))
 }

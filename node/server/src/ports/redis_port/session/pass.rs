@@ -6,13 +6,13 @@
 use kelp_raft::StateView;
 use kelp_redis::Settings;
 use kelp_redis::command::Command;
-use kelp_redis::table;
 use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
 
 use super::Session;
+use super::recorder::Finished;
 use crate::observe::{CommandResult, RequestKind};
-use crate::ports::redis_port::commands::label_of;
+use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::read::cached_value;
 
 #[derive(Default)]
@@ -21,27 +21,20 @@ pub(super) struct Pass {
     view: Option<StateView>,
     settings: Option<Settings>,
     pub(super) last_command: Option<&'static Command>,
-    /// The newest finished commands that the metrics do not have yet, and their count.
-    uncounted: Option<(Finished, u64)>,
 }
 
-/// Commands that are equal in this are counted together.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Finished {
-    /// The index in the command table.
-    pub(super) command: Option<usize>,
-    pub(super) kind: RequestKind,
-    pub(super) result: CommandResult,
-    pub(super) started: Monotonic,
+impl Pass {
+    pub(super) fn now(&mut self, context: &RedisContext) -> Monotonic {
+        *self
+            .now
+            .get_or_insert_with(|| context.port.clock.monotonic())
+    }
 }
 
 impl Session {
     /// The time of this pass.
     pub(super) fn now(&mut self) -> Monotonic {
-        *self
-            .pass
-            .now
-            .get_or_insert_with(|| self.context.port.clock.monotonic())
+        self.pass.now(&self.context)
     }
 
     /// The replicated settings; `None` while the feature version has no Redis requests.
@@ -87,53 +80,18 @@ impl Session {
         self.replies.skip();
         self.pass.last_command = Some(command);
         reply.encode_into(self.version, &mut self.memory_use.output.bytes);
-        let result = CommandResult::Success;
-        self.count(Finished {
+        let finished = Finished {
             command: Some(command.index),
             kind: RequestKind::Read,
-            result,
+            result: CommandResult::Success,
             started,
-        });
+        };
+        self.recorder.count(&self.context, finished);
         Some(())
     }
 
-    /// Counts a command in the metrics, at the end of the pass at the latest.
-    pub(super) fn count(&mut self, finished: Finished) {
-        match &mut self.pass.uncounted {
-            Some((same, count)) if *same == finished => *count += 1,
-            _ => {
-                self.update_metrics();
-                self.pass.uncounted = Some((finished, 1));
-            }
-        }
-    }
-
-    pub(super) fn update_metrics(&mut self) {
-        if let Some((finished, count)) = self.pass.uncounted.take() {
-            let elapsed = self
-                .context
-                .port
-                .clock
-                .monotonic()
-                .saturating_duration_since(finished.started);
-            let spec = finished.command.map(|index| &table::all()[index]);
-            if let Some(spec) = spec {
-                self.context
-                    .statistics
-                    .finished(spec, finished.result, elapsed, count);
-            }
-            self.context.metrics.finished(
-                label_of(spec),
-                finished.kind,
-                finished.result,
-                elapsed,
-                count,
-            );
-        }
-    }
-
     pub(super) fn end_pass(&mut self) {
-        self.update_metrics();
+        self.recorder.update_metrics(&self.context);
         if self.pass.now.is_some() {
             self.update_details();
         }

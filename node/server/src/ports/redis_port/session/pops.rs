@@ -159,7 +159,7 @@ impl Session {
         match result {
             Ok((mut guard, executed)) => {
                 if let Some((_, revision)) = executed.position {
-                    self.tracking.note_own_write(revision);
+                    self.recipient.tracking.note_own_write(revision);
                 }
                 guard.reply = None;
                 self.deliver(mark, &guard.call, executed.reply);

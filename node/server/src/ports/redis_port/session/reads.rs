@@ -79,17 +79,19 @@ impl Session {
 
     fn serve(&mut self, mark: Mark, read: Read, view: StateView) {
         // A request checks itself when it is executed.
-        let allowed = self.check_again(|rights| match (&read, mark.command) {
-            (Read::Get(database, key), _) => {
-                rights.check_key(Action::Get, key, KeyAccess::Read)?;
-                rights.check_database(*database)
-            }
-            (Read::Request(_), _) | (_, None) => Ok(()),
-            (
-                Read::Keys(database, _) | Read::Size(database) | Read::Scan(database, _),
-                Some(command),
-            ) => rights.check_in(*database, command, &[]),
-        });
+        let allowed = self
+            .login
+            .check_again(|rights| match (&read, mark.command) {
+                (Read::Get(database, key), _) => {
+                    rights.check_key(Action::Get, key, KeyAccess::Read)?;
+                    rights.check_database(*database)
+                }
+                (Read::Request(_), _) | (_, None) => Ok(()),
+                (
+                    Read::Keys(database, _) | Read::Size(database) | Read::Scan(database, _),
+                    Some(command),
+                ) => rights.check_in(*database, command, &[]),
+            });
         if let Err(error) = allowed {
             return self.refuse(mark, error);
         }
@@ -99,14 +101,14 @@ impl Session {
         {
             return self.answer(mark, Ok(reply));
         }
-        let user = self.gate.user().expect("the check has found a user");
+        let user = self.login.gate.user().expect("the check has found a user");
         let rights = Arc::clone(&user.rights);
         match read {
             Read::Get(database, key) => {
                 let call = Call {
                     database,
                     request: Request::command(vec!["get".into(), key], mark.version),
-                    credential: self.gate.actor().credential,
+                    credential: self.login.gate.actor().credential,
                 };
                 self.serve_request(mark, Arc::new(call), view, rights);
             }

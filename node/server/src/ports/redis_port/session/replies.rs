@@ -5,7 +5,7 @@ use kelp_redis::command::Group;
 use kelp_redis::{Error, Reply, Result};
 use kelp_wire::{RespEncoder, RespLimits};
 
-use super::pass::Finished;
+use super::recorder::Finished;
 use super::{Mark, Session, Wait};
 use crate::observe::CommandResult;
 use crate::ports::connections::disk_read::Shortage;
@@ -27,14 +27,11 @@ impl Session {
     pub(super) fn reply_finished(&mut self) {
         while let Some((mark, completed)) = self.lane.next_outcome() {
             if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &completed {
-                self.tracking.note_own_write(reply.revision);
-                self.failures.last_executed = mark.slot;
+                self.recipient.tracking.note_own_write(reply.revision);
+                self.pipeline.note_executed(mark.slot);
             }
             match (completed, mark.wait) {
-                (RequestOutcome::Written(outcome), Wait::Flush) => {
-                    self.continue_flush(mark, &outcome);
-                }
-                (RequestOutcome::Written(outcome), Wait::Deletion) => {
+                (RequestOutcome::Written(outcome), Wait::Chunk) => {
                     self.continue_delete(mark, &outcome);
                 }
                 (RequestOutcome::Written(outcome), Wait::Write(answer)) => {
@@ -47,8 +44,7 @@ impl Session {
                     let text = answer::lane_text(refusal, &self.context.port);
                     self.pops.waiting.remove(&mark.slot);
                     match wait {
-                        Wait::Flush => self.end_flush(mark, Some(&text)),
-                        Wait::Deletion => self.give_up_deleting(mark, &text),
+                        Wait::Chunk => self.refuse_chunk(mark, &text),
                         _ => self.error(mark, &text),
                     }
                 }
@@ -221,13 +217,15 @@ impl Session {
         let Mark {
             command, started, ..
         } = mark;
-        self.count(Finished {
+        let finished = Finished {
             command: command.map(|command| command.index),
             kind: mark.kind,
             result,
             started,
-        });
-        self.note_if_slow(&mark, elapsed);
+        };
+        let (recorder, caller) = (&mut self.recorder, &self.login.caller);
+        recorder.count(&self.context, finished);
+        recorder.note_if_slow(&self.context, &self.client, caller, &mark, elapsed);
         // An answered command is not repeated.
         drop(self.replies.take_repeatable(mark.slot));
         let request = Answered {
@@ -238,7 +236,7 @@ impl Session {
             },
             bytes: mark.bytes,
             key: mark.key,
-            caller: &self.caller,
+            caller: &self.login.caller,
             took: elapsed,
             is_major: mark.is_major,
         };

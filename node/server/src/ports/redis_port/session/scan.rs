@@ -54,7 +54,7 @@ impl Session {
             pattern: None,
             count: PAGE_KEYS,
             kind: None,
-            slots: self.own_slots(),
+            slots: self.is_cluster.then(|| self.context.own_slots()),
         };
         for option in arguments[2..].chunks(2) {
             let value = option.get(1).ok_or_else(Error::syntax)?;

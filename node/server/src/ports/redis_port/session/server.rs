@@ -12,8 +12,11 @@ use kelp_redis::route::{ConnectionCommand, NodeCommand};
 use kelp_redis::table::Flag;
 use kelp_redis::{Error, Reply, Result};
 
+use super::audit::audit_node_command;
 use super::{Mark, Session};
+use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::redis_port::node_call::{NodeCall, encoded};
+use crate::ports::redis_port::state::Subscribed;
 
 impl Session {
     /// Changes the connection now, and returns the rest of the work with the encoded reply. All
@@ -26,7 +29,7 @@ impl Session {
         mut arguments: Vec<Bytes>,
     ) -> BoxFuture<'static, BytesMut> {
         // INFO and CLIENT LIST must show the earlier commands of this pass.
-        self.update_metrics();
+        self.recorder.update_metrics(&self.context);
         self.update_details();
         let version = self.version;
         if let Err(error) = self.admit_node_command(command, &arguments) {
@@ -56,8 +59,13 @@ impl Session {
                 self.connection_command(mark, connection, &arguments[1..])
             }
             NodeCommand::Subscribe(topic) => {
-                match self.subscribe_to(command, topic, &arguments[1..]) {
-                    Ok(replies) => {
+                let names = &arguments[1..];
+                match self.may_hold(names.iter().map(Subscribed::bytes_of).sum()) {
+                    Ok(()) => {
+                        let now = self.now();
+                        let replies = self
+                            .recipient
+                            .subscribe(command, topic, names, version, now);
                         self.replies.force_reply(mark.slot);
                         return self.once_counted(replies);
                     }
@@ -65,7 +73,10 @@ impl Session {
                 }
             }
             NodeCommand::Unsubscribe(topic) => {
-                let replies = self.unsubscribe_from(command, topic, arguments.split_off(1));
+                let names = arguments.split_off(1);
+                let replies = self.recipient.unsubscribe(command, topic, names, version);
+                // After these replies, a client in RESP2 would take a message for the reply to a command.
+                self.send_messages_first();
                 self.replies.force_reply(mark.slot);
                 return std::future::ready(replies).boxed();
             }
@@ -80,8 +91,8 @@ impl Session {
         NodeCall {
             context: Arc::clone(&self.context),
             client: Arc::clone(&self.client),
-            by: self.caller.to_string(),
-            actor: self.gate.actor(),
+            by: self.login.caller.to_string(),
+            actor: self.login.gate.actor(),
             is_cluster: self.is_cluster,
             command,
             arguments,
@@ -91,9 +102,10 @@ impl Session {
     /// Checks the rights again, because the command has waited. An allowed one leaves its audit record.
     fn admit_node_command(&self, command: &Command, arguments: &[Bytes]) -> Result<()> {
         if !command.has(Flag::NoAuth) {
-            self.check_again(|own| own.check_in(self.database, command, arguments))?;
+            self.login
+                .check_again(|own| own.check_in(self.database, command, arguments))?;
         }
-        self.audit_node_command(command, arguments);
+        audit_node_command(&self.context, &self.login, command, arguments);
         let count_max = command.arity.unsigned_abs() + 1;
         if command.is(Property::OneOptionalArgument) && arguments.len() as u64 > count_max {
             return Err(Error::new(format!(
@@ -115,14 +127,16 @@ impl Session {
             // The login was a part of its check.
             ConnectionCommand::Auth => {}
             ConnectionCommand::Hello => return self.hello(arguments),
-            ConnectionCommand::WhoAmI => return Ok(Reply::bulk(self.gate.user_name().to_owned())),
+            ConnectionCommand::WhoAmI => {
+                return Ok(Reply::bulk(self.login.gate.user_name().to_owned()));
+            }
             ConnectionCommand::Quit => self.client.quit(),
             ConnectionCommand::Reset => {
-                if !self.subscribed.is_empty() {
+                if self.recipient.is_subscribed() {
                     self.send_messages_first();
                 }
                 self.reset();
-                self.gate.log_out();
+                self.login.gate.log_out();
                 self.show_user();
                 self.replies.force_reply(mark.slot);
                 return Ok(Reply::simple("RESET"));
@@ -132,7 +146,11 @@ impl Session {
                     "ERR MONITOR isn't allowed for DENY BLOCKING client",
                 ));
             }
-            ConnectionCommand::Monitor => self.set_monitor(true),
+            ConnectionCommand::Monitor => {
+                if self.recipient.start_monitoring() {
+                    tracing::info!(target: AUDIT_TARGET, by = %self.login.caller, "a client monitors Redis commands");
+                }
+            }
         }
         Ok(Reply::ok())
     }

@@ -134,7 +134,7 @@ impl Session {
     }
 
     fn run_step(&mut self, mark: Mark, step: impl FnOnce(&mut Self)) {
-        if self.is_behind_failure(mark.slot) {
+        if self.pipeline.has_failed_before(mark.slot) {
             self.refuse_behind_failure(mark);
         } else {
             step(self);

@@ -13,6 +13,7 @@ use kelp_redis::table::Flag;
 use kelp_redis::{Error, Reply, Request};
 use kelp_wire::RespEncoder;
 
+use super::audit::audit_deletion;
 use super::{Mark, Session};
 use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::redis_port::execute::{Call, Executed};
@@ -50,7 +51,7 @@ impl Session {
             self.transaction.clear();
             error = error.discarding();
         } else if mark.command.is_some_and(|command| command.route == WATCH)
-            && self.gate.user().is_some()
+            && self.login.gate.user().is_some()
         {
             self.fail_watch();
         }
@@ -82,7 +83,7 @@ impl Session {
             return self.refuse(mark, error);
         }
         let (context, database) = (Arc::clone(&self.context), self.database);
-        let (credential, arguments) = (self.gate.actor().credential, arguments.to_vec());
+        let (credential, arguments) = (self.login.gate.actor().credential, arguments.to_vec());
         let watched = self.transaction.watch(&context);
         let keys: Vec<_> = keys
             .iter()
@@ -170,7 +171,8 @@ impl Session {
         {
             database = command.selected_database(arguments).unwrap_or(database);
             if deletes_much(command, arguments.len() - 1) {
-                self.audit_deletion(command, arguments.len() - 1, database);
+                let key_count = arguments.len() - 1;
+                audit_deletion(&self.context, &self.login, command, key_count, database);
             }
         }
     }
@@ -178,7 +180,7 @@ impl Session {
     fn transaction_call(&self, queue: &[Queued], watched: Option<&WatchedKeys>) -> Arc<Call> {
         let in_request = queue.iter().filter(|queued| !queued.is_of_node());
         let commands = in_request.map(|queued| {
-            self.track(queued.command, &queued.arguments);
+            self.recipient.track(queued.command, &queued.arguments);
             queued.arguments.clone()
         });
         self.call_of(Request {
@@ -211,7 +213,7 @@ impl Session {
                 continue;
             }
             if has_tracking_changed {
-                self.invalidate_read(command, &arguments);
+                self.recipient.invalidate_read(command, &arguments);
             }
             self.database = command
                 .selected_database(&arguments)

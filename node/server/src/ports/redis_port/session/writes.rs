@@ -82,7 +82,7 @@ impl Session {
                 position: Some((_, revision)),
                 ..
             }) => {
-                self.tracking.note_own_write(revision);
+                self.recipient.tracking.note_own_write(revision);
                 self.answer_encoded(mark, reply.into());
             }
             Ok(Executed { reply, .. }) => self.answer_read(mark, reply.into()),
@@ -104,6 +104,7 @@ impl Session {
         (self.tasks.blocking_bytes, self.tasks.blocked) = (bytes, Some(Arc::clone(&call)));
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
         let arguments = self
+            .recipient
             .tracking
             .is_on()
             .then(|| call.request.commands[0].clone());
@@ -125,7 +126,7 @@ impl Session {
             drop(details);
             // The invalidation by the write that ended the wait may have been sent already.
             if let Some((command, arguments)) = mark.command.zip(arguments) {
-                session.invalidate_read(command, &arguments);
+                session.recipient.invalidate_read(command, &arguments);
             }
             // The wait is not latency.
             let mark = Mark {

@@ -10,7 +10,7 @@ const SUBSCRIPTION_BYTES: usize = 512;
 
 /// Invariants:
 /// - `bytes` is the memory of all `names`, so it is 0 exactly if there are none.
-/// - The session tells the registry of each name that is added or removed here, and of no other.
+/// - The registry gets each name that is added or removed here, and no other.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Subscribed {
     /// By the number of their topic.

@@ -1,0 +1,180 @@
+//! Reports commands to the metrics, MONITOR, SLOWLOG and LATENCY.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_redis::Reply;
+use kelp_redis::arguments::is;
+use kelp_redis::command::Command;
+use kelp_redis::route::{AclCommand, ConnectionCommand, NodeCommand, Route, ServerCommand};
+use kelp_redis::table::{self, Flag};
+use kelp_seams::Monotonic;
+
+use super::Mark;
+use crate::observe::{CommandResult, RequestKind};
+use crate::ports::connections::caller::Caller;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::clients::{Client, Delivery, SharedMessage};
+use crate::ports::redis_port::commands::label_of;
+use crate::ports::redis_port::parameters::{Local, SLOW_MICROS};
+use crate::ports::redis_port::slow_commands::shortened;
+
+/// Invariant: a command is in `observed` at most from its start until [`Recorder::note_if_slow`].
+#[derive(Default)]
+pub(super) struct Recorder {
+    /// The newest finished commands that the metrics do not have yet, and their count.
+    uncounted: Option<(Finished, u64)>,
+    /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
+    observed: BTreeMap<u64, Vec<Bytes>>,
+}
+
+/// Commands that are equal in this are counted together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Finished {
+    /// The index in the command table.
+    pub(super) command: Option<usize>,
+    pub(super) kind: RequestKind,
+    pub(super) result: CommandResult,
+    pub(super) started: Monotonic,
+}
+
+impl Recorder {
+    /// Counts a command in the metrics, at the end of the pass at the latest.
+    #[inline]
+    pub(super) fn count(&mut self, context: &RedisContext, finished: Finished) {
+        match &mut self.uncounted {
+            Some((same, count)) if *same == finished => *count += 1,
+            _ => {
+                self.update_metrics(context);
+                self.uncounted = Some((finished, 1));
+            }
+        }
+    }
+
+    pub(super) fn update_metrics(&mut self, context: &RedisContext) {
+        let Some((finished, count)) = self.uncounted.take() else {
+            return;
+        };
+        let now = context.port.clock.monotonic();
+        let elapsed = now.saturating_duration_since(finished.started);
+        let spec = finished.command.map(|index| &table::all()[index]);
+        let Finished { kind, result, .. } = finished;
+        if let Some(spec) = spec {
+            context.statistics.finished(spec, result, elapsed, count);
+        }
+        let label = label_of(spec);
+        context
+            .metrics
+            .finished(label, kind, result, elapsed, count);
+    }
+
+    pub(super) fn observe(
+        &mut self,
+        context: &RedisContext,
+        caller: &Caller,
+        database: u8,
+        slot: u64,
+        command: &Command,
+        arguments: &[Bytes],
+    ) {
+        if !is_observed(context) {
+            return;
+        }
+        let arguments = redacted(command, arguments);
+        self.observed.insert(slot, shortened(&arguments));
+        if command.has(Flag::Admin) || !has_monitors(context) {
+            return;
+        }
+        let millis = context.port.clock.wall().get();
+        let (seconds, millis, address) = (millis / 1_000, millis % 1_000, caller.address());
+        let mut line = format!("{seconds}.{millis:03}000 [{database} {address}]");
+        for argument in arguments {
+            let escaped = argument.escape_ascii().to_string().replace("\\'", "'");
+            write!(line, " \"{escaped}\"").expect("a string takes all writes");
+        }
+        let line = SharedMessage::new(Reply::Simple(line.into()));
+        let clients = &context.registry().clients;
+        for monitor in clients.select(|_, details| details.is_monitor) {
+            monitor.deliver(Delivery::Message(Arc::clone(&line)));
+        }
+    }
+
+    pub(super) fn note_if_slow(
+        &mut self,
+        context: &RedisContext,
+        client: &Client,
+        caller: &Caller,
+        mark: &Mark,
+        took: Duration,
+    ) {
+        let observed = self.observed.remove(&mark.slot);
+        let Some(command) = mark.command else { return };
+        let unix_seconds = || context.port.clock.wall().get() / 1_000;
+        let spike_millis = context.parameters.get(Local::SpikeMillis);
+        if spike_millis > 0 && took >= Duration::from_millis(spike_millis) {
+            context.slow_commands.add_spike(unix_seconds(), took);
+        }
+        if took >= Duration::from_micros(context.parameters.get(Local::SlowMicros)) {
+            let key =
+                Some(Bytes::copy_from_slice(mark.key.as_bytes())).filter(|key| !key.is_empty());
+            let name = command.name.split('|').map(Bytes::from);
+            let arguments = observed.unwrap_or_else(|| name.chain(key).collect());
+            let fields = [
+                Reply::count(unix_seconds()),
+                Reply::count(took.as_micros()),
+                Reply::bulks(arguments),
+                Reply::bulk(caller.address().to_string()),
+                Reply::bulk(client.details().name.clone()),
+            ];
+            context
+                .slow_commands
+                .add(fields, context.parameters.get(Local::SlowCountMax));
+        }
+    }
+}
+
+/// Whether whole commands are wanted. Otherwise SLOWLOG gets the name and the start of the key.
+pub(super) fn is_observed(context: &RedisContext) -> bool {
+    has_monitors(context) || context.parameters.get(Local::SlowMicros) < SLOW_MICROS.cast_unsigned()
+}
+
+fn has_monitors(context: &RedisContext) -> bool {
+    let count = &context.registry().clients.monitor_count;
+    count.load(Ordering::Relaxed) > 0
+}
+
+/// The command without its credentials.
+fn redacted(command: &Command, arguments: &[Bytes]) -> Vec<Bytes> {
+    let Route::Node(node) = command.route else {
+        return arguments.to_vec();
+    };
+    let is_secret = |at: usize| match node {
+        NodeCommand::Connection(ConnectionCommand::Auth) => at > 0,
+        NodeCommand::Acl(AclCommand::SetUser) => at > 1,
+        NodeCommand::Acl(AclCommand::DryRun) => at > 3,
+        NodeCommand::Connection(ConnectionCommand::Hello) => arguments[at.saturating_sub(2)..at]
+            .iter()
+            .any(|before| is(before, "auth")),
+        NodeCommand::Server(ServerCommand::ConfigSet) => {
+            at > 0
+                && ["requirepass", "masterauth"]
+                    .iter()
+                    .any(|name| is(&arguments[at - 1], name))
+        }
+        _ => false,
+    };
+    (0..)
+        .zip(arguments)
+        .map(|(at, argument)| {
+            if is_secret(at) {
+                "(redacted)".into()
+            } else {
+                argument.clone()
+            }
+        })
+        .collect()
+}
