@@ -1,5 +1,4 @@
 //! Logins and rights on the binary port.
-#![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
 mod catching_up;
 mod changes;
@@ -9,24 +8,15 @@ mod matrix;
 mod mixed;
 mod recovery;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_client::{ConnectError, Connection, ConnectionOptions, Login, Tls, TokioTransport};
+use kelp_client::{ConnectError, Connection, ConnectionOptions, Login, TokioTransport};
 use kelp_node::administration::{AccessRequest, Changed};
-use kelp_node::certs::node_name;
-use kelp_node::tls::default_provider;
-use kelp_seams::{OsRng, SystemClock};
-use kelp_wire::{ReadOptions, Request, Status, WriteOptions};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use kelp_wire::{Request, Status};
 use tokio::time::Instant;
 
-use crate::cluster::TestCluster;
-
-/// Long enough that only a hang reaches it.
-const TIMEOUT: Duration = Duration::from_secs(30);
+use crate::cluster::{TIMEOUT, TestCluster};
+use crate::raw::{get_request, put_request};
 
 /// How a client authenticates.
 #[derive(Clone, Debug)]
@@ -55,42 +45,25 @@ async fn connect(cluster: &TestCluster, at: usize, who: &As) -> Result<Connectio
     match who.clone() {
         As::Nobody => {}
         As::Password(user, password) => options.login = Some(Login { user, password }),
-        As::Certificate(name) => options.tls = Some(tls(cluster, at, &name)),
+        As::Certificate(name) => {
+            options.tls = Some(cluster.client_tls(at, Some(&cluster.certificate(&name))));
+        }
     }
     let address = &cluster.nodes[at].member.client;
     Connection::open(&TokioTransport, address, &options, Instant::now() + TIMEOUT).await
 }
 
-fn tls(cluster: &TestCluster, at: usize, name: &str) -> Tls {
-    let (authority, rng) = (&cluster.authority, OsRng::open().unwrap());
-    let bundle = authority.issue_client(name, Duration::from_hours(1), &SystemClock::new(), &rng);
-    let bundle = bundle.unwrap();
-    let parse = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
-    let mut roots = RootCertStore::empty();
-    roots.add(parse(&bundle.authority_pem)).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(bundle.key_pem.as_bytes()).unwrap();
-    let config = ClientConfig::builder_with_provider(default_provider())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_client_auth_cert(vec![parse(&bundle.certificate_pem)], key);
-    let name = node_name(authority.cluster(), cluster.nodes[at].id);
-    Tls {
-        config: Arc::new(config.unwrap()),
-        server_name: Some(name.try_into().unwrap()),
-    }
+/// A connection that the node must accept.
+async fn accepted(cluster: &TestCluster, at: usize, who: &As) -> Connection {
+    connect(cluster, at, who).await.unwrap()
 }
 
 /// The status and the text of a reply; `None` if the connection is closed.
 async fn call(connection: &Connection, request: &Request<'_>) -> Option<(Status, String)> {
-    let reply = connection
-        .call(request, Instant::now() + TIMEOUT)
-        .await
-        .ok()?;
-    Some((
-        reply.status,
-        String::from_utf8_lossy(&reply.value).into_owned(),
-    ))
+    let reply = connection.call(request, Instant::now() + TIMEOUT);
+    let reply = reply.await.ok()?;
+    let text = String::from_utf8_lossy(&reply.value).into_owned();
+    Some((reply.status, text))
 }
 
 async fn status(connection: &Connection, request: &Request<'_>) -> Option<Status> {
@@ -118,6 +91,13 @@ fn set_user(name: &str, rules: &str, generate_password: bool) -> AccessRequest {
     }
 }
 
+fn audit() -> AccessRequest {
+    AccessRequest::Audit {
+        first: 0,
+        last_count: None,
+    }
+}
+
 fn members(json: &str) -> Request<'_> {
     Request::Members {
         change: json.as_bytes(),
@@ -126,19 +106,9 @@ fn members(json: &str) -> Request<'_> {
 }
 
 fn get(key: &str) -> Request<'_> {
-    Request::Get {
-        database: 0,
-        key: key.as_bytes(),
-        without_value: false,
-        options: ReadOptions::default(),
-    }
+    get_request(key.as_bytes(), None)
 }
 
 fn put(key: &str) -> Request<'_> {
-    Request::Put {
-        database: 0,
-        key: key.as_bytes(),
-        value: b"1",
-        options: WriteOptions::default(),
-    }
+    put_request(key.as_bytes(), b"1", None)
 }

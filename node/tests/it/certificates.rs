@@ -1,11 +1,6 @@
 //! Certificates that expire, are replaced and are revoked in a running cluster.
 //!
 //! TLS has a clock of its own here, so that months pass while Raft keeps the real time.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what an operator does: changes files"
-)]
-#![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
 mod ports;
 mod replacement;
@@ -20,12 +15,12 @@ use kelp_node::certs::{Authority, Bundle, NodeRequest, describe};
 use kelp_node::features::KNOWN_FEATURES;
 use kelp_node::tls::{CertificateFiles, TlsMaterial};
 use kelp_raft::{ClusterId, NodeId};
-use kelp_seams::{Clock, ManualClock, OsRng, SystemClock, WallMillis};
+use kelp_seams::{Clock, ManualClock, SystemClock, WallMillis};
 use kelp_test_kit::{Kelp, Metrics};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
 
-use crate::cluster::{ClusterOptions, TestCluster, runtime, wait_until};
+use crate::cluster::{ClusterOptions, TestCluster, rng, runtime, wait_until};
 use crate::terminal::program;
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
@@ -74,6 +69,10 @@ impl Files {
         self.install(&format!("n{node}"), &bundle.unwrap());
     }
 
+    fn issue_nodes(&self, authority: &Authority, days: u32) {
+        (1..=3).for_each(|node| self.issue_node(authority, node, days));
+    }
+
     fn issue_client(&self, authority: &Authority, name: &str, days: u32) {
         let bundle = authority.issue_client(name, days * DAY, &*self.clock, &rng());
         self.install(name, &bundle.unwrap());
@@ -83,10 +82,8 @@ impl Files {
     fn install(&self, name: &str, bundle: &Bundle) {
         bundle.write(&self.path("issued")).unwrap();
         fs::create_dir_all(self.path(name)).unwrap();
-        for file in fs::read_dir(self.path("issued"))
-            .unwrap()
-            .map(Result::unwrap)
-        {
+        let files = fs::read_dir(self.path("issued")).unwrap();
+        for file in files.map(Result::unwrap) {
             fs::rename(file.path(), self.path(name).join(file.file_name())).unwrap();
         }
     }
@@ -127,6 +124,14 @@ impl Certified {
         nodes
     }
 
+    /// Nodes whose certificates come from the CA `name`, all for 100 days.
+    fn with_authority(name: &str) -> (Authority, Self) {
+        let files = Files::new();
+        let authority = files.authority(name, 100);
+        files.issue_nodes(&authority, 100);
+        (authority, Self::start(files, |_, _, _| {}))
+    }
+
     /// Restarts a follower from its files and its data, so that it needs new peer connections.
     fn restart_follower(&mut self) {
         let at = (self.cluster.wait_for_leader() + 1) % 3;
@@ -144,19 +149,12 @@ impl Certified {
             .unwrap()
             .serial;
         material.request_reload();
-        self.wait_until(|| material.summary().serial == serial);
-    }
-
-    fn wait_until(&self, holds: impl Fn() -> bool) {
-        self.runtime.block_on(wait_until(async || holds()));
+        wait_until(|| material.summary().serial == serial);
     }
 
     fn wait_for_metric(&self, at: usize, line: &str) {
         let http = &self.cluster.nodes[at].member.http;
-        self.runtime.block_on(wait_until(async || {
-            let metrics = Metrics::scrape(http).await;
-            metrics.is_ok_and(|metrics| metrics.0.contains(line))
-        }));
+        wait_until(|| Metrics::scrape_blocking(http).is_ok_and(|metrics| metrics.0.contains(line)));
     }
 
     /// Runs `kelp` against the first node, checks its exit code and a part of its output, and
@@ -174,8 +172,4 @@ impl Certified {
     fn refuses(&self, line: &str, reason: &str) {
         self.check(line, 5, reason);
     }
-}
-
-fn rng() -> OsRng {
-    OsRng::open().unwrap()
 }

@@ -1,44 +1,48 @@
-//! Three nodes in one process.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what an operator or a bad disk does to the files of a node"
-)]
+//! Nodes in one process.
+//!
+//! The methods block. A test that awaits a [`Client`] may call them too, if its runtime has a worker
+//! thread.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::pin::{Pin, pin};
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use kelp_client::{Client, ClientError, RequestOptions, Transport as _};
-use kelp_node::certs::{Authority, NodeRequest};
+use kelp_client::{Client, ClientError, Login, RequestOptions, Status, Tls, Transport as _};
+use kelp_node::certs::{Authority, Bundle, NodeRequest, node_name};
 use kelp_node::features::KNOWN_FEATURES;
 use kelp_node::node::{
     EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, StartError,
     TelemetryMode, database_options, resident_memory,
 };
 use kelp_node::status_report::StatusReport;
-use kelp_node::tls::{ClientAuth, OwnTls, PortTls, TlsMaterial, default_provider};
+use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
 use kelp_raft::{
     ClusterId, Deadline, GroupId, LogRetention, Member, NewCluster, NodeId, RestoreError,
     SNAPSHOT_BYTES_PER_SECOND, StampMillis, Survivor, Timing,
 };
 use kelp_seams::{OsRng, SystemClock, ThreadExecutor};
-use kelp_storage::{BackupFolder, Database, DatabaseOptions, Renewal, Seams, WriteBatch};
+use kelp_storage::{BackupFolder, Database, DatabaseOptions, RealFs, Renewal, Seams, WriteBatch};
 use kelp_test_kit::Kelp;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+use tokio::task::block_in_place;
 
 use crate::holding_executor::HoldingExecutor;
 use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
+use crate::raw::metric;
+use crate::socket::client_config;
 use crate::terminal::program;
 
 pub(crate) use kelp_test_kit::free_address;
 
 /// Long enough that only a hang reaches it.
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node on its own runtime, so that all its tasks can be killed together.
 pub(crate) struct TestNode {
@@ -87,6 +91,12 @@ impl TestNode {
             client: client.clone(),
             ..self.member.clone()
         }
+    }
+}
+
+impl Drop for TestNode {
+    fn drop(&mut self) {
+        block_in_place(|| drop((self.runtime.take(), self.node.take())));
     }
 }
 
@@ -184,7 +194,7 @@ fn member(id: u16) -> (NodeId, Member) {
     (NodeId::new(id), member)
 }
 
-fn rng() -> OsRng {
+pub(crate) fn rng() -> OsRng {
     OsRng::open().expect("the system has randomness")
 }
 
@@ -312,7 +322,7 @@ impl TestCluster {
 
     /// Starts a node that is not running.
     pub(crate) fn start_node(&mut self, at: usize) {
-        let (runtime, node) = self.launch(at).expect("the node starts");
+        let (runtime, node) = block_in_place(|| self.launch(at)).expect("the node starts");
         let test_node = &mut self.nodes[at];
         test_node.runtime = Some(runtime);
         test_node.node = Some(node);
@@ -325,7 +335,7 @@ impl TestCluster {
 
     /// Starts a node that must not serve, and returns why it does not.
     pub(crate) fn start_refused(&mut self, at: usize) -> String {
-        match self.launch(at) {
+        match block_in_place(|| self.launch(at)) {
             Err(error) => error.to_string(),
             Ok((runtime, node)) => {
                 self.nodes[at].runtime = Some(runtime);
@@ -340,12 +350,14 @@ impl TestCluster {
         let node = &mut self.nodes[at];
         let runtime = node.runtime.take().expect("the node runs");
         let running = node.node.take().expect("the node runs");
-        let failed =
-            runtime.block_on(async { tokio::time::timeout(TIMEOUT, running.failed()).await });
-        drop(running);
-        // Its directory is free when this returns.
-        runtime.shutdown_timeout(TIMEOUT);
-        failed.expect("the node ends by itself")
+        block_in_place(|| {
+            let failed =
+                runtime.block_on(async { tokio::time::timeout(TIMEOUT, running.failed()).await });
+            drop(running);
+            // Its directory is free when this returns.
+            runtime.shutdown_timeout(TIMEOUT);
+            failed.expect("the node ends by itself")
+        })
     }
 
     /// Empties the data directory of a node that is not running.
@@ -369,6 +381,22 @@ impl TestCluster {
     /// Flips a bit in the first block of a node's table, if any. A second call undoes it.
     pub(crate) fn flip_bit(&self, at: usize, name: &str) -> bool {
         flip_bit(&self.directory(at).join(name))
+    }
+
+    /// A place for a backup, which is removed with the cluster.
+    pub(crate) fn backup_folder(&self) -> BackupFolder {
+        BackupFolder::new(Arc::new(RealFs), &self.backup_path())
+    }
+
+    pub(crate) fn backup_path(&self) -> PathBuf {
+        self.directory.path().join("backup")
+    }
+
+    /// Stops the first node, and makes it the first node of another cluster with a backup's data.
+    pub(crate) fn replace_by(&mut self, backup: &BackupFolder) -> Result<(), RestoreError> {
+        self.stop(0);
+        self.change_authority();
+        self.restore(0, backup)
     }
 
     /// Restores a backup into a stopped node's directory, as the first node of a new cluster.
@@ -396,8 +424,8 @@ impl TestCluster {
 
     /// The names of the readiness checks that fail on a running node.
     pub(crate) fn failed_checks(&self, at: usize) -> Vec<&'static str> {
-        let node = self.running(at);
-        let failed = node
+        let failed = self
+            .running(at)
             .readiness()
             .checks()
             .into_iter()
@@ -407,8 +435,7 @@ impl TestCluster {
 
     /// The file in which a running node has found damage.
     pub(crate) fn damaged_file(&self, at: usize) -> Option<String> {
-        let node = self.running(at);
-        Some(node.damage()?.file_name())
+        Some(self.running(at).damage()?.file_name())
     }
 
     /// The number of rows that collections have outside their records, on a running node.
@@ -427,8 +454,7 @@ impl TestCluster {
 
     /// The earliest key expiry in a running node's state.
     pub(crate) fn first_deadline(&self, at: usize) -> Option<Deadline> {
-        let node = self.running(at);
-        let view = node.raft().state().view();
+        let view = self.running(at).raft().state().view();
         view.first_deadline(Deadline::Clock(StampMillis::default()))
             .expect("the state can be read")
     }
@@ -440,8 +466,8 @@ impl TestCluster {
 
     /// Writes directly to one replica's state, bypassing Raft, as a bug or bad memory would.
     pub(crate) fn falsify(&self, at: usize, key: &str) {
-        let node = self.running(at);
-        let keyspace = node
+        let keyspace = self
+            .running(at)
             .database()
             .unlogged_keyspace("state.0")
             .expect("it is there");
@@ -457,8 +483,7 @@ impl TestCluster {
     /// Removes all counts of subscribers from the only replica, as a leader does with those of a node
     /// that it cannot reach.
     pub(crate) fn remove_subscriber_counts(&self, at: usize) {
-        let node = self.running(at);
-        let keyspace = node.database().unlogged_keyspace("state.0");
+        let keyspace = self.running(at).database().unlogged_keyspace("state.0");
         let (mut batch, span) = (WriteBatch::new(), kelp_redis::subscribers::span());
         batch.delete_range(span.start, span.end);
         let written = keyspace.expect("it is there").write(batch);
@@ -604,8 +629,14 @@ impl TestCluster {
     pub(crate) fn stop(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         if let (Some(runtime), Some(running)) = (node.runtime.take(), node.node.take()) {
-            runtime.block_on(running.stop(Duration::from_secs(5)));
+            block_in_place(move || runtime.block_on(running.stop(Duration::from_secs(5))));
         }
+    }
+
+    /// Stops a node gracefully and starts it again.
+    pub(crate) fn restart(&mut self, at: usize) {
+        self.stop(at);
+        self.start_node(at);
     }
 
     /// Stops all nodes gracefully, one after the other.
@@ -620,13 +651,12 @@ impl TestCluster {
 
     /// Writes `key` through a node.
     pub(crate) fn put(&self, at: usize, key: &str) {
-        let written = runtime().block_on(self.client(at).put(key, "v"));
-        written.expect("executed");
+        block_on(self.client(at).put(key, "v")).expect("executed");
     }
 
     /// Reads through a node whether `key` exists.
     pub(crate) fn has(&self, at: usize, key: &str) -> bool {
-        let found = runtime().block_on(self.client(at).get(key));
+        let found = block_on(self.client(at).get(key));
         found.expect("served").is_some()
     }
 
@@ -651,27 +681,44 @@ impl TestCluster {
             .expect("valid endpoints")
     }
 
-    /// Connects to a node with a new client certificate.
-    pub(crate) fn tls_of(&self, at: usize, name: &str) -> OwnTls {
+    /// A client of the first node that logs in with a password.
+    pub(crate) fn client_as(&self, user: &str, password: &str) -> Client {
+        let [user, password] = [user, password].map(str::to_owned);
+        let builder = Client::builder().endpoints([&self.nodes[0].member.client]);
+        builder.login(Login { user, password }).build().unwrap()
+    }
+
+    /// A new client certificate.
+    pub(crate) fn certificate(&self, name: &str) -> Bundle {
         let (clock, lifetime) = (SystemClock::new(), Duration::from_hours(1));
         let bundle = self.authority.issue_client(name, lifetime, &clock, &rng());
-        let bundle = bundle.expect("certificate");
-        TlsMaterial::from_bundle(&bundle, default_provider(), Arc::new(clock))
-            .and_then(|material| {
-                OwnTls::new(
-                    &material,
-                    self.authority.cluster(),
-                    self.nodes[at].id,
-                    b"resp",
-                )
-            })
-            .expect("usable bundle")
+        bundle.expect("the name is valid")
+    }
+
+    /// The TLS of a client that connects to a node and shows `own`.
+    pub(crate) fn client_tls(&self, at: usize, own: Option<&Bundle>) -> Tls {
+        let own = own.map(|own| [&*own.certificate_pem, &*own.key_pem]);
+        let name = node_name(self.authority.cluster(), self.nodes[at].id);
+        let authority = self.authority.certificate_pem();
+        Tls {
+            config: client_config(rustls::DEFAULT_VERSIONS, authority, own),
+            server_name: Some(name.try_into().unwrap()),
+        }
+    }
+
+    /// The value of a metric of a node.
+    pub(crate) fn metric(&self, at: usize, name: &str) -> u64 {
+        metric(&self.nodes[at].member.http, name)
     }
 
     /// The audit records in a running node's state, each as `user: command`.
     pub(crate) fn audit(&self, at: usize) -> Vec<String> {
-        let node = self.running(at);
-        let records = node.raft().state().view().audit_records(0, usize::MAX);
+        let records = self
+            .running(at)
+            .raft()
+            .state()
+            .view()
+            .audit_records(0, usize::MAX);
         let records = records.expect("the state can be read").into_iter();
         records
             .map(|record| format!("{}: {}", record.user, record.command))
@@ -679,31 +726,37 @@ impl TestCluster {
     }
 
     /// A node's status report.
-    pub(crate) async fn report(&self, at: usize) -> Result<StatusReport, ClientError> {
-        let text = self.client(at).status().await?;
+    pub(crate) fn report(&self, at: usize) -> Result<StatusReport, ClientError> {
+        let text = block_on(self.client(at).status())?;
         Ok(StatusReport::decode(text.as_bytes()).expect("a node's report is valid"))
     }
 
     /// Waits for a report of a node that satisfies the predicate.
-    pub(crate) async fn report_when(
+    pub(crate) fn report_when(
         &self,
         at: usize,
         holds: impl Fn(&StatusReport) -> bool,
     ) -> StatusReport {
-        eventually(async || self.report(at).await.ok().filter(&holds)).await
+        eventually(|| self.report(at).ok().filter(&holds))
+    }
+
+    /// The indices of the leader and of the two followers in a cluster of three.
+    pub(crate) fn roles(&self) -> [usize; 3] {
+        let leader = self.wait_for_leader();
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
 
     /// The index of the leader, once all running nodes agree on it.
     pub(crate) fn wait_for_leader(&self) -> usize {
-        let leader = runtime().block_on(eventually(async || {
+        let leader = eventually(|| {
             let mut leaders = Vec::new();
             for at in (0..self.nodes.len()).filter(|at| self.nodes[*at].node.is_some()) {
-                let report = self.report(at).await.ok()?;
+                let report = self.report(at).ok()?;
                 leaders.push(report.leader.filter(|_| report.applied.is_some())?);
             }
             leaders.dedup();
             (leaders.len() == 1).then(|| leaders[0])
-        }));
+        });
         self.nodes
             .iter()
             .position(|node| node.id.get() == leader)
@@ -718,6 +771,35 @@ pub(crate) fn runtime() -> Runtime {
     runtime.expect("a runtime can be made")
 }
 
+/// Runs `work` on this thread. The tasks that it spawns end with it.
+pub(crate) fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    // As a trait object, the runtime's code is not compiled again for each caller.
+    let work: Pin<&mut dyn Future<Output = T>> = pin!(work);
+    block_in_place(|| builder.enable_all().build().unwrap().block_on(work))
+}
+
+#[track_caller]
+pub(crate) fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in {text:?}");
+}
+
+/// Asserts the status of a refusal, and a part of its message.
+#[track_caller]
+pub(crate) fn assert_refused<T: Debug>(
+    result: Result<T, ClientError>,
+    expected: Status,
+    part: &str,
+) {
+    match result {
+        Err(ClientError::Refused { status, message }) => {
+            assert_eq!(status, expected, "{message}");
+            assert_has(&message, part);
+        }
+        other => panic!("expected a refusal, got {other:?}"),
+    }
+}
+
 /// Options for a request that may take long.
 pub(crate) fn long_timeout() -> RequestOptions {
     RequestOptions {
@@ -726,12 +808,26 @@ pub(crate) fn long_timeout() -> RequestOptions {
     }
 }
 
-/// Polls `ask` until it returns a value. Nodes in this process need less time than real ones.
-pub(crate) async fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> T {
-    kelp_test_kit::eventually_within(TIMEOUT, ask).await
+/// Polls `ask` until it returns a value.
+#[track_caller]
+pub(crate) fn eventually<T>(mut ask: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(answer) = ask() {
+            return answer;
+        }
+        assert!(started.elapsed() < TIMEOUT, "it does not happen in time");
+        std::thread::sleep(Duration::from_millis(10));
+    }
 }
 
 /// Polls until the condition holds.
-pub(crate) async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
-    eventually(async || holds().await.then_some(())).await;
+#[track_caller]
+pub(crate) fn wait_until(mut holds: impl FnMut() -> bool) {
+    eventually(|| holds().then_some(()));
+}
+
+/// Like [`eventually`], for a question that awaits.
+pub(crate) async fn eventually_async<T>(ask: impl AsyncFnMut() -> Option<T>) -> T {
+    kelp_test_kit::eventually_within(TIMEOUT, ask).await
 }

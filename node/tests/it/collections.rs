@@ -15,7 +15,7 @@ use kelp_wire::{
     VALUE_BYTES_MAX, Watch, WatchChanges, WriteOptions, encode_extended,
 };
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{ClusterOptions, TestCluster, assert_refused, eventually_async, long_timeout};
 use crate::raw::{RawConnection, hello};
 
 /// Commands that are separated by `; `, with spaces between their arguments.
@@ -26,13 +26,12 @@ fn commands(text: &str) -> Vec<Vec<Bytes>> {
 
 /// The reply, with spaces for line ends. Waits for the feature version.
 async fn run(client: &Client, text: &str) -> String {
-    let reply = eventually(async || match client.redis(0, &commands(text)).await {
+    let reply = eventually_async(async || match client.redis(0, &commands(text)).await {
         Err(ClientError::Unavailable { .. }) => None,
         result => Some(result.expect("it is executed")),
     });
-    String::from_utf8_lossy(&reply.await)
-        .trim_end()
-        .replace("\r\n", " ")
+    let reply = String::from_utf8_lossy(&reply.await).replace("\r\n", " ");
+    reply.trim_end().to_owned()
 }
 
 /// Waits for a retryable refusal of a write that names this cause.
@@ -42,7 +41,7 @@ pub(crate) async fn wait_for_refusal(cluster: &TestCluster, write: &str, cause: 
         .timeout(Duration::from_millis(500))
         .build()
         .expect("the endpoint is valid");
-    eventually(async || match client.redis(0, &commands(write)).await {
+    eventually_async(async || match client.redis(0, &commands(write)).await {
         Err(ClientError::Unavailable { reason, .. }) => reason.contains(cause).then_some(()),
         result => {
             assert!(result.is_err(), "{result:?}");
@@ -52,205 +51,168 @@ pub(crate) async fn wait_for_refusal(cluster: &TestCluster, write: &str, cause: 
     .await;
 }
 
-#[test]
-fn commands_run_together_and_an_invalid_one_refuses_all() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn commands_run_together_and_an_invalid_one_refuses_all() {
     let cluster = TestCluster::start(3);
-    let follower = (cluster.wait_for_leader() + 1) % 3;
-    runtime().block_on(async {
-        let client = cluster.client(follower);
-        let reply = run(&client, "RPUSH l a b; BLPOP none 0; GET l").await;
-        assert!(reply.starts_with("*3 :2 *-1 -WRONGTYPE"), "{reply}");
-        for (database, text) in [
-            (0, "DEL l; NOSUCH"),
-            (0, "DEL l; GET"),
-            (0, "DEL l; SUBSCRIBE c"),
-            (0, "DEL l; kelp.stage a copy l m"),
-            (16, "DEL l"),
-        ] {
-            let error = client.redis(database, &commands(text)).await.unwrap_err();
-            assert!(error.to_string().starts_with("bad_request"), "{error}");
-        }
-        assert_eq!(run(&client, "LLEN l").await, "*1 :2");
-        assert_eq!(
-            client.redis(1, &commands("LLEN l")).await.unwrap(),
-            "*1\r\n:0\r\n"
-        );
-        // The leader sends only a digest of this reply.
-        let long = "x".repeat(300_000);
-        let reply = run(&client, &format!("RPUSH l {long}; RPOP l")).await;
-        assert!(reply == format!("*2 :3 $300000 {long}"));
-    });
+    let [_, follower, _] = cluster.roles();
+    let client = cluster.client(follower);
+    let reply = run(&client, "RPUSH l a b; BLPOP none 0; GET l").await;
+    assert!(reply.starts_with("*3 :2 *-1 -WRONGTYPE"), "{reply}");
+    for (database, text) in [
+        (0, "DEL l; NOSUCH"),
+        (0, "DEL l; GET"),
+        (0, "DEL l; SUBSCRIBE c"),
+        (0, "DEL l; kelp.stage a copy l m"),
+        (16, "DEL l"),
+    ] {
+        let error = client.redis(database, &commands(text)).await.unwrap_err();
+        assert!(error.to_string().starts_with("bad_request"), "{error}");
+    }
+    assert_eq!(run(&client, "LLEN l").await, "*1 :2");
+    assert_eq!(
+        client.redis(1, &commands("LLEN l")).await.unwrap(),
+        "*1\r\n:0\r\n"
+    );
+    // The leader sends only a digest of this reply.
+    let long = "x".repeat(300_000);
+    let reply = run(&client, &format!("RPUSH l {long}; RPOP l")).await;
+    assert!(reply == format!("*2 :3 $300000 {long}"));
 }
 
-#[test]
-fn a_repeated_request_of_a_session_is_executed_once() -> Result<(), ClientError> {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_repeated_request_of_a_session_is_executed_once() -> Result<(), ClientError> {
     let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        run(&client, "RPUSH l a").await;
-        let open = Request::Session {
-            action: SessionAction::Open,
-            deadline: None,
-        };
-        let opened = client.call(open, &long_timeout()).await?.revision.unwrap();
-        let session = Session {
-            session: SessionId::new(opened.get()),
-            sequence: 1,
-            floor: 1,
-        };
-        let push = RedisCommands::encode(&commands("RPUSH l b"));
-        let request = ExtendedRequest::Redis {
-            database: 0,
-            commands: RedisCommands::new(&push).unwrap(),
-            options: WriteOptions::default(),
-        };
-        let mut frames = hello();
-        for id in [7, 8] {
-            encode_extended(
-                &mut frames,
-                RequestId::new(id),
-                &request.in_session(session),
-            )
-            .unwrap();
-        }
-        let mut connection = RawConnection::open(&cluster.nodes[0].member.client).await;
-        connection.send(&frames).await;
-        connection.next().await;
-        for _ in 0..2 {
-            assert_eq!(connection.next().await.unwrap().text(), "*1\r\n:2\r\n");
-        }
-        assert_eq!(run(&client, "LLEN l").await, "*1 :2");
-        Ok(())
-    })
+    let client = cluster.client(0);
+    run(&client, "RPUSH l a").await;
+    let open = Request::Session {
+        action: SessionAction::Open,
+        deadline: None,
+    };
+    let opened = client.call(open, &long_timeout()).await?.revision.unwrap();
+    let session = Session {
+        session: SessionId::new(opened.get()),
+        sequence: 1,
+        floor: 1,
+    };
+    let push = RedisCommands::encode(&commands("RPUSH l b"));
+    let request = ExtendedRequest::Redis {
+        database: 0,
+        commands: RedisCommands::new(&push).unwrap(),
+        options: WriteOptions::default(),
+    };
+    let (mut frames, request) = (hello(), request.in_session(session));
+    for id in [7, 8] {
+        encode_extended(&mut frames, RequestId::new(id), &request).unwrap();
+    }
+    let mut connection = RawConnection::open(&cluster.nodes[0].member.client);
+    connection.send(&frames);
+    connection.next();
+    for _ in 0..2 {
+        assert_eq!(connection.next().unwrap().text(), "*1\r\n:2\r\n");
+    }
+    assert_eq!(run(&client, "LLEN l").await, "*1 :2");
+    Ok(())
 }
 
-#[test]
-fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
     let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        run(&client, &format!("SET k {}", "x".repeat(VALUE_BYTES_MAX))).await;
-        let send = async |text| client.redis(0, &commands(text)).await;
-        assert!(send("MGET k k").await.unwrap().len() > 2 * VALUE_BYTES_MAX);
-        let read = send("MGET k k k k").await;
-        assert!(matches!(
-            read,
-            Err(ClientError::Refused {
-                status: Status::TooLarge,
-                ..
-            })
-        ));
-        let written = send("MGET k k k k; DEL k").await;
-        assert!(matches!(written, Err(ClientError::AnswerLost { .. })));
-        assert_eq!(run(&client, "EXISTS k").await, "*1 :0");
-    });
+    let client = cluster.client(0);
+    run(&client, &format!("SET k {}", "x".repeat(VALUE_BYTES_MAX))).await;
+    let send = async |text| client.redis(0, &commands(text)).await;
+    assert!(send("MGET k k").await.unwrap().len() > 2 * VALUE_BYTES_MAX);
+    let read = send("MGET k k k k").await;
+    assert_refused(read, Status::TooLarge, "");
+    let written = send("MGET k k k k; DEL k").await;
+    assert!(matches!(written, Err(ClientError::AnswerLost { .. })));
+    assert_eq!(run(&client, "EXISTS k").await, "*1 :0");
 }
 
-#[test]
-fn writes_need_the_feature_version_and_reads_do_not() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn writes_need_the_feature_version_and_reads_do_not() {
     let options = ClusterOptions::with(|options| options.features = Some(FIRST_RELEASE_FEATURES));
     let cluster = TestCluster::start_with(1, options);
-    runtime().block_on(async {
-        assert_eq!(run(&cluster.client(0), "SCARD s").await, "*1 :0");
-        wait_for_refusal(&cluster, "SADD s b", "feature version 7").await;
-    });
+    assert_eq!(run(&cluster.client(0), "SCARD s").await, "*1 :0");
+    wait_for_refusal(&cluster, "SADD s b", "feature version 7").await;
 }
 
-#[test]
-fn full_disks_refuse_additions_but_not_removals() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn full_disks_refuse_additions_but_not_removals() {
     let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        run(&client, "SADD s a").await;
-        for at in [1, 2] {
-            cluster.nodes[at].disk.set_free(0);
-        }
-        crate::disk_space::refusal(&client).await;
-        wait_for_refusal(&cluster, "SADD s b", "are full").await;
-        assert_eq!(run(&client, "SREM s a b").await, "*1 :1");
-    });
+    let client = cluster.client(0);
+    run(&client, "SADD s a").await;
+    for at in [1, 2] {
+        cluster.nodes[at].disk.set_free(0);
+    }
+    crate::disk_space::refusal(&client).await;
+    wait_for_refusal(&cluster, "SADD s b", "are full").await;
+    assert_eq!(run(&client, "SREM s a b").await, "*1 :1");
 }
 
-#[test]
-fn only_requests_for_the_value_of_a_collection_are_refused() -> Result<(), ClientError> {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn only_requests_for_the_value_of_a_collection_are_refused() -> Result<(), ClientError> {
     let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        run(&client, "HSET h f v; SADD s a; ZADD z 1 a").await;
-        let read = || Transaction::new().then(Operation::get("k"));
-        let write = || Transaction::new().then(Operation::put("k", "v"));
-        let mut errors = vec![
-            client.get("h").await.err(),
-            client.increment("h", 1).await.err(),
-        ];
-        for start in [read(), write()] {
-            let get = start.clone().then(Operation::get("h"));
-            errors.push(client.transact(&get).await.err());
-            let compare = start.clone().when("h", Condition::Value(b""));
-            errors.push(client.transact(&compare).await.err());
-            assert_eq!(client.get("k").await?, None);
-            assert!(
-                client
-                    .transact(&start.when("h", Condition::Exists))
-                    .await?
-                    .succeeded
-            );
-        }
-        for error in errors {
-            assert_eq!(error.unwrap().wrong_type(), Some(CollectionType::Hash));
-        }
-        assert!(
-            client
-                .expire("h", Expiry::After(Duration::from_hours(1)))
-                .await?
-        );
-        let head = client.head("h", &long_timeout()).await?.unwrap();
-        assert!(head.time_left.is_some() && head.value.is_empty());
-        assert_eq!(run(&client, "HGET h f").await, "*1 $1 v");
-        assert!(client.delete("h").await?.existed);
-        client
-            .transact(&Transaction::new().then(Operation::delete_range("s", "")))
-            .await?;
-        assert_eq!(run(&client, "EXISTS h s z").await, "*1 :0");
-        Ok(())
-    })
+    let client = cluster.client(0);
+    run(&client, "HSET h f v; SADD s a; ZADD z 1 a").await;
+    let read = || Transaction::new().then(Operation::get("k"));
+    let write = || Transaction::new().then(Operation::put("k", "v"));
+    let mut errors = vec![
+        client.get("h").await.err(),
+        client.increment("h", 1).await.err(),
+    ];
+    for start in [read(), write()] {
+        let get = start.clone().then(Operation::get("h"));
+        errors.push(client.transact(&get).await.err());
+        let compare = start.clone().when("h", Condition::Value(b""));
+        errors.push(client.transact(&compare).await.err());
+        assert_eq!(client.get("k").await?, None);
+        let exists = start.when("h", Condition::Exists);
+        assert!(client.transact(&exists).await?.succeeded);
+    }
+    for error in errors {
+        assert_eq!(error.unwrap().wrong_type(), Some(CollectionType::Hash));
+    }
+    let hour = Expiry::After(Duration::from_hours(1));
+    assert!(client.expire("h", hour).await?);
+    let head = client.head("h", &long_timeout()).await?.unwrap();
+    assert!(head.time_left.is_some() && head.value.is_empty());
+    assert_eq!(run(&client, "HGET h f").await, "*1 $1 v");
+    assert!(client.delete("h").await?.existed);
+    let delete = Transaction::new().then(Operation::delete_range("s", ""));
+    client.transact(&delete).await?;
+    assert_eq!(run(&client, "EXISTS h s z").await, "*1 :0");
+    Ok(())
 }
 
-#[test]
-fn scans_and_watches_show_collections_only_to_clients_that_ask() -> Result<(), ClientError> {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn scans_and_watches_show_collections_only_to_clients_that_ask() -> Result<(), ClientError> {
     let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        let start = client.put("a", "v").await?.revision;
-        run(&client, "DEL a; HSET b f v; SET c v; RPUSH d e").await;
-        let (hash, list) = (Some(CollectionType::Hash), Some(CollectionType::List));
+    let client = cluster.client(0);
+    let start = client.put("a", "v").await?.revision;
+    run(&client, "DEL a; HSET b f v; SET c v; RPUSH d e").await;
+    let (hash, list) = (Some(CollectionType::Hash), Some(CollectionType::List));
 
-        let mut scan = client.scan(ScanOptions::default());
-        let plain = scan.clone().next_page().await?.unwrap().records;
-        assert!(plain.iter().map(|record| &record.key).eq(["c"]));
-        let typed = scan.next_typed_page().await?.unwrap();
-        let typed: Vec<_> = typed
-            .iter()
-            .map(|(record, kind)| (record.value.len(), *kind))
-            .collect();
-        assert_eq!(typed, [(0, hash), (1, None), (0, list)]);
+    let mut scan = client.scan(ScanOptions::default());
+    let plain = scan.clone().next_page().await?.unwrap().records;
+    assert!(plain.iter().map(|record| &record.key).eq(["c"]));
+    let typed = scan.next_typed_page().await?.unwrap();
+    let typed: Vec<_> = typed
+        .iter()
+        .map(|(record, kind)| (record.value.len(), *kind))
+        .collect();
+    assert_eq!(typed, [(0, hash), (1, None), (0, list)]);
 
-        let mut watch = client.watch(WatchOptions::prefix("").after(start));
-        let (changes, _) = watch.try_next_typed().await?;
-        assert!(
-            changes
-                .iter()
-                .map(|(_, kind)| *kind)
-                .eq([None, hash, None, list])
-        );
-        let plain = Watch {
-            is_prefix: true,
-            after: Some(start),
-            ..Watch::default()
-        };
-        let reply = client.call(Request::Watch(plain), &long_timeout()).await?;
-        let gone = WatchChanges::new(&reply.value).map(|change| change.unwrap().is_gone);
-        assert!(gone.eq([true, true, false, true]));
-        Ok(())
-    })
+    let mut watch = client.watch(WatchOptions::prefix("").after(start));
+    let (changes, _) = watch.try_next_typed().await?;
+    let kinds: Vec<_> = changes.iter().map(|(_, kind)| *kind).collect();
+    assert_eq!(kinds, [None, hash, None, list]);
+    let plain = Watch {
+        is_prefix: true,
+        after: Some(start),
+        ..Watch::default()
+    };
+    let reply = client.call(Request::Watch(plain), &long_timeout()).await?;
+    let gone = WatchChanges::new(&reply.value).map(|change| change.unwrap().is_gone);
+    assert!(gone.eq([true, true, false, true]));
+    Ok(())
 }

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use kelp_client::{Client, ScanOptions};
 use kelp_seams::{Rng as _, SeededRng};
 
-use crate::cluster::{TestCluster, runtime, wait_until};
+use crate::cluster::{TestCluster, wait_until};
 
 /// Twice what a memtable holds before it is frozen.
 const VALUES: u64 = 512;
@@ -14,33 +14,28 @@ const VALUE_BYTES: usize = 64 << 10;
 /// Reads that a client has outstanding on its connection: more than go to the disk at once.
 const READS_AT_ONCE: usize = 64;
 
-#[test]
-fn what_was_flushed_is_read_through_every_node_also_after_a_restart() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn what_was_flushed_is_read_through_every_node_also_after_a_restart() {
     let mut cluster = TestCluster::start(3);
-    let runtime = runtime();
     let records: Vec<(Bytes, Bytes)> = (0..VALUES).map(record).collect();
-    runtime.block_on(async {
-        for chunk in records.chunks(READS_AT_ONCE) {
-            let client = cluster.client(1);
-            let written = join_all(chunk.iter().map(|(key, value)| client.put(key, value))).await;
-            assert!(written.iter().all(Result::is_ok), "{written:?}");
-        }
-        for at in 0..3 {
-            wait_until(async || !cluster.tables(at).is_empty()).await;
-            assert_reads(&cluster.client(at), &records).await;
-        }
-    });
+    for chunk in records.chunks(READS_AT_ONCE) {
+        let client = cluster.client(1);
+        let written = join_all(chunk.iter().map(|(key, value)| client.put(key, value))).await;
+        assert!(written.iter().all(Result::is_ok), "{written:?}");
+    }
+    for at in 0..3 {
+        wait_until(|| !cluster.tables(at).is_empty());
+        assert_reads(&cluster.client(at), &records).await;
+    }
     cluster.stop_all();
     for at in 0..3 {
         assert!(!cluster.tables(at).is_empty(), "tables outlive the process");
         cluster.start_node(at);
     }
     cluster.wait_for_leader();
-    runtime.block_on(async {
-        for at in 0..3 {
-            assert_reads(&cluster.client(at), &records).await;
-        }
-    });
+    for at in 0..3 {
+        assert_reads(&cluster.client(at), &records).await;
+    }
 }
 
 /// A record whose value cannot be compressed.

@@ -8,7 +8,7 @@ use kelp_client::{
 };
 use tokio::time::Instant;
 
-use crate::cluster::{TestCluster, runtime, wait_until};
+use crate::cluster::{TestCluster, wait_until};
 
 const TTL: Duration = Duration::from_millis(700);
 
@@ -28,84 +28,76 @@ async fn lifetime(client: &Client, key: &str, since: Instant) -> Duration {
     since.elapsed()
 }
 
-#[test]
-fn a_key_disappears_by_itself_and_not_too_early() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_key_disappears_by_itself_and_not_too_early() {
     let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let [a, b] = [0, 1].map(|node| cluster.client(node));
-        let asked = Instant::now();
-        let options = RequestOptions::ttl(TTL);
-        a.put_with("k", "v", &options).await.expect("executed");
-        let left = record(&b, "k").await.and_then(|record| record.time_left);
-        assert!(left.is_some_and(|left| left <= TTL), "{left:?}");
-        assert!(lifetime(&b, "k", asked).await >= TTL);
-    });
+    let [a, b] = [0, 1].map(|node| cluster.client(node));
+    let asked = Instant::now();
+    let options = RequestOptions::ttl(TTL);
+    a.put_with("k", "v", &options).await.expect("executed");
+    let left = record(&b, "k").await.and_then(|record| record.time_left);
+    assert!(left.is_some_and(|left| left <= TTL), "{left:?}");
+    assert!(lifetime(&b, "k", asked).await >= TTL);
     // Not only hidden: nothing is left of it on any node.
-    runtime().block_on(wait_until(async || {
+    wait_until(|| {
         let is_swept = |node| cluster.first_deadline(node).is_none();
         (0..3).all(is_swept)
-    }));
-}
-
-#[test]
-fn deadlines_are_given_changed_and_taken_away() {
-    let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let [a, b, c] = [0, 1, 2].map(|node| cluster.client(node));
-        let hour = Expiry::After(Duration::from_hours(1));
-        assert_eq!(a.expire("k", hour).await, Ok(false), "there is no such key");
-        a.put("k", "v").await.expect("executed");
-        assert_eq!(b.expire("k", hour).await, Ok(true));
-        let options = RequestOptions::default();
-        let head = c
-            .head("k", &options)
-            .await
-            .expect("served")
-            .expect("it exists");
-        assert!(head.value.is_empty());
-        let left = head.time_left.expect("it has a deadline");
-        assert!(left > Duration::from_mins(59), "{left:?}");
-        assert_eq!(a.expire("k", Expiry::Never).await, Ok(true));
-        assert_eq!(record(&b, "k").await.expect("it exists").time_left, None);
-        assert_eq!(a.expire("k", Expiry::At(1)).await, Ok(true));
-        assert_eq!(record(&b, "k").await, None, "its time had come in 1970");
     });
 }
 
-#[test]
-fn a_transaction_and_a_conditional_write_give_deadlines_too() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn deadlines_are_given_changed_and_taken_away() {
     let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        let asked = Instant::now();
-        let options = RequestOptions::ttl(TTL);
-        let swap = client.swap(b"lock", Condition::Absent, Some(b"ann"), &options);
-        swap.await.expect("executed");
-        client.put("other", "").await.expect("executed");
-        let transaction = Transaction::new()
-            .when("lock", Condition::Exists)
-            .then(Operation::expire("other", Expiry::After(TTL)))
-            .then(Operation::expire("absent", Expiry::After(TTL)));
-        let done = client.transact(&transaction).await.expect("executed");
-        let existed = [true, false].map(|existed| Outcome::Expired { existed });
-        assert_eq!(done.results, existed);
-        for key in ["lock", "other"] {
-            assert!(lifetime(&client, key, asked).await >= TTL);
-        }
-    });
+    let [a, b, c] = [0, 1, 2].map(|node| cluster.client(node));
+    let hour = Expiry::After(Duration::from_hours(1));
+    assert_eq!(a.expire("k", hour).await, Ok(false), "there is no such key");
+    a.put("k", "v").await.expect("executed");
+    assert_eq!(b.expire("k", hour).await, Ok(true));
+    let options = RequestOptions::default();
+    let head = c
+        .head("k", &options)
+        .await
+        .expect("served")
+        .expect("it exists");
+    assert!(head.value.is_empty());
+    let left = head.time_left.expect("it has a deadline");
+    assert!(left > Duration::from_mins(59), "{left:?}");
+    assert_eq!(a.expire("k", Expiry::Never).await, Ok(true));
+    assert_eq!(record(&b, "k").await.expect("it exists").time_left, None);
+    assert_eq!(a.expire("k", Expiry::At(1)).await, Ok(true));
+    assert_eq!(record(&b, "k").await, None, "its time had come in 1970");
 }
 
-#[test]
-fn an_out_of_range_expiry_is_refused() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_transaction_and_a_conditional_write_give_deadlines_too() {
+    let cluster = TestCluster::start(3);
+    let client = cluster.client(0);
+    let asked = Instant::now();
+    let options = RequestOptions::ttl(TTL);
+    let swap = client.swap(b"lock", Condition::Absent, Some(b"ann"), &options);
+    swap.await.expect("executed");
+    client.put("other", "").await.expect("executed");
+    let transaction = Transaction::new()
+        .when("lock", Condition::Exists)
+        .then(Operation::expire("other", Expiry::After(TTL)))
+        .then(Operation::expire("absent", Expiry::After(TTL)));
+    let done = client.transact(&transaction).await.expect("executed");
+    let existed = [true, false].map(|existed| Outcome::Expired { existed });
+    assert_eq!(done.results, existed);
+    for key in ["lock", "other"] {
+        assert!(lifetime(&client, key, asked).await >= TTL);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_out_of_range_expiry_is_refused() {
     let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        for ttl in [Duration::ZERO, Duration::MAX] {
-            let refused = client.put_with("k", "v", &RequestOptions::ttl(ttl)).await;
-            let Err(ClientError::Invalid(error)) = refused else {
-                panic!("expected a refusal, got {refused:?}");
-            };
-            assert_eq!(error.status(), Status::BadRequest);
-        }
-    });
+    let client = cluster.client(0);
+    for ttl in [Duration::ZERO, Duration::MAX] {
+        let refused = client.put_with("k", "v", &RequestOptions::ttl(ttl)).await;
+        let Err(ClientError::Invalid(error)) = refused else {
+            panic!("expected a refusal, got {refused:?}");
+        };
+        assert_eq!(error.status(), Status::BadRequest);
+    }
 }

@@ -3,14 +3,14 @@
 use bytes::BytesMut;
 use kelp_wire::{Hello, Request, Status};
 
-use crate::cluster::{TestCluster, runtime};
+use crate::cluster::TestCluster;
 use crate::raw::{RawConnection, RawReply, get, hello, put, request};
 
 /// Sends the bytes and returns all replies until the node closes.
-async fn until_close(address: &str, bytes: &[u8]) -> Vec<RawReply> {
-    let mut connection = RawConnection::open(address).await;
-    connection.send(bytes).await;
-    connection.rest().await
+fn until_close(address: &str, bytes: &[u8]) -> Vec<RawReply> {
+    let mut connection = RawConnection::open(address);
+    connection.send(bytes);
+    connection.rest()
 }
 
 fn frame(opcode: u8, flags: u16, key: &[u8], value_length: u32) -> BytesMut {
@@ -28,7 +28,6 @@ fn frame(opcode: u8, flags: u16, key: &[u8], value_length: u32) -> BytesMut {
 #[test]
 fn each_malformed_stream_gets_one_error_and_is_closed_and_the_node_lives() {
     let cluster = TestCluster::configured(1, |options| options.short_frame_time = true);
-    let runtime = runtime();
     let address = cluster.nodes[0].member.client.clone();
     let newer = Hello {
         version_min: 2,
@@ -68,7 +67,7 @@ fn each_malformed_stream_gets_one_error_and_is_closed_and_the_node_lives() {
         ),
     ];
     for (name, bytes, status, word) in cases {
-        let replies = runtime.block_on(until_close(&address, &bytes));
+        let replies = until_close(&address, &bytes);
         let errors: Vec<_> = replies
             .iter()
             .filter(|reply| reply.status != Status::Ok)
@@ -87,7 +86,7 @@ fn a_bad_request_in_a_sound_frame_leaves_the_connection_open() {
     bytes.extend_from_slice(&frame(0x66, 0, b"k", 0)[hello().len()..]);
     bytes.extend_from_slice(&frame(0x03, 0, b"k", 0)[hello().len()..]);
     bytes.extend_from_slice(b"the end");
-    let replies = runtime().block_on(until_close(&cluster.nodes[0].member.client, &bytes));
+    let replies = until_close(&cluster.nodes[0].member.client, &bytes);
     let statuses: std::collections::BTreeSet<u8> =
         replies.iter().map(|reply| reply.status.to_byte()).collect();
     let expected = [
@@ -103,7 +102,6 @@ fn a_bad_request_in_a_sound_frame_leaves_the_connection_open() {
 #[test]
 fn requests_before_a_half_close_are_answered() {
     let cluster = TestCluster::start(1);
-    let runtime = runtime();
     let mut bytes = hello();
     bytes.extend_from_slice(&put(2, b"k", b"v"));
     bytes.extend_from_slice(&get(3, b"k"));
@@ -111,12 +109,10 @@ fn requests_before_a_half_close_are_answered() {
     bytes.extend_from_slice(&get(4, b"k")[..9]);
     let cases = [(whole, vec![]), (bytes, vec![Status::BadRequest])];
     for (bytes, errors_expected) in cases {
-        let replies = runtime.block_on(async {
-            let mut connection = RawConnection::open(&cluster.nodes[0].member.client).await;
-            connection.send(&bytes).await;
-            connection.end_sending().await;
-            connection.rest().await
-        });
+        let mut connection = RawConnection::open(&cluster.nodes[0].member.client);
+        connection.send(&bytes);
+        connection.end_sending();
+        let replies = connection.rest();
         let (answers, errors): (Vec<_>, Vec<_>) =
             replies.into_iter().partition(|reply| reply.id != 0);
         let mut answered: Vec<_> = answers.iter().map(|reply| reply.id).collect();

@@ -7,10 +7,10 @@ use kelp_node::node::TelemetryMode;
 use kelp_node::status_report::{ReportedHeartbeat, ReportedRole};
 use kelp_test_kit::Metrics;
 
-use crate::cluster::{TestCluster, eventually, runtime, wait_until};
+use crate::cluster::{TestCluster, eventually, wait_until};
 
 /// Waits until all peer heartbeats in a node's report match the predicate.
-async fn heard(
+fn heard(
     cluster: &TestCluster,
     at: usize,
     is_wanted: impl Fn(&ReportedHeartbeat) -> bool,
@@ -19,19 +19,18 @@ async fn heard(
         let heartbeats = &report.heartbeats;
         heartbeats.iter().all(&is_wanted) && heartbeats.len() + 1 == cluster.nodes.len()
     });
-    report.await.heartbeats
+    report.heartbeats
 }
 
 fn arrives(heartbeat: &ReportedHeartbeat) -> bool {
     heartbeat.state == "arriving" && heartbeat.round_trip_us.is_some()
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 fn three_nodes_hear_each_other_and_say_so() {
     let mut cluster = TestCluster::start(3);
-    let runtime = runtime();
     for at in 0..3 {
-        let heartbeats = runtime.block_on(heard(&cluster, at, arrives));
+        let heartbeats = heard(&cluster, at, arrives);
         for heartbeat in heartbeats {
             assert!(heartbeat.age_ms.is_some(), "{heartbeat:?}");
             assert!(heartbeat.clock_offset_ms.is_some(), "{heartbeat:?}");
@@ -44,9 +43,9 @@ fn three_nodes_hear_each_other_and_say_so() {
     }
     let leader = cluster.wait_for_leader();
     let leader_id = cluster.nodes[leader].id.get();
-    let of_leader = runtime.block_on(heard(&cluster, (leader + 1) % 3, |heartbeat| {
+    let of_leader = heard(&cluster, (leader + 1) % 3, |heartbeat| {
         (heartbeat.role == Some(ReportedRole::Leader)) == (heartbeat.peer == leader_id)
-    }));
+    });
     assert!(of_leader.iter().all(|heartbeat| heartbeat.term >= Some(1)));
     let page = Metrics::scrape_blocking(&cluster.nodes[leader].member.http).unwrap();
     let other = cluster.nodes[(leader + 1) % 3].id;
@@ -56,45 +55,41 @@ fn three_nodes_hear_each_other_and_say_so() {
     }
     // A restarted node has a new boot and new connections.
     cluster.kill((leader + 1) % 3);
-    runtime.block_on(eventually(async || {
-        let heartbeats = cluster.report(leader).await.ok()?.heartbeats;
+    eventually(|| {
+        let heartbeats = cluster.report(leader).ok()?.heartbeats;
         let gone = |heartbeat: &&ReportedHeartbeat| heartbeat.state == "missing";
         (heartbeats.iter().filter(gone).count() == 1).then_some(())
-    }));
+    });
     cluster.start_node((leader + 1) % 3);
     for at in 0..3 {
-        runtime.block_on(heard(&cluster, at, arrives));
+        heard(&cluster, at, arrives);
     }
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 fn a_cluster_whose_udp_is_blocked_serves_and_says_so() {
     let cluster = TestCluster::configured(3, |options| options.udp_blocked = true);
-    let runtime = runtime();
     for at in 0..3 {
         cluster.put(at, &format!("key{at}"));
     }
     for at in 0..3 {
-        runtime.block_on(heard(&cluster, at, |heartbeat| {
-            heartbeat.state == "blocked"
-        }));
+        heard(&cluster, at, |heartbeat| heartbeat.state == "blocked");
     }
     for node in &cluster.nodes {
         node.transport.block_udp(false);
     }
     for at in 0..3 {
-        runtime.block_on(heard(&cluster, at, arrives));
+        heard(&cluster, at, arrives);
     }
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 fn telemetry_is_accepted_and_garbage_is_counted() {
     let cluster = TestCluster::configured(1, |options| options.telemetry = TelemetryMode::Local);
     let member = &cluster.nodes[0].member;
     let target: SocketAddr = member.peer.parse().expect("an address");
-    #[expect(clippy::disallowed_methods, reason = "sends as any program may")]
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port is free");
-    runtime().block_on(wait_until(async || {
+    wait_until(|| {
         for datagram in [
             &b"\xa1\x05\x00\x0dqueue.depth=3"[..],
             b"\xa1\x06\x00\x00",
@@ -102,10 +97,10 @@ fn telemetry_is_accepted_and_garbage_is_counted() {
         ] {
             socket.send_to(datagram, target).expect("it leaves");
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        let page = Metrics::scrape(&member.http).await.unwrap();
+        std::thread::sleep(Duration::from_millis(20));
+        let page = Metrics::scrape_blocking(&member.http).unwrap();
         let value = page.value("kelp_telemetry_value{name=\"queue.depth\"}");
         let refused = page.value("kelp_heartbeat_refused_total{reason=\"malformed\"}");
         value == Some(3.0) && refused >= Some(2.0)
-    }));
+    });
 }

@@ -3,24 +3,21 @@
 mod console;
 
 use std::fmt::Write as _;
-use std::sync::Arc;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kelp_client::{BoxStream, Client, Login, TokioTransport, Transport as _};
+use kelp_client::Client;
 use kelp_node::administration::{AccessRequest, CertsRequest};
 use kelp_node::certs::{Authority, Bundle};
-use kelp_node::tls::default_provider;
-use kelp_seams::{Clock, ManualClock, OsRng, SystemClock, WallMillis};
+use kelp_seams::{Clock, ManualClock, SystemClock, WallMillis};
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio_rustls::TlsConnector;
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout, runtime};
+use crate::cluster::{TestCluster, block_on, eventually, long_timeout, rng};
+use crate::socket::Socket;
 
 /// Each user has a certificate of its name and this password.
 const PASSWORD: &str = "pass:word";
@@ -38,29 +35,13 @@ const USERS: [(&str, &str, u16); 5] = [
 struct Site(TestCluster);
 
 /// A kept connection.
-struct Http(BufReader<BoxStream>);
+struct Http(BufReader<Socket>);
 
 #[derive(Debug)]
 struct Response {
     status: u16,
     head: String,
     body: String,
-}
-
-/// Runs `test` on a new site.
-fn on_site(is_http_public: bool, test: impl AsyncFnOnce(&Site)) {
-    let options = ClusterOptions::with(|options| options.is_http_public = is_http_public);
-    let site = Site(TestCluster::start_with(1, options));
-    site.0.wait_for_leader();
-    runtime().block_on(async {
-        let client = site.0.client(0);
-        for (name, rules, _) in USERS {
-            let request = set_user(name, &format!("on >{PASSWORD} cert={name} {rules}"));
-            // Users need a feature version, which the leader raises by itself.
-            eventually(async || client.change_members(&request, &long_timeout()).await.ok()).await;
-        }
-        test(&site).await;
-    });
 }
 
 fn set_user(name: &str, rules: &str) -> String {
@@ -74,69 +55,63 @@ fn set_user(name: &str, rules: &str) -> String {
 }
 
 fn certificate(authority: &Authority, name: &str, clock: &dyn Clock) -> Bundle {
-    let rng = OsRng::open().expect("the system has randomness");
-    let issued = authority.issue_client(name, Duration::from_hours(1), clock, &rng);
+    let issued = authority.issue_client(name, Duration::from_hours(1), clock, &rng());
     issued.expect("the name is valid")
 }
 
 impl Site {
-    fn admin(&self) -> Client {
-        let builder = Client::builder().endpoints([self.0.nodes[0].member.client.clone()]);
-        let [user, password] = ["a", PASSWORD].map(str::to_owned);
-        let client = builder.login(Login { user, password }).build();
-        client.expect("valid endpoints")
+    /// Its HTTP port follows the rules for an address that other hosts can reach.
+    fn public() -> Self {
+        let cluster = TestCluster::configured(1, |options| options.is_http_public = true);
+        Self::with_users(cluster)
     }
 
-    async fn change(&self, request: &str) {
-        let changed = self.admin().change_members(request, &long_timeout()).await;
+    fn local() -> Self {
+        Self::with_users(TestCluster::start(1))
+    }
+
+    fn with_users(cluster: TestCluster) -> Self {
+        for (name, rules, _) in USERS {
+            let request = set_user(name, &format!("on >{PASSWORD} cert={name} {rules}"));
+            // Users need a feature version, which the leader raises by itself.
+            eventually(|| {
+                block_on(cluster.client(0).change_members(&request, &long_timeout())).ok()
+            });
+        }
+        Self(cluster)
+    }
+
+    fn admin(&self) -> Client {
+        self.0.client_as("a", PASSWORD)
+    }
+
+    fn change(&self, request: &str) {
+        let changed = block_on(self.admin().change_members(request, &long_timeout()));
         changed.expect("the administrator may do that");
     }
 
-    async fn enable(&self) {
-        self.change(&AccessRequest::SetAuth { on: true }.encode())
-            .await;
+    fn enable(&self) {
+        self.change(&AccessRequest::SetAuth { on: true }.encode());
     }
 
-    async fn plaintext(&self) -> Http {
-        let stream = TokioTransport.connect(&self.0.nodes[0].member.http).await;
-        Http(BufReader::new(stream.expect("the port is open")))
+    fn plaintext(&self) -> Http {
+        Http::open(&self.0.nodes[0].member.http)
     }
 
-    async fn tls(&self, own: Option<&Bundle>) -> Http {
-        let parse = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("valid");
-        let mut roots = RootCertStore::empty();
-        let root = parse(self.0.authority.certificate_pem());
-        roots.add(root).expect("a usable CA");
-        let config = ClientConfig::builder_with_provider(default_provider())
-            .with_safe_default_protocol_versions()
-            .expect("it has versions")
-            .with_root_certificates(roots);
-        let config = match own {
-            Some(own) => {
-                let key = PrivateKeyDer::from_pem_slice(own.key_pem.as_bytes()).expect("valid");
-                let config = config.with_client_auth_cert(vec![parse(&own.certificate_pem)], key);
-                config.expect("the key fits")
-            }
-            None => config.with_no_client_auth(),
-        };
-        let name = "localhost".try_into().expect("a valid name");
-        let stream = self.plaintext().await.0.into_inner();
-        let stream = TlsConnector::from(Arc::new(config))
-            .connect(name, stream)
-            .await;
-        Http(BufReader::new(Box::new(
-            stream.expect("the node is trusted"),
-        )))
+    fn tls(&self, own: Option<&Bundle>) -> Http {
+        let mut tls = self.0.client_tls(0, own);
+        tls.server_name = Some("localhost".try_into().unwrap());
+        let socket = Socket::open(&self.0.nodes[0].member.http);
+        Http(BufReader::new(socket.with_tls(&tls)))
     }
 
-    async fn certified(&self, name: &str) -> Http {
-        let own = certificate(&self.0.authority, name, &SystemClock::new());
-        self.tls(Some(&own)).await
+    fn certified(&self, name: &str) -> Http {
+        self.tls(Some(&self.0.certificate(name)))
     }
 
     /// Asserts that the metrics have these lines.
-    async fn has_metrics(&self, lines: &[&str]) {
-        let text = self.admin().metrics().await.expect("it has the right");
+    fn has_metrics(&self, lines: &[&str]) {
+        let text = block_on(self.admin().metrics()).expect("it has the right");
         for line in lines {
             let (name, _) = line.split_once(' ').expect("a name and a value");
             assert_eq!(text.lines().find(|own| own.starts_with(name)), Some(*line));
@@ -145,28 +120,32 @@ impl Site {
 }
 
 impl Http {
+    fn open(address: &str) -> Self {
+        Self(BufReader::new(Socket::open(address)))
+    }
+
     /// `None` if the node has closed the connection.
-    async fn try_get(&mut self, path: &str, login: Option<(&str, &str)>) -> Option<Response> {
+    fn try_get(&mut self, path: &str, login: Option<(&str, &str)>) -> Option<Response> {
         let mut request = format!("GET {path} HTTP/1.1\r\nHost: kelp\r\n");
         if let Some((user, password)) = login {
             let login = STANDARD.encode(format!("{user}:{password}"));
             write!(request, "Authorization: Basic {login}\r\n").expect("a string takes it");
         }
-        self.try_send(&(request + "\r\n")).await
+        self.try_send(&(request + "\r\n"))
     }
 
-    async fn try_send(&mut self, request: &str) -> Option<Response> {
-        self.0.write_all(request.as_bytes()).await.ok()?;
+    fn try_send(&mut self, request: &str) -> Option<Response> {
+        self.0.get_mut().send(request.as_bytes()).ok()?;
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
-            let read = self.0.read_line(&mut head).await;
+            let read = self.0.read_line(&mut head);
             read.ok().filter(|bytes| *bytes > 0)?;
         }
         let length = head
             .lines()
             .find_map(|line| line.strip_prefix("content-length: "));
         let mut body = vec![0; length.expect("a length").parse().expect("a number")];
-        self.0.read_exact(&mut body).await.expect("the whole body");
+        self.0.read_exact(&mut body).expect("the whole body");
         Some(Response {
             status: head[9..12].parse().expect("a status"),
             body: String::from_utf8(body).expect("text"),
@@ -174,13 +153,13 @@ impl Http {
         })
     }
 
-    async fn get(&mut self, path: &str, login: Option<(&str, &str)>) -> Response {
-        self.try_get(path, login).await.expect("it is answered")
+    fn get(&mut self, path: &str, login: Option<(&str, &str)>) -> Response {
+        self.try_get(path, login).expect("it is answered")
     }
 
     /// Checks all paths for a client that gets `status` for `/metrics`.
-    async fn check(&mut self, login: Option<(&str, &str)>, status: u16) {
-        let metrics = self.get("/metrics", login).await;
+    fn check(&mut self, login: Option<(&str, &str)>, status: u16) {
+        let metrics = self.get("/metrics", login);
         assert_eq!(metrics.status, status, "{login:?} {metrics:?}");
         assert_eq!(metrics.body.contains("kelp_raft_term"), status == 200);
         assert_eq!(
@@ -188,8 +167,8 @@ impl Http {
             status == 401
         );
         // The password has its hash now, for which a probe would not wait long.
-        assert_eq!(self.get("/livez", login).await.body, "ok\n");
-        let ready = self.get("/readyz?verbose", login).await;
+        assert_eq!(self.get("/livez", login).body, "ok\n");
+        let ready = self.get("/readyz?verbose", login);
         assert_eq!(ready.status, 200, "{login:?} {ready:?}");
         assert_eq!(ready.body == "ok\n", status != 200, "{login:?} {ready:?}");
     }
@@ -197,141 +176,130 @@ impl Http {
 
 #[test]
 fn each_user_gets_its_paths_by_password_and_by_certificate() {
-    on_site(true, async |site| {
-        site.enable().await;
-        // One connection: no login outlasts its request.
-        let mut kept = site.tls(None).await;
-        for (name, _, status) in USERS {
-            kept.check(Some((name, PASSWORD)), status).await;
-            kept.check(None, 401).await;
-            site.certified(name).await.check(None, status).await;
-        }
-        kept.check(Some(("m", "wrong")), 401).await;
-        kept.check(Some(("nobody", PASSWORD)), 401).await;
-        let mut certified = site.certified("m").await;
-        certified.check(Some(("r", PASSWORD)), 403).await;
-        certified.check(Some(("m", "wrong")), 401).await;
-        site.has_metrics(&[
-            r#"kelp_logins_total{port="http",method="password",result="ok"} 12"#,
-            r#"kelp_logins_total{port="http",method="password",result="wrong_password"} 4"#,
-            r#"kelp_logins_total{port="http",method="password",result="unknown_user"} 2"#,
-            r#"kelp_logins_total{port="http",method="certificate",result="ok"} 7"#,
-            r#"kelp_logins_total{port="http",method="anonymous",result="no_credential"} 5"#,
-            r#"kelp_access_denied_requests_total{port="http"} 7"#,
-        ])
-        .await;
-    });
+    let site = Site::public();
+    site.enable();
+    // One connection: no login outlasts its request.
+    let mut kept = site.tls(None);
+    for (name, _, status) in USERS {
+        kept.check(Some((name, PASSWORD)), status);
+        kept.check(None, 401);
+        site.certified(name).check(None, status);
+    }
+    kept.check(Some(("m", "wrong")), 401);
+    kept.check(Some(("nobody", PASSWORD)), 401);
+    let mut certified = site.certified("m");
+    certified.check(Some(("r", PASSWORD)), 403);
+    certified.check(Some(("m", "wrong")), 401);
+    site.has_metrics(&[
+        r#"kelp_logins_total{port="http",method="password",result="ok"} 12"#,
+        r#"kelp_logins_total{port="http",method="password",result="wrong_password"} 4"#,
+        r#"kelp_logins_total{port="http",method="password",result="unknown_user"} 2"#,
+        r#"kelp_logins_total{port="http",method="certificate",result="ok"} 7"#,
+        r#"kelp_logins_total{port="http",method="anonymous",result="no_credential"} 5"#,
+        r#"kelp_access_denied_requests_total{port="http"} 7"#,
+    ]);
 }
 
 #[test]
 fn plaintext_from_other_hosts_gets_only_the_probes_and_no_password_is_checked() {
-    on_site(true, async |site| {
-        for login in [None, Some(("m", PASSWORD))] {
-            let mut http = site.plaintext().await;
-            for path in ["/livez", "/readyz?verbose"] {
-                assert_eq!(http.get(path, login).await.body, "ok\n");
-            }
-            let refused = http.get("/metrics", login).await;
-            assert_eq!(refused.status, 403);
-            assert!(!refused.head.contains("www-authenticate"), "{refused:?}");
-            assert!(http.try_get("/livez", None).await.is_none());
+    let site = Site::public();
+    for login in [None, Some(("m", PASSWORD))] {
+        let mut http = site.plaintext();
+        for path in ["/livez", "/readyz?verbose"] {
+            assert_eq!(http.get(path, login).body, "ok\n");
         }
-        site.has_metrics(&[
-            r#"kelp_logins_total{port="http",method="password",result="ok"} 0"#,
-            r#"kelp_client_refused_connections_total{reason="plaintext"} 2"#,
-        ])
-        .await;
-    });
+        let refused = http.get("/metrics", login);
+        assert_eq!(refused.status, 403);
+        assert!(!refused.head.contains("www-authenticate"), "{refused:?}");
+        assert!(http.try_get("/livez", None).is_none());
+    }
+    site.has_metrics(&[
+        r#"kelp_logins_total{port="http",method="password",result="ok"} 0"#,
+        r#"kelp_client_refused_connections_total{reason="plaintext"} 2"#,
+    ]);
 }
 
 #[test]
 fn expired_foreign_and_revoked_certificates_end_the_connection() {
-    on_site(true, async |site| {
-        let (now, yesterday) = (SystemClock::new(), ManualClock::new());
-        yesterday.set_wall(WallMillis::new(now.wall().get() - 86_400_000));
-        let rng = OsRng::open().expect("the system has randomness");
-        let other = Authority::generate(site.0.authority.cluster(), &now, &rng);
-        let revoked = certificate(&site.0.authority, "m", &now);
-        let mut kept = site.tls(Some(&revoked)).await;
-        kept.check(None, 200).await;
-        let der = CertificateDer::from_pem_slice(revoked.certificate_pem.as_bytes());
-        let der = der.expect("valid");
-        let (_, parsed) = x509_parser::parse_x509_certificate(&der).expect("valid");
-        let revoke = CertsRequest::Revoke {
-            serial: parsed.raw_serial_as_string().replace(':', ""),
-            not_after_ms: None,
-            force: false,
-        };
-        site.change(&AccessRequest::Certs(revoke).encode()).await;
-        let answer = kept.try_get("/metrics", None).await;
-        assert!(answer.is_none_or(|answer| answer.status == 401));
-        assert!(kept.try_get("/livez", None).await.is_none());
-        for own in [
-            revoked,
-            certificate(&site.0.authority, "m", &yesterday),
-            certificate(&other.expect("keys can be made"), "m", &now),
-        ] {
-            let mut http = site.tls(Some(&own)).await;
-            assert!(http.try_get("/readyz", None).await.is_none());
-        }
-    });
+    let site = Site::public();
+    let (now, yesterday) = (SystemClock::new(), ManualClock::new());
+    yesterday.set_wall(WallMillis::new(now.wall().get() - 86_400_000));
+    let other = Authority::generate(site.0.authority.cluster(), &now, &rng());
+    let revoked = certificate(&site.0.authority, "m", &now);
+    let mut kept = site.tls(Some(&revoked));
+    kept.check(None, 200);
+    let der = CertificateDer::from_pem_slice(revoked.certificate_pem.as_bytes());
+    let der = der.expect("valid");
+    let (_, parsed) = x509_parser::parse_x509_certificate(&der).expect("valid");
+    let revoke = CertsRequest::Revoke {
+        serial: parsed.raw_serial_as_string().replace(':', ""),
+        not_after_ms: None,
+        force: false,
+    };
+    site.change(&AccessRequest::Certs(revoke).encode());
+    let answer = kept.try_get("/metrics", None);
+    assert!(answer.is_none_or(|answer| answer.status == 401));
+    assert!(kept.try_get("/livez", None).is_none());
+    for own in [
+        revoked,
+        certificate(&site.0.authority, "m", &yesterday),
+        certificate(&other.expect("keys can be made"), "m", &now),
+    ] {
+        let mut http = site.tls(Some(&own));
+        assert!(http.try_get("/readyz", None).is_none());
+    }
 }
 
 #[test]
 fn a_kept_connection_loses_what_its_user_loses() {
-    on_site(true, async |site| {
-        let (mut certified, mut basic) = (site.certified("m").await, site.tls(None).await);
-        site.enable().await;
-        for (rules, status) in [("on", 200), ("-@metrics", 403), ("+@metrics off", 401)] {
-            site.change(&set_user("m", rules)).await;
-            certified.check(None, status).await;
-            basic.check(Some(("m", PASSWORD)), status).await;
-        }
-    });
+    let site = Site::public();
+    let (mut certified, mut basic) = (site.certified("m"), site.tls(None));
+    site.enable();
+    for (rules, status) in [("on", 200), ("-@metrics", 403), ("+@metrics off", 401)] {
+        site.change(&set_user("m", rules));
+        certified.check(None, status);
+        basic.check(Some(("m", PASSWORD)), status);
+    }
 }
 
 #[test]
 fn an_open_cluster_serves_and_lists_clients_without_a_user_until_it_is_closed() {
-    on_site(false, async |site| {
-        let access = async || {
-            let status = site.admin().status().await.expect("it has the right");
-            serde_json::from_str::<Value>(&status).expect("JSON")["access"].take()
-        };
-        let mut connections = [site.plaintext().await, site.certified("old").await];
-        for http in &mut connections {
-            http.check(None, 200).await;
-            http.check(Some(("scraper", "of another service")), 200)
-                .await;
-            http.check(Some(("m", "wrong")), 401).await;
-        }
-        let open = access().await;
-        assert_eq!(open["open_users"], json!(["default", "legacy"]));
-        let clients = open["open_clients"].as_array().expect("a list").iter();
-        let clients = clients.map(|own| json!([own["user"], own["address"], own["certificate"]]));
-        assert_eq!(
-            clients.collect::<Value>(),
-            json!([
-                ["legacy", "127.0.0.1", "old"],
-                ["default", "127.0.0.1", null]
-            ])
-        );
-        site.has_metrics(&[
-            r#"kelp_access_open{user="legacy"} 1"#,
-            r#"kelp_access_exposed{user="legacy"} 0"#,
+    let site = Site::local();
+    let access = || {
+        let status = block_on(site.admin().status()).expect("it has the right");
+        serde_json::from_str::<Value>(&status).expect("JSON")["access"].take()
+    };
+    let mut connections = [site.plaintext(), site.certified("old")];
+    for http in &mut connections {
+        http.check(None, 200);
+        http.check(Some(("scraper", "of another service")), 200);
+        http.check(Some(("m", "wrong")), 401);
+    }
+    let open = access();
+    assert_eq!(open["open_users"], json!(["default", "legacy"]));
+    let clients = open["open_clients"].as_array().expect("a list").iter();
+    let clients = clients.map(|own| json!([own["user"], own["address"], own["certificate"]]));
+    assert_eq!(
+        clients.collect::<Value>(),
+        json!([
+            ["legacy", "127.0.0.1", "old"],
+            ["default", "127.0.0.1", null]
         ])
-        .await;
+    );
+    site.has_metrics(&[
+        r#"kelp_access_open{user="legacy"} 1"#,
+        r#"kelp_access_exposed{user="legacy"} 0"#,
+    ]);
 
-        site.enable().await;
-        for http in &mut connections {
-            http.check(None, 401).await;
-        }
-        connections[0].check(Some(("m", PASSWORD)), 200).await;
-        let closed = json!({"open_users": [], "exposed": false, "open_clients": []});
-        assert_eq!(access().await, closed);
-        eventually(async || {
-            let text = site.admin().metrics().await.ok()?;
-            text.find("kelp_access_open{user=\"legacy\"} 0")
-        })
-        .await;
+    site.enable();
+    for http in &mut connections {
+        http.check(None, 401);
+    }
+    connections[0].check(Some(("m", PASSWORD)), 200);
+    let closed = json!({"open_users": [], "exposed": false, "open_clients": []});
+    assert_eq!(access(), closed);
+    eventually(|| {
+        let text = block_on(site.admin().metrics()).ok()?;
+        text.find("kelp_access_open{user=\"legacy\"} 0")
     });
 }

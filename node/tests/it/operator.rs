@@ -1,9 +1,4 @@
 //! An operator's ordinary mistakes and emergencies, with the real program.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what an operator does: changes files"
-)]
-#![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
 mod backups;
 mod certificates;

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use kelp_wire::{Request, Scan, ScanBound, ScanEntries, Status, WriteOptions};
 
-use crate::cluster::{TestCluster, runtime};
+use crate::cluster::TestCluster;
 use crate::raw::{RawConnection, get, hello, put, request};
 
 /// Requests in one pipeline; enough to span several entries.
@@ -12,20 +12,16 @@ const PAIRS: u32 = 200;
 /// Sends a hello and all of `requests` at once. Returns the replies in the order of the requests,
 /// whose ids must count from 2.
 fn pipeline(address: &str, requests: &[BytesMut]) -> Vec<(Status, Vec<u8>)> {
-    runtime().block_on(async {
-        let mut connection = RawConnection::open(address).await;
-        connection
-            .send(&[&hello()[..], &requests.concat()].concat())
-            .await;
-        assert_eq!(connection.next().await.expect("a reply").status, Status::Ok);
-        let mut replies = vec![None; requests.len()];
-        for _ in requests {
-            let reply = connection.next().await.expect("the connection stays");
-            let earlier = replies[slot(reply.id - 2)].replace((reply.status, reply.value));
-            assert_eq!(earlier, None, "request {} was answered twice", reply.id);
-        }
-        replies.into_iter().flatten().collect()
-    })
+    let mut connection = RawConnection::open(address);
+    connection.send(&[&hello()[..], &requests.concat()].concat());
+    assert_eq!(connection.next().expect("a reply").status, Status::Ok);
+    let mut replies = vec![None; requests.len()];
+    for _ in requests {
+        let reply = connection.next().expect("the connection stays");
+        let earlier = replies[slot(reply.id - 2)].replace((reply.status, reply.value));
+        assert_eq!(earlier, None, "request {} was answered twice", reply.id);
+    }
+    replies.into_iter().flatten().collect()
 }
 
 #[test]

@@ -1,5 +1,4 @@
 //! Progress bars are drawn on a terminal, with real amounts, and change nothing for scripts.
-#![expect(clippy::disallowed_methods, reason = "the program reads files")]
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -8,7 +7,7 @@ use indicatif::HumanBytes;
 use kelp_seams::{Rng, SeededRng};
 use kelp_test_kit::{Kelp, Process, Run, Signal};
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, free_address, runtime};
+use crate::cluster::{TestCluster, eventually, free_address};
 use crate::terminal::{Terminal, program};
 
 /// How a bar is erased.
@@ -169,22 +168,21 @@ fn a_learner_is_awaited_without_a_bar_in_a_script() {
     let add = format!("member add {} --client {}", member.peer, member.client);
     let mut command = kelp.command(&format!("{add} --learner --wait -o json"));
     let adding = Process::start_piped(&mut command).unwrap();
-    runtime().block_on(cluster.report_when(0, |report| report.members.len() == 2));
+    cluster.report_when(0, |report| report.members.len() == 2);
     cluster.start_node(new);
     let added = adding.finish().unwrap();
     assert_eq!(added.errors, "kelp: node 2 has joined\n");
     assert!(added.output.starts_with("{\"id\":2,"));
-    let report = runtime().block_on(cluster.report(new)).unwrap();
+    let report = cluster.report(new).unwrap();
     assert!(report.applied >= report.members_since && !report.members[new].voter);
 }
 
 #[test]
 fn a_rebuild_shows_its_steps() {
-    let options =
-        ClusterOptions::with(|options| options.compared_every = Some(Duration::from_millis(200)));
-    let mut cluster = TestCluster::start_with(3, options);
-    let leader = cluster.wait_for_leader();
-    let wrong = (leader + 1) % 3;
+    let mut cluster = TestCluster::configured(3, |options| {
+        options.compared_every = Some(Duration::from_millis(200))
+    });
+    let [leader, wrong, _] = cluster.roles();
     cluster.put(wrong, "k");
     assert!(cluster.has(wrong, "k"));
     cluster.falsify(wrong, "k");
@@ -204,10 +202,10 @@ fn a_rebuild_shows_its_steps() {
     );
 
     // The leader refuses while it has heard from the node lately.
-    let (status, screen, _) = runtime().block_on(eventually(async || {
+    let (status, screen, _) = eventually(|| {
         let ended = Terminal::start(rebuild(&cluster.nodes[leader].member.client)).end();
         (!ended.1.contains("a moment ago")).then_some(ended)
-    }));
+    });
     assert!(status.success(), "{screen}");
     check_drawn(&screen, "asking the members", "0/3");
     check_drawn(&screen, "readmitting the node", "1/3");

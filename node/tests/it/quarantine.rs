@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use kelp_node::members::{RequestedChange, RequestedMember};
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, runtime};
-use crate::membership::{change, change_at, wait_for_voters};
+use crate::cluster::{TestCluster, assert_has, eventually, eventually_async};
+use crate::membership::{change, wait_for_voters};
 
 /// Every record goes to a table soon, and no block stays in memory.
 fn cluster() -> TestCluster {
@@ -25,7 +25,7 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
         written.expect("executed");
     }
     let mut damaged = BTreeSet::new();
-    let found = eventually(async || {
+    let found = eventually_async(async || {
         // New tables appear as the writes are flushed.
         for table in cluster.tables(at) {
             if !damaged.contains(&table) && cluster.flip_bit(at, &table) {
@@ -48,90 +48,75 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
     (damaged, found)
 }
 
-#[test]
-fn a_leader_with_a_damaged_table_is_fenced_and_the_others_continue_and_know() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_leader_with_a_damaged_table_is_fenced_and_the_others_continue_and_know() {
     let mut cluster = cluster();
-    let runtime = runtime();
     let leader = cluster.wait_for_leader();
     let id = cluster.nodes[leader].id.get();
-    let (_, damaged) = runtime.block_on(damage(&cluster, leader));
+    let (_, damaged) = damage(&cluster, leader).await;
     let reason = cluster.wait_for_failure(leader);
     assert!(reason.contains("its data cannot be trusted"), "{reason}");
     assert!(reason.contains(&damaged), "{reason}");
 
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
     cluster.wait_for_leader();
-    runtime.block_on(async {
-        for at in &others {
-            let client = cluster.client(*at);
-            let found = client.get("key0").await;
-            assert!(found.expect("served").is_some(), "nothing is lost");
-            let written = client.put("more", "v").await;
-            written.expect("executed");
-            eventually(async || {
-                let report = cluster.report(*at).await.ok()?;
-                let reported = report.quarantined.first()?;
-                assert_eq!((reported.node, &*reported.file), (id, &*damaged));
-                assert_eq!(reported.reason, "corrupt");
-                Some(())
-            })
-            .await;
-        }
-    });
+    for at in &others {
+        assert!(cluster.has(*at, "key0"), "nothing is lost");
+        cluster.put(*at, "more");
+        eventually(|| {
+            let report = cluster.report(*at).ok()?;
+            let reported = report.quarantined.first()?;
+            assert_eq!((reported.node, &*reported.file), (id, &*damaged));
+            assert_eq!(reported.reason, "corrupt");
+            Some(())
+        });
+    }
     let refused = cluster.start_refused(leader);
     assert!(refused.contains("is quarantined"), "{refused}");
     assert!(refused.contains(&damaged), "{refused}");
 }
 
-#[test]
-fn a_member_that_is_back_on_an_intact_directory_clears_the_alarm() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_member_that_is_back_on_an_intact_directory_clears_the_alarm() {
     let mut cluster = cluster();
-    let runtime = runtime();
-    let (damaged, _) = runtime.block_on(damage(&cluster, 2));
+    let (damaged, _) = damage(&cluster, 2).await;
     cluster.wait_for_failure(2);
-    let knows = async |cluster: &TestCluster, at: usize, knows: bool| {
+    let knows = |cluster: &TestCluster, at: usize, knows: bool| {
         let count = usize::from(knows);
-        cluster
-            .report_when(at, |report| report.quarantined.len() == count)
-            .await;
+        cluster.report_when(at, |report| report.quarantined.len() == count);
     };
-    runtime.block_on(async {
-        knows(&cluster, 0, true).await;
-        knows(&cluster, 1, true).await;
-    });
+    knows(&cluster, 0, true);
+    knows(&cluster, 1, true);
     // A restarted node learns of the quarantine from its peers.
-    cluster.stop(1);
-    cluster.start_node(1);
-    runtime.block_on(knows(&cluster, 1, true));
+    cluster.restart(1);
+    knows(&cluster, 1, true);
 
     for table in &damaged {
         cluster.flip_bit(2, table);
     }
     cluster.remove_marker(2);
     cluster.start_node(2);
-    runtime.block_on(async {
-        knows(&cluster, 0, false).await;
-        knows(&cluster, 1, false).await;
-    });
+    knows(&cluster, 0, false);
+    knows(&cluster, 1, false);
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 fn a_diverged_replica_is_detected_and_rebuilt() {
-    let options =
-        ClusterOptions::with(|options| options.compared_every = Some(Duration::from_millis(200)));
-    let mut cluster = TestCluster::start_with(3, options);
-    let leader = cluster.wait_for_leader();
-    let wrong = (leader + 1) % 3;
+    let mut cluster = TestCluster::configured(3, |options| {
+        options.compared_every = Some(Duration::from_millis(200))
+    });
+    let [leader, wrong, _] = cluster.roles();
     for key in ["a", "b", "c"] {
         cluster.put(leader, key);
     }
     // The read waits until the node has applied them.
     assert!(cluster.has(wrong, "b"));
     cluster.falsify(wrong, "b");
-    let reason = cluster.wait_for_failure(wrong);
-    assert!(reason.contains("holds other keys or values"), "{reason}");
-    let refused = cluster.start_refused(wrong);
-    assert!(refused.contains("is quarantined"), "{refused}");
+    assert_has(
+        &cluster.wait_for_failure(wrong),
+        "holds other keys or values",
+    );
+    assert_has(&cluster.start_refused(wrong), "is quarantined");
 
     let renewal = cluster.renewal(wrong);
     let renewed = |directory: [u8; 16], boot| RequestedChange::Renew {
@@ -141,18 +126,13 @@ fn a_diverged_replica_is_detected_and_rebuilt() {
         member: RequestedMember::from(&cluster.nodes[wrong].member),
     };
     let foreign = change(&cluster, leader, renewed([7; 16], 9)).unwrap_err();
-    assert!(
-        foreign.contains("never announced this directory"),
-        "{foreign}"
-    );
+    assert_has(&foreign, "never announced this directory");
     let directory = *renewal.id().as_bytes();
-    let copy = runtime().block_on(eventually(async || {
-        let refused = change_at(&cluster, leader, renewed(directory, 0))
-            .await
-            .unwrap_err();
+    let copy = eventually(|| {
+        let refused = change(&cluster, leader, renewed(directory, 0)).unwrap_err();
         // Retry while the leader still considers the node recently active.
         (!refused.contains("a moment ago")).then_some(refused)
-    }));
+    });
     assert!(copy.contains("has run since this copy"), "{copy}");
     let boot = renewal.boot().get();
     change(&cluster, leader, renewed(directory, boot)).expect("it may come back");

@@ -1,15 +1,17 @@
 //! A client that is not the client library: raw frames over a socket.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
 use kelp_test_kit::{Metrics, http};
 use kelp_wire::{
     DecodeResponse, FrameLimits, Hello, ReadOptions, Request, RequestId, Status, WriteOptions,
     decode_response, encode_request,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpSocket;
 
-use crate::cluster::wait_until;
+use crate::cluster::{block_on, wait_until};
+use crate::socket::Socket;
 
 /// Small, so that the node soon sees backpressure.
 const RECEIVE_BUFFER_BYTES: u32 = 16 << 10;
@@ -26,28 +28,40 @@ pub(crate) fn hello() -> BytesMut {
     request(1, &Request::Hello(Hello::default()))
 }
 
-/// A get of `key`.
 pub(crate) fn get(id: u32, key: &[u8]) -> BytesMut {
-    let options = ReadOptions::default();
-    let get = Request::Get {
+    request(id, &get_request(key, None))
+}
+
+pub(crate) fn get_request(key: &[u8], deadline: Option<Duration>) -> Request<'_> {
+    Request::Get {
         database: 0,
         key,
         without_value: false,
-        options,
-    };
-    request(id, &get)
+        options: ReadOptions {
+            deadline,
+            ..ReadOptions::default()
+        },
+    }
 }
 
-/// A put of `key`.
 pub(crate) fn put(id: u32, key: &[u8], value: &[u8]) -> BytesMut {
-    let options = WriteOptions::default();
-    let put = Request::Put {
+    request(id, &put_request(key, value, None))
+}
+
+pub(crate) fn put_request<'a>(
+    key: &'a [u8],
+    value: &'a [u8],
+    deadline: Option<Duration>,
+) -> Request<'a> {
+    Request::Put {
         database: 0,
         key,
         value,
-        options,
-    };
-    request(id, &put)
+        options: WriteOptions {
+            deadline,
+            ..WriteOptions::default()
+        },
+    }
 }
 
 /// The parts of a response that tests check.
@@ -67,39 +81,46 @@ impl RawReply {
 
 /// A connection whose bytes the test chooses.
 pub(crate) struct RawConnection {
-    stream: TcpStream,
+    socket: Socket,
     input: BytesMut,
 }
 
 impl RawConnection {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a raw socket, to send what a client library would not"
-    )]
-    pub(crate) async fn open(address: &str) -> Self {
+    pub(crate) fn open(address: &str) -> Self {
         let socket = TcpSocket::new_v4().expect("a socket can be made");
-        socket
-            .set_recv_buffer_size(RECEIVE_BUFFER_BYTES)
-            .expect("the size is allowed");
+        socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES).unwrap();
         let address = address.parse().expect("members have socket addresses here");
-        let stream = socket.connect(address).await.expect("the port is open");
+        let stream = block_on(async { socket.connect(address).await?.into_std() });
         Self {
-            stream,
+            socket: Socket::of(stream.expect("the port is open")),
             input: BytesMut::new(),
         }
     }
 
-    pub(crate) async fn send(&mut self, bytes: &[u8]) {
-        self.stream.write_all(bytes).await.expect("the node reads");
+    /// A connection whose hello was accepted.
+    pub(crate) fn greeted(address: &str) -> Self {
+        let mut connection = Self::open(address);
+        assert_eq!(connection.ask(&hello()).status, Status::Ok);
+        connection
+    }
+
+    /// Sends a request and returns the next response.
+    pub(crate) fn ask(&mut self, frame: &[u8]) -> RawReply {
+        self.send(frame);
+        self.next().expect("the connection stays")
+    }
+
+    pub(crate) fn send(&mut self, bytes: &[u8]) {
+        self.socket.send(bytes).expect("the node reads");
     }
 
     /// Shuts down the write side and keeps reading.
-    pub(crate) async fn end_sending(&mut self) {
-        self.stream.shutdown().await.expect("the node is there");
+    pub(crate) fn end_sending(&self) {
+        self.socket.close_sending_side();
     }
 
     /// The next response; `None` after the node closed the connection cleanly.
-    pub(crate) async fn next(&mut self) -> Option<RawReply> {
+    pub(crate) fn next(&mut self) -> Option<RawReply> {
         loop {
             match decode_response(&self.input, &FrameLimits::FULL).expect("a sound frame") {
                 DecodeResponse::Frame { consumed, response } => {
@@ -112,57 +133,44 @@ impl RawConnection {
                     return Some(reply);
                 }
                 DecodeResponse::Incomplete { .. } => {
-                    let read = self.stream.read_buf(&mut self.input).await;
-                    if read.expect("an orderly close") == 0 {
-                        assert!(self.input.is_empty(), "half a frame at the end");
-                        return None;
-                    }
+                    self.socket.receive(&mut self.input).then_some(())?;
                 }
             }
         }
     }
 
     /// All responses until the node closes.
-    pub(crate) async fn rest(&mut self) -> Vec<RawReply> {
-        let mut replies = Vec::new();
-        while let Some(reply) = self.next().await {
-            replies.push(reply);
-        }
-        replies
+    pub(crate) fn rest(&mut self) -> Vec<RawReply> {
+        std::iter::from_fn(|| self.next()).collect()
     }
 }
 
 /// The value of a metric of the node whose HTTP port is at `address`.
-pub(crate) async fn metric(address: &str, name: &str) -> u64 {
-    let metrics = Metrics::scrape(address).await.expect("the node answers");
+pub(crate) fn metric(address: &str, name: &str) -> u64 {
+    let metrics = block_on(Metrics::scrape(address)).expect("the node answers");
     let count = metrics.count(name);
     count.expect("the metric is there and a whole number")
 }
 
 /// Waits until `/readyz` has this status and contains `part`.
-pub(crate) async fn until_readyz(address: &str, status: u16, part: &str) {
-    wait_until(async || {
-        let page = http::get(address, "/readyz").await.expect("it answers");
+pub(crate) fn until_readyz(address: &str, status: u16, part: &str) {
+    wait_until(|| {
+        let page = block_on(http::get(address, "/readyz")).expect("it answers");
         page.status == status && page.body.contains(part)
-    })
-    .await;
+    });
 }
 
 /// Waits until a client that reads nothing is no longer served. Returns the final count of the
 /// metric `served`, and the most bytes that the node held meanwhile.
-pub(crate) async fn until_stalled(address: &str, served: &str) -> (u64, u64) {
+pub(crate) fn until_stalled(address: &str, served: &str) -> (u64, u64) {
     let (mut before, mut quiet, mut held_max) = (0, 0, 0);
-    wait_until(async || {
-        let now = metric(address, served).await;
-        quiet = if now > 0 && now == before {
-            quiet + 1
-        } else {
-            0
-        };
+    wait_until(|| {
+        let now = metric(address, served);
+        let is_quiet = now > 0 && now == before;
+        quiet = if is_quiet { quiet + 1 } else { 0 };
         before = now;
-        held_max = held_max.max(metric(address, "kelp_client_held_bytes").await);
+        held_max = held_max.max(metric(address, "kelp_client_held_bytes"));
         quiet > 10
-    })
-    .await;
+    });
     (before, held_max)
 }

@@ -8,7 +8,7 @@ use kelp_client::{
 };
 use kelp_wire::{Request, Scan};
 
-use crate::cluster::{TestCluster, runtime};
+use crate::cluster::{TestCluster, assert_refused};
 
 fn stale(max_age: Duration) -> RequestOptions {
     RequestOptions {
@@ -22,151 +22,126 @@ async fn value(client: &Client, options: &RequestOptions) -> Option<String> {
     found.map(|record| String::from_utf8_lossy(&record.value).into_owned())
 }
 
-#[track_caller]
-fn refused_with<T: std::fmt::Debug>(result: Result<T, ClientError>) -> Status {
-    match result {
-        Err(ClientError::Refused { status, .. }) => status,
-        other => panic!("expected a refusal, got {other:?}"),
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_stale_read_needs_no_majority_while_it_is_fresh_enough() {
+    let mut cluster = TestCluster::start(3);
+    let minutes = stale(Duration::from_mins(10));
+    let client = cluster.client(0);
+    client.put("k", "old").await.expect("executed");
+    // A linearizable read confirms that node 0 is up to date.
+    assert_eq!(
+        value(&client, &RequestOptions::default()).await.as_deref(),
+        Some("old")
+    );
+    cluster.kill(1);
+    cluster.kill(2);
+    let client = cluster.client(0);
+    assert_eq!(value(&client, &minutes).await.as_deref(), Some("old"));
+    let fresh = RequestOptions {
+        timeout: Some(Duration::from_secs(1)),
+        ..stale(Duration::from_millis(1))
+    };
+    let refused = client.get_with("k", &fresh).await;
+    assert!(
+        matches!(refused, Err(ClientError::Unavailable { .. })),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_stale_read_sees_what_its_client_has_written_whichever_node_it_asks() {
+    let cluster = TestCluster::start(3);
+    let client = cluster.client_of([0, 1, 2], true);
+    let options = stale(Duration::from_mins(10));
+    for number in 0..100 {
+        let number = number.to_string();
+        let written = client.put("k", &number).await.expect("executed");
+        assert_eq!(value(&client, &options).await, Some(number.clone()));
+        // Another client that was given the token.
+        let other = cluster.client(1);
+        let with_token = RequestOptions {
+            token: written.token,
+            ..options
+        };
+        assert_eq!(value(&other, &with_token).await, Some(number));
     }
 }
 
-#[test]
-fn a_stale_read_needs_no_majority_while_it_is_fresh_enough() {
-    let mut cluster = TestCluster::start(3);
-    let minutes = stale(Duration::from_mins(10));
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        client.put("k", "old").await.expect("executed");
-        // A linearizable read confirms that node 0 is up to date.
-        assert_eq!(
-            value(&client, &RequestOptions::default()).await.as_deref(),
-            Some("old")
-        );
-    });
-    cluster.kill(1);
-    cluster.kill(2);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        assert_eq!(value(&client, &minutes).await.as_deref(), Some("old"));
-        let fresh = RequestOptions {
-            timeout: Some(Duration::from_secs(1)),
-            ..stale(Duration::from_millis(1))
-        };
-        let refused = client.get_with("k", &fresh).await;
-        assert!(
-            matches!(refused, Err(ClientError::Unavailable { .. })),
-            "{refused:?}"
-        );
-    });
-}
-
-#[test]
-fn a_stale_read_sees_what_its_client_has_written_whichever_node_it_asks() {
-    let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let client = cluster.client_of([0, 1, 2], true);
-        let options = stale(Duration::from_mins(10));
-        for number in 0..100 {
-            let number = number.to_string();
-            let written = client.put("k", &number).await.expect("executed");
-            assert_eq!(value(&client, &options).await, Some(number.clone()));
-            // Another client that was given the token.
-            let other = cluster.client(1);
-            let with_token = RequestOptions {
-                token: written.token,
-                ..options
-            };
-            assert_eq!(value(&other, &with_token).await, Some(number));
-        }
-    });
-}
-
-#[test]
-fn a_token_of_the_future_or_of_another_history_is_refused() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_token_of_the_future_or_of_another_history_is_refused() {
     let cluster = TestCluster::start(1);
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        let with = |epoch, index| RequestOptions {
-            token: Some(SessionToken { epoch, index }),
-            ..RequestOptions::default()
-        };
-        let future = client.get_with("k", &with(0, 1 << 40)).await;
-        assert_eq!(refused_with(future), Status::BadRequest);
-        let other = client.get_with("k", &with(1, 1)).await;
-        assert_eq!(refused_with(other), Status::RevisionGone);
-    });
+    let client = cluster.client(0);
+    let with = |epoch, index| RequestOptions {
+        token: Some(SessionToken { epoch, index }),
+        ..RequestOptions::default()
+    };
+    let future = client.get_with("k", &with(0, 1 << 40)).await;
+    assert_refused(future, Status::BadRequest, "");
+    let other = client.get_with("k", &with(1, 1)).await;
+    assert_refused(other, Status::RevisionGone, "");
 }
 
-#[test]
-fn a_snapshot_scan_sees_no_concurrent_writes() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_snapshot_scan_sees_no_concurrent_writes() {
     const KEYS: u32 = 50;
     let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let client = cluster.client_of([0, 1, 2], true);
-        let keys: Vec<String> = (0..KEYS).map(|number| format!("s/{number:03}")).collect();
-        let write = async |value: &str| {
-            let puts: Vec<_> = keys.iter().map(|key| Operation::put(key, value)).collect();
-            client.batch(&puts).await.expect("executed");
-        };
+    let client = cluster.client_of([0, 1, 2], true);
+    let keys: Vec<String> = (0..KEYS).map(|number| format!("s/{number:03}")).collect();
+    let write = async |value: &str| {
+        let puts: Vec<_> = keys.iter().map(|key| Operation::put(key, value)).collect();
+        client.batch(&puts).await.expect("executed");
+    };
+    write("before").await;
+    for reverse in [false, true] {
+        let mut scan = client.scan(ScanOptions {
+            range: ScanRange::Prefix("s/".into()),
+            page_records_max: Some(7),
+            snapshot: true,
+            reverse,
+            ..ScanOptions::default()
+        });
+        let mut seen = 0;
+        while let Some(page) = scan.next_page().await.expect("served") {
+            seen += page.records.len();
+            assert!(page.records.iter().all(|record| record.value == "before"));
+            write("after").await;
+        }
+        assert_eq!(seen, 50);
         write("before").await;
-        for reverse in [false, true] {
-            let mut scan = client.scan(ScanOptions {
-                range: ScanRange::Prefix("s/".into()),
-                page_records_max: Some(7),
-                snapshot: true,
-                reverse,
-                ..ScanOptions::default()
-            });
-            let mut seen = 0;
-            while let Some(page) = scan.next_page().await.expect("served") {
-                seen += page.records.len();
-                assert!(page.records.iter().all(|record| record.value == "before"));
-                write("after").await;
-            }
-            assert_eq!(seen, 50);
-            write("before").await;
-        }
-    });
+    }
 }
 
-#[test]
-fn a_scan_snapshot_is_held_by_one_node_and_released_at_the_end() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_scan_snapshot_is_held_by_one_node_and_released_at_the_end() {
     let cluster = TestCluster::start(3);
-    runtime().block_on(async {
-        let [a, b] = [0, 1].map(|node| cluster.client(node));
-        for key in ["a", "b", "c"] {
-            a.put(key, "").await.expect("executed");
-        }
-        let first = page(&a, None).await.expect("served");
-        let elsewhere = page(&b, Some(&first.cursor)).await;
-        assert_eq!(refused_with(elsewhere), Status::RevisionGone);
-        let last = page(&a, Some(&first.cursor)).await.expect("served");
-        assert!(last.cursor.is_empty());
-        let again = page(&a, Some(&first.cursor)).await;
-        assert_eq!(refused_with(again), Status::RevisionGone);
-    });
+    let [a, b] = [0, 1].map(|node| cluster.client(node));
+    for key in ["a", "b", "c"] {
+        a.put(key, "").await.expect("executed");
+    }
+    let first = page(&a, None).await.expect("served");
+    let elsewhere = page(&b, Some(&first.cursor)).await;
+    assert_refused(elsewhere, Status::RevisionGone, "");
+    let last = page(&a, Some(&first.cursor)).await.expect("served");
+    assert!(last.cursor.is_empty());
+    let again = page(&a, Some(&first.cursor)).await;
+    assert_refused(again, Status::RevisionGone, "");
 }
 
-#[test]
-fn a_cursor_from_before_a_restart_reads_no_snapshot_of_another_scan() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_cursor_from_before_a_restart_reads_no_snapshot_of_another_scan() {
     let mut cluster = TestCluster::start(1);
-    let old = runtime().block_on(async {
-        let client = cluster.client(0);
-        for key in ["a", "b", "c"] {
-            client.put(key, "").await.expect("executed");
-        }
-        page(&client, None).await.expect("served")
-    });
-    cluster.stop(0);
-    cluster.start_node(0);
+    let client = cluster.client(0);
+    for key in ["a", "b", "c"] {
+        client.put(key, "").await.expect("executed");
+    }
+    let old = page(&client, None).await.expect("served");
+    cluster.restart(0);
     cluster.wait_for_leader();
-    runtime().block_on(async {
-        let client = cluster.client(0);
-        let new = page(&client, None).await.expect("served");
-        let resumed = page(&client, Some(&old.cursor)).await;
-        assert_eq!(refused_with(resumed), Status::RevisionGone);
-        page(&client, Some(&new.cursor)).await.expect("served");
-    });
+    let client = cluster.client(0);
+    let new = page(&client, None).await.expect("served");
+    let resumed = page(&client, Some(&old.cursor)).await;
+    assert_refused(resumed, Status::RevisionGone, "");
+    page(&client, Some(&new.cursor)).await.expect("served");
 }
 
 /// Two records of a snapshot scan.

@@ -30,22 +30,23 @@ mod upgrade;
 mod users;
 pub(crate) mod wire;
 
-use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
-use tokio::runtime::Runtime;
+use std::thread;
+use std::time::Duration;
 
-use crate::cluster::{ClusterOptions, TestCluster, runtime};
-use wire::Wire;
+use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
+
+use crate::cluster::{ClusterOptions, TestCluster, block_on, eventually, wait_until};
+use wire::{Wire, encode};
 
 /// A cluster of one, and a connection to its Redis port.
-fn alone(test: impl AsyncFnOnce(Wire)) {
-    on_one(ClusterOptions::default(), async |wire, _| test(wire).await);
+fn alone() -> (TestCluster, Wire) {
+    alone_with(ClusterOptions::default())
 }
 
-/// Like `alone`, with options and with access to the node.
-fn on_one(options: ClusterOptions, test: impl AsyncFnOnce(Wire, &TestCluster)) {
+fn alone_with(options: ClusterOptions) -> (TestCluster, Wire) {
     let cluster = TestCluster::start_with(1, options);
-    cluster.wait_for_leader();
-    runtime().block_on(async { test(Wire::open(&cluster.nodes[0].resp).await, &cluster).await });
+    let wire = cluster.wire(cluster.wait_for_leader());
+    (cluster, wire)
 }
 
 /// Nodes that know only the feature versions of release 0.2.0.
@@ -58,23 +59,21 @@ fn release_0_2() -> ClusterOptions {
 }
 
 /// A cluster of three, and a connection to each node.
-fn on_three(test: impl AsyncFnOnce([Wire; 3], &TestCluster)) {
+fn three() -> (TestCluster, [Wire; 3]) {
     let cluster = TestCluster::start(3);
-    runtime().block_on(async { test(wires(&cluster).await, &cluster).await });
+    let wires = wires(&cluster);
+    (cluster, wires)
 }
 
 /// Connects to each of three nodes, once it takes Redis requests and reaches the others.
-async fn wires(cluster: &TestCluster) -> [Wire; 3] {
-    let open = async |at: usize| {
-        let mut wire = Wire::open(&cluster.nodes[at].resp).await;
-        wire.until("CONFIG SET maxmemory 0", "OK").await;
-        wire
-    };
-    let mut wires = [open(0).await, open(1).await, open(2).await];
+fn wires(cluster: &TestCluster) -> [Wire; 3] {
+    let mut wires = [0, 1, 2].map(|at| cluster.wire(at));
+    for wire in &mut wires {
+        wire.until("CONFIG SET maxmemory 0", "OK");
+    }
     for wire in &mut wires {
         for node in &cluster.nodes {
-            wire.until("CLIENT LIST", &format!("laddr={} ", node.resp))
-                .await;
+            wire.until("CLIENT LIST", &format!("laddr={} ", node.resp));
         }
     }
     wires

@@ -4,10 +4,10 @@ use kelp_client::{ClientError, Executed};
 use kelp_node::reports::{ReportKind, ReportRequest};
 use kelp_node::status_report::StatusReport;
 
-use crate::cluster::{TestCluster, eventually, long_timeout, runtime, wait_until};
+use crate::cluster::{TestCluster, eventually, long_timeout, wait_until};
 
-#[test]
-fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
     let mut cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
     let client = cluster.client(0);
@@ -17,25 +17,23 @@ fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
             .change_members(&question.encode(), &long_timeout())
             .await
     };
-    runtime().block_on(async {
-        for id in 1..=3 {
-            let status = ask(id, ReportKind::Status).await.expect("it is reached");
-            let report = StatusReport::decode(status.as_bytes()).expect("it is understood");
-            assert_eq!(report.node, id);
-            let metrics = ask(id, ReportKind::Metrics).await.expect("it is reached");
-            assert!(metrics.contains(&format!("node=\"{id}\"")), "{metrics}");
-            let slow = ask(id, ReportKind::SlowLog).await.expect("it is reached");
-            assert!(slow.starts_with('['), "{slow}");
-        }
-        assert_refused(ask(9, ReportKind::Status).await);
-    });
+    for id in 1..=3 {
+        let status = ask(id, ReportKind::Status).await.expect("it is reached");
+        let report = StatusReport::decode(status.as_bytes()).expect("it is understood");
+        assert_eq!(report.node, id);
+        let metrics = ask(id, ReportKind::Metrics).await.expect("it is reached");
+        assert!(metrics.contains(&format!("node=\"{id}\"")), "{metrics}");
+        let slow = ask(id, ReportKind::SlowLog).await.expect("it is reached");
+        assert!(slow.starts_with('['), "{slow}");
+    }
+    assert_not_reached(ask(9, ReportKind::Status).await);
     let killed = if leader == 2 { 1 } else { 2 };
     cluster.kill(killed);
     let id = cluster.nodes[killed].id.get();
-    runtime().block_on(async { assert_refused(ask(id, ReportKind::Status).await) });
+    assert_not_reached(ask(id, ReportKind::Status).await);
 }
 
-fn assert_refused(answer: Result<String, ClientError>) {
+fn assert_not_reached(answer: Result<String, ClientError>) {
     let error = answer.expect_err("nobody can answer");
     assert_eq!(error.executed(), Executed::No, "{error}");
     assert!(error.to_string().contains("not reached"), "{error}");
@@ -48,23 +46,22 @@ fn the_leader_names_who_answers_it_and_each_node_whom_it_reaches() {
     let killed = (0..3).find(|at| *at != leader).expect("there are three");
     cluster.kill(killed);
     let gone = cluster.nodes[killed].id.get();
-    runtime().block_on(eventually(async || {
-        let report = cluster.report(leader).await.ok()?;
+    eventually(|| {
+        let report = cluster.report(leader).ok()?;
         let answering = report.answering?;
         let link = report.links.iter().find(|link| link.peer == gone)?;
         let is_known = !answering.contains(&gone) && !link.reached && link.error.is_some();
         (is_known && answering.len() == 2 && report.hears_leader == Some(true)).then_some(())
-    }));
+    });
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the program writes files")]
 fn a_member_whose_address_is_not_reached_from_here_is_seen_through_another_one() {
     let cluster = TestCluster::configured(3, |options| options.hidden = Some(3));
     let kelp = cluster.kelp();
     let sees = |line: &str| kelp.check(line, 0, "").text();
     // The nodes need some time to reach each other.
-    runtime().block_on(wait_until(async || kelp.run("status").is_success()));
+    wait_until(|| kelp.run("status").is_success());
 
     for line in ["status -o json", "member list -o json"] {
         let reported = sees(line);

@@ -1,16 +1,15 @@
 //! A forwarded write is applied once and answered, even if the leader's reply is lost.
 
-use kelp_client::{ClientError, Deleted};
-use tokio::runtime::Runtime;
-use tokio::task::JoinHandle;
+use std::thread::{self, JoinHandle};
 
-use crate::cluster::{TestCluster, eventually, runtime};
+use kelp_client::{ClientError, Deleted};
+
+use crate::cluster::{TestCluster, block_on, eventually};
 
 /// A delete that the leader executed, but whose reply does not reach the forwarding follower. It
 /// must report that the key existed; a second execution would not.
 struct Delete {
     cluster: TestCluster,
-    runtime: Runtime,
     leader: usize,
     follower: usize,
     outcome: JoinHandle<Result<Deleted, ClientError>>,
@@ -20,11 +19,8 @@ impl Delete {
     /// `applies` says whether the follower keeps receiving the log.
     fn start(applies: bool) -> Self {
         let cluster = TestCluster::start(3);
-        let runtime = runtime();
-        let leader = cluster.wait_for_leader();
-        let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
-        let put = async { cluster.client(follower).put("k", "v").await };
-        runtime.block_on(put).expect("executed");
+        let [leader, follower, other] = cluster.roles();
+        cluster.put(follower, "k");
 
         let [leader_address, follower_address] =
             [leader, follower].map(|at| cluster.nodes[at].member.peer.as_str());
@@ -37,14 +33,13 @@ impl Delete {
         transport.hold_replies(leader_address);
         // The node must resend it, not the client.
         let client = cluster.client_of([follower], false);
-        let outcome = runtime.spawn(async move { client.delete("k").await });
-        runtime.block_on(eventually(async || {
-            let found = cluster.client(other).get("k").await.ok()?;
+        let outcome = thread::spawn(move || block_on(client.delete("k")));
+        eventually(|| {
+            let found = block_on(cluster.client(other).get("k")).ok()?;
             found.is_none().then_some(())
-        }));
+        });
         Self {
             cluster,
-            runtime,
             leader,
             follower,
             outcome,
@@ -52,8 +47,7 @@ impl Delete {
     }
 
     fn existed(self) -> bool {
-        let outcome = self.runtime.block_on(self.outcome);
-        let deleted = outcome.expect("no panic");
+        let deleted = self.outcome.join().expect("no panic");
         deleted.expect("the outcome is known").existed
     }
 }

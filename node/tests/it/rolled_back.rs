@@ -1,16 +1,11 @@
 //! Peers detect a node whose volume was rolled back, and which therefore lost acknowledged data.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what a volume does to the files of a node"
-)]
-
 use std::fs;
 use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::cluster::{TestCluster, runtime, wait_until};
+use crate::cluster::{TestCluster, assert_has, wait_until};
 
 /// The file that detects a copied directory; a volume rollback preserves it.
 const ORIGIN: &str = "ORIGIN";
@@ -55,7 +50,7 @@ fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64>
 }
 
 fn term(cluster: &TestCluster, at: usize) -> u64 {
-    runtime().block_on(cluster.report(at)).expect("served").term
+    cluster.report(at).expect("served").term
 }
 
 #[test]
@@ -69,9 +64,7 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     cluster.start_node(2);
     cluster.wait_for_leader();
     // A busy peer may record the new boot with some delay.
-    runtime().block_on(wait_until(async || {
-        remembered_starts(&cluster, 1, 2) > starts
-    }));
+    wait_until(|| remembered_starts(&cluster, 1, 2) > starts);
     // Only the first and the last node have it.
     cluster.kill(1);
     cluster.put(0, "acknowledged");
@@ -80,8 +73,7 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     cluster.kill(0);
 
     cluster.start_node(1);
-    let reason = cluster.start_refused(2);
-    assert!(reason.contains("went back to an earlier state"), "{reason}");
+    assert_has(&cluster.start_refused(2), "went back to an earlier state");
     cluster.start_node(0);
     cluster.wait_for_leader();
     assert!(cluster.has(1, "acknowledged"));
@@ -135,8 +127,7 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     }
     assert!(!cluster.has(0, "lost"));
 
-    let reason = cluster.start_refused(2);
-    assert!(reason.contains("do not rebuild or remove it"), "{reason}");
+    assert_has(&cluster.start_refused(2), "do not rebuild or remove it");
     assert!(!cluster.directory(2).join("QUARANTINE").exists());
     (0..2).for_each(|at| cluster.kill(at));
     cluster.recover(2);

@@ -1,12 +1,11 @@
 //! `kelp shell`, on a terminal and with piped input.
-#![expect(clippy::disallowed_methods, reason = "the program writes files")]
 
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
 
 use kelp_test_kit::{Kelp, Run, Signal};
 
-use crate::cluster::{TestCluster, free_address, runtime};
+use crate::cluster::{TestCluster, assert_has, block_on, free_address};
 use crate::terminal::{Terminal, program};
 
 /// The editor turns bracketed paste on when it starts to read a line, and off when it has one.
@@ -34,7 +33,7 @@ impl User {
     }
 
     fn put(&self, key: &[u8], value: &[u8]) {
-        let written = runtime().block_on(self.cluster.client(0).put(key, value));
+        let written = block_on(self.cluster.client(0).put(key, value));
         written.expect("executed");
     }
 }
@@ -63,11 +62,6 @@ fn complete(shell: &mut Terminal, keys: &str, shown: &str) {
     }
 }
 
-#[track_caller]
-fn check_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in {text:?}");
-}
-
 #[test]
 fn commands_run_in_the_chosen_database_and_mistakes_do_not_end_the_shell() {
     let user = User::of(1);
@@ -92,12 +86,12 @@ fn commands_run_in_the_chosen_database_and_mistakes_do_not_end_the_shell() {
         ("help put", "kelp put greeting"),
         ("kelp get 'a b' -o json", r#""value":"zero""#),
     ] {
-        check_has(&enter(shell, line), message);
+        assert_has(&enter(shell, line), message);
     }
     enter(shell, "use 200");
     shell.until("kelp[200]> ");
     assert_eq!(enter(shell, "scan"), "(0 keys)\n");
-    check_has(&enter(shell, "export"), "type `use 0` first");
+    assert_has(&enter(shell, "export"), "type `use 0` first");
     // Several lines at once, as a terminal without bracketed paste sends them.
     shell.send("batch\rput \"a b\" 1\rput c 2\rend\rincr c\r");
     shell.until("\n3\r\n");
@@ -132,7 +126,7 @@ fn stored_control_sequences_never_reach_the_terminal() {
         r"get \x1b]0;title\xc2\x9b",
     ] {
         let shown = enter(shell, line);
-        check_has(&shown, "]0;title");
+        assert_has(&shown, "]0;title");
         assert!(
             !shown.contains(['\x1b', '\x07', '\u{9b}', '\u{202e}']),
             "{shown:?}"
@@ -168,7 +162,7 @@ fn tab_completes_commands_flags_and_keys_that_read_back_the_same() {
     complete(shell, "scan --pre\t", "user:");
     complete(shell, "u", "--prefix user:");
     complete(shell, "", "(more)");
-    check_has(&enter(shell, ""), "user:099  v\n(the first 100 keys;");
+    assert_has(&enter(shell, ""), "user:099  v\n(the first 100 keys;");
 
     enter(shell, "use 1");
     enter(shell, "put other here");
@@ -181,7 +175,7 @@ fn without_a_cluster_completion_says_why_and_ctrl_c_cancels_a_command() {
     let line = format!("shell --timeout 100ms --endpoints {address}");
     assert_eq!(kelp.run_with_input(&line, b"get a\n").code, Some(3));
     let mut shell = Terminal::start(kelp.command(&line));
-    check_has(&shell.until(READS), "is a node running");
+    assert_has(&shell.until(READS), "is a node running");
     shell.send("get a\t");
     shell.until("(no keys: ");
     shell.press_ctrl_c();
@@ -192,7 +186,7 @@ fn without_a_cluster_completion_says_why_and_ctrl_c_cancels_a_command() {
     start(&mut shell, "put a 1 --timeout 1h");
     let _connection = hung.accept().unwrap();
     shell.press_ctrl_c();
-    check_has(
+    assert_has(
         &shell.until(READS),
         "interrupted; a change that was already",
     );
@@ -211,7 +205,7 @@ fn ctrl_c_cancels_a_line_a_block_and_a_watch_and_only_ctrl_d_or_sigterm_ends_the
     enter(&mut shell, "batch");
     enter(&mut shell, "del k");
     shell.press_ctrl_c();
-    check_has(&shell.until(READS), "cancelled; nothing was executed");
+    assert_has(&shell.until(READS), "cancelled; nothing was executed");
     for (line, running, message) in [
         ("watch k --after 0", "put\tk\t1", "interrupted"),
         ("top --every 200ms", "NODE", "interrupted"),
@@ -220,7 +214,7 @@ fn ctrl_c_cancels_a_line_a_block_and_a_watch_and_only_ctrl_d_or_sigterm_ends_the
         start(&mut shell, line);
         shell.until(running);
         shell.press_ctrl_c();
-        check_has(&shell.until(READS), message);
+        assert_has(&shell.until(READS), message);
         assert_eq!(enter(&mut shell, "get k"), "1\n");
     }
     shell.signal(Signal::TERM);

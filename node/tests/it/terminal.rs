@@ -1,8 +1,4 @@
 //! Runs `kelp` on a pseudo-terminal.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a user starts the program on a terminal"
-)]
 
 use std::fs::File;
 use std::io::{Read, Write};

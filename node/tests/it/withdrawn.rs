@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use kelp_wire::{Request, Status, WriteOptions};
+use kelp_wire::Status;
 
-use crate::cluster::{TestCluster, runtime};
-use crate::raw::{RawConnection, hello, request};
+use crate::cluster::TestCluster;
+use crate::raw::{RawConnection, put_request, request};
 
 #[test]
 fn a_write_that_waits_for_a_link_until_its_deadline_is_surely_not_executed() {
@@ -16,21 +16,7 @@ fn a_write_that_waits_for_a_link_until_its_deadline_is_surely_not_executed() {
     follower.transport.hold_dials(leader_address);
     follower.transport.break_connections(leader_address);
 
-    let reply = runtime().block_on(async {
-        let mut connection = RawConnection::open(&follower.member.client).await;
-        connection.send(&hello()).await;
-        connection.next().await.expect("the hello is answered");
-        let put = Request::Put {
-            database: 0,
-            key: b"k",
-            value: b"v",
-            options: WriteOptions {
-                deadline: Some(Duration::from_millis(300)),
-                ..WriteOptions::default()
-            },
-        };
-        connection.send(&request(2, &put)).await;
-        connection.next().await.expect("the write is answered")
-    });
+    let put = put_request(b"k", b"v", Some(Duration::from_millis(300)));
+    let reply = RawConnection::greeted(&follower.member.client).ask(&request(2, &put));
     assert_eq!(reply.status, Status::Unavailable, "{}", reply.text());
 }

@@ -1,5 +1,4 @@
 //! What `kelp` says about a wrong password, and the users that its flags create.
-#![expect(clippy::disallowed_methods, reason = "what an operator does")]
 
 use kelp_test_kit::Kelp;
 

@@ -3,7 +3,6 @@
 use kelp_client::{Client, ClientError, RequestOptions, ScanOptions};
 
 use super::*;
-use crate::cluster::{long_timeout, runtime};
 
 /// Whether a write, a read, a scan and a Redis command are allowed. They must agree.
 async fn may_use(client: &Client, database: u8) -> bool {
@@ -30,22 +29,20 @@ async fn may_use(client: &Client, database: u8) -> bool {
     is_allowed
 }
 
-#[test]
-fn a_request_needs_its_database_and_outside_the_first_also_select() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_request_needs_its_database_and_outside_the_first_also_select() {
     let cluster = start_with_logins(1);
-    runtime().block_on(async {
-        let admin = connect(&cluster, 0, &certificate("admin")).await.unwrap();
-        for (rules, expected) in [
-            ("db=1", [false, true, false]),
-            ("alldbs", [true, true, true]),
-            ("-select", [true, false, false]),
-        ] {
-            execute(&admin, &set_user("default", rules, false)).await;
-            let client = cluster.client(0);
-            for (database, expected) in (0..).zip(expected) {
-                let is_allowed = may_use(&client, database).await;
-                assert_eq!(is_allowed, expected, "{rules}: {database}");
-            }
+    let admin = accepted(&cluster, 0, &certificate("admin")).await;
+    for (rules, expected) in [
+        ("db=1", [false, true, false]),
+        ("alldbs", [true, true, true]),
+        ("-select", [true, false, false]),
+    ] {
+        execute(&admin, &set_user("default", rules, false)).await;
+        let client = cluster.client(0);
+        for (database, expected) in (0..).zip(expected) {
+            let is_allowed = may_use(&client, database).await;
+            assert_eq!(is_allowed, expected, "{rules}: {database}");
         }
-    });
+    }
 }

@@ -3,11 +3,11 @@
 use bytes::BytesMut;
 use kelp_wire::{
     Condition, Expiry, Opcode, Operation, Operations, Scan, ScanBound, SessionAction, Transaction,
-    Watch,
+    Watch, WriteOptions,
 };
 
 use super::*;
-use crate::cluster::{ClusterOptions, runtime};
+use crate::cluster::ClusterOptions;
 
 /// The users, by the letters that stand for them below.
 const USERS: [(char, &str); 5] = [
@@ -81,14 +81,8 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
         Opcode::Hello => Vec::new(),
         Opcode::Echo => vec![(Request::Echo { value: b"1" }, "rwmox")],
         Opcode::Session => {
-            let action = SessionAction::Open;
-            vec![(
-                Request::Session {
-                    action,
-                    deadline: None,
-                },
-                "rwmox",
-            )]
+            let (action, deadline) = (SessionAction::Open, None);
+            vec![(Request::Session { action, deadline }, "rwmox")]
         }
         Opcode::Get => vec![(get("a:1"), "rwx"), (get("b:1"), "x")],
         Opcode::Put => vec![(put("a:1"), "wx"), (put("b:1"), "x")],
@@ -126,14 +120,8 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
         Opcode::Metrics => vec![(Request::Metrics, "mx")],
         Opcode::SlowLog => vec![(Request::SlowLog, "mx")],
         Opcode::Backup => {
-            let step = br#"{"end":{"copy":1}}"#;
-            vec![(
-                Request::Backup {
-                    step,
-                    deadline: None,
-                },
-                "x",
-            )]
+            let (step, deadline) = (br#"{"end":{"copy":1}}"#, None);
+            vec![(Request::Backup { step, deadline }, "x")]
         }
         Opcode::Members => vec![
             (members(r#"{"change":{"lead":{"id":1}}}"#), "ox"),
@@ -154,13 +142,7 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
                 "x",
             ),
             (access(AccessRequest::SetAuth { on: true }), "x"),
-            (
-                access(AccessRequest::Audit {
-                    first: 0,
-                    last_count: None,
-                }),
-                "x",
-            ),
+            (access(audit()), "x"),
         ],
     }
 }
@@ -184,64 +166,57 @@ fn txn(compared: &str, then: &[Operation<'_>], otherwise: &[Operation<'_>]) -> R
     }
 }
 
-fn check_matrix(by_certificate: bool) {
+async fn check_matrix(by_certificate: bool) {
     let options = ClusterOptions::with(|options| options.tls_only = by_certificate);
     let cluster = TestCluster::start_with(1, options);
-    runtime().block_on(async {
-        // `default` or `legacy`.
-        let unnamed = if by_certificate {
-            As::Certificate("other".into())
+    // `default` or `legacy`.
+    let unnamed = if by_certificate {
+        As::Certificate("other".into())
+    } else {
+        As::Nobody
+    };
+    let open = accepted(&cluster, 0, &unnamed).await;
+    let mut users = Vec::new();
+    for (letter, rules) in USERS {
+        let name = letter.to_string();
+        let login = add_user(&open, &name, &format!("on {rules} cert={name}")).await;
+        let who = if by_certificate {
+            As::Certificate(name)
         } else {
-            As::Nobody
+            login
         };
-        let open = connect(&cluster, 0, &unnamed).await.unwrap();
-        let mut users = Vec::new();
-        for (letter, rules) in USERS {
-            let name = letter.to_string();
-            let login = add_user(&open, &name, &format!("on {rules} cert={name}")).await;
-            users.push((
-                letter,
-                if by_certificate {
-                    As::Certificate(name)
-                } else {
-                    login
-                },
-            ));
-        }
-        assert_eq!(status(&open, &put("b:1")).await, Some(Status::Ok));
-        assert_eq!(
-            ask(&open, &AccessRequest::SetAuth { on: true }).await.0,
-            Status::Ok
-        );
-        assert_ne!(status(&open, &put("b:1")).await, Some(Status::Ok));
-        let refused = connect(&cluster, 0, &unnamed).await.unwrap_err();
-        assert_eq!(refused.refusal(), Some(Status::Refused));
+        users.push((letter, who));
+    }
+    assert_eq!(status(&open, &put("b:1")).await, Some(Status::Ok));
+    execute(&open, &AccessRequest::SetAuth { on: true }).await;
+    assert_ne!(status(&open, &put("b:1")).await, Some(Status::Ok));
+    let refused = connect(&cluster, 0, &unnamed).await.unwrap_err();
+    assert_eq!(refused.refusal(), Some(Status::Refused));
 
-        for (letter, who) in users {
-            let connection = connect(&cluster, 0, &who).await.unwrap();
-            for (request, allowed) in Opcode::ALL.into_iter().flat_map(rows) {
-                let (status, text) = call(&connection, &request).await.unwrap();
-                let is_denied = status == Status::Refused && text.contains("permissions");
-                assert!(
-                    is_denied || !status.is_error(),
-                    "{letter}: {request:?}: {text}"
-                );
-                assert_eq!(
-                    !is_denied,
-                    allowed.contains(letter),
-                    "{letter}: {request:?}"
-                );
-            }
+    for (letter, who) in users {
+        let connection = accepted(&cluster, 0, &who).await;
+        for (request, allowed) in Opcode::ALL.into_iter().flat_map(rows) {
+            let (status, text) = call(&connection, &request).await.unwrap();
+            let is_denied = status == Status::Refused && text.contains("permissions");
+            assert!(
+                is_denied || !status.is_error(),
+                "{letter}: {request:?}: {text}"
+            );
+            assert_eq!(
+                !is_denied,
+                allowed.contains(letter),
+                "{letter}: {request:?}"
+            );
         }
-    });
+    }
 }
 
-#[test]
-fn each_operation_is_allowed_to_exactly_its_users_by_password() {
-    check_matrix(false);
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn each_operation_is_allowed_to_exactly_its_users_by_password() {
+    check_matrix(false).await;
 }
 
-#[test]
-fn each_operation_is_allowed_to_exactly_its_users_by_certificate() {
-    check_matrix(true);
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn each_operation_is_allowed_to_exactly_its_users_by_certificate() {
+    check_matrix(true).await;
 }

@@ -6,7 +6,6 @@ use kelp_node::features::FIRST_RELEASE_FEATURES;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::cluster::runtime;
 
 /// Opens a port that answers as release 0.1.0 does: it passes all bytes to the node at `target`,
 /// but misspells the field `access`, which the node then does not know either.
@@ -16,7 +15,7 @@ async fn older_port(target: String) -> String {
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            let node = TokioTransport.connect(&target).await.unwrap();
+            let node = TokioTransport.accepted(&target).await;
             let (mut requests, mut to_client) = tokio::io::split(client);
             let (mut replies, mut to_node) = tokio::io::split(node);
             tokio::spawn(async move { tokio::io::copy(&mut replies, &mut to_client).await });
@@ -35,16 +34,19 @@ async fn older_port(target: String) -> String {
     address
 }
 
-#[test]
-fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
     let mut cluster =
         TestCluster::configured(3, |options| options.features = Some(FIRST_RELEASE_FEATURES));
     cluster.stop(2);
     cluster.options.features = None;
     cluster.start_node(2);
     cluster.wait_for_leader();
-    let (runtime, port) = (runtime(), |at: usize| &cluster.nodes[at].member.client);
-    let older = [0, 1].map(|at| runtime.block_on(older_port(port(at).clone())));
+    let port = |at: usize| &cluster.nodes[at].member.client;
+    let older = [
+        older_port(port(0).clone()).await,
+        older_port(port(1).clone()).await,
+    ];
     let check = |command: &str, endpoints: [&str; 2], named: [&str; 2]| {
         let line = format!("{command} --timeout 2s --endpoints {}", endpoints.join(","));
         let text = cluster.kelp().check(&line, 3, "").errors;

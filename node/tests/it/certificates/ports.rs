@@ -1,16 +1,14 @@
 //! Which TLS versions and certificates each port accepts.
 
 use kelp_client::BoxStream;
-use kelp_node::tls::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::{TLS12, TLS13};
-use rustls::{AlertDescription, ClientConfig, RootCertStore, SupportedProtocolVersion};
+use rustls::{AlertDescription, SupportedProtocolVersion};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
-use crate::cluster::eventually;
+use crate::cluster::eventually_async;
+use crate::socket::client_config;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Port {
@@ -22,13 +20,6 @@ enum Port {
 
 const PORTS: [Port; 4] = [Port::Client, Port::Redis, Port::Http, Port::Peer];
 
-fn start() -> (Authority, Certified) {
-    let files = Files::new();
-    let authority = files.authority("ca", 100);
-    (1..=3).for_each(|node| files.issue_node(&authority, node, 100));
-    (authority, Certified::start(files, |_, _, _| {}))
-}
-
 /// Runs the client's handshake with the first node, and shows the certificate of node `shown`.
 async fn dial(
     nodes: &Certified,
@@ -36,19 +27,9 @@ async fn dial(
     version: &'static SupportedProtocolVersion,
     shown: u16,
 ) -> std::io::Result<TlsStream<BoxStream>> {
-    let file = |name| nodes.files.path(&format!("n{shown}/{name}"));
-    let mut roots = RootCertStore::empty();
-    let root = CertificateDer::from_pem_file(nodes.files.path("ca/ca.crt"));
-    roots.add(root.unwrap()).unwrap();
-    let chain = vec![CertificateDer::from_pem_file(file("node.crt")).unwrap()];
-    let config = ClientConfig::builder_with_provider(default_provider())
-        .with_protocol_versions(&[version])
-        .unwrap()
-        .with_root_certificates(roots)
-        .with_client_auth_cert(
-            chain,
-            PrivateKeyDer::from_pem_file(file("node.key")).unwrap(),
-        );
+    let read = |name: &str| fs::read_to_string(nodes.files.path(name)).unwrap();
+    let [certificate, key] = ["crt", "key"].map(|end| read(&format!("n{shown}/node.{end}")));
+    let config = client_config(&[version], &read("ca/ca.crt"), Some([&certificate, &key]));
     let node = &nodes.cluster.nodes[0];
     let address = match port {
         Port::Client => &node.member.client,
@@ -57,10 +38,8 @@ async fn dial(
         Port::Peer => &node.member.peer,
     };
     let stream = TokioTransport.connect(address).await?;
-    let connector = TlsConnector::from(Arc::new(config.unwrap()));
-    connector
-        .connect("localhost".try_into().unwrap(), stream)
-        .await
+    let name = "localhost".try_into().unwrap();
+    TlsConnector::from(config).connect(name, stream).await
 }
 
 /// The alert with which a port refuses the handshake; `None` if it accepts it.
@@ -110,7 +89,7 @@ fn connected(nodes: &Certified, shown: u16) -> TlsStream<BoxStream> {
 }
 
 fn wait_until_closed(nodes: &Certified, mut stream: TlsStream<BoxStream>) {
-    nodes.runtime.block_on(eventually(async || {
+    nodes.runtime.block_on(eventually_async(async || {
         let _ = stream.read_to_end(&mut Vec::new()).await;
         Some(())
     }));
@@ -119,7 +98,7 @@ fn wait_until_closed(nodes: &Certified, mut stream: TlsStream<BoxStream>) {
 #[test]
 fn only_redis_and_http_speak_tls_1_2_and_no_port_takes_a_bad_certificate() {
     use AlertDescription::{CertificateExpired, CertificateRevoked, DecryptError, ProtocolVersion};
-    let (authority, nodes) = start();
+    let (authority, nodes) = Certified::with_authority("ca");
     let [good, expired, revoked, foreign] = [11, 12, 13, 14];
     for (node, days) in [(good, 9), (expired, 1), (revoked, 9)] {
         nodes.files.issue_node(&authority, node, days);
@@ -138,29 +117,21 @@ fn only_redis_and_http_speak_tls_1_2_and_no_port_takes_a_bad_certificate() {
             (revoked, Some(CertificateRevoked)),
             (foreign, Some(DecryptError)),
         ] {
-            assert_eq!(
-                alert(&nodes, port, &TLS13, shown),
-                expected,
-                "{port:?} {shown}"
-            );
             let has_tls12 = matches!(port, Port::Redis | Port::Http);
-            let expected = if has_tls12 {
+            let in_tls12 = if has_tls12 {
                 expected
             } else {
                 Some(ProtocolVersion)
             };
-            assert_eq!(
-                alert(&nodes, port, &TLS12, shown),
-                expected,
-                "{port:?} {shown}"
-            );
+            let alerts = [&TLS13, &TLS12].map(|version| alert(&nodes, port, version, shown));
+            assert_eq!(alerts, [expected, in_tls12], "{port:?} {shown}");
         }
     }
 }
 
 #[test]
 fn a_member_whose_certificate_is_revoked_is_cut_off_until_it_has_a_new_one() {
-    let (authority, nodes) = start();
+    let (authority, nodes) = Certified::with_authority("ca");
     let serial = &nodes.cluster.materials[2].summary().serial;
     nodes.refuses(&format!("certs revoke {serial}"), "node 3 still uses it");
     nodes.kelp(&format!("certs revoke {serial} --force"));
@@ -172,12 +143,12 @@ fn a_member_whose_certificate_is_revoked_is_cut_off_until_it_has_a_new_one() {
 
     nodes.files.issue_node(&authority, 3, 100);
     nodes.reload(2);
-    nodes.wait_until(|| nodes.kelp("certs list").matches(" ok").count() == 3);
+    wait_until(|| nodes.kelp("certs list").matches(" ok").count() == 3);
 }
 
 #[test]
 fn a_distrusted_ca_loses_its_open_connections_although_a_file_lists_it() {
-    let (first, nodes) = start();
+    let (first, nodes) = Certified::with_authority("ca");
     let second = nodes.files.authority("second", 100);
     nodes.files.issue_node(&second, 11, 100);
     nodes
@@ -199,7 +170,7 @@ fn a_distrusted_ca_loses_its_open_connections_although_a_file_lists_it() {
 
 #[test]
 fn a_member_removes_itself_with_its_own_certificate_which_then_counts_as_revoked() {
-    let (_, mut nodes) = start();
+    let (_, mut nodes) = Certified::with_authority("ca");
     let open = connected(&nodes, 3);
     nodes.kelp("member remove 3 --ca n3/ca.crt --cert n3/node.crt --key n3/node.key");
     assert!(nodes.cluster.wait_for_failure(2).contains("not a member"));
@@ -220,7 +191,7 @@ fn a_port_with_an_outside_certificate_serves_kelp_and_gives_outside_names_no_rig
     files.issue_node(&outside, 1, 100);
     fs::rename(files.path("n1"), files.path("ports")).unwrap();
     files.issue_client(&outside, "admin", 100);
-    (1..=3).for_each(|node| files.issue_node(&own, node, 100));
+    files.issue_nodes(&own, 100);
     let nodes = Certified::start(files, |_, options, files| {
         options.client_certs = Some(files.path("ports"));
     });

@@ -6,7 +6,7 @@ use kelp_client::{Client, ClientBuilder};
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::cluster::long_timeout;
+use crate::cluster::TIMEOUT;
 
 /// One program with one bundle. It increments a counter over a lasting connection, and reads it over
 /// a new one each time. Any failed request ends it.
@@ -38,21 +38,21 @@ impl Load {
             }
         });
         let load = Self { count, stop, task };
-        load.continues(nodes);
+        load.continues();
         load
     }
 
     /// Waits until each node has had a new connection.
-    fn continues(&self, nodes: &Certified) {
+    fn continues(&self) {
         let wanted = self.count.load(Ordering::Relaxed) + 4;
-        nodes.wait_until(|| {
+        wait_until(|| {
             assert!(!self.task.is_finished(), "a request has failed");
             self.count.load(Ordering::Relaxed) >= wanted
         });
     }
 
     fn finish(self, nodes: &Certified) {
-        self.continues(nodes);
+        self.continues();
         self.stop.store(true, Ordering::Relaxed);
         nodes.runtime.block_on(self.task).unwrap();
     }
@@ -60,27 +60,22 @@ impl Load {
 
 fn builder(endpoints: &[String], tls: &Tls) -> ClientBuilder {
     let builder = Client::builder().endpoints(endpoints.to_vec());
-    builder
-        .tls(tls.clone())
-        .timeout(long_timeout().timeout.unwrap())
+    builder.tls(tls.clone()).timeout(TIMEOUT)
 }
 
 /// The error that a new client with this bundle gets from the first node.
 fn refusal(nodes: &Certified, bundle: &str) -> String {
     let endpoints = [nodes.cluster.nodes[0].member.client.clone()];
-    nodes.runtime.block_on(async {
-        let client = builder(&endpoints, &nodes.files.tls(bundle))
-            .build()
-            .unwrap();
-        client.get("count").await.unwrap_err().to_string()
-    })
+    let client = builder(&endpoints, &nodes.files.tls(bundle)).build();
+    let refused = nodes.runtime.block_on(client.unwrap().get("count"));
+    refused.unwrap_err().to_string()
 }
 
 #[test]
 fn the_certificates_of_nodes_and_a_client_and_then_the_ca_expire_without_a_failed_request() {
     let files = Files::new();
     let first = files.authority("first", 100);
-    (1..=3).for_each(|node| files.issue_node(&first, node, 30));
+    files.issue_nodes(&first, 30);
     files.issue_client(&first, "app", 30);
     files.issue_client(&first, "forgotten", 30);
     let mut nodes = Certified::start(files, |_, _, _| {});
@@ -92,11 +87,11 @@ fn the_certificates_of_nodes_and_a_client_and_then_the_ca_expire_without_a_faile
         nodes.files.issue_node(&first, node, 365);
         nodes.reload(at);
     }
-    load.continues(&nodes);
+    load.continues();
     nodes.files.set_day(40);
     assert!(refusal(&nodes, "forgotten").contains("CertificateExpired"));
     nodes.restart_follower();
-    load.continues(&nodes);
+    load.continues();
 
     nodes.refuses("certs distrust first/ca.crt", "only CA");
     nodes.kelp("certs init --ca-dir second --beside n1/ca.crt");
@@ -106,7 +101,7 @@ fn the_certificates_of_nodes_and_a_client_and_then_the_ca_expire_without_a_faile
         .files
         .issue_client(&first.beside(second.certificate_pem()), "forgotten", 365);
     nodes.files.issue_client(&second, "app", 365);
-    load.continues(&nodes);
+    load.continues();
     // The nodes' new ca.crt lacks the first CA, which `trust` has recorded.
     let second = second.beside("");
     for (at, node) in (1..=3).enumerate() {
@@ -117,24 +112,18 @@ fn the_certificates_of_nodes_and_a_client_and_then_the_ca_expire_without_a_faile
         nodes.files.issue_node(&second, node, 365);
         nodes.reload(at);
         nodes.restart_follower();
-        load.continues(&nodes);
+        load.continues();
     }
     nodes.files.set_day(110);
     assert!(refusal(&nodes, "forgotten").contains("CertificateExpired"));
-    load.continues(&nodes);
+    load.continues();
 
     nodes.kelp("certs distrust first/ca.crt");
-    load.continues(&nodes);
+    load.continues();
     nodes.restart_follower();
     let listed = nodes.kelp("certs list");
-    assert_eq!(
-        (
-            listed.matches("distrusted").count(),
-            listed.matches(" ok").count()
-        ),
-        (1, 3),
-        "{listed}"
-    );
+    let counts = ["distrusted", " ok"].map(|word| listed.matches(word).count());
+    assert_eq!(counts, [1, 3], "{listed}");
     load.finish(&nodes);
 }
 
@@ -143,7 +132,7 @@ fn nodes_renew_their_own_certificates_after_sixty_days_without_a_failed_request(
     let files = Files::new();
     let first = files.authority("first", 1_000);
     let signer = files.authority("signer", 1_000);
-    (1..=3).for_each(|node| files.issue_node(&first, node, 90));
+    files.issue_nodes(&first, 90);
     files.issue_client(&first.beside(signer.certificate_pem()), "app", 1_000);
     let mut nodes = Certified::start(files, |node, options, files| {
         options.renews = true;
@@ -161,14 +150,14 @@ fn nodes_renew_their_own_certificates_after_sixty_days_without_a_failed_request(
         let end = nodes.files.clock.wall().get() / 1_000 * 1_000 + 90 * 86_400_000;
         for material in &nodes.cluster.materials {
             material.request_reload();
-            nodes.wait_until(|| material.not_after().get() == end);
+            wait_until(|| material.not_after().get() == end);
         }
         assert_ne!(key(&nodes), key_before);
         assert_eq!(nodes.cluster.materials[0].summary().names, before.names);
-        load.continues(&nodes);
+        load.continues();
         nodes.files.set_day(day + 59);
         nodes.restart_follower();
-        load.continues(&nodes);
+        load.continues();
     }
     let listed = fs::read_to_string(nodes.files.path("n3/ca.crt")).unwrap();
     assert!(listed.contains(signer.certificate_pem()));
@@ -181,10 +170,7 @@ fn nodes_renew_their_own_certificates_after_sixty_days_without_a_failed_request(
 
 #[test]
 fn files_of_an_unknown_ca_are_refused_and_counted_until_the_cluster_trusts_it() {
-    let files = Files::new();
-    let first = files.authority("first", 100);
-    (1..=3).for_each(|node| files.issue_node(&first, node, 100));
-    let nodes = Certified::start(files, |_, _, _| {});
+    let (_, nodes) = Certified::with_authority("first");
     let second = nodes.files.authority("second", 50);
     nodes.files.issue_node(&second, 2, 100);
     nodes.cluster.materials[1].request_reload();

@@ -1,8 +1,4 @@
 //! Collections in the command line: get, scan, watch, export, import and backup.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the program reads and writes files, and uses real sockets"
-)]
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -14,7 +10,7 @@ use std::thread;
 use kelp_storage::{BackupFolder, RealFs};
 use kelp_test_kit::Kelp;
 
-use crate::cluster::{TestCluster, runtime};
+use crate::cluster::{TestCluster, assert_has, block_on};
 
 const GOLDEN: &str = include_str!("../../../testdata/v1/collections.jsonl");
 
@@ -43,7 +39,7 @@ impl Setup {
     }
 
     fn redis(&self, text: &str) -> String {
-        runtime().block_on(async { super::run(&self.cluster.client(0), text).await })
+        block_on(super::run(&self.cluster.client(0), text))
     }
 
     fn import(&self, text: &str) -> Result<String, String> {
@@ -77,11 +73,6 @@ impl Setup {
              XRANGE stream - +; XINFO GROUPS stream; XPENDING stream g; XINFO GROUPS empty",
         )
     }
-}
-
-#[track_caller]
-fn assert_has(text: &str, expected: &str) {
-    assert!(text.contains(expected), "{text}");
 }
 
 #[test]
@@ -269,9 +260,7 @@ fn a_backup_restores_all_types_scripts_and_functions() {
     setup.redis("DEL hash list; SCRIPT FLUSH; FUNCTION FLUSH");
 
     let backup = BackupFolder::new(Arc::new(RealFs), &setup.program.path("copy"));
-    setup.cluster.stop(0);
-    setup.cluster.change_authority();
-    setup.cluster.restore(0, &backup).unwrap();
+    setup.cluster.replace_by(&backup).unwrap();
     setup.cluster.start_node(0);
     assert!(setup.contents() == before);
     let reply = setup.redis(&format!("EVALSHA {sha} 0; FCALL f 0; RPUSH list z"));

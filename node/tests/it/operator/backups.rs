@@ -90,8 +90,7 @@ fn the_last_node_of_a_closed_cluster_gives_a_stale_backup_and_records_its_recove
     let stale = format!("{ann} backup backup --consistency stale");
     for is_restarted in [false, true] {
         if is_restarted {
-            cluster.stop(0);
-            cluster.start_node(0);
+            cluster.restart(0);
         }
         host.run(&stale);
         host.run(&format!("{stale}:600000"));

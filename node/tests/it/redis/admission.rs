@@ -1,48 +1,44 @@
 //! Admission to the Redis port, and the errors that close a connection.
 
 use super::*;
-use crate::cluster::wait_until;
 use crate::raw::{RawConnection, metric, until_stalled};
 
-async fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
-    let mut wire = Wire::open(address).await;
-    wire.send(bytes).await;
-    wire.rest().await
+fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
+    let mut wire = Wire::open(address);
+    wire.send(bytes);
+    wire.rest()
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
     let cluster = TestCluster::configured(1, |options| options.short_frame_time = true);
     let address = &cluster.nodes[0].resp;
-    runtime().block_on(async {
-        let invalid = "-ERR Protocol error: invalid multibulk length";
-        let set = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
-        let cases = [
-            ("*x\r\n", invalid),
-            ("*99999999\r\n", invalid),
-            ("*1\r\n:1\r\n", "-ERR Protocol error: expected '$', got ':'"),
-            (
-                "*1\r\n$99999999\r\n",
-                "-ERR Protocol error: invalid bulk length",
-            ),
-            (
-                "\"GET k\r\n",
-                "-ERR Protocol error: unbalanced quotes in request",
-            ),
-            (
-                "*2\r\n$3\r\nGET\r\n",
-                "-ERR Protocol error: the command was not complete within 2 s",
-            ),
-        ];
-        let ends = cases.map(async |(bytes, expected)| {
-            let stream = [set, bytes].concat();
-            let replies = until_close(address, stream.as_bytes()).await;
-            assert_eq!(replies, ["OK", expected], "{bytes}");
-        });
-        futures_util::future::join_all(ends).await;
-        let mut wire = Wire::open(address).await;
-        assert_eq!(wire.ask("GET k").await, "\"v\"");
-    });
+    let invalid = "-ERR Protocol error: invalid multibulk length";
+    let set = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
+    let cases = [
+        ("*x\r\n", invalid),
+        ("*99999999\r\n", invalid),
+        ("*1\r\n:1\r\n", "-ERR Protocol error: expected '$', got ':'"),
+        (
+            "*1\r\n$99999999\r\n",
+            "-ERR Protocol error: invalid bulk length",
+        ),
+        (
+            "\"GET k\r\n",
+            "-ERR Protocol error: unbalanced quotes in request",
+        ),
+        (
+            "*2\r\n$3\r\nGET\r\n",
+            "-ERR Protocol error: the command was not complete within 2 s",
+        ),
+    ];
+    for (bytes, expected) in cases {
+        let stream = [set, bytes].concat();
+        let replies = until_close(address, stream.as_bytes());
+        assert_eq!(replies, ["OK", expected], "{bytes}");
+    }
+    let mut wire = Wire::open(address);
+    assert_eq!(wire.ask("GET k"), "\"v\"");
 }
 
 #[test]
@@ -50,37 +46,32 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
     let options = ClusterOptions::with(|options| options.limits.connection_count_max = 2);
     let cluster = TestCluster::start_with(1, options);
     let node = &cluster.nodes[0];
-    runtime().block_on(async {
-        let mut first = Wire::open(&node.resp).await;
-        assert_eq!(first.ask("PING").await, "PONG");
-        let mut second = Wire::open(&node.resp).await;
-        assert_eq!(second.ask("PING").await, "PONG");
-        let refused = Wire::open(&node.resp).await.rest().await;
-        assert_eq!(refused, ["-ERR max number of clients reached"]);
-        assert_eq!(metric(&node.member.http, "kelp_resp_connections").await, 2);
-        let pings = "kelp_resp_commands_total{command=\"ping\"}";
-        assert_eq!(metric(&node.member.http, pings).await, 2);
-        drop(second);
-        wait_until(async || {
-            let mut wire = Wire::open(&node.resp).await;
-            wire.send(b"PING\r\n").await;
-            wire.next().await.as_deref() == Some("PONG")
-        })
-        .await;
-        first.check_start("NOSUCH", "-ERR").await;
-        assert_eq!(metric(&node.member.http, "kelp_resp_errors_total").await, 1);
+    let mut first = Wire::open(&node.resp);
+    assert_eq!(first.ask("PING"), "PONG");
+    let mut second = Wire::open(&node.resp);
+    assert_eq!(second.ask("PING"), "PONG");
+    let refused = Wire::open(&node.resp).rest();
+    assert_eq!(refused, ["-ERR max number of clients reached"]);
+    assert_eq!(metric(&node.member.http, "kelp_resp_connections"), 2);
+    let pings = "kelp_resp_commands_total{command=\"ping\"}";
+    assert_eq!(metric(&node.member.http, pings), 2);
+    drop(second);
+    wait_until(|| {
+        let mut wire = Wire::open(&node.resp);
+        wire.send(b"PING\r\n");
+        wire.next().as_deref() == Some("PONG")
     });
+    first.check_start("NOSUCH", "-ERR");
+    assert_eq!(metric(&node.member.http, "kelp_resp_errors_total"), 1);
 }
 
 #[test]
 fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
     let options = ClusterOptions::with(|options| options.tls_only = true);
     let cluster = TestCluster::start_with(1, options);
-    runtime().block_on(async {
-        let replies = until_close(&cluster.nodes[0].resp, b"PING\r\n").await;
-        assert_eq!(replies.len(), 1, "{replies:?}");
-        assert!(replies[0].contains("speaks TLS only"), "{replies:?}");
-    });
+    let replies = until_close(&cluster.nodes[0].resp, b"PING\r\n");
+    assert_eq!(replies.len(), 1, "{replies:?}");
+    assert!(replies[0].contains("speaks TLS only"), "{replies:?}");
 }
 
 #[test]
@@ -88,96 +79,82 @@ fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
     const BUDGET: usize = 1 << 20;
     let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = BUDGET);
     let node = &cluster.nodes[0];
-    runtime().block_on(async {
-        let mut wire = Wire::open(&node.resp).await;
-        let value = vec![b'v'; 100_000];
-        wire.send_words(&[b"SET", b"k", &value]).await;
-        assert_eq!(wire.next().await.as_deref(), Some("OK"));
-        let gets = 1_000;
-        wire.send(&wire::encode(&[b"GET", b"k"]).repeat(gets)).await;
-        let served = "kelp_resp_commands_total{command=\"get\"}";
-        let (before, held_max) = until_stalled(&node.member.http, served).await;
-        assert!(
-            before < u64::try_from(gets).expect("small"),
-            "{before} served"
-        );
-        assert!(
-            held_max < 4 * u64::try_from(BUDGET).expect("small"),
-            "{held_max} held"
-        );
-        let mut answered = 0;
-        for _ in 0..gets {
-            let reply = wire.next().await.expect("every command has a reply");
-            answered += usize::from(reply.len() > value.len());
-        }
-        assert!(answered > 0);
-    });
+    let mut wire = Wire::open(&node.resp);
+    let value = vec![b'v'; 100_000];
+    wire.send_words(&[b"SET", b"k", &value]);
+    assert_eq!(wire.next().as_deref(), Some("OK"));
+    let gets = 1_000;
+    wire.send(&encode(&[b"GET", b"k"]).repeat(gets));
+    let served = "kelp_resp_commands_total{command=\"get\"}";
+    let (before, held_max) = until_stalled(&node.member.http, served);
+    assert!(before < gets as u64, "{before} served");
+    assert!(held_max < 4 * BUDGET as u64, "{held_max} held");
+    let mut answered = 0;
+    for _ in 0..gets {
+        let reply = wire.next().expect("every command has a reply");
+        answered += usize::from(reply.len() > value.len());
+    }
+    assert!(answered > 0);
 }
 
 #[test]
 fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
     let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = 1 << 20);
     let node = &cluster.nodes[0];
-    runtime().block_on(async {
-        let mut half = b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$1000000\r\n".to_vec();
-        half.resize(400_000, b'v');
-        let mut stuck = Vec::new();
-        for _ in 0..8 {
-            let mut wire = Wire::open(&node.resp).await;
-            wire.send(&half).await;
-            stuck.push(wire);
-        }
-        let ahead = "kelp_resp_read_ahead_bytes";
-        wait_until(async || metric(&node.member.http, ahead).await == 3_200_000).await;
-        stuck.truncate(4);
-        let mut wire = Wire::open(&node.resp).await;
-        assert_eq!(wire.ask("SET k v").await, "OK");
-        assert_eq!(wire.ask("GET k").await, "\"v\"");
-        for mut wire in stuck {
-            assert!(wire.rest().await[0].contains("not complete within 10 s"));
-        }
-    });
+    let mut half = b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$1000000\r\n".to_vec();
+    half.resize(400_000, b'v');
+    let mut stuck = Vec::new();
+    for _ in 0..8 {
+        let mut wire = Wire::open(&node.resp);
+        wire.send(&half);
+        stuck.push(wire);
+    }
+    let ahead = "kelp_resp_read_ahead_bytes";
+    wait_until(|| metric(&node.member.http, ahead) == 3_200_000);
+    stuck.truncate(4);
+    let mut wire = Wire::open(&node.resp);
+    assert_eq!(wire.ask("SET k v"), "OK");
+    assert_eq!(wire.ask("GET k"), "\"v\"");
+    for mut wire in stuck {
+        assert!(wire.rest()[0].contains("not complete within 10 s"));
+    }
 }
 
 #[test]
 fn a_web_page_cannot_have_a_browser_write() {
     let cluster = TestCluster::start(1);
     let address = &cluster.nodes[0].resp;
-    runtime().block_on(async {
-        for first in ["POST / HTTP/1.1\r\n", "Host: localhost:6379\r\n"] {
-            let request = format!("{first}content-length: 20\r\n\r\nSET page 1\r\n");
-            let replies = until_close(address, request.as_bytes()).await;
-            assert_eq!(replies, [""; 0]);
-        }
-        let mut wire = Wire::open(address).await;
-        assert_eq!(wire.ask("EXISTS page").await, ":0");
-    });
+    for first in ["POST / HTTP/1.1\r\n", "Host: localhost:6379\r\n"] {
+        let request = format!("{first}content-length: 20\r\n\r\nSET page 1\r\n");
+        let replies = until_close(address, request.as_bytes());
+        assert_eq!(replies, [""; 0]);
+    }
+    let mut wire = Wire::open(address);
+    assert_eq!(wire.ask("EXISTS page"), ":0");
 }
 
 #[test]
 fn clients_of_another_protocol_hear_that_and_are_counted() {
     let cluster = TestCluster::start(1);
     let node = &cluster.nodes[0];
-    runtime().block_on(async {
-        let refused = "kelp_client_refused_connections_total{reason=\"protocol\"}";
-        assert_eq!(metric(&node.member.http, refused).await, 0);
-        // The first byte of a frame of the binary protocol.
-        let replies = until_close(&node.resp, &[0xA1; 64]).await;
-        assert!(
-            replies[0].contains("speaks the protocol of Redis"),
-            "{replies:?}"
-        );
-        assert_eq!(replies.len(), 1);
-        assert_eq!(metric(&node.member.http, refused).await, 1);
-        let hello = [0x16, 3, 1, 0, 5];
-        assert_eq!(until_close(&node.resp, &hello).await, [""; 0]);
-        // The metric is updated shortly after the connection closes.
-        wait_until(async || metric(&node.member.http, refused).await == 2).await;
-        let request = b"SSH-2.0-client\r\n";
-        let mut client = RawConnection::open(&node.member.client).await;
-        client.send(request).await;
-        let replies = client.rest().await;
-        assert!(replies[0].text().contains("magic"), "{replies:?}");
-        assert_eq!(metric(&node.member.http, refused).await, 3);
-    });
+    let refused = "kelp_client_refused_connections_total{reason=\"protocol\"}";
+    assert_eq!(metric(&node.member.http, refused), 0);
+    // The first byte of a frame of the binary protocol.
+    let replies = until_close(&node.resp, &[0xA1; 64]);
+    assert!(
+        replies[0].contains("speaks the protocol of Redis"),
+        "{replies:?}"
+    );
+    assert_eq!(replies.len(), 1);
+    assert_eq!(metric(&node.member.http, refused), 1);
+    let hello = [0x16, 3, 1, 0, 5];
+    assert_eq!(until_close(&node.resp, &hello), [""; 0]);
+    // The metric is updated shortly after the connection closes.
+    wait_until(|| metric(&node.member.http, refused) == 2);
+    let request = b"SSH-2.0-client\r\n";
+    let mut client = RawConnection::open(&node.member.client);
+    client.send(request);
+    let replies = client.rest();
+    assert!(replies[0].text().contains("magic"), "{replies:?}");
+    assert_eq!(metric(&node.member.http, refused), 3);
 }

@@ -1,20 +1,14 @@
 //! Each command and its replies, as Redis gives them.
 
 use super::*;
-use crate::cluster::wait_until;
 
-/// Sends each command to a new node and asserts its reply. `then` continues on the connection.
-fn check_then(script: &[(&str, &str)], then: impl AsyncFnOnce(Wire)) {
-    alone(async |mut wire| {
-        for (line, expected) in script {
-            assert_eq!(wire.ask(line).await, *expected, "{line}");
-        }
-        then(wire).await;
-    });
-}
-
-fn check(script: &[(&str, &str)]) {
-    check_then(script, async |_| {});
+/// Sends each command to a new node and asserts its reply.
+fn check(script: &[(&str, &str)]) -> (TestCluster, Wire) {
+    let (cluster, mut wire) = alone();
+    for (line, expected) in script {
+        assert_eq!(wire.ask(line), *expected, "{line}");
+    }
+    (cluster, wire)
 }
 
 #[test]
@@ -93,13 +87,12 @@ fn keys_are_given_deadlines() {
         ("GET b", "\"1\""),
         ("SET c 1 PX 1", "OK"),
     ];
-    check_then(&script, async |mut wire| {
-        let left = wire.ask("TTL b").await;
-        let left: Option<u64> = left.strip_prefix(':').and_then(|left| left.parse().ok());
-        assert!(left.is_some_and(|left| left > 100), "{left:?}");
-        wait_until(async || wire.ask("GET c").await == "nil").await;
-        assert_eq!(wire.ask("DBSIZE").await, ":1");
-    });
+    let (_cluster, mut wire) = check(&script);
+    let left = wire.ask("TTL b");
+    let left: Option<u64> = left.strip_prefix(':').and_then(|left| left.parse().ok());
+    assert!(left.is_some_and(|left| left > 100), "{left:?}");
+    wait_until(|| wire.ask("GET c") == "nil");
+    assert_eq!(wire.ask("DBSIZE"), ":1");
 }
 
 #[test]
@@ -192,42 +185,40 @@ fn unknown_commands_are_refused_and_the_connection_stays_open() {
         ("SCAN 0 MATCH", "-ERR syntax error"),
         ("PING", "PONG"),
     ];
-    check_then(&script, async |mut wire| {
-        assert_eq!(wire.ask("CLIENT SETNAME web").await, "OK");
-        wire.check_part("CLIENT INFO", " name=web ").await;
-        assert_eq!(wire.ask("QUIT").await, "OK");
-        assert_eq!(wire.next().await, None);
-    });
+    let (_cluster, mut wire) = check(&script);
+    assert_eq!(wire.ask("CLIENT SETNAME web"), "OK");
+    wire.check_part("CLIENT INFO", " name=web ");
+    assert_eq!(wire.ask("QUIT"), "OK");
+    assert_eq!(wire.next(), None);
 }
 
 #[test]
 fn keys_and_values_over_the_limits_are_refused_by_a_reply() {
-    alone(async |mut wire| {
-        let large = vec![b'v'; 8 << 20];
-        wire.send_words(&[b"SET", b"k", &large]).await;
-        assert_eq!(wire.next().await.as_deref(), Some("OK"));
-        assert_eq!(wire.ask("STRLEN k").await, format!(":{}", 8 << 20));
-        let larger = [&large[..], b"v"].concat();
-        let long = vec![b'k'; (32 << 10) + 1];
-        let refused: [&[&[u8]]; 5] = [
-            &[b"SET", b"k", &larger],
-            &[b"APPEND", b"k", b"v"],
-            &[b"SET", &long, b"v"],
-            &[b"INCR", b""],
-            &[b"MSET", b"a", b"1", b"b", &larger],
-        ];
-        for words in refused {
-            wire.send_words(words).await;
-            wire.expect_start("-ERR ").await;
-        }
-        let half = &large[..5 << 20];
-        wire.send_words(&[b"MSET", b"a", half, b"b", half]).await;
-        let reply = wire.next().await.expect("a reply");
-        assert!(reply.starts_with("-ERR the keys and values are over"));
-        assert!(reply.contains("bytes together"), "{reply}");
-        assert_eq!(wire.ask("EXISTS a b").await, ":0");
-        assert_eq!(wire.ask("MGET a b").await, "[nil nil]");
-        let line = format!("MGET{}", " k".repeat(17));
-        wire.check_start(&line, "-ERR the reply is over").await;
-    });
+    let (_cluster, mut wire) = alone();
+    let large = vec![b'v'; 8 << 20];
+    wire.send_words(&[b"SET", b"k", &large]);
+    assert_eq!(wire.next().as_deref(), Some("OK"));
+    assert_eq!(wire.ask("STRLEN k"), format!(":{}", 8 << 20));
+    let larger = [&large[..], b"v"].concat();
+    let long = vec![b'k'; (32 << 10) + 1];
+    let refused: [&[&[u8]]; 5] = [
+        &[b"SET", b"k", &larger],
+        &[b"APPEND", b"k", b"v"],
+        &[b"SET", &long, b"v"],
+        &[b"INCR", b""],
+        &[b"MSET", b"a", b"1", b"b", &larger],
+    ];
+    for words in refused {
+        wire.send_words(words);
+        wire.expect_start("-ERR ");
+    }
+    let half = &large[..5 << 20];
+    wire.send_words(&[b"MSET", b"a", half, b"b", half]);
+    let reply = wire.next().expect("a reply");
+    assert!(reply.starts_with("-ERR the keys and values are over"));
+    assert!(reply.contains("bytes together"), "{reply}");
+    assert_eq!(wire.ask("EXISTS a b"), ":0");
+    assert_eq!(wire.ask("MGET a b"), "[nil nil]");
+    let line = format!("MGET{}", " k".repeat(17));
+    wire.check_start(&line, "-ERR the reply is over");
 }

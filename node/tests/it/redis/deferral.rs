@@ -9,23 +9,22 @@ use crate::raw::{self, RawConnection};
 /// An entry has the budget to copy or compare such a value 64 times.
 const LONG: usize = 1 << 20;
 
-async fn set_long(wire: &mut Wire) {
-    wire.send_words(&[b"SET", b"long", &vec![b'v'; LONG]]).await;
-    wire.expect("OK").await;
+fn set_long(wire: &mut Wire) {
+    wire.send_words(&[b"SET", b"long", &vec![b'v'; LONG]]);
+    wire.expect("OK");
 }
 
 #[test]
 fn a_pipeline_of_appends_on_a_follower_has_no_holes() {
-    on_three(async |mut wires, cluster| {
-        let leader = cluster.report(0).await.unwrap().leader.unwrap();
-        let wire = &mut wires[usize::from(leader) % 3];
-        set_long(wire).await;
-        let mut pipeline = vec!["APPEND long x"; 70];
-        let mut replies: Vec<_> = (1..=70).map(|count| format!(":{}", LONG + count)).collect();
-        pipeline.extend(["STRLEN long", "SET long short", "GET long", "DEL long"]);
-        replies.extend([&format!(":{}", LONG + 70), "OK", "short", ":1"].map(str::to_owned));
-        wire.check(&pipeline.join("; "), &replies.join("; ")).await;
-    });
+    let (cluster, mut wires) = three();
+    let leader = cluster.report(0).unwrap().leader.unwrap();
+    let wire = &mut wires[usize::from(leader) % 3];
+    set_long(wire);
+    let mut pipeline = vec!["APPEND long x"; 70];
+    let mut replies: Vec<_> = (1..=70).map(|count| format!(":{}", LONG + count)).collect();
+    pipeline.extend(["STRLEN long", "SET long short", "GET long", "DEL long"]);
+    replies.extend([&format!(":{}", LONG + 70), "OK", "short", ":1"].map(str::to_owned));
+    wire.check(&pipeline.join("; "), &replies.join("; "));
 }
 
 /// A transaction that uses up the budget of its entry, and sets the counter.
@@ -47,31 +46,30 @@ fn costly_put(id: u32, value: &str) -> BytesMut {
 
 #[test]
 fn binary_requests_keep_their_order_over_many_entries() {
-    on_three(async |mut wires, cluster| {
-        set_long(&mut wires[0]).await;
-        for node in &cluster.nodes {
-            let mut requests = raw::hello();
-            let increment = Request::Incr {
-                database: 0,
-                key: b"n",
-                delta: 1,
-                options: WriteOptions::default(),
-            };
-            for id in (10..=80).step_by(10) {
-                requests.extend(costly_put(id, "0"));
-                requests.extend(costly_put(id + 1, &id.to_string()));
-                requests.extend(raw::request(id + 2, &increment));
-                requests.extend(raw::get(id + 3, b"n"));
-            }
-            let mut connection = RawConnection::open(&node.member.client).await;
-            connection.send(&requests).await;
-            for _ in 0..=32 {
-                let reply = connection.next().await.unwrap();
-                assert_eq!(reply.status, Status::Ok, "{}: {}", reply.id, reply.text());
-                if reply.id % 10 == 3 {
-                    assert_eq!(reply.text(), (reply.id - 2).to_string());
-                }
+    let (cluster, mut wires) = three();
+    set_long(&mut wires[0]);
+    for node in &cluster.nodes {
+        let mut requests = raw::hello();
+        let increment = Request::Incr {
+            database: 0,
+            key: b"n",
+            delta: 1,
+            options: WriteOptions::default(),
+        };
+        for id in (10..=80).step_by(10) {
+            requests.extend(costly_put(id, "0"));
+            requests.extend(costly_put(id + 1, &id.to_string()));
+            requests.extend(raw::request(id + 2, &increment));
+            requests.extend(raw::get(id + 3, b"n"));
+        }
+        let mut connection = RawConnection::open(&node.member.client);
+        connection.send(&requests);
+        for _ in 0..=32 {
+            let reply = connection.next().unwrap();
+            assert_eq!(reply.status, Status::Ok, "{}: {}", reply.id, reply.text());
+            if reply.id % 10 == 3 {
+                assert_eq!(reply.text(), (reply.id - 2).to_string());
             }
         }
-    });
+    }
 }

@@ -6,88 +6,79 @@ use kelp_test_kit::Run;
 use serde_json::Value;
 
 use super::*;
-use crate::cluster::eventually;
 use crate::raw::metric;
 
-pub(super) async fn failures(http: &str, statuses: &[&str]) -> u64 {
+pub(super) fn failures(http: &str, statuses: &[&str]) -> u64 {
     let mut sum = 0;
     for status in statuses {
         let name = format!("kelp_resp_failures_total{{status=\"{status}\"}}");
-        sum += metric(http, &name).await;
+        sum += metric(http, &name);
     }
     sum
 }
 
 /// Reads, writes and waits that were answered; then reads and writes that were timed.
-async fn by_kind(http: &str, port: &str) -> [u64; 5] {
-    let value = async |family: &str, kind: &str| {
+fn by_kind(http: &str, port: &str) -> [u64; 5] {
+    let value = |family: &str, kind: &str| {
         let name = format!("kelp_node_{family}{{port=\"{port}\",kind=\"{kind}\"}}");
-        metric(http, &name).await
+        metric(http, &name)
     };
     [
-        value("requests_total", "read").await,
-        value("requests_total", "write").await,
-        value("requests_total", "wait").await,
-        value("request_duration_seconds_count", "read").await,
-        value("request_duration_seconds_count", "write").await,
+        value("requests_total", "read"),
+        value("requests_total", "write"),
+        value("requests_total", "wait"),
+        value("request_duration_seconds_count", "read"),
+        value("request_duration_seconds_count", "write"),
     ]
 }
 
-#[test]
-fn reads_and_writes_of_both_ports_are_timed_and_waits_are_not() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn reads_and_writes_of_both_ports_are_timed_and_waits_are_not() {
     let cluster = TestCluster::start(1);
     let (http, client) = (&cluster.nodes[0].member.http, cluster.client(0));
-    runtime().block_on(async {
-        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
-        wire.until("CONFIG SET maxmemory 0", "OK").await;
-        wire.check("SET a 1; GET a; HGET h f", "OK; 1; nil").await;
-        wire.check("MULTI; INCR a; EXEC", "OK; QUEUED; [:2]").await;
-        wire.check("MULTI; GET a; EXEC", "OK; QUEUED; [2]").await;
-        wire.check("XREAD STREAMS s 0; PING", "nil; PONG").await;
-        wire.check("BLPOP q 0.01; XREAD BLOCK 10 STREAMS s $", "nil; nil")
-            .await;
-        assert_eq!(by_kind(http, "redis").await, [4, 2, 2, 4, 2]);
+    let mut wire = cluster.wire(0);
+    wire.until("CONFIG SET maxmemory 0", "OK");
+    wire.check("SET a 1; GET a; HGET h f", "OK; 1; nil");
+    wire.check("MULTI; INCR a; EXEC", "OK; QUEUED; [:2]");
+    wire.check("MULTI; GET a; EXEC", "OK; QUEUED; [2]");
+    wire.check("XREAD STREAMS s 0; PING", "nil; PONG");
+    wire.check("BLPOP q 0.01; XREAD BLOCK 10 STREAMS s $", "nil; nil");
+    assert_eq!(by_kind(http, "redis"), [4, 2, 2, 4, 2]);
 
-        client.put("b", "1").await.expect("executed");
-        client.get("b").await.expect("served");
-        let read = vec![Bytes::from("HLEN"), Bytes::from("h")];
-        client.redis(0, &[read]).await.expect("served");
-        let mut watch = client.watch(WatchOptions::key("b"));
-        watch.next().await.expect("served");
-        assert_eq!(by_kind(http, "client").await, [2, 1, 1, 2, 1]);
-        let released = "kelp_client_request_duration_seconds_count";
-        for operation in ["txn", "watch"] {
-            let name = format!("{released}{{op=\"{operation}\"}}");
-            assert_eq!(metric(http, &name).await, 1, "{name}");
-        }
-    });
+    client.put("b", "1").await.expect("executed");
+    client.get("b").await.expect("served");
+    let read = vec![Bytes::from("HLEN"), Bytes::from("h")];
+    client.redis(0, &[read]).await.expect("served");
+    let mut watch = client.watch(WatchOptions::key("b"));
+    watch.next().await.expect("served");
+    assert_eq!(by_kind(http, "client"), [2, 1, 1, 2, 1]);
+    let released = "kelp_client_request_duration_seconds_count";
+    for operation in ["txn", "watch"] {
+        let name = format!("{released}{{op=\"{operation}\"}}");
+        assert_eq!(metric(http, &name), 1, "{name}");
+    }
 }
 
 #[test]
 fn failures_of_the_cluster_are_counted_apart_from_mistakes_of_clients() {
     const OF_CLUSTER: [&str; 4] = ["no_leader", "overloaded", "unavailable", "outcome_unknown"];
     let mut cluster = TestCluster::start(3);
-    let (runtime, http) = (runtime(), cluster.nodes[0].member.http.clone());
-    let [mut wire, ..] = runtime.block_on(wires(&cluster));
-    let before = runtime.block_on(async {
-        wire.until("SET text word", "OK").await;
-        let before = failures(&http, &OF_CLUSTER).await;
-        wire.check_start("LPUSH text x", "-WRONGTYPE").await;
-        let invented = "EVAL return{err='CLUSTERDOWN\\32x'} 0";
-        assert_eq!(wire.ask(invented).await, "-CLUSTERDOWN x");
-        assert_eq!(failures(&http, &["bad_request"]).await, 2);
-        assert_eq!(failures(&http, &OF_CLUSTER).await, before);
-        before
-    });
+    let http = cluster.nodes[0].member.http.clone();
+    let [mut wire, ..] = wires(&cluster);
+    wire.until("SET text word", "OK");
+    let before = failures(&http, &OF_CLUSTER);
+    wire.check_start("LPUSH text x", "-WRONGTYPE");
+    let invented = "EVAL return{err='CLUSTERDOWN\\32x'} 0";
+    assert_eq!(wire.ask(invented), "-CLUSTERDOWN x");
+    assert_eq!(failures(&http, &["bad_request"]), 2);
+    assert_eq!(failures(&http, &OF_CLUSTER), before);
     cluster.kill(1);
     cluster.kill(2);
-    runtime.block_on(async {
-        for command in ["INCR n", "GET n", "EVAL return(1) 0"] {
-            wire.check_start(command, "-").await;
-        }
-        assert_eq!(failures(&http, &OF_CLUSTER).await, before + 3);
-        assert_eq!(failures(&http, &["bad_request"]).await, 2);
-    });
+    for command in ["INCR n", "GET n", "EVAL return(1) 0"] {
+        wire.check_start(command, "-");
+    }
+    assert_eq!(failures(&http, &OF_CLUSTER), before + 3);
+    assert_eq!(failures(&http, &["bad_request"]), 2);
 }
 
 #[test]
@@ -106,19 +97,19 @@ fn top_shows_the_rates_latencies_and_errors_of_redis_clients() {
         let number = |field: &&str| node.pointer(field).and_then(Value::as_f64);
         fields.iter().all(|field| number(field) > Some(0.0))
     };
-    let (load, address) = (runtime(), cluster.nodes[0].resp.clone());
-    load.spawn(async move {
-        let mut wire = Wire::open(&address).await;
-        loop {
-            for command in ["SET a b", "GET a", "INCR a"] {
-                wire.ask(command).await;
-            }
-        }
+    let mut wire = cluster.wire(0);
+    let top = thread::spawn(move || {
+        eventually(|| {
+            let line = "top --times 1 --every 200ms -o json";
+            let text = Some(kelp.run(line)).filter(Run::is_success)?.output;
+            let nodes: Value = serde_json::from_str(&text).expect("it is JSON");
+            is_shown(&nodes[0]).then_some(())
+        });
     });
-    runtime().block_on(eventually(async || {
-        let line = "top --times 1 --every 200ms -o json";
-        let text = Some(kelp.run(line)).filter(Run::is_success)?.output;
-        let nodes: Value = serde_json::from_str(&text).expect("it is JSON");
-        is_shown(&nodes[0]).then_some(())
-    }));
+    while !top.is_finished() {
+        for command in ["SET a b", "GET a", "INCR a"] {
+            wire.ask(command);
+        }
+    }
+    top.join().unwrap();
 }

@@ -29,37 +29,36 @@ const TTL_DIFFERENCE_MAX: u64 = 10_000;
 
 #[test]
 fn each_gives_the_same_reply_and_state_alone_and_inside_multi() {
-    alone(async |mut wire| {
-        for start in STARTS {
-            for command in COMMANDS.split("; ") {
-                begin(&mut wire, start).await;
-                let reply = wire.ask(command).await;
-                let (value, ttl) = state(&mut wire).await;
+    let (_cluster, mut wire) = alone();
+    for start in STARTS {
+        for command in COMMANDS.split("; ") {
+            begin(&mut wire, start);
+            let reply = wire.ask(command);
+            let (value, ttl) = state(&mut wire);
 
-                begin(&mut wire, start).await;
-                wire.check(&format!("MULTI; {command}"), "OK; QUEUED").await;
-                let case = format!("{start}; {command}");
-                assert_eq!(wire.ask("EXEC").await, format!("[{reply}]"), "{case}");
-                let (queued_value, queued_ttl) = state(&mut wire).await;
-                assert_eq!(queued_value, value, "{case}");
-                assert_eq!(queued_ttl.min(0), ttl.min(0), "{case}");
-                assert!(queued_ttl.abs_diff(ttl) < TTL_DIFFERENCE_MAX, "{case}");
-            }
+            begin(&mut wire, start);
+            wire.check(&format!("MULTI; {command}"), "OK; QUEUED");
+            let case = format!("{start}; {command}");
+            assert_eq!(wire.ask("EXEC"), format!("[{reply}]"), "{case}");
+            let (queued_value, queued_ttl) = state(&mut wire);
+            assert_eq!(queued_value, value, "{case}");
+            assert_eq!(queued_ttl.min(0), ttl.min(0), "{case}");
+            assert!(queued_ttl.abs_diff(ttl) < TTL_DIFFERENCE_MAX, "{case}");
         }
-    });
+    }
 }
 
-async fn begin(wire: &mut Wire, start: &str) {
-    wire.start(&format!("DEL k; {start}")).await;
+fn begin(wire: &mut Wire, start: &str) {
+    wire.start(&format!("DEL k; {start}"));
     for _ in 0..2 {
-        let reply = wire.next().await.expect("the connection is open");
+        let reply = wire.next().expect("the connection is open");
         assert!(!reply.starts_with('-'), "{start}: {reply}");
     }
 }
 
 /// The reply to GET, and the TTL in seconds.
-async fn state(wire: &mut Wire) -> (String, i64) {
-    let ttl = wire.ask("TTL k").await;
+fn state(wire: &mut Wire) -> (String, i64) {
+    let ttl = wire.ask("TTL k");
     let ttl = ttl.trim_start_matches(':').parse().expect("it is a number");
-    (wire.ask("GET k").await, ttl)
+    (wire.ask("GET k"), ttl)
 }

@@ -4,44 +4,37 @@ use super::*;
 
 #[test]
 fn the_sync_mode_is_set_in_order_and_reported() {
-    on_one(ClusterOptions::default(), async |mut wire, cluster| {
-        for (mode, relaxed) in [
-            ("EverySec", Some("everysec")),
-            ("no", Some("no")),
-            ("always", None),
-        ] {
-            let commands = format!("CONFIG SET appendfsync {mode}\r\nCONFIG GET appendfsync\r\n");
-            wire.send(commands.as_bytes()).await;
-            assert_eq!(wire.next().await.unwrap(), "OK");
-            assert!(wire.next().await.unwrap().contains(&mode.to_lowercase()));
-            assert_eq!(wire.ask("SET key value").await, "OK");
-            assert_eq!(
-                cluster.report(0).await.unwrap().relaxed_sync.as_deref(),
-                relaxed
-            );
-        }
-        for (command, expected) in [
-            ("CONFIG SET appendfsync often", "always, everysec or no"),
-            ("CONFIG SET appendfsync", "wrong number of arguments"),
-            ("CONFIG SET appendfsync no port 1", "immutable"),
-        ] {
-            let reply = wire.ask(command).await;
-            assert!(
-                reply.starts_with("-ERR") && reply.contains(expected),
-                "{reply}"
-            );
-        }
-    });
+    let (cluster, mut wire) = alone();
+    for (mode, relaxed) in [
+        ("EverySec", Some("everysec")),
+        ("no", Some("no")),
+        ("always", None),
+    ] {
+        let commands = format!("CONFIG SET appendfsync {mode}\r\nCONFIG GET appendfsync\r\n");
+        wire.send(commands.as_bytes());
+        assert_eq!(wire.next().unwrap(), "OK");
+        assert!(wire.next().unwrap().contains(&mode.to_lowercase()));
+        assert_eq!(wire.ask("SET key value"), "OK");
+        assert_eq!(cluster.report(0).unwrap().relaxed_sync.as_deref(), relaxed);
+    }
+    for (command, expected) in [
+        ("CONFIG SET appendfsync often", "always, everysec or no"),
+        ("CONFIG SET appendfsync", "wrong number of arguments"),
+        ("CONFIG SET appendfsync no port 1", "immutable"),
+    ] {
+        let reply = wire.ask(command);
+        assert!(
+            reply.starts_with("-ERR") && reply.contains(expected),
+            "{reply}"
+        );
+    }
 }
 
 #[test]
 fn no_node_of_a_larger_cluster_relaxes_its_sync_mode() {
     let cluster = TestCluster::start(2);
-    runtime().block_on(async {
-        for node in &cluster.nodes {
-            let mut wire = Wire::open(&node.resp).await;
-            wire.check_part("CONFIG SET appendfsync no", "only a cluster of one member")
-                .await;
-        }
-    });
+    for node in &cluster.nodes {
+        let mut wire = Wire::open(&node.resp);
+        wire.check_part("CONFIG SET appendfsync no", "only a cluster of one member");
+    }
 }

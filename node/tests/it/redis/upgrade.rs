@@ -8,21 +8,22 @@ const NEW_COMMANDS: &str =
 
 #[test]
 fn new_commands_name_the_feature_version_that_they_wait_for() {
-    on_one(release_0_2(), async |mut wire, cluster| {
-        wire.until("CONFIG SET maxmemory 0", "OK").await;
-        for line in NEW_COMMANDS.split("; ") {
-            let start = "-TRYAGAIN this command needs feature version 9";
-            wire.check_start(line, start).await;
-        }
-        wait_for_refusal(cluster, "DELIFEQ k v", "feature version 9").await;
-        wire.check("XADD s 1 acked v; EXISTS k d", "1-0; :0").await;
-    });
+    let (cluster, mut wire) = alone_with(release_0_2());
+    wire.until("CONFIG SET maxmemory 0", "OK");
+    for line in NEW_COMMANDS.split("; ") {
+        let start = "-TRYAGAIN this command needs feature version 9";
+        wire.check_start(line, start);
+    }
+    block_on(wait_for_refusal(
+        &cluster,
+        "DELIFEQ k v",
+        "feature version 9",
+    ));
+    wire.check("XADD s 1 acked v; EXISTS k d", "1-0; :0");
 }
 
 #[test]
 fn a_new_cluster_takes_them_from_its_start() {
-    alone(async |mut wire| {
-        wire.check(NEW_COMMANDS, ":1; :1; 1-0; [[s [[1-0 [f v]]]]]; :1")
-            .await;
-    });
+    let (_cluster, mut wire) = alone();
+    wire.check(NEW_COMMANDS, ":1; :1; 1-0; [[s [[1-0 [f v]]]]]; :1");
 }

@@ -24,35 +24,40 @@ fn with_logins() -> ClusterOptions {
 }
 
 /// A node, and a connection of its administrator. Other connections need a login.
-fn closed(options: ClusterOptions, test: impl AsyncFnOnce(Wire, &TestCluster)) {
+fn closed() -> (TestCluster, Wire) {
+    closed_with(with_logins())
+}
+
+fn closed_with(options: ClusterOptions) -> (TestCluster, Wire) {
     let cluster = TestCluster::start_with(1, options);
-    runtime().block_on(async { test(close(&cluster, 0).await, &cluster).await });
+    let admin = close(&cluster, 0);
+    (cluster, admin)
 }
 
 /// Turns the open users off, and returns the administrator's connection.
-async fn close(cluster: &TestCluster, at: usize) -> Wire {
-    let mut admin = Wire::with_certificate(cluster, at, "admin").await;
-    admin.until("ACL SETUSER default off", "OK").await;
-    admin.check("ACL SETUSER legacy off", "OK").await;
+fn close(cluster: &TestCluster, at: usize) -> Wire {
+    let mut admin = cluster.certified_wire(at, "admin");
+    admin.until("ACL SETUSER default off", "OK");
+    admin.check("ACL SETUSER legacy off", "OK");
     admin
 }
 
 /// Creates a user that accepts any password, which needs no hash, and logs it in at `address`.
-async fn user_at(admin: &mut Wire, address: &str, name: &str, rules: &str) -> Wire {
+fn user_at(admin: &mut Wire, address: &str, name: &str, rules: &str) -> Wire {
     let set = format!("ACL SETUSER {name} on nopass {rules}");
-    admin.check(&set, "OK").await;
-    let mut wire = Wire::open(address).await;
-    wire.check(&format!("AUTH {name} any"), "OK").await;
+    admin.check(&set, "OK");
+    let mut wire = Wire::open(address);
+    wire.check(&format!("AUTH {name} any"), "OK");
     wire
 }
 
-async fn user(admin: &mut Wire, cluster: &TestCluster, name: &str, rules: &str) -> Wire {
-    user_at(admin, &cluster.nodes[0].resp, name, rules).await
+fn user(admin: &mut Wire, cluster: &TestCluster, name: &str, rules: &str) -> Wire {
+    user_at(admin, &cluster.nodes[0].resp, name, rules)
 }
 
 /// `+` for a reply, or the first letter of what it lacks: a Login, or a right (Denied).
-async fn outcome(wire: &mut Wire, command: &str) -> char {
-    let reply = wire.ask(command).await;
+fn outcome(wire: &mut Wire, command: &str) -> char {
+    let reply = wire.ask(command);
     match reply.split(' ').next() {
         Some("-NOAUTH") => 'L',
         Some("-NOPERM") => 'D',
@@ -78,79 +83,71 @@ fn each_role_has_its_rights_by_password_and_by_certificate() {
         ("SET b:1 v", "DDDD+"),
         ("ACL LIST", "DDDD+"),
     ];
-    closed(with_logins(), async |mut admin, cluster| {
-        let address = &cluster.nodes[0].resp;
-        for (column, (name, rules)) in USERS.into_iter().enumerate() {
-            let set = format!("ACL SETUSER {name} on >secret-{name} cert=host-{name} {rules}");
-            admin.check(&set, "OK").await;
-            let mut by_password = Wire::open(address).await;
-            let login = format!("AUTH {name} secret-{name}");
-            by_password.check(&login, "OK").await;
-            let by_certificate = Wire::with_certificate(cluster, 0, &format!("host-{name}")).await;
-            for mut wire in [by_password, by_certificate] {
-                wire.check("ACL WHOAMI", name).await;
-                for (command, expected) in ROWS {
-                    let found = outcome(&mut wire, command).await;
-                    assert_eq!(
-                        Some(found),
-                        expected.chars().nth(column),
-                        "{name}: {command}"
-                    );
-                }
+    let (cluster, mut admin) = closed();
+    let address = &cluster.nodes[0].resp;
+    for (column, (name, rules)) in USERS.into_iter().enumerate() {
+        let set = format!("ACL SETUSER {name} on >secret-{name} cert=host-{name} {rules}");
+        admin.check(&set, "OK");
+        let mut by_password = Wire::open(address);
+        let login = format!("AUTH {name} secret-{name}");
+        by_password.check(&login, "OK");
+        let by_certificate = cluster.certified_wire(0, &format!("host-{name}"));
+        for mut wire in [by_password, by_certificate] {
+            wire.check("ACL WHOAMI", name);
+            for (command, expected) in ROWS {
+                let found = outcome(&mut wire, command);
+                assert_eq!(
+                    Some(found),
+                    expected.chars().nth(column),
+                    "{name}: {command}"
+                );
             }
         }
-        let mut wrong = Wire::open(address).await;
-        wrong.check("AUTH r secret-w", WRONG_LOGIN).await;
-        let unnamed = Wire::with_certificate(cluster, 0, "unnamed").await;
-        for mut wire in [Wire::open(address).await, wrong, unnamed] {
-            for (command, _) in ROWS {
-                assert_eq!(outcome(&mut wire, command).await, 'L', "{command}");
-            }
+    }
+    let mut wrong = Wire::open(address);
+    wrong.check("AUTH r secret-w", WRONG_LOGIN);
+    let unnamed = cluster.certified_wire(0, "unnamed");
+    for mut wire in [Wire::open(address), wrong, unnamed] {
+        for (command, _) in ROWS {
+            assert_eq!(outcome(&mut wire, command), 'L', "{command}");
         }
-    });
+    }
 }
 
 #[test]
 fn a_command_needs_its_own_right_whatever_opcode_it_has() {
-    closed(with_logins(), async |mut admin, cluster| {
-        let rules = "~a:* +incr +setex +mset +unlink +pexpire";
-        let mut wire = user(&mut admin, cluster, "u", rules).await;
-        let commands = "INCR a:1; SETEX a:2 9 v; MSET a:3 v a:4 v; UNLINK a:3; PEXPIRE a:4 0";
-        wire.check(commands, ":1; OK; OK; :1; :1").await;
-        let mut wire = user(&mut admin, cluster, "v", "~* +set +incrby +del").await;
-        for command in ["incr a:1", "setnx k v", "mset k v", "unlink a:1", "get a:1"] {
-            let name = command.split(' ').next().expect("it has a name");
-            wire.check(command, &no_command("v", name)).await;
-        }
-        admin
-            .check("MGET a:1 a:2 a:3 a:4 k", "[1 v nil nil nil]")
-            .await;
-    });
+    let (cluster, mut admin) = closed();
+    let rules = "~a:* +incr +setex +mset +unlink +pexpire";
+    let mut wire = user(&mut admin, &cluster, "u", rules);
+    let commands = "INCR a:1; SETEX a:2 9 v; MSET a:3 v a:4 v; UNLINK a:3; PEXPIRE a:4 0";
+    wire.check(commands, ":1; OK; OK; :1; :1");
+    let mut wire = user(&mut admin, &cluster, "v", "~* +set +incrby +del");
+    for command in ["incr a:1", "setnx k v", "mset k v", "unlink a:1", "get a:1"] {
+        let name = command.split(' ').next().expect("it has a name");
+        wire.check(command, &no_command("v", name));
+    }
+    admin.check("MGET a:1 a:2 a:3 a:4 k", "[1 v nil nil nil]");
 }
 
 #[test]
 fn transactions_and_scripts_have_the_rights_of_their_user() {
-    closed(with_logins(), async |mut admin, cluster| {
-        let mut wire = user(&mut admin, cluster, "u", "+@all ~a:*").await;
-        let replies = format!("OK; QUEUED; {NO_KEY}; {ABORTED}");
-        wire.check("MULTI; SET a:1 v; SET b:1 v; EXEC", &replies)
-            .await;
-        let replies = format!("{NO_KEY}; OK; QUEUED; nil");
-        wire.check("WATCH b:1; MULTI; SET a:1 v; EXEC", &replies)
-            .await;
-        for call in ["'get','b:1'", "'set','b:1','v'"] {
-            let line = format!("EVAL return(redis.call({call})) 0");
-            wire.check_start(&line, IN_SCRIPT).await;
-        }
-        wire.check("EVAL return(redis.call('incr','a:2')) 0", ":1")
-            .await;
-        wire.check("MULTI; SET a:1 v", "OK; QUEUED").await;
-        admin.check("ACL SETUSER u resetkeys", "OK").await;
-        let aborted = format!(
-            "-EXECABORT Transaction discarded because of: {}",
-            &NO_KEY[1..]
-        );
-        wire.check("EXEC", &aborted).await;
-        admin.check("EXISTS a:1 b:1", ":0").await;
-    });
+    let (cluster, mut admin) = closed();
+    let mut wire = user(&mut admin, &cluster, "u", "+@all ~a:*");
+    let replies = format!("OK; QUEUED; {NO_KEY}; {ABORTED}");
+    wire.check("MULTI; SET a:1 v; SET b:1 v; EXEC", &replies);
+    let replies = format!("{NO_KEY}; OK; QUEUED; nil");
+    wire.check("WATCH b:1; MULTI; SET a:1 v; EXEC", &replies);
+    for call in ["'get','b:1'", "'set','b:1','v'"] {
+        let line = format!("EVAL return(redis.call({call})) 0");
+        wire.check_start(&line, IN_SCRIPT);
+    }
+    wire.check("EVAL return(redis.call('incr','a:2')) 0", ":1");
+    wire.check("MULTI; SET a:1 v", "OK; QUEUED");
+    admin.check("ACL SETUSER u resetkeys", "OK");
+    let aborted = format!(
+        "-EXECABORT Transaction discarded because of: {}",
+        &NO_KEY[1..]
+    );
+    wire.check("EXEC", &aborted);
+    admin.check("EXISTS a:1 b:1", ":0");
 }

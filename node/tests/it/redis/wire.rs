@@ -1,21 +1,14 @@
 //! A minimal RESP client.
 
-use std::time::Duration;
-
 use bytes::BytesMut;
-use kelp_client::BoxStream;
 use kelp_redis::Reply;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::cluster::{TestCluster, wait_until};
-
-/// An incomplete reply is parsed again after each read, so reads are large and grow with it.
-const READ_BYTES: usize = 64 << 10;
+use crate::socket::Socket;
 
 /// One connection.
 pub(crate) struct Wire {
-    stream: BoxStream,
+    socket: Socket,
     /// What has arrived and is not returned yet.
     input: BytesMut,
 }
@@ -31,122 +24,111 @@ pub(crate) fn encode(words: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a raw socket, as any client in any language opens it"
-)]
-async fn connect(address: &str) -> TcpStream {
-    let stream = TcpStream::connect(address).await.expect("the port is open");
-    stream.set_nodelay(true).expect("a socket of our own");
-    stream
+impl TestCluster {
+    /// Connects to the Redis port of a node.
+    pub(crate) fn wire(&self, at: usize) -> Wire {
+        Wire::open(&self.nodes[at].resp)
+    }
+
+    /// The same with the client certificate `name`.
+    pub(crate) fn certified_wire(&self, at: usize, name: &str) -> Wire {
+        let tls = self.client_tls(at, Some(&self.certificate(name)));
+        Wire::on(Socket::open(&self.nodes[at].resp).with_tls(&tls))
+    }
 }
 
 impl Wire {
-    pub(crate) async fn open(address: &str) -> Self {
-        Self {
-            stream: Box::new(connect(address).await),
-            input: BytesMut::new(),
-        }
+    pub(crate) fn open(address: &str) -> Self {
+        Self::on(Socket::open(address))
     }
 
-    /// Connects to a node with the client certificate `name`.
-    pub(crate) async fn with_certificate(cluster: &TestCluster, at: usize, name: &str) -> Self {
-        let stream = connect(&cluster.nodes[at].resp).await;
-        let stream = cluster.tls_of(at, name).connect(stream).await;
-        Self {
-            stream: Box::new(stream.expect("the certificate is valid")),
-            input: BytesMut::new(),
-        }
+    pub(crate) fn on(socket: Socket) -> Self {
+        let input = BytesMut::new();
+        Self { socket, input }
     }
 
-    pub(crate) async fn send(&mut self, bytes: &[u8]) {
-        self.stream.write_all(bytes).await.expect("the node reads");
-        self.stream.flush().await.expect("the node reads");
+    pub(crate) fn send(&mut self, bytes: &[u8]) {
+        self.socket.send(bytes).expect("the node reads");
+    }
+
+    /// Whether a reply has begun to arrive, or the end. It does not wait.
+    pub(crate) fn has_input(&self) -> bool {
+        !self.input.is_empty() || self.socket.is_readable()
     }
 
     /// Sends one command whose words may have any bytes.
-    pub(crate) async fn send_words(&mut self, words: &[&[u8]]) {
-        self.send(&encode(words)).await;
+    pub(crate) fn send_words(&mut self, words: &[&[u8]]) {
+        self.send(&encode(words));
     }
 
-    pub(crate) async fn close_sending_side(&mut self) {
-        self.stream.shutdown().await.expect("the socket is open");
+    pub(crate) fn close_sending_side(&self) {
+        self.socket.close_sending_side();
     }
 
     /// Sends a command in words and returns its reply as text, see [`Wire::next`].
-    pub(crate) async fn ask(&mut self, line: &str) -> String {
-        self.start(line).await;
-        self.next().await.expect("every command has a reply")
+    pub(crate) fn ask(&mut self, line: &str) -> String {
+        self.start(line);
+        self.next().expect("every command has a reply")
     }
 
     /// Sends commands, separated by `; `, in one write.
-    pub(crate) async fn start(&mut self, lines: &str) {
+    pub(crate) fn start(&mut self, lines: &str) {
         let commands = lines
             .split("; ")
             .flat_map(|line| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()));
-        self.send(&commands.collect::<Vec<_>>()).await;
+        self.send(&commands.collect::<Vec<_>>());
     }
 
     /// Asserts the next replies, separated by `; `, without their quotes.
-    pub(crate) async fn expect(&mut self, replies: &str) {
+    pub(crate) fn expect(&mut self, replies: &str) {
         for expected in replies.split("; ") {
-            let reply = tokio::time::timeout(Duration::from_mins(1), self.next()).await;
-            let reply = reply.ok().flatten().map(|reply| reply.replace('"', ""));
+            let reply = self.next().map(|reply| reply.replace('"', ""));
             assert_eq!(reply.as_deref(), Some(expected), "in {replies}");
         }
     }
 
-    pub(crate) async fn check(&mut self, lines: &str, replies: &str) {
-        self.start(lines).await;
-        self.expect(replies).await;
+    pub(crate) fn check(&mut self, lines: &str, replies: &str) {
+        self.start(lines);
+        self.expect(replies);
     }
 
     /// Asserts how the next reply starts.
-    pub(crate) async fn expect_start(&mut self, start: &str) {
-        let reply = self.next().await.expect("every command has a reply");
+    pub(crate) fn expect_start(&mut self, start: &str) {
+        let reply = self.next().expect("every command has a reply");
         assert!(reply.starts_with(start), "{reply:.200} is not {start}...");
     }
 
     /// Asserts how the reply to a command starts.
-    pub(crate) async fn check_start(&mut self, line: &str, start: &str) {
-        let reply = self.ask(line).await;
+    pub(crate) fn check_start(&mut self, line: &str, start: &str) {
+        let reply = self.ask(line);
         assert!(reply.starts_with(start), "{line:.200}: {reply:.200}");
     }
 
     /// Asserts that the reply to a command contains `part`.
-    pub(crate) async fn check_part(&mut self, line: &str, part: &str) {
-        let reply = self.ask(line).await;
+    pub(crate) fn check_part(&mut self, line: &str, part: &str) {
+        let reply = self.ask(line);
         assert!(reply.contains(part), "{line}: no {part} in {reply}");
     }
 
     /// Repeats a command until its reply contains `part`.
-    pub(crate) async fn until(&mut self, line: &str, part: &str) {
-        wait_until(async || self.ask(line).await.contains(part)).await;
+    pub(crate) fn until(&mut self, line: &str, part: &str) {
+        wait_until(|| self.ask(line).contains(part));
     }
 
     /// The next reply: `OK`, `-ERR ...`, `:1`, `"bytes"`, `nil`, `[a b]`, `{k: v}`, `(a b)`; `None`
     /// at the end.
-    pub(crate) async fn next(&mut self) -> Option<String> {
+    pub(crate) fn next(&mut self) -> Option<String> {
         loop {
             if let Some(reply) = Reply::take(&mut self.input).expect("a valid reply") {
                 return Some(show(&reply));
             }
-            self.input.reserve(READ_BYTES.max(self.input.len()));
-            let read = self.stream.read_buf(&mut self.input).await;
-            if read.expect("an orderly close") == 0 {
-                assert!(self.input.is_empty(), "half a reply at the end");
-                return None;
-            }
+            self.socket.receive(&mut self.input).then_some(())?;
         }
     }
 
     /// All replies until the node closes.
-    pub(crate) async fn rest(&mut self) -> Vec<String> {
-        let mut replies = Vec::new();
-        while let Some(reply) = self.next().await {
-            replies.push(reply);
-        }
-        replies
+    pub(crate) fn rest(&mut self) -> Vec<String> {
+        std::iter::from_fn(|| self.next()).collect()
     }
 }
 

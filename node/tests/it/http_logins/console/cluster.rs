@@ -3,17 +3,13 @@
 use super::*;
 
 /// The answer of the node at `at`, once `holds` is true of it.
-async fn seen(cluster: &TestCluster, at: usize, holds: impl Fn(&Value) -> bool) -> Value {
-    eventually(async || {
-        let stream = TokioTransport.connect(&cluster.nodes[at].member.http).await;
-        let http = Http(BufReader::new(stream.expect("the port is open")));
-        let answer = http
-            .send(&format!("{CLUSTER}?series=requests,term"), PAGE, "")
-            .await;
+fn seen(cluster: &TestCluster, at: usize, holds: impl Fn(&Value) -> bool) -> Value {
+    eventually(|| {
+        let http = Http::open(&cluster.nodes[at].member.http);
+        let answer = http.send(&format!("{CLUSTER}?series=requests,term"), PAGE, "");
         assert_eq!(answer.status, 200, "{answer:?}");
         Some(answer.json()).filter(&holds)
     })
-    .await
 }
 
 fn list(value: &Value) -> &[Value] {
@@ -35,11 +31,11 @@ fn has_samples(member: &Value) -> bool {
 #[test]
 fn a_follower_shows_all_nodes_and_then_the_failover() {
     let mut cluster = TestCluster::start(3);
-    let (runtime, leader) = (runtime(), cluster.wait_for_leader());
+    let leader = cluster.wait_for_leader();
     let (follower, killed) = ((leader + 1) % 3, json!(cluster.nodes[leader].id.get()));
-    let before = runtime.block_on(seen(&cluster, follower, |answer| {
+    let before = seen(&cluster, follower, |answer| {
         answer["health"] == "healthy" && list(&answer["members"]).iter().all(has_samples)
-    }));
+    });
     for (member, node) in list(&before["members"]).iter().zip(&cluster.nodes) {
         assert!(member["disk"]["log_bytes"].as_u64() > Some(0), "{member}");
         assert!(has_event(&before, "started", &member["id"]), "{before}");
@@ -49,13 +45,13 @@ fn a_follower_shows_all_nodes_and_then_the_failover() {
     }
 
     cluster.kill(leader);
-    let after = runtime.block_on(seen(&cluster, follower, |answer| {
+    let after = seen(&cluster, follower, |answer| {
         let next = &answer["status"]["leader"];
         *next != killed
             && has_event(answer, "leader", next)
             && has_event(answer, "down", &killed)
             && answer["status"]["nodes"][leader]["state"] == "down"
-    }));
+    });
     assert_eq!(
         (&after["health"], &after["status"]["can_lose"]),
         (&json!("degraded"), &json!(0))
@@ -68,19 +64,18 @@ fn a_follower_shows_all_nodes_and_then_the_failover() {
 
 #[test]
 fn a_member_that_dies_before_its_first_heartbeat_arrives_is_down_until_it_is_back() {
-    let options = ClusterOptions::with(|options| options.udp_blocked = true);
-    let mut cluster = TestCluster::start_with(3, options);
-    let (runtime, leader) = (runtime(), cluster.wait_for_leader());
+    let mut cluster = TestCluster::configured(3, |options| options.udp_blocked = true);
+    let leader = cluster.wait_for_leader();
     let (follower, killed) = ((leader + 1) % 3, json!(cluster.nodes[leader].id.get()));
     cluster.kill(leader);
-    let down = runtime.block_on(seen(&cluster, follower, |answer| {
+    let down = seen(&cluster, follower, |answer| {
         has_event(answer, "down", &killed)
-    }));
+    });
     assert!(!has_event(&down, "up", &killed), "{down}");
     cluster.start_node(leader);
-    runtime.block_on(seen(&cluster, follower, |answer| {
+    seen(&cluster, follower, |answer| {
         has_event(answer, "up", &killed)
-    }));
+    });
 }
 
 #[test]
@@ -89,7 +84,7 @@ fn a_client_cannot_ask_for_the_report_between_nodes() {
     let follower = cluster.client(1 - cluster.wait_for_leader());
     let (request, options) = (r#"{"recent_seconds":5}"#, long_timeout());
     // The leader would answer it, although the client's right to metrics was not checked.
-    let refused = runtime().block_on(follower.change_members(request, &options));
+    let refused = block_on(follower.change_members(request, &options));
     let refused = refused.expect_err("it is not forwarded").to_string();
     assert!(refused.contains("not a change of members"), "{refused}");
 }

@@ -17,52 +17,46 @@ const SAMPLES: [&str; 5] = [
 
 impl Site {
     /// Sends a request such as `GET key?key=a`.
-    async fn api(&self, request: &str, body: &Value) -> Response {
+    fn api(&self, request: &str, body: &Value) -> Response {
         let body = Some(body).filter(|body| !body.is_null());
         let body = body.map(Value::to_string).unwrap_or_default();
-        let http = self.plaintext().await;
+        let http = self.plaintext();
         http.send(&request.replacen(' ', " /api/v1/", 1), PAGE, &body)
-            .await
     }
 
-    async fn done(&self, request: &str, body: &Value) -> Value {
-        let answer = self.api(request, body).await;
+    fn done(&self, request: &str, body: &Value) -> Value {
+        let answer = self.api(request, body);
         assert_eq!(answer.status, 200, "{answer:?}");
         answer.json()
     }
 
-    async fn read(&self, path: &str) -> Value {
-        self.done(&format!("GET {path}"), &Value::Null).await
+    fn read(&self, path: &str) -> Value {
+        self.done(&format!("GET {path}"), &Value::Null)
     }
 
     /// The lists in `field` of all pages.
-    async fn pages(&self, path: &str, field: &str) -> Vec<Vec<Value>> {
-        let (mut page, mut pages) = (self.read(path).await, Vec::new());
+    fn pages(&self, path: &str, field: &str) -> Vec<Vec<Value>> {
+        let (mut page, mut pages) = (self.read(path), Vec::new());
         loop {
             pages.push(page[field].as_array().expect("a list").clone());
             let Some(cursor) = page["cursor"].as_str() else {
                 return pages;
             };
-            page = self.read(&format!("{path}&cursor={cursor}")).await;
+            page = self.read(&format!("{path}&cursor={cursor}"));
         }
     }
 
-    async fn delete(&self, key: &str, need_undo: bool) -> Response {
-        let revision = self.read(&format!("key?key={key}")).await["revision"].take();
+    fn delete(&self, key: &str, need_undo: bool) -> Response {
+        let revision = self.read(&format!("key?key={key}"))["revision"].take();
         let body = json!({"revision": revision, "need_undo": need_undo});
-        self.api(&format!("DELETE key?key={key}"), &body).await
+        self.api(&format!("DELETE key?key={key}"), &body)
     }
 
-    async fn redis(&self, commands: impl IntoIterator<Item: AsRef<str>>) {
+    fn redis(&self, commands: impl IntoIterator<Item: AsRef<str>>) {
         let words = |line: &str| line.split(' ').map(|word| word.to_owned().into()).collect();
         let commands = commands.into_iter().map(|line| words(line.as_ref()));
         let commands: Vec<Vec<Bytes>> = commands.collect();
-        let reply = self
-            .0
-            .client(0)
-            .redis(0, &commands)
-            .await
-            .expect("it is executed");
+        let reply = block_on(self.0.client(0).redis(0, &commands)).expect("it is executed");
         let reply = String::from_utf8_lossy(&reply);
         assert!(!reply.lines().any(|line| line.starts_with('-')), "{reply}");
     }
@@ -88,270 +82,247 @@ pub(super) fn steady(json: &str, fields: &[&str]) -> String {
 
 #[test]
 fn the_answers_are_those_of_the_golden_file() {
-    on_site(false, async |site| {
-        site.redis(SAMPLES).await;
-        let (mut text, mut revision) = (String::new(), Value::Null);
-        for line in [
-            r#"PUT key?key=a:%FF+ {"value":{"b64":"AP8="},"absent":true,"ttl_ms":3600000}"#,
-            "GET keys?prefix=a:",
-            "GET keys?prefix=a:&db=1",
-            "GET key?key=a:hash",
-            "GET key?key=a:list",
-            "GET key?key=a:set",
-            "GET key?key=a:zset",
-            "GET key?key=a:stream",
-            r#"DELETE key?key=a:stream {"revision":"1"}"#,
-            "GET key?key=a:set",
-            r#"DELETE key?key=a:set {"revision":LAST}"#,
-            r#"DELETE key?key=a:set {"revision":LAST}"#,
-            "GET key?key64=YTr_IA",
-            r#"PUT key?key64=YTr_IA {"value":"x","absent":true}"#,
-            r#"PUT key?key64=YTr_IA {"value":"x"}"#,
-            r#"PUT key?key64=YTr_IA {"value":"<b>kept</b>","revision":LAST}"#,
-            "DELETE key?key64=YTr_IA",
-            r#"DELETE key?key64=YTr_IA {"revision":LAST}"#,
-            r#"PUT key?key=b&db=200 {"value":"","absent":true,"ttl_ms":3600000}"#,
-            r#"PUT key?key=b&db=200 {"value":"","revision":LAST,"ttl_ms":null}"#,
-            "GET key?key=b&db=200",
-            "GET key?key=b",
-            "GET key/download?key=a:hash",
-            "GET key",
-            "GET key?key=",
-            "GET key?key=a&key64=YQ",
-            "GET key?key64=YQ==",
-            "GET key?key=a&db=256",
-            "GET key?key=a&revision=1",
-            "GET key?key=a:list&cursor=x",
-            "GET key?key=a:list&cursor=18446744073709551615",
-            r#"PUT key?key=a {"value":"x","revision":1}"#,
-            r#"PUT key?key=a {"value":"x","absent":true,"ttl_ms":0}"#,
-            r#"PUT key?key=a {"value":"x","absent":true,"ttl_ms":99999999999999}"#,
-            r#"PUT key?key=a {"value":"x","absent":true,"revision":"1"}"#,
-            r#"PUT key?key=a {"value":{"b64":"!"},"absent":true}"#,
-            r#"PUT key?key=a {"dump":"x","revision":"1"}"#,
-            r#"PUT key?key=a {"dump":"x","absent":true}"#,
-        ] {
-            let (request, body) = line.split_at(line.find(" {").unwrap_or(line.len()));
-            let body = body.replace("LAST", &revision.to_string());
-            let answer = site.api(request, &body.parse().unwrap_or_default()).await;
-            revision = answer.json().get("revision").cloned().unwrap_or(revision);
-            let body = steady(&answer.body, &["\"revision\":\"", "\"ttl_ms\":"]);
-            writeln!(text, "{line}\n{} {body}", answer.status).expect("a string takes it");
-        }
-        kelp_server::golden::check("http_keys.txt", text.as_bytes());
-    });
+    let site = Site::local();
+    site.redis(SAMPLES);
+    let (mut text, mut revision) = (String::new(), Value::Null);
+    for line in [
+        r#"PUT key?key=a:%FF+ {"value":{"b64":"AP8="},"absent":true,"ttl_ms":3600000}"#,
+        "GET keys?prefix=a:",
+        "GET keys?prefix=a:&db=1",
+        "GET key?key=a:hash",
+        "GET key?key=a:list",
+        "GET key?key=a:set",
+        "GET key?key=a:zset",
+        "GET key?key=a:stream",
+        r#"DELETE key?key=a:stream {"revision":"1"}"#,
+        "GET key?key=a:set",
+        r#"DELETE key?key=a:set {"revision":LAST}"#,
+        r#"DELETE key?key=a:set {"revision":LAST}"#,
+        "GET key?key64=YTr_IA",
+        r#"PUT key?key64=YTr_IA {"value":"x","absent":true}"#,
+        r#"PUT key?key64=YTr_IA {"value":"x"}"#,
+        r#"PUT key?key64=YTr_IA {"value":"<b>kept</b>","revision":LAST}"#,
+        "DELETE key?key64=YTr_IA",
+        r#"DELETE key?key64=YTr_IA {"revision":LAST}"#,
+        r#"PUT key?key=b&db=200 {"value":"","absent":true,"ttl_ms":3600000}"#,
+        r#"PUT key?key=b&db=200 {"value":"","revision":LAST,"ttl_ms":null}"#,
+        "GET key?key=b&db=200",
+        "GET key?key=b",
+        "GET key/download?key=a:hash",
+        "GET key",
+        "GET key?key=",
+        "GET key?key=a&key64=YQ",
+        "GET key?key64=YQ==",
+        "GET key?key=a&db=256",
+        "GET key?key=a&revision=1",
+        "GET key?key=a:list&cursor=x",
+        "GET key?key=a:list&cursor=18446744073709551615",
+        r#"PUT key?key=a {"value":"x","revision":1}"#,
+        r#"PUT key?key=a {"value":"x","absent":true,"ttl_ms":0}"#,
+        r#"PUT key?key=a {"value":"x","absent":true,"ttl_ms":99999999999999}"#,
+        r#"PUT key?key=a {"value":"x","absent":true,"revision":"1"}"#,
+        r#"PUT key?key=a {"value":{"b64":"!"},"absent":true}"#,
+        r#"PUT key?key=a {"dump":"x","revision":"1"}"#,
+        r#"PUT key?key=a {"dump":"x","absent":true}"#,
+    ] {
+        let (request, body) = line.split_at(line.find(" {").unwrap_or(line.len()));
+        let body = body.replace("LAST", &revision.to_string());
+        let answer = site.api(request, &body.parse().unwrap_or_default());
+        revision = answer.json().get("revision").cloned().unwrap_or(revision);
+        let body = steady(&answer.body, &["\"revision\":\"", "\"ttl_ms\":"]);
+        writeln!(text, "{line}\n{} {body}", answer.status).expect("a string takes it");
+    }
+    kelp_server::golden::check("http_keys.txt", text.as_bytes());
 }
 
 #[test]
 fn pages_have_each_key_of_the_prefix_once_also_the_longest() {
-    on_site(false, async |site| {
-        let names = (0..200).map(|number| format!("p/{number:03}"));
-        let all = names.clone().chain(["p".to_owned(), "p0".to_owned()]);
-        site.redis(all.map(|key| format!("SET {key} v"))).await;
-        let pages = site.pages("keys?prefix=p/", "keys").await;
-        assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [100, 100]);
-        assert!(
-            pages
-                .iter()
-                .flatten()
-                .zip(names)
-                .all(|(own, name)| own["key"] == name)
-        );
+    let site = Site::local();
+    let names = (0..200).map(|number| format!("p/{number:03}"));
+    let all = names.clone().chain(["p".to_owned(), "p0".to_owned()]);
+    site.redis(all.map(|key| format!("SET {key} v")));
+    let pages = site.pages("keys?prefix=p/", "keys");
+    assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [100, 100]);
+    assert!(
+        pages
+            .iter()
+            .flatten()
+            .zip(names)
+            .all(|(own, name)| own["key"] == name)
+    );
 
-        let prefix = vec![0xFF; KEY_BYTES_MAX - 1];
-        let key64 = |last: &[u8]| URL_SAFE_NO_PAD.encode([prefix.as_slice(), last].concat());
-        let new = json!({"value": "v", "absent": true});
-        for last in 0..10 {
-            site.done(&format!("PUT key?key64={}", key64(&[last])), &new)
-                .await;
-        }
-        for path in [
-            "keys?prefix=%FF".to_owned(),
-            format!("keys?prefix64={}", key64(&[])),
-        ] {
-            let pages = site.pages(&path, "keys").await;
-            assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [8, 2]);
-            assert_eq!(pages[1][1]["key64"], key64(&[9]));
-        }
-        let refused = site
-            .api(&format!("PUT key?key64={}", key64(&[0, 0])), &new)
-            .await;
-        assert_eq!(refused.outcome(), "413 too_large");
-    });
+    let prefix = vec![0xFF; KEY_BYTES_MAX - 1];
+    let key64 = |last: &[u8]| URL_SAFE_NO_PAD.encode([prefix.as_slice(), last].concat());
+    let new = json!({"value": "v", "absent": true});
+    for last in 0..10 {
+        site.done(&format!("PUT key?key64={}", key64(&[last])), &new);
+    }
+    for path in [
+        "keys?prefix=%FF".to_owned(),
+        format!("keys?prefix64={}", key64(&[])),
+    ] {
+        let pages = site.pages(&path, "keys");
+        assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [8, 2]);
+        assert_eq!(pages[1][1]["key64"], key64(&[9]));
+    }
+    let refused = site.api(&format!("PUT key?key64={}", key64(&[0, 0])), &new);
+    assert_eq!(refused.outcome(), "413 too_large");
 }
 
 #[test]
 fn a_collection_of_each_type_is_paged_deleted_and_written_back() {
-    on_site(false, async |site| {
-        let each = |form: &str| -> Vec<String> {
-            (1..=250)
-                .map(|number| form.replace('#', &number.to_string()))
-                .collect()
-        };
-        let wide = format!("XADD stream 300-1{}", each(" f# v").concat());
-        for (key, commands, count) in [
-            ("hash", each("HSET hash f# v"), 250),
-            ("list", each("RPUSH list v#"), 250),
-            ("set", each("SADD set m#"), 250),
-            ("zset", each("ZADD zset # m#"), 250),
-            (
-                "stream",
-                [each("XADD stream #-1 f v"), vec![wide]].concat(),
-                500,
-            ),
-        ] {
-            site.redis([commands, vec![format!("EXPIRE {key} 3600")]].concat())
-                .await;
-            let path = format!("key?key={key}");
-            let pages = site.pages(&path, "rows").await;
-            assert!(pages.iter().all(|page| page.len() <= 100), "{key}");
-            let mut rows: Vec<_> = pages.iter().flatten().map(Value::to_string).collect();
-            assert_eq!(rows.len(), count, "{key}");
-            rows.sort();
-            rows.dedup();
-            assert_eq!(rows.len(), count, "{key}");
+    let site = Site::local();
+    let each = |form: &str| -> Vec<String> {
+        (1..=250)
+            .map(|number| form.replace('#', &number.to_string()))
+            .collect()
+    };
+    let wide = format!("XADD stream 300-1{}", each(" f# v").concat());
+    for (key, commands, count) in [
+        ("hash", each("HSET hash f# v"), 250),
+        ("list", each("RPUSH list v#"), 250),
+        ("set", each("SADD set m#"), 250),
+        ("zset", each("ZADD zset # m#"), 250),
+        (
+            "stream",
+            [each("XADD stream #-1 f v"), vec![wide]].concat(),
+            500,
+        ),
+    ] {
+        site.redis([commands, vec![format!("EXPIRE {key} 3600")]].concat());
+        let path = format!("key?key={key}");
+        let pages = site.pages(&path, "rows");
+        assert!(pages.iter().all(|page| page.len() <= 100), "{key}");
+        let mut rows: Vec<_> = pages.iter().flatten().map(Value::to_string).collect();
+        assert_eq!(rows.len(), count, "{key}");
+        rows.sort();
+        rows.dedup();
+        assert_eq!(rows.len(), count, "{key}");
 
-            let undo = site.delete(key, true).await.json()["undo"].take();
-            let gone = site.api(&format!("GET {path}"), &Value::Null).await;
-            assert_eq!(gone.outcome(), "404 no_such_key");
-            site.done(&format!("PUT {path}"), &undo).await;
-            assert_eq!(site.pages(&path, "rows").await, pages, "{key}");
-            let again = site.api(&format!("PUT {path}"), &undo).await;
-            assert_eq!(again.outcome(), "409 conflict");
-            assert!(again.json()["current"]["ttl_ms"].is_u64(), "{key}");
-        }
-    });
+        let undo = site.delete(key, true).json()["undo"].take();
+        let gone = site.api(&format!("GET {path}"), &Value::Null);
+        assert_eq!(gone.outcome(), "404 no_such_key");
+        site.done(&format!("PUT {path}"), &undo);
+        assert_eq!(site.pages(&path, "rows"), pages, "{key}");
+        let again = site.api(&format!("PUT {path}"), &undo);
+        assert_eq!(again.outcome(), "409 conflict");
+        assert!(again.json()["current"]["ttl_ms"].is_u64(), "{key}");
+    }
 }
 
 #[test]
 fn a_changed_collection_is_not_deleted() {
-    on_site(false, async |site| {
-        // Large enough for its fields to be rows apart from the key's record.
-        site.redis((0..200).map(|number| format!("HSET h f{number} old")))
-            .await;
-        let revision = site.read("key?key=h").await["revision"].take();
-        site.redis(["HSET h f0 new"]).await;
-        let refused = site
-            .api("DELETE key?key=h", &json!({"revision": revision}))
-            .await;
-        assert_eq!(refused.outcome(), "409 conflict");
-        assert_eq!(refused.json()["current"]["length"], 200);
-    });
+    let site = Site::local();
+    // Large enough for its fields to be rows apart from the key's record.
+    site.redis((0..200).map(|number| format!("HSET h f{number} old")));
+    let revision = site.read("key?key=h")["revision"].take();
+    site.redis(["HSET h f0 new"]);
+    let refused = site.api("DELETE key?key=h", &json!({"revision": revision}));
+    assert_eq!(refused.outcome(), "409 conflict");
+    assert_eq!(refused.json()["current"]["length"], 200);
 }
 
 #[test]
 fn large_values_are_downloaded_and_say_whether_they_have_an_undo() {
-    on_site(false, async |site| {
-        let (shown, large) = ("x".repeat(64 << 10), "\u{20ac}".repeat(400_000));
-        site.redis([
-            format!("SET shown {shown}"),
-            format!("SET page\"\r\n.html {shown}x"),
-            format!("SET escaped {}", "\u{1}".repeat(300_000)),
-            format!("SET string {large}"),
-            format!("RPUSH list {large}"),
-        ])
-        .await;
-        assert_eq!(site.read("key?key=shown").await["value"], shown);
-        let hidden = site.read("key?key=page%22%0D%0A.html").await;
-        assert_eq!(
-            (&hidden["value"], &hidden["bytes"]),
-            (&Value::Null, &json!(65_537))
-        );
-        let file = site
-            .api("GET key/download?key=page%22%0D%0A.html", &Value::Null)
-            .await;
-        assert_eq!(
-            file.header("content-type"),
-            Some("application/octet-stream")
-        );
-        let disposition = "attachment; filename=\"page____html.bin\"";
-        assert_eq!(file.header("content-disposition"), Some(disposition));
-        assert_eq!(file.body, shown + "x");
-        let cut = json!([["0", {"start": large[..4_095], "bytes": large.len()}]]);
-        assert_eq!(site.read("key?key=list").await["rows"], cut);
+    let site = Site::local();
+    let (shown, large) = ("x".repeat(64 << 10), "\u{20ac}".repeat(400_000));
+    site.redis([
+        format!("SET shown {shown}"),
+        format!("SET page\"\r\n.html {shown}x"),
+        format!("SET escaped {}", "\u{1}".repeat(300_000)),
+        format!("SET string {large}"),
+        format!("RPUSH list {large}"),
+    ]);
+    assert_eq!(site.read("key?key=shown")["value"], shown);
+    let hidden = site.read("key?key=page%22%0D%0A.html");
+    assert_eq!(
+        (&hidden["value"], &hidden["bytes"]),
+        (&Value::Null, &json!(65_537))
+    );
+    let file = site.api("GET key/download?key=page%22%0D%0A.html", &Value::Null);
+    assert_eq!(
+        file.header("content-type"),
+        Some("application/octet-stream")
+    );
+    let disposition = "attachment; filename=\"page____html.bin\"";
+    assert_eq!(file.header("content-disposition"), Some(disposition));
+    assert_eq!(file.body, shown + "x");
+    let cut = json!([["0", {"start": large[..4_095], "bytes": large.len()}]]);
+    assert_eq!(site.read("key?key=list")["rows"], cut);
 
-        let undo = site.delete("escaped", true).await.json()["undo"].take();
-        site.done("PUT key?key=escaped", &undo).await;
-        assert_eq!(site.read("key?key=escaped").await["bytes"], 300_000);
-        for key in ["string", "list"] {
-            assert_eq!(site.delete(key, true).await.outcome(), "422 no_undo");
-            let deleted = site.delete(key, false).await.json();
-            assert!(
-                deleted["undo"].is_null() && deleted["no_undo"].is_string(),
-                "{deleted}"
-            );
-            assert_eq!(
-                site.read(&format!("keys?prefix={key}")).await["keys"],
-                json!([])
-            );
-        }
-    });
+    let undo = site.delete("escaped", true).json()["undo"].take();
+    site.done("PUT key?key=escaped", &undo);
+    assert_eq!(site.read("key?key=escaped")["bytes"], 300_000);
+    for key in ["string", "list"] {
+        assert_eq!(site.delete(key, true).outcome(), "422 no_undo");
+        let deleted = site.delete(key, false).json();
+        assert!(
+            deleted["undo"].is_null() && deleted["no_undo"].is_string(),
+            "{deleted}"
+        );
+        assert_eq!(site.read(&format!("keys?prefix={key}"))["keys"], json!([]));
+    }
 }
 
 #[test]
 fn each_user_gets_its_keys_by_password_session_and_certificate() {
-    on_site(true, async |site| {
-        site.redis(["MSET a:s v b:s secret", "SADD a:c v", "SADD b:c secret"])
-            .await;
-        site.enable().await;
-        let (write, delete) = (r#"{"value":"v","revision":"1"}"#, r#"{"revision":"1"}"#);
-        let restore = r#"{"dump":"x","absent":true}"#;
-        // The users that have the right, and their status. No change meets its condition.
-        let matrix = [
-            ("GET caller", "", "rwmoa", 200),
-            ("GET keys?prefix=a:", "", "rwa", 200),
-            ("GET keys?prefix=a", "", "a", 200),
-            ("GET keys?cursor=YTo", "", "a", 200),
-            ("GET key?key=a:s", "", "rwa", 200),
-            ("GET key?key=a:c", "", "rwa", 200),
-            ("GET key?key=a:s&db=1", "", "rwa", 404),
-            ("GET key?key=b:s", "", "a", 200),
-            ("GET key?key=b:c", "", "a", 200),
-            ("GET key/download?key=a:s", "", "rwa", 200),
-            ("GET key/download?key=b:s", "", "a", 200),
-            ("PUT key?key=a:s", write, "wa", 409),
-            ("PUT key?key=a:c", restore, "wa", 409),
-            ("PUT key?key=b:s", write, "a", 409),
-            ("PUT key?key=b:c", restore, "a", 409),
-            ("PUT key?key=b:s", r#"{"value":"v"}"#, "a", 409),
-            ("DELETE key?key=b:c", delete, "a", 409),
-        ];
-        let matrix = matrix.map(|(request, body, users, status)| {
-            (request.replacen(' ', " /api/v1/", 1), body, users, status)
-        });
-        for (turn, (user, ..)) in USERS.into_iter().enumerate() {
-            let session = site.tls(None).await.log_in(user, PASSWORD).await.session();
-            for (row, (request, body, users, status)) in matrix.iter().enumerate() {
-                let answer = match (turn + row) % 3 {
-                    0 => site.tls(None).await.send(request, &basic(user), body).await,
-                    1 => site.tls(None).await.send(request, &session, body).await,
-                    _ => site.certified(user).await.send(request, PAGE, body).await,
-                };
-                let status = if users.contains(user) { *status } else { 403 };
-                assert_eq!(answer.status, status, "{user} {request} {answer:?}");
-                assert!(user == "a" || !answer.body.contains("secret"), "{answer:?}");
-            }
-        }
-        for (request, body, ..) in &matrix {
-            let answer = site.tls(None).await.send(request, PAGE, body).await;
-            assert_eq!(answer.outcome(), "401 login_required", "{request}");
-        }
-        let send = async |method, user, body: &str| {
-            let request = format!("{method} /api/v1/key?key=a:c");
-            site.tls(None)
-                .await
-                .send(&request, &basic(user), body)
-                .await
-        };
-        let body = json!({"revision": send("GET", "r", "").await.json()["revision"]}).to_string();
-        assert_eq!(send("DELETE", "r", &body).await.outcome(), "403 denied");
-        site.change(&set_user("w", "-dump")).await;
-        let deleted = send("DELETE", "w", &body).await.json();
-        assert!(
-            deleted["no_undo"]
-                .as_str()
-                .is_some_and(|why| why.contains("'dump'")),
-            "{deleted}"
-        );
+    let site = Site::public();
+    site.redis(["MSET a:s v b:s secret", "SADD a:c v", "SADD b:c secret"]);
+    site.enable();
+    let (write, delete) = (r#"{"value":"v","revision":"1"}"#, r#"{"revision":"1"}"#);
+    let restore = r#"{"dump":"x","absent":true}"#;
+    // The users that have the right, and their status. No change meets its condition.
+    let matrix = [
+        ("GET caller", "", "rwmoa", 200),
+        ("GET keys?prefix=a:", "", "rwa", 200),
+        ("GET keys?prefix=a", "", "a", 200),
+        ("GET keys?cursor=YTo", "", "a", 200),
+        ("GET key?key=a:s", "", "rwa", 200),
+        ("GET key?key=a:c", "", "rwa", 200),
+        ("GET key?key=a:s&db=1", "", "rwa", 404),
+        ("GET key?key=b:s", "", "a", 200),
+        ("GET key?key=b:c", "", "a", 200),
+        ("GET key/download?key=a:s", "", "rwa", 200),
+        ("GET key/download?key=b:s", "", "a", 200),
+        ("PUT key?key=a:s", write, "wa", 409),
+        ("PUT key?key=a:c", restore, "wa", 409),
+        ("PUT key?key=b:s", write, "a", 409),
+        ("PUT key?key=b:c", restore, "a", 409),
+        ("PUT key?key=b:s", r#"{"value":"v"}"#, "a", 409),
+        ("DELETE key?key=b:c", delete, "a", 409),
+    ];
+    let matrix = matrix.map(|(request, body, users, status)| {
+        (request.replacen(' ', " /api/v1/", 1), body, users, status)
     });
+    for (turn, (user, ..)) in USERS.into_iter().enumerate() {
+        let session = site.tls(None).log_in(user, PASSWORD).session();
+        for (row, (request, body, users, status)) in matrix.iter().enumerate() {
+            let answer = match (turn + row) % 3 {
+                0 => site.tls(None).send(request, &basic(user), body),
+                1 => site.tls(None).send(request, &session, body),
+                _ => site.certified(user).send(request, PAGE, body),
+            };
+            let status = if users.contains(user) { *status } else { 403 };
+            assert_eq!(answer.status, status, "{user} {request} {answer:?}");
+            assert!(user == "a" || !answer.body.contains("secret"), "{answer:?}");
+        }
+    }
+    for (request, body, ..) in &matrix {
+        let answer = site.tls(None).send(request, PAGE, body);
+        assert_eq!(answer.outcome(), "401 login_required", "{request}");
+    }
+    let send = |method, user, body: &str| {
+        let request = format!("{method} /api/v1/key?key=a:c");
+        site.tls(None).send(&request, &basic(user), body)
+    };
+    let body = json!({"revision": send("GET", "r", "").json()["revision"]}).to_string();
+    assert_eq!(send("DELETE", "r", &body).outcome(), "403 denied");
+    site.change(&set_user("w", "-dump"));
+    let deleted = send("DELETE", "w", &body).json();
+    assert!(
+        deleted["no_undo"]
+            .as_str()
+            .is_some_and(|why| why.contains("'dump'")),
+        "{deleted}"
+    );
 }

@@ -169,54 +169,52 @@ struct LoggedIn {
 }
 
 /// A refused command is also sent. An allowed one could block, or change the connection.
-async fn check(admin: &mut Wire, user: &mut LoggedIn, words: &[&str], is_allowed: bool) {
+fn check(admin: &mut Wire, user: &mut LoggedIn, words: &[&str], is_allowed: bool) {
     let LoggedIn { name, wire } = user;
     let command = words.join(" ");
-    let reply = admin.ask(&format!("ACL DRYRUN {name} {command}")).await;
+    let reply = admin.ask(&format!("ACL DRYRUN {name} {command}"));
     assert_eq!(reply == "OK", is_allowed, "{name}: {command}: {reply}");
     if !is_allowed {
-        wire.check_part(&command, "NOPERM").await;
+        wire.check_part(&command, "NOPERM");
     }
 }
 
 #[test]
 fn each_command_needs_its_right() {
-    closed(with_logins(), async |mut admin, cluster| {
-        for (name, rule, granted) in RIGHTS {
-            let wire = user(&mut admin, cluster, name, &format!("~* {rule}")).await;
-            let mut user = LoggedIn { name, wire };
-            for (right, _, words) in rows() {
-                let is_allowed = granted.split(' ').any(|granted| granted == right);
-                check(&mut admin, &mut user, &words, is_allowed).await;
-            }
+    let (cluster, mut admin) = closed();
+    for (name, rule, granted) in RIGHTS {
+        let wire = user(&mut admin, &cluster, name, &format!("~* {rule}"));
+        let mut user = LoggedIn { name, wire };
+        for (right, _, words) in rows() {
+            let is_allowed = granted.split(' ').any(|granted| granted == right);
+            check(&mut admin, &mut user, &words, is_allowed);
         }
-    });
+    }
 }
 
 #[test]
 fn each_command_needs_its_access_to_each_key() {
-    closed(with_logins(), async |mut admin, cluster| {
-        let mut open = async |name: &'static str, keys: &str| {
-            let rules = format!("+@all +@admin {keys}");
-            let wire = user(&mut admin, cluster, name, &rules).await;
-            LoggedIn { name, wire }
-        };
-        let mut limited = open("limited", "%R~r %W~w ~x ~k").await;
-        let mut on_all = [open("*r", "%R~*").await, open("*w", "%W~*").await];
-        for (_, access, words) in rows() {
-            check(&mut admin, &mut limited, &words, access.is_none()).await;
-            for user in on_all.iter_mut().filter(|_| access.is_some()) {
-                let is_allowed = access == Some(user.name);
-                check(&mut admin, user, &words, is_allowed).await;
-            }
-            for (at, key) in words.iter().enumerate() {
-                let weaker = ["r", "w"].into_iter().filter(|other| other != key);
-                for other in weaker.filter(|_| matches!(*key, "r" | "w" | "x")) {
-                    let mut words = words.clone();
-                    words[at] = other;
-                    check(&mut admin, &mut limited, &words, false).await;
-                }
+    let (cluster, mut admin) = closed();
+    let mut open = |name: &'static str, keys: &str| {
+        let rules = format!("+@all +@admin {keys}");
+        let wire = user(&mut admin, &cluster, name, &rules);
+        LoggedIn { name, wire }
+    };
+    let mut limited = open("limited", "%R~r %W~w ~x ~k");
+    let mut on_all = [open("*r", "%R~*"), open("*w", "%W~*")];
+    for (_, access, words) in rows() {
+        check(&mut admin, &mut limited, &words, access.is_none());
+        for user in on_all.iter_mut().filter(|_| access.is_some()) {
+            let is_allowed = access == Some(user.name);
+            check(&mut admin, user, &words, is_allowed);
+        }
+        for (at, key) in words.iter().enumerate() {
+            let weaker = ["r", "w"].into_iter().filter(|other| other != key);
+            for other in weaker.filter(|_| matches!(*key, "r" | "w" | "x")) {
+                let mut words = words.clone();
+                words[at] = other;
+                check(&mut admin, &mut limited, &words, false);
             }
         }
-    });
+    }
 }

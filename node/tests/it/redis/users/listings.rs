@@ -12,57 +12,51 @@ fn listings_have_only_readable_keys() {
         cluster_port_count: 1,
         ..with_logins()
     };
-    closed(options, async |mut admin, cluster| {
-        admin.check(KEYS, "OK").await;
-        admin.check_part("INFO keyspace", "db0:keys=9").await;
-        let node = &cluster.nodes[0];
-        let cluster_mode = node.resp_cluster.expect("it has the port").to_string();
-        for address in [&node.resp, &cluster_mode] {
-            let mut wire = user_at(&mut admin, address, "u", RULES).await;
-            let all = "[a:1 a:2 c e:1]";
-            let replies = format!("{all}; [c]; []; :4; [0 {all}]; [0 [e:1]]");
-            let commands = "KEYS *; KEYS c*; KEYS b*; DBSIZE; SCAN 0; SCAN 0 MATCH e*";
-            wire.check(commands, &replies).await;
-            let replies = format!("OK; QUEUED; QUEUED; QUEUED; [{all} :4 [0 {all}]]");
-            wire.check("MULTI; KEYS *; DBSIZE; SCAN 0; EXEC", &replies)
-                .await;
-            let page = wire.ask("SCAN 0 COUNT 2").await.replace('"', "");
-            let cursor = page[1..].strip_suffix(" [a:1 a:2]]").expect("a first page");
-            wire.check(&format!("SCAN {cursor}"), "[0 [c e:1]]").await;
-            for _ in 0..20 {
-                let key = wire.ask("RANDOMKEY").await.replace('"', "");
-                assert!(["a:1", "a:2", "c", "e:1"].contains(&&*key), "{key}");
-            }
-            assert!(!wire.ask("INFO").await.contains("db0"));
-            assert_eq!(outcome(&mut wire, "CLUSTER GETKEYSINSLOT 0 1").await, 'D');
+    let (cluster, mut admin) = closed_with(options);
+    admin.check(KEYS, "OK");
+    admin.check_part("INFO keyspace", "db0:keys=9");
+    let node = &cluster.nodes[0];
+    let cluster_mode = node.resp_cluster.expect("it has the port").to_string();
+    for address in [&node.resp, &cluster_mode] {
+        let mut wire = user_at(&mut admin, address, "u", RULES);
+        let all = "[a:1 a:2 c e:1]";
+        let replies = format!("{all}; [c]; []; :4; [0 {all}]; [0 [e:1]]");
+        let commands = "KEYS *; KEYS c*; KEYS b*; DBSIZE; SCAN 0; SCAN 0 MATCH e*";
+        wire.check(commands, &replies);
+        let replies = format!("OK; QUEUED; QUEUED; QUEUED; [{all} :4 [0 {all}]]");
+        wire.check("MULTI; KEYS *; DBSIZE; SCAN 0; EXEC", &replies);
+        let page = wire.ask("SCAN 0 COUNT 2").replace('"', "");
+        let cursor = page[1..].strip_suffix(" [a:1 a:2]]").expect("a first page");
+        wire.check(&format!("SCAN {cursor}"), "[0 [c e:1]]");
+        for _ in 0..20 {
+            let key = wire.ask("RANDOMKEY").replace('"', "");
+            assert!(["a:1", "a:2", "c", "e:1"].contains(&&*key), "{key}");
         }
-        let mut wire = user(&mut admin, cluster, "v", "+@all").await;
-        wire.check("KEYS *; DBSIZE; RANDOMKEY; SCAN 0", "[]; :0; nil; [0 []]")
-            .await;
-    });
+        assert!(!wire.ask("INFO").contains("db0"));
+        assert_eq!(outcome(&mut wire, "CLUSTER GETKEYSINSLOT 0 1"), 'D');
+    }
+    let mut wire = user(&mut admin, &cluster, "v", "+@all");
+    wire.check("KEYS *; DBSIZE; RANDOMKEY; SCAN 0", "[]; :0; nil; [0 []]");
 }
 
 #[test]
 fn notifications_and_invalidations_have_only_readable_keys() {
-    closed(with_logins(), async |mut admin, cluster| {
-        admin
-            .check("CONFIG SET notify-keyspace-events KE$", "OK")
-            .await;
-        let mut subscriber = user(&mut admin, cluster, "u", RULES).await;
-        subscriber.check("PSUBSCRIBE *", "[psubscribe * :1]").await;
-        let mut tracker = user(&mut admin, cluster, "u", "on").await;
-        tracker.ask("HELLO 3").await;
-        tracker.check("CLIENT TRACKING ON BCAST", "OK").await;
+    let (cluster, mut admin) = closed();
+    admin.check("CONFIG SET notify-keyspace-events KE$", "OK");
+    let mut subscriber = user(&mut admin, &cluster, "u", RULES);
+    subscriber.check("PSUBSCRIBE *", "[psubscribe * :1]");
+    let mut tracker = user(&mut admin, &cluster, "u", "on");
+    tracker.ask("HELLO 3");
+    tracker.check("CLIENT TRACKING ON BCAST", "OK");
 
-        admin.check("SET b:1 v; MSET d:1 v a:1 v", "OK; OK").await;
-        let messages = "[pmessage * __keyspace@0__:a:1 set]; [pmessage * __keyevent@0__:set a:1]";
-        subscriber.expect(messages).await;
-        tracker.expect(">[invalidate [a:1]]").await;
+    admin.check("SET b:1 v; MSET d:1 v a:1 v", "OK; OK");
+    let messages = "[pmessage * __keyspace@0__:a:1 set]; [pmessage * __keyevent@0__:set a:1]";
+    subscriber.expect(messages);
+    tracker.expect(">[invalidate [a:1]]");
 
-        admin.check("ACL SETUSER u resetkeys ~c", "OK").await;
-        tracker.expect(">[invalidate nil]").await;
-        admin.check("SET a:1 w; SET c w", "OK; OK").await;
-        tracker.expect(">[invalidate [c]]").await;
-        subscriber.expect("[pmessage * __keyspace@0__:c set]").await;
-    });
+    admin.check("ACL SETUSER u resetkeys ~c", "OK");
+    tracker.expect(">[invalidate nil]");
+    admin.check("SET a:1 w; SET c w", "OK; OK");
+    tracker.expect(">[invalidate [c]]");
+    subscriber.expect("[pmessage * __keyspace@0__:c set]");
 }
