@@ -33,6 +33,11 @@ pub trait Hook: Send + Sync + 'static {
     /// Runs on the caller's thread before each [`Call`], and may block it.
     fn before(&self, _call: Call, _path: &Path) {}
 
+    /// Whether syncs reach the other file system. A test that cuts no power can save their time.
+    fn is_durable(&self) -> bool {
+        true
+    }
+
     /// Replaces [`Vfs::hard_link`].
     fn hard_link(&self, inner: &dyn Vfs, from: &Path, to: &Path) -> io::Result<()> {
         inner.hard_link(from, to)
@@ -144,7 +149,7 @@ impl<H: Hook> Vfs for HookedFs<H> {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.inner.sync_dir(path)
+        if_durable(&*self.hook, || self.inner.sync_dir(path))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
@@ -158,6 +163,10 @@ impl<H: Hook> Vfs for HookedFs<H> {
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         self.hook.free_space(&*self.inner, path)
     }
+}
+
+fn if_durable(hook: &impl Hook, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    if hook.is_durable() { sync() } else { Ok(()) }
 }
 
 struct HookedFile<H> {
@@ -189,11 +198,13 @@ impl<H: Hook> VfsFile for HookedFile<H> {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.after_hook(Call::Sync).sync_data()
+        let file = self.after_hook(Call::Sync);
+        if_durable(&*self.hook, || file.sync_data())
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.after_hook(Call::Sync).sync_all()
+        let file = self.after_hook(Call::Sync);
+        if_durable(&*self.hook, || file.sync_all())
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
@@ -209,7 +220,7 @@ impl<H: Hook> VfsFile for HookedFile<H> {
     }
 
     fn expect_syncs(&self, unused: Range<u64>) -> io::Result<()> {
-        self.inner.expect_syncs(unused)
+        if_durable(&*self.hook, || self.inner.expect_syncs(unused))
     }
 
     fn end_small_writes(&self) {
