@@ -131,6 +131,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) telemetry: TelemetryMode,
     /// Flushes early, and reads table blocks from disk every time.
     pub(crate) small_tables: bool,
+    /// Overrides the size at which a memtable is flushed.
+    pub(crate) memtable_bytes: Option<usize>,
     /// Overrides the interval of the replica consistency check.
     pub(crate) compared_every: Option<Duration>,
     /// The node that advertises an unreachable client address.
@@ -142,8 +144,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) features: Option<kelp_raft::KnownFeatures>,
     /// A snapshot is sent so slowly that its receiver never catches up.
     pub(crate) stalls_snapshots: bool,
-    /// Clients have 2 s instead of 10 s to complete a frame or a login.
-    pub(crate) short_frame_time: bool,
+    /// Overrides the 10 s in which a client must complete a frame or a login.
+    pub(crate) frame_seconds: Option<u64>,
 }
 
 impl ClusterOptions {
@@ -164,6 +166,7 @@ impl ClusterOptions {
 
     fn database(self) -> DatabaseOptions {
         let mut options = database_options();
+        options.memtable_bytes = self.memtable_bytes.unwrap_or(options.memtable_bytes);
         if self.small_tables {
             options.flush_interval = Duration::from_millis(100);
             options.block_cache_bytes = 0;
@@ -591,10 +594,7 @@ impl TestCluster {
         let mut extras = NodeExtras::default();
         extras.resp_cluster = resp_cluster;
         extras.memory_bytes = self.options.memory_bytes;
-        extras.frame_time_max = self
-            .options
-            .short_frame_time
-            .then_some(Duration::from_secs(2));
+        extras.frame_time_max = self.options.frame_seconds.map(Duration::from_secs);
         extras.resp_outage = self.options.resp_outage;
         extras.http_names = vec!["console.example".to_owned()];
         let node = runtime.block_on(Node::start_with(options, seams, network, extras));
@@ -627,9 +627,13 @@ impl TestCluster {
 
     /// Stops a node gracefully.
     pub(crate) fn stop(&mut self, at: usize) {
+        self.stop_within(at, Duration::from_secs(5));
+    }
+
+    fn stop_within(&mut self, at: usize, grace: Duration) {
         let node = &mut self.nodes[at];
         if let (Some(runtime), Some(running)) = (node.runtime.take(), node.node.take()) {
-            block_in_place(move || runtime.block_on(running.stop(Duration::from_secs(5))));
+            block_in_place(move || runtime.block_on(running.stop(grace)));
         }
     }
 
@@ -641,7 +645,13 @@ impl TestCluster {
 
     /// Stops all nodes gracefully, one after the other.
     pub(crate) fn stop_all(&mut self) {
-        (0..self.nodes.len()).for_each(|at| self.stop(at));
+        self.stop_together(0..self.nodes.len());
+    }
+
+    /// Stops a majority of idle nodes. The last leader looks for a successor for half of the grace
+    /// period, so that is short.
+    pub(crate) fn stop_together(&mut self, nodes: impl Iterator<Item = usize>) {
+        nodes.for_each(|at| self.stop_within(at, Duration::from_millis(400)));
     }
 
     /// Runs `kelp` against the first node, in a new folder.
@@ -652,6 +662,16 @@ impl TestCluster {
     /// Writes `key` through a node.
     pub(crate) fn put(&self, at: usize, key: &str) {
         block_on(self.client(at).put(key, "v")).expect("executed");
+    }
+
+    /// Writes `key` through a node, in `count` log entries.
+    pub(crate) fn put_often(&self, at: usize, key: &str, count: u64) {
+        let client = self.client(at);
+        block_on(async {
+            for _ in 0..count {
+                client.put(key, "v").await.expect("executed");
+            }
+        });
     }
 
     /// Reads through a node whether `key` exists.
@@ -817,7 +837,9 @@ pub(crate) fn eventually<T>(mut ask: impl FnMut() -> Option<T>) -> T {
             return answer;
         }
         assert!(started.elapsed() < TIMEOUT, "it does not happen in time");
-        std::thread::sleep(Duration::from_millis(10));
+        // A report or a scrape costs a node milliseconds, so a long wait polls less often.
+        let pause = (started.elapsed() / 8).max(Duration::from_millis(10));
+        std::thread::sleep(pause.min(Duration::from_millis(100)));
     }
 }
 

@@ -7,16 +7,20 @@ use kelp_seams::{Rng as _, SeededRng};
 
 use crate::cluster::{TestCluster, wait_until};
 
+const MEMTABLE_BYTES: usize = 2 << 20;
+
 /// Twice what a memtable holds before it is frozen.
-const VALUES: u64 = 512;
+const VALUES: u64 = 64;
 const VALUE_BYTES: usize = 64 << 10;
 
 /// Reads that a client has outstanding on its connection: more than go to the disk at once.
-const READS_AT_ONCE: usize = 64;
+const READS_AT_ONCE: usize = 16;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn what_was_flushed_is_read_through_every_node_also_after_a_restart() {
-    let mut cluster = TestCluster::start(3);
+    let mut cluster = TestCluster::configured(3, |options| {
+        options.memtable_bytes = Some(MEMTABLE_BYTES);
+    });
     let records: Vec<(Bytes, Bytes)> = (0..VALUES).map(record).collect();
     for chunk in records.chunks(READS_AT_ONCE) {
         let client = cluster.client(1);

@@ -27,7 +27,7 @@ fn frame(opcode: u8, flags: u16, key: &[u8], value_length: u32) -> BytesMut {
 
 #[test]
 fn each_malformed_stream_gets_one_error_and_is_closed_and_the_node_lives() {
-    let cluster = TestCluster::configured(1, |options| options.short_frame_time = true);
+    let cluster = TestCluster::configured(1, |options| options.frame_seconds = Some(2));
     let address = cluster.nodes[0].member.client.clone();
     let newer = Hello {
         version_min: 2,

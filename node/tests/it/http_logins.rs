@@ -70,15 +70,25 @@ impl Site {
         Self::with_users(TestCluster::start(1))
     }
 
+    /// Like `local`, without the time that the hashes of their passwords take.
+    fn without_users() -> Self {
+        let site = Self(TestCluster::start(1));
+        site.add_user("unused", "off");
+        site
+    }
+
     fn with_users(cluster: TestCluster) -> Self {
+        let site = Self(cluster);
         for (name, rules, _) in USERS {
-            let request = set_user(name, &format!("on >{PASSWORD} cert={name} {rules}"));
-            // Users need a feature version, which the leader raises by itself.
-            eventually(|| {
-                block_on(cluster.client(0).change_members(&request, &long_timeout())).ok()
-            });
+            site.add_user(name, &format!("on >{PASSWORD} cert={name} {rules}"));
         }
-        Self(cluster)
+        site
+    }
+
+    /// Waits for the feature version of users and Redis commands, which the leader raises by itself.
+    fn add_user(&self, name: &str, rules: &str) {
+        let (request, options) = (set_user(name, rules), long_timeout());
+        eventually(|| block_on(self.0.client(0).change_members(&request, &options)).ok());
     }
 
     fn admin(&self) -> Client {

@@ -52,6 +52,11 @@ impl Hook for LimitedFs {
         }
     }
 
+    /// A killed node loses nothing that is in the page cache, and a sync waits for all other tests.
+    fn is_durable(&self) -> bool {
+        false
+    }
+
     fn free_space(&self, _inner: &dyn Vfs, _path: &Path) -> io::Result<u64> {
         match self.free.load(Ordering::Relaxed) {
             UNKNOWN => Err(io::ErrorKind::Unsupported.into()),

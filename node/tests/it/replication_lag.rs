@@ -8,7 +8,7 @@ fn check(udp_blocked: bool) {
     let mut cluster = TestCluster::configured(3, |options| options.udp_blocked = udp_blocked);
     let dead = cluster.wait_for_leader();
     let (survivor, dead_id) = ((dead + 1) % 3, cluster.nodes[dead].id.get());
-    (0..ENTRIES).for_each(|_| cluster.put(survivor, "k"));
+    cluster.put_often(survivor, "k", ENTRIES);
     let listeners = [survivor, (dead + 2) % 3];
     for at in listeners.into_iter().filter(|_| !udp_blocked) {
         eventually(|| {

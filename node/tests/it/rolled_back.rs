@@ -108,11 +108,11 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     cluster.start_all();
     cluster.wait_for_leader();
     // More entries than the restarts below write.
-    (0..50).for_each(|_| cluster.put(0, "lost"));
+    cluster.put_often(0, "lost", 100);
     assert!(cluster.has(2, "lost"));
     // A leadership transfer at the stop may add a term.
     let last_term = term(&cluster, 2) + 1;
-    (0..3).rev().for_each(|at| cluster.stop(at));
+    cluster.stop_together((0..3).rev());
     for (at, image) in &images {
         roll_back(&cluster.directory(*at), image);
     }
@@ -123,7 +123,7 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
         if term(&cluster, 0) > last_term {
             break;
         }
-        (0..2).for_each(|at| cluster.stop(at));
+        cluster.stop_together(0..2);
     }
     assert!(!cluster.has(0, "lost"));
 

@@ -109,7 +109,8 @@ fn reads_beside_writes_are_refused_long_before_their_deadline_without_a_majority
     let put = raw::put(2, b"k", b"v");
     let _writers = [(); READERS].map(|()| ask_until_leaderless(&address, &put));
     let readers = [(); READERS].map(|()| ask_until_leaderless(&address, &get));
-    (0..100).for_each(|_| cluster.put(2, "k"));
+    // Meanwhile each of them gets a request in flight.
+    cluster.put_often(2, "k", 20);
     cluster.kill(0);
     cluster.kill(1);
     let started = Instant::now();

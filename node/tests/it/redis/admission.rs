@@ -11,7 +11,7 @@ fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
-    let cluster = TestCluster::configured(1, |options| options.short_frame_time = true);
+    let cluster = TestCluster::configured(1, |options| options.frame_seconds = Some(2));
     let address = &cluster.nodes[0].resp;
     let invalid = "-ERR Protocol error: invalid multibulk length";
     let set = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
@@ -99,7 +99,10 @@ fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
 
 #[test]
 fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
-    let cluster = TestCluster::configured(1, |options| options.limits.held_bytes_max = 1 << 20);
+    let cluster = TestCluster::configured(1, |options| {
+        options.limits.held_bytes_max = 1 << 20;
+        options.frame_seconds = Some(4);
+    });
     let node = &cluster.nodes[0];
     let mut half = b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$1000000\r\n".to_vec();
     half.resize(400_000, b'v');
@@ -116,7 +119,7 @@ fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
     assert_eq!(wire.ask("SET k v"), "OK");
     assert_eq!(wire.ask("GET k"), "\"v\"");
     for mut wire in stuck {
-        assert!(wire.rest()[0].contains("not complete within 10 s"));
+        assert!(wire.rest()[0].contains("not complete within 4 s"));
     }
 }
 

@@ -82,7 +82,7 @@ pub(super) fn steady(json: &str, fields: &[&str]) -> String {
 
 #[test]
 fn the_answers_are_those_of_the_golden_file() {
-    let site = Site::local();
+    let site = Site::without_users();
     site.redis(SAMPLES);
     let (mut text, mut revision) = (String::new(), Value::Null);
     for line in [
@@ -137,7 +137,7 @@ fn the_answers_are_those_of_the_golden_file() {
 
 #[test]
 fn pages_have_each_key_of_the_prefix_once_also_the_longest() {
-    let site = Site::local();
+    let site = Site::without_users();
     let names = (0..200).map(|number| format!("p/{number:03}"));
     let all = names.clone().chain(["p".to_owned(), "p0".to_owned()]);
     site.redis(all.map(|key| format!("SET {key} v")));
@@ -171,7 +171,7 @@ fn pages_have_each_key_of_the_prefix_once_also_the_longest() {
 
 #[test]
 fn a_collection_of_each_type_is_paged_deleted_and_written_back() {
-    let site = Site::local();
+    let site = Site::without_users();
     let each = |form: &str| -> Vec<String> {
         (1..=250)
             .map(|number| form.replace('#', &number.to_string()))
@@ -212,7 +212,7 @@ fn a_collection_of_each_type_is_paged_deleted_and_written_back() {
 
 #[test]
 fn a_changed_collection_is_not_deleted() {
-    let site = Site::local();
+    let site = Site::without_users();
     // Large enough for its fields to be rows apart from the key's record.
     site.redis((0..200).map(|number| format!("HSET h f{number} old")));
     let revision = site.read("key?key=h")["revision"].take();
@@ -224,7 +224,7 @@ fn a_changed_collection_is_not_deleted() {
 
 #[test]
 fn large_values_are_downloaded_and_say_whether_they_have_an_undo() {
-    let site = Site::local();
+    let site = Site::without_users();
     let (shown, large) = ("x".repeat(64 << 10), "\u{20ac}".repeat(400_000));
     site.redis([
         format!("SET shown {shown}"),

@@ -84,7 +84,7 @@ fn a_connection_without_a_login_has_no_client_slot_and_small_commands() {
 #[test]
 fn commands_do_not_extend_the_time_for_a_login() {
     let options = ClusterOptions {
-        short_frame_time: true,
+        frame_seconds: Some(2),
         ..with_logins()
     };
     let (cluster, mut admin) = closed_with(options);
