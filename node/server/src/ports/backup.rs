@@ -26,11 +26,7 @@ use tokio::time::sleep;
 use crate::base::lock::lock;
 
 #[doc(hidden)]
-pub use take::Received;
-#[doc(hidden)]
-pub use take::TakeOptions;
-#[doc(hidden)]
-pub use take::take_with;
+pub use take::{Received, TakeOptions, take_with};
 pub use take::{TakeError, Taken, take};
 
 /// Maximum concurrent copies. Each pins files that could otherwise be deleted.

@@ -20,9 +20,8 @@ mod slow_log;
 
 use tokio::task::JoinError;
 
-pub use budget::SMALL_REPLY_BYTES;
-pub use budget::Share;
 pub(crate) use budget::{Budget, SMALL_REQUEST_BYTES};
+pub use budget::{SMALL_REPLY_BYTES, Share};
 pub(crate) use connection_slots::ConnectionSlots;
 pub use context::PortContext;
 pub(crate) use context::{ClusterView, Hints, NodeReports};

@@ -45,7 +45,7 @@ const SKIPPED_INLINE_MAX: usize = 1 << 11;
 /// The limit is checked after this many consecutive deleted keys.
 const SKIPPED_STEP: usize = 64;
 
-/// The range map has one range and has never changed.
+/// The epoch of every session token.
 pub(super) const EPOCH: u64 = 0;
 
 /// A read request.
@@ -167,7 +167,7 @@ impl Read {
                 Err(error) => Err(error),
             },
             Self::Scan(job) if view.is_in_memory() && job.bytes_max <= bytes_max => {
-                job.serve_quickly(view, mark, out)
+                job.serve(view, mark, out, SKIPPED_INLINE_MAX, false)
             }
             Self::Transaction { .. } if view.is_in_memory() && VALUE_BYTES_MAX <= bytes_max => {
                 self.serve(view, mark, ReadLimit::NONE, out)
@@ -324,16 +324,6 @@ impl ScanJob {
         view.map(Some).ok_or(ScanFault::Gone)
     }
 
-    /// Serves a page if that is cheap. Otherwise appends nothing and returns `None`.
-    fn serve_quickly(
-        &self,
-        view: &StateView,
-        mark: RequestMark,
-        out: &mut BytesMut,
-    ) -> Result<Option<Status>, StateError> {
-        self.serve(view, mark, out, SKIPPED_INLINE_MAX, false)
-    }
-
     /// Serves a page. After `passed_max` deleted keys it ends early if allowed, or returns `None`.
     fn serve(
         &self,
@@ -342,7 +332,7 @@ impl ScanJob {
         out: &mut BytesMut,
         passed_max: usize,
         may_end_early: bool,
-    ) -> Result<Option<Status>, StateError> {
+    ) -> Tried {
         let start = out.len();
         let served = self.stream(view, mark, out, passed_max, may_end_early);
         if !matches!(served, Ok(Some(Status::Ok))) {
@@ -362,7 +352,7 @@ impl ScanJob {
         out: &mut BytesMut,
         passed_max: usize,
         may_end_early: bool,
-    ) -> Result<Option<Status>, StateError> {
+    ) -> Tried {
         let mut frame = BytesMut::new();
         let mut last_key = Bytes::new();
         let (mut entry_count, mut bytes, mut passed) = (0, 0, 0);
@@ -466,9 +456,9 @@ impl ScanJob {
     }
 }
 
-/// Appends one frame of a page; the last one has a cursor, which is empty at the end of the range, and the
-/// revision of the state that the page shows.
-fn put_frame(
+/// Appends one frame of a page of entries or changes. The last one has a cursor, which is empty if
+/// no page follows, and the revision up to which the page is complete.
+pub(super) fn put_frame(
     out: &mut BytesMut,
     mark: RequestMark,
     entries: &[u8],

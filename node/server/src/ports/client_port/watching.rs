@@ -9,16 +9,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::{Change, ReadError, Revision, Trimmed, TypedChange, Watched};
-use kelp_wire::{
-    CollectionType, Response, ResponseFields, ScanEntry, Status, Watch, WatchChange,
-    encode_response,
-};
+use kelp_wire::{CollectionType, ScanEntry, Status, Watch, WatchChange};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
 use super::answer;
 use super::needs::check_watch;
-use super::read::FRAME_BYTES_TARGET;
+use super::read::{FRAME_BYTES_TARGET, put_frame};
 use super::session::RequestMark;
 use crate::access::{AccessRefusal, Actor};
 use crate::ports::administration::answer_of;
@@ -109,43 +106,27 @@ impl WatchJob {
         };
         let mut reply = BytesMut::new();
         // The table is published before the changes of its entry, so this sees every earlier one.
-        let status = match self.check(actor).and(changed) {
-            Err(Fault::Refused(refusal)) => {
-                let Answer { status, text } = answer_of(&self.port.access, actor, refusal.into());
-                answer::refusal(&mut reply, self.mark, status, &text, &self.port);
-                status
-            }
-            Err(Fault::NoMemory | Fault::Abandoned) => return (Shortage::Busy.served(), None),
+        let Answer { status, text } = match self.check(actor).and(changed) {
             Ok((changed, through)) => {
                 put_changed(&mut reply, self.mark, &changed, through);
-                Status::Ok
+                let status = Status::Ok;
+                return (ServedRead { status, reply }, share);
             }
+            Err(Fault::NoMemory | Fault::Abandoned) => return (Shortage::Busy.served(), None),
+            Err(Fault::Refused(refusal)) => answer_of(&self.port.access, actor, refusal.into()),
             Err(Fault::Trimmed(Trimmed { kept_from })) => {
                 let text = format!(
                     "changes are kept from revision {} on: read everything again, and watch from there",
                     kept_from.get()
                 );
-                answer::refusal(
-                    &mut reply,
-                    self.mark,
-                    Status::RevisionGone,
-                    &text,
-                    &self.port,
-                );
-                Status::RevisionGone
+                Answer::new(Status::RevisionGone, text)
             }
             Err(Fault::NoMajority(error)) => {
                 let text = format!("no majority confirms that nothing has changed: {error}");
-                answer::refusal(
-                    &mut reply,
-                    self.mark,
-                    Status::Unavailable,
-                    &text,
-                    &self.port,
-                );
-                Status::Unavailable
+                Answer::new(Status::Unavailable, text)
             }
         };
+        answer::refusal(&mut reply, self.mark, status, &text, &self.port);
         (ServedRead { status, reply }, share)
     }
 
@@ -237,21 +218,7 @@ fn put_changed(out: &mut BytesMut, mark: RequestMark, changes: &[TypedChange], t
         }
         change.encode_typed(collection.filter(|_| mark.is_redis), &mut frame);
     }
-    put_frame(out, mark, &frame, Some(through));
-}
-
-/// Appends one frame. The last one carries the revision up to which the changes are complete.
-fn put_frame(out: &mut BytesMut, mark: RequestMark, changes: &[u8], through: Option<Revision>) {
-    let response = Response {
-        more: through.is_none(),
-        fields: ResponseFields {
-            revision: through,
-            ..ResponseFields::default()
-        },
-        value: changes,
-        ..Response::new(mark.id, mark.opcode, Status::Ok)
-    };
-    encode_response(out, &response);
+    put_frame(out, mark, &frame, Some((&[], through)));
 }
 
 fn watch_change(change: &Change) -> WatchChange<'_> {

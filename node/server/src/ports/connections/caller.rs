@@ -37,9 +37,7 @@ impl Caller {
             ..Self::at(address)
         }
     }
-}
 
-impl Caller {
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }

@@ -5,13 +5,14 @@
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use kelp_seams::Monotonic;
 use serde::Serialize;
 
 use super::caller::Caller;
+use crate::base::lock::lock;
 
 /// The threshold: far above healthy latency, and below client timeouts.
 const SLOW: Duration = Duration::from_millis(100);
@@ -103,7 +104,7 @@ impl SlowLog {
         if request.took < SLOW && !request.is_major {
             return;
         }
-        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = lock(&self.newest);
         let newest = if request.is_major {
             &mut newest.major
         } else {
@@ -125,7 +126,7 @@ impl SlowLog {
 
     /// All entries as a JSON array, the newest first.
     pub(super) fn to_json(&self, now: Monotonic) -> String {
-        let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = lock(&self.newest);
         let mut both: Vec<&Entry> = newest.slow.iter().chain(&newest.major).collect();
         both.sort_by_key(|slow| Reverse(slow.ended));
         let entries: Vec<SlowRequest<'_>> = both

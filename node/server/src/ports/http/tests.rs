@@ -35,22 +35,15 @@ struct Port {
 }
 
 async fn port() -> Port {
-    let listener = TokioTransport
-        .listen("127.0.0.1:0".parse().unwrap())
-        .await
-        .unwrap();
+    let any = "127.0.0.1:0".parse().unwrap();
+    let listener = TokioTransport.listen(any).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let readiness = Arc::new(Switch::default());
     let (stop, stopped) = watch::channel(false);
     let observer = crate::observe::tests::observer(0);
-    let source: Arc<dyn ReadinessSource> = Arc::clone(&readiness) as Arc<dyn ReadinessSource>;
-    let task = tokio::spawn(run(
-        listener,
-        PortTls::plaintext(),
-        observer,
-        source,
-        stopped,
-    ));
+    let source = Arc::clone(&readiness) as Arc<dyn ReadinessSource>;
+    let tls = PortTls::plaintext();
+    let task = tokio::spawn(run(listener, tls, observer, source, stopped));
     Port {
         address,
         readiness,
@@ -68,15 +61,16 @@ impl Port {
         answer
     }
 
-    async fn get(&self, path: &str) -> String {
-        let head = format!("GET {path} HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n");
+    /// The answer to a request line such as `GET /livez`.
+    async fn request(&self, line: &str) -> String {
+        let head = format!("{line} HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n");
         self.send(&head).await
     }
 }
 
 #[tokio::test]
 async fn metrics_are_served_as_prometheus_text() {
-    let answer = port().await.get("/metrics").await;
+    let answer = port().await.request("GET /metrics").await;
     assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
     assert!(answer.contains("content-type: text/plain; version=0.0.4; charset=utf-8\r\n"));
     assert!(answer.contains("\nkelp_raft_term{group=\"0\"} 7\n"));
@@ -85,8 +79,12 @@ async fn metrics_are_served_as_prometheus_text() {
 #[tokio::test]
 async fn node_is_alive_while_it_is_not_ready() {
     let port = port().await;
-    assert!(port.get("/livez").await.starts_with("HTTP/1.1 200 OK\r\n"));
-    let answer = port.get("/readyz").await;
+    assert!(
+        port.request("GET /livez")
+            .await
+            .starts_with("HTTP/1.1 200 OK\r\n")
+    );
+    let answer = port.request("GET /readyz").await;
     assert!(answer.starts_with("HTTP/1.1 503 "), "{answer}");
     assert!(
         answer.ends_with("[-]leader is it known\nnot ready\n"),
@@ -98,9 +96,9 @@ async fn node_is_alive_while_it_is_not_ready() {
 async fn ready_node_says_why_when_asked() {
     let port = port().await;
     port.readiness.leader.store(true, Ordering::Relaxed);
-    let brief = port.get("/readyz").await;
+    let brief = port.request("GET /readyz").await;
     assert!(brief.starts_with("HTTP/1.1 200 OK\r\n") && brief.ends_with("\r\n\r\nok\n"));
-    let verbose = port.get("/readyz?verbose").await;
+    let verbose = port.request("GET /readyz?verbose").await;
     assert!(
         verbose.ends_with("[+]leader is it known\n[+]draining \nok\n"),
         "{verbose}"
@@ -110,30 +108,30 @@ async fn ready_node_says_why_when_asked() {
 #[tokio::test]
 async fn load_balancers_may_check_with_head_and_options() {
     let port = port().await;
-    let ask = async |request: &str| {
-        let head = format!("{request} HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n");
-        port.send(&head).await
-    };
-    let live = ask("HEAD /livez").await;
+
+    let live = port.request("HEAD /livez").await;
     assert!(live.starts_with("HTTP/1.1 200 ") && live.ends_with("\r\n\r\n"));
     for method in ["HEAD", "OPTIONS"] {
         let request = format!("{method} /readyz");
-        assert!(ask(&request).await.starts_with("HTTP/1.1 503 "), "{method}");
+        assert!(
+            port.request(&request).await.starts_with("HTTP/1.1 503 "),
+            "{method}"
+        );
     }
     port.readiness.leader.store(true, Ordering::Relaxed);
-    let ready = ask("OPTIONS /readyz").await;
+    let ready = port.request("OPTIONS /readyz").await;
     assert!(ready.starts_with("HTTP/1.1 200 "), "{ready}");
     assert!(ready.contains("allow: GET, HEAD, OPTIONS\r\n"), "{ready}");
-    let metrics = ask("OPTIONS /metrics").await;
+    let metrics = port.request("OPTIONS /metrics").await;
     assert!(metrics.starts_with("HTTP/1.1 204 "), "{metrics}");
 }
 
 #[tokio::test]
 async fn other_paths_methods_and_long_heads_are_refused() {
     let port = port().await;
-    assert!(port.get("/").await.starts_with("HTTP/1.1 404 "));
-    let request = "POST /metrics HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n";
-    assert!(port.send(request).await.starts_with("HTTP/1.1 405 "));
+    assert!(port.request("GET /").await.starts_with("HTTP/1.1 404 "));
+    let posted = port.request("POST /metrics").await;
+    assert!(posted.starts_with("HTTP/1.1 405 "));
     // It fills the buffer exactly: unread bytes would reset the connection before the answer.
     let long = format!("GET /livez HTTP/1.1\r\nCookie: {}", "a".repeat(96 << 10));
     let long = &long[..96 << 10];

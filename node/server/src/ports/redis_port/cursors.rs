@@ -14,7 +14,7 @@
 //! refer to another scan.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{
@@ -23,6 +23,8 @@ use kelp_raft::{
 };
 use kelp_redis::STORED_CURSOR_BITS;
 use kelp_seams::WallMillis;
+
+use crate::base::lock::lock;
 
 /// The kind of the cursor lookup message.
 pub(crate) const CURSOR: u8 = NODE_KIND_FIRST + 2;
@@ -144,7 +146,7 @@ impl Cursors {
 
     /// Stores a position and returns its cursor.
     pub(crate) fn keep(&self, position: Position) -> Cursor {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = lock(&self.table);
         table.bytes += position.key.len();
         table.positions.push_back(position);
         let count = u64::try_from(table.positions.len()).expect("the table is bounded");
@@ -165,7 +167,7 @@ impl Cursors {
         if ![self.base, self.base & SHORT_BOOT_MASK].contains(&(entry & !COUNTER_MASK)) {
             return None;
         }
-        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let table = lock(&self.table);
         // An entry has only the low bits of the counter, which may have wrapped.
         let behind = (entry & COUNTER_MASK).wrapping_sub(table.first) & COUNTER_MASK;
         table.positions.get(usize::try_from(behind).ok()?).cloned()

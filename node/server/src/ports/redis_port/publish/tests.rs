@@ -9,20 +9,17 @@ use super::*;
 
 use crate::ports::redis_port::clients::{Addresses, Client};
 
+const SENDER: NodeId = NodeId::new(1);
 const START: Monotonic = Monotonic::from_nanos(0);
 
 fn subscribed() -> (Registry, Arc<Client>) {
     let registry = Registry::new(NodeId::new(2), Boot::new(1), Arc::new(ManualClock::new()));
     let address = ([127, 0, 0, 1], 1).into();
-    let client = registry.clients.add(
-        1,
-        Addresses {
-            client: address,
-            listener: address,
-        },
-        START,
-        Arc::default(),
-    );
+    let addresses = Addresses {
+        client: address,
+        listener: address,
+    };
+    let client = registry.clients.add(1, addresses, START, Arc::default());
     client.details().subscriptions[0] = 1;
     lock(&registry.subscriptions).add(Topic::Channel, "c".into(), &client, START);
     (registry, client)
@@ -45,9 +42,7 @@ fn encoded(stream: &Stream) -> Bytes {
 }
 
 fn exchange(stream: &mut Stream, registry: &Registry) {
-    let reply = registry
-        .answer_peer(NodeId::new(1), encoded(stream))
-        .unwrap();
+    let reply = registry.answer_peer(SENDER, encoded(stream)).unwrap();
     let Some(Reply::Array(counts)) = Reply::decode(&mut PeerReply::decode(reply).unwrap().body)
     else {
         panic!("a batch is answered with counts");
@@ -60,9 +55,7 @@ fn a_resent_message_is_delivered_once() {
     let ((registry, client), mut stream) = (subscribed(), Stream::default());
     stream.push(message(1));
     crate::golden::check("redis_publish.bin", &encoded(&stream));
-    registry
-        .answer_peer(NodeId::new(1), encoded(&stream))
-        .unwrap();
+    registry.answer_peer(SENDER, encoded(&stream)).unwrap();
     stream.fail();
     assert!(
         stream.push(message(2)).is_none(),
@@ -90,10 +83,6 @@ fn a_cut_batch_is_refused() {
     stream.push(message(1));
     let whole = encoded(&stream);
     for length in 0..whole.len() {
-        assert!(
-            registry
-                .answer_peer(NodeId::new(1), whole.slice(..length))
-                .is_err()
-        );
+        assert!(registry.answer_peer(SENDER, whole.slice(..length)).is_err());
     }
 }
