@@ -175,7 +175,7 @@ async fn serve(
         return Err(sync_failure(process.sync, &error));
     }
     if let Some(health) = &health {
-        health.ask(running.readiness());
+        health.set_source(running.readiness());
     }
     // A failure here, such as a full disk, must not stop the node.
     if let Err(error) = origin::note(&settings.directory) {

@@ -107,10 +107,10 @@ async fn accept(
     accepting: &mut AcceptLoop,
     slots: &ConnectionSlots,
 ) -> (BoxStream, SocketAddr, Option<UnauthenticatedSlot>) {
-    let place = slots.wait_for_permit().await;
+    let permit = slots.wait_for_permit().await;
     let (stream, address) = accepting.next().await;
-    let place = place.or_else(|| slots.place());
-    let unauthenticated = place.map(|place| slots.unauthenticated(place));
+    let permit = permit.or_else(|| slots.try_permit());
+    let unauthenticated = permit.map(|permit| slots.unauthenticated(permit));
     (stream, address, unauthenticated)
 }
 

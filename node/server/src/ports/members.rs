@@ -89,7 +89,7 @@ impl MemberService {
             let status = self.raft.status();
             let answer = match status.leader {
                 Some(leader) if leader == status.node => self.execute(&request, left).await,
-                Some(leader) => self.ask(leader, &request, left).await,
+                Some(leader) => self.forward(leader, &request, left).await,
                 None => Answer::new(Status::NoLeader, "no leader is known"),
             };
             if answer.status != Status::NoLeader || Instant::now() + RETRY_PAUSE >= until {
@@ -241,7 +241,7 @@ impl MemberService {
     }
 
     /// Asks the leader to make a change.
-    async fn ask(&self, leader: NodeId, request: &Bytes, deadline: Duration) -> Answer {
+    async fn forward(&self, leader: NodeId, request: &Bytes, deadline: Duration) -> Answer {
         let message = message::encode_request(self.group, deadline, request);
         let reply = self
             .bus

@@ -100,7 +100,7 @@ pub async fn take_with(
 
 async fn begin(client: &Client, stale: Option<StaleStep>) -> Result<Bytes, ClientError> {
     if let Some(step) = stale {
-        match ask(client, step).await {
+        match request_step(client, step).await {
             // An older node does not know the step. Its ordinary backup is no older than allowed.
             Err(ClientError::Refused {
                 status: Status::BadRequest,
@@ -109,7 +109,7 @@ async fn begin(client: &Client, stale: Option<StaleStep>) -> Result<Bytes, Clien
             answer => return answer,
         }
     }
-    ask(client, BackupStep::Begin).await
+    request_step(client, BackupStep::Begin).await
 }
 
 async fn receive(
@@ -138,7 +138,7 @@ async fn receive(
                 file: number,
                 offset: file.bytes,
             };
-            ask(client, step).await?;
+            request_step(client, step).await?;
         } else {
             let show = |written| show(done + written, bytes);
             receive_file(client, folder, copy, number, file, show).await?;
@@ -180,7 +180,7 @@ async fn receive_file(
             file: number,
             offset: copying.written(),
         };
-        let piece = ask(client, step).await?;
+        let piece = request_step(client, step).await?;
         if piece.is_empty() {
             return Err(TakeError::NotUnderstood("a file ends too early"));
         }
@@ -190,7 +190,7 @@ async fn receive_file(
     Ok(copying.finish()?)
 }
 
-async fn ask(client: &Client, step: impl Serialize) -> Result<Bytes, ClientError> {
+async fn request_step(client: &Client, step: impl Serialize) -> Result<Bytes, ClientError> {
     let step = serde_json::to_string(&step).expect("numbers are JSON");
     client.backup_step(&step).await
 }

@@ -151,7 +151,7 @@ impl ProtocolSession for Session {
     fn out_of_memory(&mut self, input: &[u8], text: &str) {
         if let Some(header) = input.first_chunk() {
             let header = RequestHeader::decode(header);
-            self.fault(header.id, header.opcode, Status::Overloaded, text);
+            self.refuse_invalid(header.id, header.opcode, Status::Overloaded, text);
         }
     }
 

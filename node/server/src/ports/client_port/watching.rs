@@ -44,7 +44,7 @@ pub(super) struct WatchJob {
 }
 
 /// The reason why a watch failed.
-enum Fault {
+enum WatchFailure {
     Trimmed(Trimmed),
     NoMajority(ReadError),
     Refused(AccessRefusal),
@@ -53,13 +53,13 @@ enum Fault {
     Abandoned,
 }
 
-impl From<Trimmed> for Fault {
+impl From<Trimmed> for WatchFailure {
     fn from(trimmed: Trimmed) -> Self {
         Self::Trimmed(trimmed)
     }
 }
 
-impl From<ReadError> for Fault {
+impl From<ReadError> for WatchFailure {
     fn from(error: ReadError) -> Self {
         Self::NoMajority(error)
     }
@@ -96,7 +96,7 @@ impl WatchJob {
             while user_changes.changed().await.is_ok() {
                 self.check(actor)?;
             }
-            Err(Fault::Abandoned)
+            Err(WatchFailure::Abandoned)
         };
         let mut share = None;
         let changed = tokio::select! {
@@ -112,16 +112,20 @@ impl WatchJob {
                 let status = Status::Ok;
                 return (ServedRead { status, reply }, share);
             }
-            Err(Fault::NoMemory | Fault::Abandoned) => return (Shortage::Busy.served(), None),
-            Err(Fault::Refused(refusal)) => answer_of(&self.port.access, actor, refusal.into()),
-            Err(Fault::Trimmed(Trimmed { kept_from })) => {
+            Err(WatchFailure::NoMemory | WatchFailure::Abandoned) => {
+                return (Shortage::Busy.served(), None);
+            }
+            Err(WatchFailure::Refused(refusal)) => {
+                answer_of(&self.port.access, actor, refusal.into())
+            }
+            Err(WatchFailure::Trimmed(Trimmed { kept_from })) => {
                 let text = format!(
                     "changes are kept from revision {} on: read everything again, and watch from there",
                     kept_from.get()
                 );
                 Answer::new(Status::RevisionGone, text)
             }
-            Err(Fault::NoMajority(error)) => {
+            Err(WatchFailure::NoMajority(error)) => {
                 let text = format!("no majority confirms that nothing has changed: {error}");
                 Answer::new(Status::Unavailable, text)
             }
@@ -134,7 +138,7 @@ impl WatchJob {
     async fn reserved_changes(
         &self,
         share: &mut Option<Share>,
-    ) -> Result<(Vec<TypedChange>, Revision), Fault> {
+    ) -> Result<(Vec<TypedChange>, Revision), WatchFailure> {
         let (changes, through) = self.changed().await?;
         let sizes = changes.iter().map(|(change, _)| watch_change(change));
         let bytes: usize = sizes.map(|change| change.encoded_bytes()).sum();
@@ -148,12 +152,12 @@ impl WatchJob {
         // The list may be larger than the reply, so a watch does not keep it while it waits.
         drop(changes);
         let reserved = self.port.budget.reserve(bytes).await;
-        *share = Some(reserved.ok_or(Fault::NoMemory)?);
+        *share = Some(reserved.ok_or(WatchFailure::NoMemory)?);
         let changes = self.port.replica.raft.changes();
         Ok(changes.read_typed(&self.watched, after, bytes)?)
     }
 
-    fn check(&self, actor: Actor) -> Result<(), Fault> {
+    fn check(&self, actor: Actor) -> Result<(), WatchFailure> {
         let watch = Watch {
             key: &self.watched.key,
             is_prefix: self.watched.is_prefix,
@@ -164,10 +168,10 @@ impl WatchJob {
             check_watch(rights, &watch)?;
             rights.check_named_database(self.watched.database)
         });
-        checked.map_err(Fault::Refused)
+        checked.map_err(WatchFailure::Refused)
     }
 
-    async fn changed(&self) -> Result<(Vec<TypedChange>, Revision), Fault> {
+    async fn changed(&self) -> Result<(Vec<TypedChange>, Revision), WatchFailure> {
         let changes = self.port.replica.raft.changes();
         let Some(after) = self.after else {
             // A new watch: return the revision after which the client sees all changes.
@@ -182,7 +186,7 @@ impl WatchJob {
             loop {
                 let (news, through) = changes.read_typed(&self.watched, after, self.bytes_max)?;
                 if !news.is_empty() || changes.is_closed() {
-                    return Ok::<_, Fault>((news, through));
+                    return Ok::<_, WatchFailure>((news, through));
                 }
                 seen = through.max(seen);
                 changes.wait(&self.watched, seen).await;

@@ -31,7 +31,7 @@ pub(crate) struct SlotPermit {
 
 /// The slot of a connection before its hello.
 pub(crate) struct UnauthenticatedSlot {
-    _place: SlotPermit,
+    _permit: SlotPermit,
     _counted: Counted,
 }
 
@@ -89,9 +89,9 @@ impl ConnectionSlots {
 
     /// Waits for an unauthenticated permit, unless the last wait timed out. Cancel-safe.
     pub(crate) async fn wait_for_permit(&self) -> Option<SlotPermit> {
-        let place = self.place();
-        if place.is_some() || self.crowded.load(Ordering::Relaxed) {
-            return place;
+        let permit = self.try_permit();
+        if permit.is_some() || self.crowded.load(Ordering::Relaxed) {
+            return permit;
         }
         let permit = Arc::clone(&self.unauthenticated).acquire_owned();
         let Ok(Ok(permit)) = tokio::time::timeout(SLOT_TIME_MAX, permit).await else {
@@ -102,7 +102,7 @@ impl ConnectionSlots {
     }
 
     /// Takes an unauthenticated permit without waiting.
-    pub(crate) fn place(&self) -> Option<SlotPermit> {
+    pub(crate) fn try_permit(&self) -> Option<SlotPermit> {
         let permit = Arc::clone(&self.unauthenticated).try_acquire_owned().ok()?;
         self.crowded.store(false, Ordering::Relaxed);
         Some(SlotPermit { _permit: permit })
@@ -122,9 +122,9 @@ impl ConnectionSlots {
     }
 
     /// Assigns a permit to a new connection.
-    pub(crate) fn unauthenticated(&self, place: SlotPermit) -> UnauthenticatedSlot {
+    pub(crate) fn unauthenticated(&self, permit: SlotPermit) -> UnauthenticatedSlot {
         UnauthenticatedSlot {
-            _place: place,
+            _permit: permit,
             _counted: self.counted(ConnectionMetrics::unauthenticated),
         }
     }
@@ -166,19 +166,19 @@ mod tests {
     #[test]
     fn a_connection_counts_as_unauthenticated_until_it_has_a_slot() {
         let (slots, metrics) = slots(1, 1);
-        let place = slots.place().unwrap();
+        let permit = slots.try_permit().unwrap();
         assert_eq!(metrics.unauthenticated().load(Ordering::Relaxed), 0);
-        let unauthenticated = slots.unauthenticated(place);
+        let unauthenticated = slots.unauthenticated(permit);
         assert_eq!(metrics.unauthenticated().load(Ordering::Relaxed), 1);
         drop(unauthenticated);
         assert_eq!(metrics.unauthenticated().load(Ordering::Relaxed), 0);
-        assert!(slots.place().is_some());
+        assert!(slots.try_permit().is_some());
     }
 
     #[tokio::test]
     async fn silent_connections_take_no_slot_and_make_the_next_wait_only_once() {
         let (slots, _) = slots(1, 2);
-        let silent = (slots.place().unwrap(), slots.place().unwrap());
+        let silent = (slots.try_permit().unwrap(), slots.try_permit().unwrap());
         assert!(slots.slot().is_some());
         assert!(slots.wait_for_permit().await.is_none());
         let again = slots.wait_for_permit();

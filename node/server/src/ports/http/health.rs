@@ -22,12 +22,12 @@ use crate::base::accept::AcceptLoop;
 const CONNECTIONS_MAX: usize = 32;
 
 /// Unset until the node has started. Weak, so that it does not keep the node open.
-type NodeToAsk = Arc<OnceLock<Weak<dyn ReadinessSource>>>;
+type SourceSlot = Arc<OnceLock<Weak<dyn ReadinessSource>>>;
 
 /// The open port, until it is dropped.
 pub(crate) struct HealthPort {
     address: SocketAddr,
-    node: NodeToAsk,
+    node: SourceSlot,
     /// Dropping it closes the port.
     _stop: watch::Sender<bool>,
 }
@@ -49,7 +49,7 @@ impl HealthPort {
         let failed = |source| ListenError { address, source };
         let listener = transport.listen(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        let node = NodeToAsk::default();
+        let node = SourceSlot::default();
         let (stop, stopped) = watch::channel(false);
         tokio::spawn(run(listener, Arc::clone(&node), stopped));
         Ok(Self {
@@ -65,12 +65,12 @@ impl HealthPort {
     }
 
     /// Sets the readiness source. Only the first call has an effect.
-    pub(crate) fn ask(&self, node: &Arc<dyn ReadinessSource>) {
+    pub(crate) fn set_source(&self, node: &Arc<dyn ReadinessSource>) {
         self.node.get_or_init(|| Arc::downgrade(node));
     }
 }
 
-async fn run(listener: Box<dyn Listener>, node: NodeToAsk, stop: watch::Receiver<bool>) {
+async fn run(listener: Box<dyn Listener>, node: SourceSlot, stop: watch::Receiver<bool>) {
     let router = Router::new()
         .route("/livez", get(live).options(live))
         .route("/readyz", get(is_ready).options(is_ready))
@@ -84,7 +84,7 @@ async fn live() -> Page {
     page(StatusCode::OK, PLAIN_TYPE, "ok\n".to_owned())
 }
 
-async fn is_ready(State(node): State<NodeToAsk>) -> Page {
+async fn is_ready(State(node): State<SourceSlot>) -> Page {
     let node = node.get().and_then(Weak::upgrade);
     let (status, word) =
         verdict(node.is_some_and(|node| node.checks().iter().all(|check| check.ready)));

@@ -125,7 +125,7 @@ impl Registry {
                 self.topology.exchange(from, address)
             }
             [Reply::Simple(name), batch @ ..] if name == "publish" => {
-                lock(&self.received).take(self, from, batch)
+                lock(&self.received).deliver(self, from, batch)
             }
             [
                 Reply::Simple(name),

@@ -185,7 +185,7 @@ pub(super) struct Received(BTreeMap<NodeId, (i64, i64)>);
 
 impl Received {
     /// Delivers a batch and returns the receivers of each message; `None` if it is malformed.
-    pub(super) fn take(
+    pub(super) fn deliver(
         &mut self,
         registry: &Registry,
         from: NodeId,

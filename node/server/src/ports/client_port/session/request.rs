@@ -43,12 +43,12 @@ impl Session {
         let request = match request {
             Ok(request) if !is_early => request,
             Err(error) if !is_early => {
-                self.fault(id, opcode, error.status(), &error.to_string());
+                self.refuse_invalid(id, opcode, error.status(), &error.to_string());
                 return Some(self.flow_after_fault());
             }
             _ => {
                 let text = "the first frame must be hello (opcode 0x08)";
-                self.fault(id, opcode, Status::Refused, text);
+                self.refuse_invalid(id, opcode, Status::Refused, text);
                 return Some(Flow::Close);
             }
         };
@@ -94,7 +94,7 @@ impl Session {
     }
 
     /// Replies to an invalid request.
-    pub(super) fn fault(&mut self, id: RequestId, opcode: u8, status: Status, text: &str) {
+    pub(super) fn refuse_invalid(&mut self, id: RequestId, opcode: u8, status: Status, text: &str) {
         self.port.metrics.refused(status);
         let fields = ResponseFields::default();
         encode_error(

@@ -35,7 +35,7 @@ async fn connect(port: &HealthPort) -> BoxStream {
 }
 
 /// The status and the body of an answer to `request`, as in `GET /livez`.
-async fn ask(port: &HealthPort, request: &str) -> (u16, String) {
+async fn probe(port: &HealthPort, request: &str) -> (u16, String) {
     let mut stream = connect(port).await;
     let head = format!("{request} HTTP/1.0\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
@@ -50,29 +50,29 @@ async fn ask(port: &HealthPort, request: &str) -> (u16, String) {
 async fn a_process_is_alive_before_its_node_and_ready_only_with_it() {
     let port = open().await;
     let not_ready = (503, "not ready\n".to_owned());
-    assert_eq!(ask(&port, "GET /livez").await, (200, "ok\n".to_owned()));
-    assert_eq!(ask(&port, "GET /readyz").await, not_ready);
+    assert_eq!(probe(&port, "GET /livez").await, (200, "ok\n".to_owned()));
+    assert_eq!(probe(&port, "GET /readyz").await, not_ready);
     let ready = node(true);
-    port.ask(&ready);
-    assert_eq!(ask(&port, "GET /readyz").await, (200, "ok\n".to_owned()));
+    port.set_source(&ready);
+    assert_eq!(probe(&port, "GET /readyz").await, (200, "ok\n".to_owned()));
     drop(ready);
-    assert_eq!(ask(&port, "GET /readyz").await, not_ready);
-    assert_eq!(ask(&port, "GET /livez").await.0, 200);
+    assert_eq!(probe(&port, "GET /readyz").await, not_ready);
+    assert_eq!(probe(&port, "GET /livez").await.0, 200);
 }
 
 #[tokio::test]
 async fn every_probe_method_gets_the_status_without_details() {
     let port = open().await;
     let waiting = node(false);
-    port.ask(&waiting);
+    port.set_source(&waiting);
     let not_ready = (503, "not ready\n".to_owned());
-    assert_eq!(ask(&port, "GET /readyz?verbose").await, not_ready);
-    assert_eq!(ask(&port, "OPTIONS /readyz").await, not_ready);
-    assert_eq!(ask(&port, "HEAD /readyz").await, (503, String::new()));
-    assert_eq!(ask(&port, "HEAD /livez").await, (200, String::new()));
-    assert_eq!(ask(&port, "POST /livez").await.0, 405);
+    assert_eq!(probe(&port, "GET /readyz?verbose").await, not_ready);
+    assert_eq!(probe(&port, "OPTIONS /readyz").await, not_ready);
+    assert_eq!(probe(&port, "HEAD /readyz").await, (503, String::new()));
+    assert_eq!(probe(&port, "HEAD /livez").await, (200, String::new()));
+    assert_eq!(probe(&port, "POST /livez").await.0, 405);
     for path in ["/metrics", "/", "/livez/"] {
-        assert_eq!(ask(&port, &format!("GET {path}")).await.0, 404, "{path}");
+        assert_eq!(probe(&port, &format!("GET {path}")).await.0, 404, "{path}");
     }
 }
 
@@ -83,7 +83,7 @@ async fn clients_that_say_nothing_do_not_keep_probes_out() {
     for _ in 0..2 * CONNECTIONS_MAX {
         silent.push(connect(&port).await);
     }
-    assert_eq!(ask(&port, "GET /livez").await.0, 200);
+    assert_eq!(probe(&port, "GET /livez").await.0, 200);
     // The oldest connection was evicted.
     let mut oldest = silent.swap_remove(0);
     assert!(
