@@ -37,7 +37,7 @@ fn certificate(name: &str) -> As {
 
 async fn execute(connection: &Connection, request: &AccessRequest) {
     let (status, text) = ask(connection, request).await;
-    assert_eq!(status, Status::Ok, "{text}");
+    assert_eq!(status, Status::Ok, "{}: {text}", request.encode());
 }
 
 async fn connect(cluster: &TestCluster, at: usize, who: &As) -> Result<Connection, ConnectError> {
@@ -82,7 +82,7 @@ async fn add_user(administrator: &Connection, name: &str, rules: &str) -> As {
     As::Password(name.to_owned(), changed.password.unwrap())
 }
 
-fn set_user(name: &str, rules: &str, generate_password: bool) -> AccessRequest {
+pub(crate) fn set_user(name: &str, rules: &str, generate_password: bool) -> AccessRequest {
     AccessRequest::SetUser {
         name: name.to_owned(),
         rules: rules.split_whitespace().map(str::to_owned).collect(),
@@ -91,14 +91,14 @@ fn set_user(name: &str, rules: &str, generate_password: bool) -> AccessRequest {
     }
 }
 
-fn audit() -> AccessRequest {
+pub(crate) fn audit() -> AccessRequest {
     AccessRequest::Audit {
         first: 0,
         last_count: None,
     }
 }
 
-fn members(json: &str) -> Request<'_> {
+pub(crate) fn members(json: &str) -> Request<'_> {
     Request::Members {
         change: json.as_bytes(),
         deadline: None,

@@ -34,7 +34,8 @@ async fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Re
     folder.verify().expect("it is whole");
 
     cluster.stop_all();
-    let own = cluster.restore(0, &folder).unwrap_err();
+    let own = cluster.nodes[0].restore(&folder, cluster.authority.cluster());
+    let own = own.unwrap_err();
     assert!(matches!(own, RestoreError::SameCluster(_)), "{own}");
     cluster.replace_by(&folder).expect("it is restored");
     cluster.start_node(0);
@@ -49,7 +50,7 @@ async fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Re
     assert!(next.get() > last.get() + (1 << 47), "{next:?}");
 
     // A joining node receives the restored data.
-    cluster.empty_directory(1);
+    cluster.nodes[1].empty_directory();
     let newcomer = cluster.newcomer(2);
     assert_eq!(add(&cluster, 0, newcomer).id, 2);
     cluster.start_node(newcomer);

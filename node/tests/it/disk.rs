@@ -28,12 +28,13 @@ async fn what_was_flushed_is_read_through_every_node_also_after_a_restart() {
         assert!(written.iter().all(Result::is_ok), "{written:?}");
     }
     for at in 0..3 {
-        wait_until(|| !cluster.tables(at).is_empty());
+        wait_until(|| !cluster.nodes[at].tables().is_empty());
         assert_reads(&cluster.client(at), &records).await;
     }
     cluster.stop_all();
     for at in 0..3 {
-        assert!(!cluster.tables(at).is_empty(), "tables outlive the process");
+        let tables = cluster.nodes[at].tables();
+        assert!(!tables.is_empty(), "tables outlive the process");
         cluster.start_node(at);
     }
     cluster.wait_for_leader();

@@ -18,7 +18,7 @@ fn check_emptied(at: usize) {
     let mut cluster = TestCluster::start(3);
     use_all(&cluster, &[0, 1, 2], "before");
     cluster.stop(at);
-    cluster.empty_directory(at);
+    cluster.nodes[at].empty_directory();
     let reason = format!("node {} was emptied or replaced", at + 1);
     assert_has(&cluster.start_refused(at), &reason);
 
@@ -42,7 +42,7 @@ fn emptied_node_that_starts_before_the_others_is_refused_when_they_are_back() {
     let mut cluster = TestCluster::start(3);
     use_all(&cluster, &[0, 1, 2], "before");
     cluster.stop_all();
-    cluster.empty_directory(0);
+    cluster.nodes[0].empty_directory();
     cluster.start_all();
     assert_has(
         &cluster.wait_for_failure(0),

@@ -39,10 +39,8 @@ async fn a_key_disappears_by_itself_and_not_too_early() {
     assert!(left.is_some_and(|left| left <= TTL), "{left:?}");
     assert!(lifetime(&b, "k", asked).await >= TTL);
     // Not only hidden: nothing is left of it on any node.
-    wait_until(|| {
-        let is_swept = |node| cluster.first_deadline(node).is_none();
-        (0..3).all(is_swept)
-    });
+    let is_swept = |at: usize| cluster.nodes[at].first_deadline().is_none();
+    wait_until(|| (0..3).all(is_swept));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

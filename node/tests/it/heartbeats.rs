@@ -7,7 +7,7 @@ use kelp_node::node::TelemetryMode;
 use kelp_node::status_report::{ReportedHeartbeat, ReportedRole};
 use kelp_test_kit::Metrics;
 
-use crate::cluster::{TestCluster, eventually, wait_until};
+use crate::cluster::{TestCluster, wait_until};
 
 /// Waits until all peer heartbeats in a node's report match the predicate.
 fn heard(
@@ -26,7 +26,7 @@ fn arrives(heartbeat: &ReportedHeartbeat) -> bool {
     heartbeat.state == "arriving" && heartbeat.round_trip_us.is_some()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn three_nodes_hear_each_other_and_say_so() {
     let mut cluster = TestCluster::start(3);
     for at in 0..3 {
@@ -55,10 +55,9 @@ fn three_nodes_hear_each_other_and_say_so() {
     }
     // A restarted node has a new boot and new connections.
     cluster.kill((leader + 1) % 3);
-    eventually(|| {
-        let heartbeats = cluster.report(leader).ok()?.heartbeats;
+    cluster.report_when(leader, |report| {
         let gone = |heartbeat: &&ReportedHeartbeat| heartbeat.state == "missing";
-        (heartbeats.iter().filter(gone).count() == 1).then_some(())
+        report.heartbeats.iter().filter(gone).count() == 1
     });
     cluster.start_node((leader + 1) % 3);
     for at in 0..3 {
@@ -66,7 +65,7 @@ fn three_nodes_hear_each_other_and_say_so() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn a_cluster_whose_udp_is_blocked_serves_and_says_so() {
     let cluster = TestCluster::configured(3, |options| options.udp_blocked = true);
     for at in 0..3 {
@@ -83,7 +82,7 @@ fn a_cluster_whose_udp_is_blocked_serves_and_says_so() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn telemetry_is_accepted_and_garbage_is_counted() {
     let cluster = TestCluster::configured(1, |options| options.telemetry = TelemetryMode::Local);
     let member = &cluster.nodes[0].member;

@@ -45,13 +45,7 @@ struct Response {
 }
 
 fn set_user(name: &str, rules: &str) -> String {
-    let request = AccessRequest::SetUser {
-        name: name.to_owned(),
-        rules: rules.split(' ').map(str::to_owned).collect(),
-        exists: None,
-        generate_password: false,
-    };
-    request.encode()
+    crate::access::set_user(name, rules, false).encode()
 }
 
 fn certificate(authority: &Authority, name: &str, clock: &dyn Clock) -> Bundle {

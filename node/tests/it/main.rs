@@ -1,4 +1,9 @@
 //! Whole nodes in one process, on loopback sockets, with links that can be held and broken.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests use real files, sockets, threads and programs"
+)]
+#![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
 mod access;
 mod admission;

@@ -2,7 +2,7 @@
 
 use kelp_node::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
-use crate::cluster::{TestCluster, assert_has, block_on, eventually, long_timeout};
+use crate::cluster::{TestCluster, TestNode, assert_has, block_on, eventually, long_timeout};
 
 pub(crate) fn change(
     cluster: &TestCluster,
@@ -16,15 +16,17 @@ pub(crate) fn change(
     Ok(ChangeDone::decode(&reply).expect("the answer is understood"))
 }
 
-pub(crate) fn add(cluster: &TestCluster, at: usize, newcomer: usize) -> ChangeDone {
-    let member = RequestedMember::from(&cluster.nodes[newcomer].member);
-    let added = RequestedChange::Add {
+pub(crate) fn addition(node: &TestNode, stays_learner: bool) -> RequestedChange {
+    RequestedChange::Add {
         id: None,
-        member,
-        stays_learner: false,
+        member: RequestedMember::from(&node.member),
+        stays_learner,
         join_within_ms: None,
-    };
-    change(cluster, at, added).expect("it is let in")
+    }
+}
+
+pub(crate) fn add(cluster: &TestCluster, at: usize, newcomer: usize) -> ChangeDone {
+    change(cluster, at, addition(&cluster.nodes[newcomer], false)).expect("it is let in")
 }
 
 /// Waits until the node at `at` knows `count` voters and no change is in progress.
@@ -35,7 +37,7 @@ pub(crate) fn wait_for_voters(cluster: &TestCluster, at: usize, count: usize) {
     });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
     let mut cluster = TestCluster::start(3);
     cluster.put(0, "before");

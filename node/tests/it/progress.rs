@@ -180,17 +180,17 @@ fn a_learner_is_awaited_without_a_bar_in_a_script() {
 #[test]
 fn a_rebuild_shows_its_steps() {
     let mut cluster = TestCluster::configured(3, |options| {
-        options.compared_every = Some(Duration::from_millis(200))
+        options.compared_every = Some(Duration::from_millis(200));
     });
     let [leader, wrong, _] = cluster.roles();
     cluster.put(wrong, "k");
     assert!(cluster.has(wrong, "k"));
-    cluster.falsify(wrong, "k");
+    cluster.nodes[wrong].falsify("k");
     cluster.wait_for_failure(wrong);
     let home = program().with_long_timeout();
     let rebuild = |endpoint: &str| {
         let mut command = home.command(&format!("rebuild --endpoints {endpoint} --dir"));
-        command.arg(cluster.directory(wrong));
+        command.arg(&cluster.nodes[wrong].directory);
         command
     };
     let mut unreached = rebuild(&cluster.nodes[wrong].member.client);

@@ -1,11 +1,12 @@
 //! A node that reads corrupt data stops immediately, notifies its peers and refuses to restart.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use kelp_node::members::{RequestedChange, RequestedMember};
 
-use crate::cluster::{TestCluster, assert_has, eventually, eventually_async};
+use crate::cluster::{TestCluster, assert_has, eventually, eventually_async, flip_bit};
 use crate::membership::{change, wait_for_voters};
 
 /// Every record goes to a table soon, and no block stays in memory.
@@ -16,8 +17,8 @@ fn cluster() -> TestCluster {
 /// Usually longer than a lookup on a busy machine.
 const LOOKUP_TIME: Duration = Duration::from_millis(500);
 
-/// Corrupts and reads all tables of a node. Returns their names and the first one detected.
-async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) {
+/// Corrupts and reads all tables of a node. Returns their paths and the first one detected.
+async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<PathBuf>, String) {
     let client = cluster.client(at);
     let keys: Vec<String> = (0..20).map(|number| format!("key{number}")).collect();
     for key in &keys {
@@ -27,18 +28,15 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
     let mut damaged = BTreeSet::new();
     let found = eventually_async(async || {
         // New tables appear as the writes are flushed.
-        for table in cluster.tables(at) {
-            if !damaged.contains(&table) && cluster.flip_bit(at, &table) {
+        for table in cluster.nodes[at].tables() {
+            if !damaged.contains(&table) && flip_bit(&table) {
                 damaged.insert(table);
             }
         }
         for key in &keys {
             // Once the node stops, the client would keep retrying.
-            tokio::select! {
-                _ = client.get(key) => {}
-                () = tokio::time::sleep(LOOKUP_TIME) => {}
-            }
-            if let Some(found) = cluster.damaged_file(at) {
+            drop(tokio::time::timeout(LOOKUP_TIME, client.get(key)).await);
+            if let Some(found) = cluster.nodes[at].damaged_file() {
                 return Some(found);
             }
         }
@@ -92,18 +90,19 @@ async fn a_member_that_is_back_on_an_intact_directory_clears_the_alarm() {
     knows(&cluster, 1, true);
 
     for table in &damaged {
-        cluster.flip_bit(2, table);
+        flip_bit(table);
     }
-    cluster.remove_marker(2);
+    // As an operator does after repairing a disk.
+    std::fs::remove_file(cluster.nodes[2].directory.join("QUARANTINE")).unwrap();
     cluster.start_node(2);
     knows(&cluster, 0, false);
     knows(&cluster, 1, false);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn a_diverged_replica_is_detected_and_rebuilt() {
     let mut cluster = TestCluster::configured(3, |options| {
-        options.compared_every = Some(Duration::from_millis(200))
+        options.compared_every = Some(Duration::from_millis(200));
     });
     let [leader, wrong, _] = cluster.roles();
     for key in ["a", "b", "c"] {
@@ -111,14 +110,14 @@ fn a_diverged_replica_is_detected_and_rebuilt() {
     }
     // The read waits until the node has applied them.
     assert!(cluster.has(wrong, "b"));
-    cluster.falsify(wrong, "b");
+    cluster.nodes[wrong].falsify("b");
     assert_has(
         &cluster.wait_for_failure(wrong),
         "holds other keys or values",
     );
     assert_has(&cluster.start_refused(wrong), "is quarantined");
 
-    let renewal = cluster.renewal(wrong);
+    let renewal = cluster.nodes[wrong].renewal();
     let renewed = |directory: [u8; 16], boot| RequestedChange::Renew {
         id: cluster.nodes[wrong].id.get(),
         directory,

@@ -12,7 +12,7 @@ async fn a_survivor_continues_alone_and_the_lost_are_not_let_in_again() {
     // The read waits until the survivor has them all.
     assert!(cluster.has(2, "key1"));
     cluster.stop_all();
-    let survivor = cluster.recover(2);
+    let survivor = cluster.nodes[2].recover();
     assert_eq!(survivor.members.len(), 3);
     assert_eq!(survivor.node.get(), 3);
     cluster.start_node(2);

@@ -39,7 +39,7 @@ fn roll_back(directory: &Path, snapshot: &TempDir) {
 
 /// The highest boot of node `of` that node `at` has recorded; see docs/formats/peers.md.
 fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64> {
-    let file = fs::read(cluster.directory(at).join("PEERS")).ok()?;
+    let file = fs::read(cluster.nodes[at].directory.join("PEERS")).ok()?;
     let node = cluster.nodes[of].id.get().to_le_bytes();
     let slots = file.chunks_exact(4_096);
     let nodes = slots.flat_map(|slot| slot[32..4_092].chunks_exact(35));
@@ -58,7 +58,7 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     let mut cluster = TestCluster::start(3);
     cluster.put(0, "before");
     cluster.stop(2);
-    let directory = cluster.directory(2);
+    let directory = cluster.nodes[2].directory.clone();
     let snapshot = snapshot(&directory);
     let starts = remembered_starts(&cluster, 1, 2);
     cluster.start_node(2);
@@ -84,8 +84,8 @@ fn nodes_all_rolled_back_to_one_point_continue_from_there() {
     let mut cluster = TestCluster::start(3);
     cluster.put(0, "before");
     cluster.stop_all();
-    let directories: Vec<_> = (0..3).map(|at| cluster.directory(at)).collect();
-    let snapshots: Vec<_> = directories.iter().map(|one| snapshot(one)).collect();
+    let directories = [0, 1, 2].map(|at| cluster.nodes[at].directory.clone());
+    let snapshots = directories.each_ref().map(|one| snapshot(one));
     cluster.start_all();
     cluster.wait_for_leader();
     cluster.put(0, "after");
@@ -104,7 +104,7 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     let mut cluster = TestCluster::start(3);
     cluster.put(0, "before");
     cluster.stop_all();
-    let images = [0, 1].map(|at| (at, snapshot(&cluster.directory(at))));
+    let images = [0, 1].map(|at| (at, snapshot(&cluster.nodes[at].directory)));
     cluster.start_all();
     cluster.wait_for_leader();
     // More entries than the restarts below write.
@@ -114,7 +114,7 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     let last_term = term(&cluster, 2) + 1;
     cluster.stop_together((0..3).rev());
     for (at, image) in &images {
-        roll_back(&cluster.directory(*at), image);
+        roll_back(&cluster.nodes[*at].directory, image);
     }
     // With a later vote than the leader's, the node that returns could be elected itself.
     loop {
@@ -128,9 +128,9 @@ fn the_only_node_with_a_write_stops_and_keeps_it_when_the_others_were_rolled_bac
     assert!(!cluster.has(0, "lost"));
 
     assert_has(&cluster.start_refused(2), "do not rebuild or remove it");
-    assert!(!cluster.directory(2).join("QUARANTINE").exists());
+    assert!(!cluster.nodes[2].directory.join("QUARANTINE").exists());
     (0..2).for_each(|at| cluster.kill(at));
-    cluster.recover(2);
+    cluster.nodes[2].recover();
     cluster.start_node(2);
     assert!(cluster.has(2, "lost"));
     assert!(!cluster.has(2, "after"));

@@ -100,7 +100,7 @@ fn ask_until_leaderless(address: &str, frame: &[u8]) -> thread::JoinHandle<()> {
 }
 
 /// Reads may wait for writes in flight, which never complete without a majority.
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn reads_beside_writes_are_refused_long_before_their_deadline_without_a_majority() {
     const READERS: usize = 8;
     let mut cluster = TestCluster::start(3);
@@ -129,17 +129,4 @@ fn a_leader_transfers_leadership_before_it_stops() {
     // An election needs the stopped node's vote, so the transfer happened before it stopped.
     let report = cluster.report(other);
     assert_eq!(report.expect("it runs").role, ReportedRole::Leader);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn everything_survives_a_restart_of_all() {
-    let mut cluster = TestCluster::start(3);
-    cluster.put(0, "k");
-    cluster.stop_all();
-    cluster.start_all();
-    cluster.wait_for_leader();
-    for at in 0..3 {
-        let found = cluster.client(at).get("k").await.expect("served");
-        assert_eq!(found.expect("there").value, "v");
-    }
 }

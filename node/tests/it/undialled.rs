@@ -13,7 +13,7 @@ fn only_the_node_that_cannot_dial_the_leader_is_unready_and_it_recovers_without_
         transport.hold_dials(address);
         transport.break_connections(address);
     }
-    let has_links = |at| !cluster.failed_checks(at).contains(&"links");
+    let has_links = |at: usize| !cluster.nodes[at].failed_checks().contains(&"links");
     wait_until(|| !has_links(mute));
     assert!(has_links(leader) && has_links(other));
     let links = cluster.report(mute).expect("it answers").links;
@@ -21,5 +21,5 @@ fn only_the_node_that_cannot_dial_the_leader_is_unready_and_it_recovers_without_
     for address in addresses {
         transport.allow_dials(address);
     }
-    wait_until(|| cluster.failed_checks(mute).is_empty());
+    wait_until(|| cluster.nodes[mute].failed_checks().is_empty());
 }

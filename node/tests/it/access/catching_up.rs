@@ -1,11 +1,12 @@
 //! What a member allows before it has the users of its cluster.
 
-use kelp_node::members::{ChangeRequest, RequestedChange, RequestedMember};
+use kelp_node::members::{ChangeRequest, RequestedChange};
 use kelp_node::status_report::StatusReport;
 use kelp_test_kit::http;
 
 use super::*;
 use crate::cluster::eventually_async;
+use crate::membership::addition;
 use crate::raw::until_readyz;
 use crate::redis::wire::Wire;
 
@@ -24,12 +25,7 @@ async fn with_copying_member(changes: &[AccessRequest]) -> TestCluster {
     for change in changes {
         execute(&admin, change).await;
     }
-    let add = change(RequestedChange::Add {
-        id: None,
-        member: RequestedMember::from(&cluster.nodes[NEW].member),
-        stays_learner: true,
-        join_within_ms: None,
-    });
+    let add = change(addition(&cluster.nodes[NEW], true));
     eventually_async(async || (status(&admin, &members(&add)).await? == Status::Ok).then_some(()))
         .await;
     cluster.start_node(NEW);
@@ -107,7 +103,7 @@ async fn a_new_member_of_a_closed_cluster_serves_only_what_the_cluster_allows() 
     assert_eq!(http_status(&cluster, "/livez").await, 200);
     let scrape = async || outcome(&cluster, &monitor, &Request::Metrics).await;
     eventually_async(async || (scrape().await == Status::Ok).then_some(())).await;
-    assert!(cluster.audit(0).last().unwrap().contains("add"));
+    assert!(cluster.nodes[0].audit().last().unwrap().contains("add"));
 
     // It does not open again when no member answers.
     cluster.kill(0);

@@ -13,8 +13,7 @@ fn password(user: &str, password: &str) -> As {
 }
 
 async fn change(administrator: &Connection, name: &str, rules: &str) {
-    let (status, text) = ask(administrator, &set_user(name, rules, false)).await;
-    assert_eq!(status, Status::Ok, "{rules}: {text}");
+    execute(administrator, &set_user(name, rules, false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

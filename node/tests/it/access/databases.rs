@@ -3,6 +3,7 @@
 use kelp_client::{Client, ClientError, RequestOptions, ScanOptions};
 
 use super::*;
+use crate::cluster::long_timeout;
 
 /// Whether a write, a read, a scan and a Redis command are allowed. They must agree.
 async fn may_use(client: &Client, database: u8) -> bool {

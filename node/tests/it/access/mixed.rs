@@ -15,7 +15,7 @@ async fn older_port(target: String) -> String {
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            let node = TokioTransport.accepted(&target).await;
+            let node = TokioTransport.connect(&target).await.unwrap();
             let (mut requests, mut to_client) = tokio::io::split(client);
             let (mut replies, mut to_node) = tokio::io::split(node);
             tokio::spawn(async move { tokio::io::copy(&mut replies, &mut to_client).await });

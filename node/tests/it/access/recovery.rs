@@ -73,7 +73,8 @@ async fn kelp_recover_keeps_the_users_and_the_cluster_stays_closed() {
     cluster.stop(2);
     cluster.kill(0);
     cluster.kill(1);
-    let recover = format!("recover --unsafe --dir {}", cluster.directory(2).display());
+    let directory = cluster.nodes[2].directory.display();
+    let recover = format!("recover --unsafe --dir {directory}");
     cluster.kelp().succeeds(&recover);
     cluster.start_node(2);
     check_closed(&cluster, 2, &login).await;

@@ -39,7 +39,7 @@ fn a_backup_is_not_replaced_by_that_of_an_emptied_or_another_cluster() {
     check_kept(&host, "the cluster has none");
 
     cluster.stop(0);
-    cluster.empty_directory(0);
+    cluster.nodes[0].empty_directory();
     cluster.start_node(0);
     check_kept(&host, "it has lost");
     // The applications write on, and the new history passes the revision of the old one.
@@ -48,7 +48,7 @@ fn a_backup_is_not_replaced_by_that_of_an_emptied_or_another_cluster() {
     check_kept(&host, "does not continue its history");
 
     cluster.stop(0);
-    cluster.empty_directory(0);
+    cluster.nodes[0].empty_directory();
     cluster.change_authority();
     cluster.start_node(0);
     check_kept(&host, "the node belongs to cluster 0808");
@@ -100,7 +100,7 @@ fn the_last_node_of_a_closed_cluster_gives_a_stale_backup_and_records_its_recove
     host.run("backup verify backup");
 
     cluster.stop(0);
-    cluster.recover(0);
+    cluster.nodes[0].recover();
     cluster.start_node(0);
     host.check(&format!("{ann} audit"), 0, "recover --unsafe after entry");
     host.run(&format!("{ann} backup backup"));

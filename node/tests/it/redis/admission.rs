@@ -9,7 +9,7 @@ fn until_close(address: &str, bytes: &[u8]) -> Vec<String> {
     wire.rest()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
     let cluster = TestCluster::configured(1, |options| options.frame_seconds = Some(2));
     let address = &cluster.nodes[0].resp;

@@ -45,7 +45,7 @@ fn stream_readers_and_sorted_set_pops_wake_and_can_be_unblocked() {
     idle.expect("-UNBLOCKED client unblocked via CLIENT UNBLOCK");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn a_stopping_node_closes_its_blocked_clients() {
     let mut cluster = TestCluster::start(1);
     let mut wire = blocked(&cluster, "BLPOP q 0", 1);

@@ -50,7 +50,7 @@ fn a_process_stays_below_its_ceiling_with_slow_readers() {
     assert!(kibibytes < 512 << 10, "{kibibytes} KiB");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn slow_readers_of_the_client_port_are_closed_and_small_gets_are_served() {
     let (cluster, _wire) = small_node();
     let address = &cluster.nodes[0].member.client;
@@ -74,7 +74,7 @@ fn a_read_that_can_never_fit_is_refused_and_a_smaller_one_is_answered() {
     assert!(wire.ask("MGET big big").len() > 16 << 20);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn large_requests_take_turns_and_all_succeed() {
     let (cluster, _wire) = small_node();
     // Its length is known only at its end.

@@ -43,7 +43,7 @@ fn a_large_reply_to_a_write_reaches_its_client_on_any_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn a_key_is_gone_as_soon_as_its_ttl_has_passed() {
     let (_cluster, wires) = three();
     for mut wire in wires {

@@ -6,12 +6,7 @@ use super::*;
 fn check(wire: &mut Wire, bytes: &[u8], expected: &[&str]) {
     wire.send(bytes);
     for expected in expected {
-        let reply = wire.next().expect("a reply");
-        assert!(
-            reply.starts_with(expected),
-            "{}: {reply}",
-            bytes.escape_ascii()
-        );
+        wire.expect_start(expected);
     }
 }
 

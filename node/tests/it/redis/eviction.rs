@@ -123,7 +123,7 @@ fn a_new_leader_evicts_whole_collections_and_notifies() {
         "OK; :200",
     );
     subscriber.expect("[message __keyevent@3__:evicted list]");
-    assert_eq!(cluster.element_count((leader + 2) % 3), 0);
+    assert_eq!(cluster.nodes[(leader + 2) % 3].element_count(), 0);
 }
 
 #[test]
@@ -134,6 +134,6 @@ fn rows_of_a_replaced_collection_are_reclaimed() {
         &format!("RPUSH kept{elements}; RPUSH lost{elements}; SET lost v; GET lost"),
         ":200; :200; OK; v",
     );
-    wait_until(|| (0..3).all(|at| cluster.element_count(at) == 200));
+    wait_until(|| (0..3).all(|at| cluster.nodes[at].element_count() == 200));
     wire.check("LINDEX kept 199; GET lost", "v; v");
 }

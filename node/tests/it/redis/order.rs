@@ -80,22 +80,12 @@ async fn the_binary_protocol_sees_the_same_keys() {
 fn clearing_a_large_database_is_done_before_what_stands_behind_it() {
     const KEYS: usize = 25_000;
     let (_cluster, mut wire) = alone();
-    let mut bytes = Vec::new();
+    let mut lines = Vec::new();
     for start in (0..KEYS).step_by(1_000) {
-        let mut words = vec![b"MSET".to_vec()];
-        for key in start..start + 1_000 {
-            words.push(format!("key:{key}").into_bytes());
-            words.push(b"v".to_vec());
-        }
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        bytes.extend_from_slice(&encode(&words));
+        let pairs = (start..start + 1_000).map(|key| format!("key:{key} v"));
+        lines.push(format!("MSET {}", pairs.collect::<Vec<_>>().join(" ")));
     }
-    bytes.extend_from_slice(b"DBSIZE\r\nFLUSHDB\r\nDBSIZE\r\nSET k v\r\nDBSIZE\r\n");
-    wire.send(&bytes);
-    for _ in 0..KEYS / 1_000 {
-        assert_eq!(wire.next().as_deref(), Some("OK"));
-    }
-    for expected in [&format!(":{KEYS}"), "OK", ":0", "OK", ":1"] {
-        assert_eq!(wire.next().as_deref(), Some(expected));
-    }
+    lines.push("DBSIZE; FLUSHDB; DBSIZE; SET k v; DBSIZE".to_owned());
+    let replies = format!("{}:{KEYS}; OK; :0; OK; :1", "OK; ".repeat(KEYS / 1_000));
+    wire.check(&lines.join("; "), &replies);
 }

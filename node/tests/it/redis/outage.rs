@@ -8,7 +8,7 @@ fn reconnecting() -> ClusterOptions {
     ClusterOptions::with(|options| options.resp_outage = RespOutage::Reconnect)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn commands_wait_for_a_slow_leader_and_an_unknown_outcome_closes_the_connection() {
     let (cluster, mut wire) = alone_with(reconnecting());
     let address = &cluster.nodes[0].resp;
@@ -40,7 +40,7 @@ fn commands_wait_for_a_slow_leader_and_an_unknown_outcome_closes_the_connection(
     other.expect("[message c after]");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn without_a_leader_commands_get_loading_and_nothing_behind_them_runs() {
     let mut cluster = TestCluster::start_with(3, reconnecting());
     let [mut wire, ..] = wires(&cluster);

@@ -5,11 +5,8 @@ use super::*;
 /// Sends everything, and only then reads as many replies.
 fn send_then_read(wire: &mut Wire, pipeline: &[u8], replies: usize) -> Vec<String> {
     wire.send(pipeline);
-    let mut read = Vec::with_capacity(replies);
-    for _ in 0..replies {
-        read.push(wire.next().expect("every command has a reply"));
-    }
-    read
+    let next = |_| wire.next().expect("every command has a reply");
+    (0..replies).map(next).collect()
 }
 
 #[test]

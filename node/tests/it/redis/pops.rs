@@ -218,7 +218,7 @@ fn an_element_returns_if_its_client_has_closed_while_the_node_did_not_run() {
     let paused = node.pause_tasks();
     drop(gone);
     executor.release();
-    let applied = || node.raft().state().view().applied().unwrap();
+    let applied = || node.view().applied().unwrap();
     wait_until(|| applied().map(LogIndex::get) >= committed);
     drop(paused);
     other.check("SET after 1", "OK");

@@ -32,7 +32,7 @@ fn subscribers_on_all_nodes_get_each_message_once_and_in_order() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn notifications_cover_both_protocols_and_expiry() {
     let (cluster, [mut writer, mut listener, _]) = three();
     writer.check("CONFIG SET notify-keyspace-events KA", "OK");

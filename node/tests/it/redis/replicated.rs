@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn any_node_counts_and_no_increment_is_lost_or_done_twice() {
     const INCREMENTS: usize = 100;
     let cluster = TestCluster::start(3);

@@ -20,15 +20,9 @@ fn page(wire: &mut Wire, line: &str) -> (String, Vec<String>) {
 }
 
 fn fill(wire: &mut Wire, prefix: &str, count: usize) {
-    let mut bytes = Vec::new();
-    for number in 0..count {
-        let key = format!("{prefix}{number:04}");
-        bytes.extend_from_slice(&encode(&[b"SET", key.as_bytes(), b"v"]));
-    }
-    wire.send(&bytes);
-    for _ in 0..count {
-        assert_eq!(wire.next().as_deref(), Some("OK"));
-    }
+    let sets = (0..count).map(|number| format!("SET {prefix}{number:04} v"));
+    let sets: Vec<_> = sets.collect();
+    wire.check(&sets.join("; "), &vec!["OK"; count].join("; "));
 }
 
 #[test]
@@ -45,7 +39,7 @@ fn every_key_is_found_once_through_changing_nodes_while_others_come_and_go() {
         let line = format!("SCAN {cursor} COUNT 50");
         let (next, keys) = page(wire, &line);
         found.extend(keys.into_iter().filter(|key| key.starts_with("stays:")));
-        assert!(wire.ask(&format!("DEL goes:{round:04}")) == ":1");
+        wire.check(&format!("DEL goes:{round:04}"), ":1");
         assert_eq!(wire.ask(&format!("SET comes:{round} v")), "OK");
         cursor = next;
         if cursor == "0" {

@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use kelp_node::administration::AccessRequest;
 use kelp_wire::{ReadOptions, Request, Scan, Status, Watch};
 
 use super::*;
+use crate::access;
 use crate::cluster::TIMEOUT;
 use crate::raw::{self, RawConnection, until_readyz};
 
@@ -81,7 +81,7 @@ async fn a_follower_whose_apply_is_stuck_refuses_reads_is_not_ready_and_closes_w
     wires[at].check("GET k", "v");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
     let mut cluster = TestCluster::configured(1, |options| options.small_tables = true);
     let executor = cluster.restart_holdable(0);
@@ -108,7 +108,7 @@ fn reads_that_wait_for_the_disk_are_refused_at_their_deadline() {
     wire.check("KEYS *; PING", "[k]; PONG");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn backup_steps_and_audit_pages_that_wait_for_the_disk_are_refused_in_time() {
     let mut cluster = TestCluster::start(1);
     let executor = cluster.restart_holdable(0);
@@ -123,15 +123,8 @@ fn backup_steps_and_audit_pages_that_wait_for_the_disk_are_refused_in_time() {
         step: step.as_bytes(),
         deadline,
     };
-    let page = AccessRequest::Audit {
-        first: 0,
-        last_count: None,
-    };
-    let page = page.encode();
-    let audit = Request::Members {
-        change: page.as_bytes(),
-        deadline: None,
-    };
+    let page = access::audit().encode();
+    let audit = access::members(&page);
     for request in [&read(None), &audit] {
         assert_eq!(status_of(address, request), Status::Ok);
     }

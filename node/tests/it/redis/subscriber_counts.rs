@@ -39,7 +39,7 @@ fn a_subscription_counts_on_all_nodes_from_its_acknowledgement_to_its_end() {
     publisher.until(PUBLISH, ":0");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn clients_that_come_and_go_never_hide_a_subscriber() {
     let (cluster, [mut publisher, ..]) = three();
     let come_and_go = |client: usize| {
@@ -101,7 +101,7 @@ fn a_node_whose_counts_were_removed_closes_its_subscribers_and_counts_new_ones()
     let mut publisher = cluster.wire(0);
     publisher.until(PUBLISH, ":0");
     let mut first = subscriber(&cluster, 0);
-    cluster.remove_subscriber_counts(0);
+    cluster.nodes[0].remove_subscriber_counts();
     assert_eq!(first.next(), None);
     let _second = subscriber(&cluster, 0);
     publisher.until(PUBLISH, ":1");
@@ -118,7 +118,7 @@ fn a_full_disk_refuses_no_subscription() {
     publisher.check(PUBLISH, ":1");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn a_restored_cluster_has_no_subscribers() {
     let mut cluster = TestCluster::start(1);
     let folder = cluster.backup_folder();

@@ -14,11 +14,8 @@ fn new_commands_name_the_feature_version_that_they_wait_for() {
         let start = "-TRYAGAIN this command needs feature version 9";
         wire.check_start(line, start);
     }
-    block_on(wait_for_refusal(
-        &cluster,
-        "DELIFEQ k v",
-        "feature version 9",
-    ));
+    let refusal = wait_for_refusal(&cluster, "DELIFEQ k v", "feature version 9");
+    block_on(refusal);
     wire.check("XADD s 1 acked v; EXISTS k d", "1-0; :0");
 }
 

@@ -77,7 +77,7 @@ impl Dev {
         let before = count(&self.shows(|_| true)).expect("the writes run");
         let has_leader = |answer: &Value| answer["status"]["leader"].is_u64();
         let shown = self.shows(|answer| count(answer) >= Some(before + 10) && has_leader(answer));
-        shown["status"]["leader"].take()
+        shown["status"]["leader"].clone()
     }
 
     /// Presses Ctrl-C, and checks that all nodes have ended.

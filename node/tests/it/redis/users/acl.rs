@@ -70,7 +70,7 @@ fn clients_are_listed_and_closed_by_user() {
     second.check("PING", "PONG");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[test]
 fn the_log_has_the_refusals_of_all_ports_and_no_unknown_name() {
     let (cluster, mut admin) = closed();
     let mut wire = user(&mut admin, &cluster, "u", "+get ~a");
@@ -128,7 +128,7 @@ fn no_password_is_shown_to_other_clients() {
         shown.push(monitor.next().expect("it monitors"));
     }
     shown.push(admin.ask("SLOWLOG GET -1"));
-    shown.extend(cluster.audit(0));
+    shown.extend(cluster.nodes[0].audit());
     let shown = shown.join("\n");
     assert!(shown.contains("\"SETUSER\" \"(redacted)\""), "{shown}");
     assert!(!shown.contains("hunter2"), "{shown}");
@@ -139,7 +139,7 @@ fn bulk_deletes_and_administration_are_audited_with_their_user() {
     let (cluster, mut admin) = closed();
     let mut limited = user(&mut admin, &cluster, "v", "+@all ~a");
     let mut wire = user(&mut admin, &cluster, "u", "+@all ~*");
-    let before = cluster.audit(0).len();
+    let before = cluster.nodes[0].audit().len();
     assert_eq!(outcome(&mut limited, "FLUSHALL"), 'D');
     wire.check("MULTI; FLUSHALL; DISCARD; DEL a b", "OK; QUEUED; OK; :0");
     wire.check("FLUSHALL; SWAPDB 0 1", "OK; OK");
@@ -159,5 +159,5 @@ fn bulk_deletes_and_administration_are_audited_with_their_user() {
         "admin: slowlog reset",
         "admin: client kill",
     ];
-    assert_eq!(cluster.audit(0)[before..], expected);
+    assert_eq!(cluster.nodes[0].audit()[before..], expected);
 }
