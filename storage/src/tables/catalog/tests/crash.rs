@@ -11,8 +11,6 @@ use crate::tables::catalog::*;
 use crate::tables::pinned::PinnedVersion;
 use crate::upkeep::staging::Staging;
 
-const SEEDS: u64 = 12;
-
 struct Workload {
     rng: SeededRng,
     fixture: Fixture,
@@ -166,17 +164,18 @@ fn run(seed: u64) -> (usize, u64) {
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_acknowledged() {
     let (mut checked, mut rolls) = (0, 0);
-    let seeds = scaled_count(SEEDS);
+    let seeds = scaled_count(12);
     for seed in 0..seeds {
         let outcome = with_seed(seed, run);
         checked += outcome.0;
         rolls += outcome.1;
     }
-    // These minimums hold for all seeds together, which CI runs.
-    if seeds == SEEDS {
-        assert!(checked > 2_000, "only {checked} crashes were tried");
-        assert!(rolls > 12, "only {rolls} manifests were written");
-    }
+    assert!(
+        checked as u64 > scaled_count(2_000),
+        "only {checked} crashes were tried"
+    );
+    // Each seed writes one when it creates the catalog.
+    assert!(rolls > seeds, "only {rolls} manifests were written");
 }
 
 #[test]
