@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
+use crate::crash_driver::scaled_count;
 
 const ALWAYS: WriteOptions = WriteOptions::new(Durability::Always);
 
@@ -11,12 +12,13 @@ fn open(disk: &MemFs) -> Fixture {
     site.with_keyspace("test", KeyspaceOptions::default())
 }
 
-/// One large value and many small ones, of which neither fits a record.
-fn large() -> WriteBatch {
+/// One large value and `small_count` small ones, of which neither fits a record.
+fn large(small_count: usize) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put("large", vec![7; 20 << 20]);
-    for number in 0..20_000_u32 {
-        batch.put(number.to_be_bytes().to_vec(), vec![1; 1_000]);
+    for number in 0..u32::try_from(small_count).unwrap() {
+        let value = vec![1; 20_000_000 / small_count];
+        batch.put(number.to_be_bytes().to_vec(), value);
     }
     batch
 }
@@ -45,11 +47,13 @@ fn a_batch_of_many_records_is_there_as_a_whole_or_not_at_all() {
             .unwrap()
             .get_or_insert_with(|| disk.kill_clone());
     }));
-    keyspace.write_with(large(), ALWAYS).unwrap();
-    assert_eq!(count(&keyspace), 20_002);
+    let small_count = usize::try_from(scaled_count(200_000)).unwrap();
+    let all = small_count + 2;
+    keyspace.write_with(large(small_count), ALWAYS).unwrap();
+    assert_eq!(count(&keyspace), all);
     let unsynced = unsynced.lock().unwrap().take().unwrap();
     let [path] = <[_; 1]>::try_from(unsynced.paths_with(".wal")).expect("one file holds the batch");
-    for (length, expected) in [(usize::MAX, 20_002), (30 << 20, 1), (1 << 20, 1)] {
+    for (length, expected) in [(usize::MAX, all), (30 << 20, 1), (1 << 20, 1)] {
         let disk = unsynced.kill_clone();
         disk.corrupt(&path, |bytes| bytes.truncate(length)).unwrap();
         for _ in 0..2 {
