@@ -36,7 +36,7 @@ use crate::base::damage::{Damage, Quarantine};
 use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::{OpenError, StorageError};
 use crate::base::metrics::StorageMetrics;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, MutexGuard, PoisonError, lock};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::VfsLock;
@@ -468,10 +468,6 @@ fn too_many(what: &'static str, size: usize, size_max: usize) -> StorageError {
         size,
         size_max,
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

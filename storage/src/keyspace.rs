@@ -65,7 +65,7 @@ use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock, lock};
 pub use check::KeyspaceFault;
 pub(crate) use handle::Handle;
 pub(crate) use read_view::deleted_runs::DeletedRuns;
@@ -468,8 +468,4 @@ impl fmt::Debug for Keyspace {
             .field("name", &self.name())
             .finish_non_exhaustive()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -16,7 +16,7 @@ use crate::base::durability::Durability;
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
-use crate::disk::vfs::{Vfs, VfsLock, absolute};
+use crate::disk::vfs::{Vfs, VfsLock, absolute, exists};
 use crate::keyspace::replay::ReplayKeyspaces;
 use crate::log::ReplayLogs;
 use crate::log::hard_state::{self, HardState};
@@ -45,10 +45,6 @@ pub(super) fn open(
         create(&seams, directory)?;
     }
     open_locked(directory, options, seams, lock, Votes::OfLog)
-}
-
-fn exists(vfs: &dyn Vfs, path: &Path) -> Result<bool, OpenError> {
-    vfs.exists(path).map_err(OpenError::io("look for", path))
 }
 
 /// Loads the identity of a directory that must have one.

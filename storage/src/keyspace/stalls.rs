@@ -5,9 +5,8 @@
 
 use kelp_seams::Completion;
 
-use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicBool, Ordering};
-use crate::keyspace::lock;
+use crate::base::sync::{Mutex, lock};
 
 /// The registered callbacks, and whether writes were stalled at the last check.
 #[derive(Default)]

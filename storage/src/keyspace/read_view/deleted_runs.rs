@@ -13,12 +13,11 @@ use std::ops::Bound;
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
-use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicBool, Ordering};
+use crate::base::sync::{Mutex, lock};
 use crate::entries::batch::{Change, Operation};
 use crate::entries::internal_key::successor;
 use crate::entries::sequence_number::SequenceNumber;
-use crate::keyspace::lock;
 
 /// The limit on cached runs (one per queue). The cache is cleared when it is exceeded.
 const RUNS_MAX: usize = 4_096;

@@ -9,12 +9,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicUsize, Ordering};
+use crate::base::sync::{Mutex, lock};
 use crate::entries::batch::Operation;
 use crate::entries::key_range::is_crossed;
 use crate::entries::sequence_number::SequenceNumber;
-use crate::keyspace::lock;
 
 /// The limit on tracked keys. Beyond it all are dropped, and open transactions must retry.
 const KEYS_MAX: usize = 1_000_000;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::base::error::StorageError;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::base::sync::{Mutex, lock};
 use crate::keyspace::flush_control::FlushControl;
 use crate::log::wal::Wal;
 
@@ -31,8 +31,4 @@ impl LogWait {
     pub(super) fn outcome(&self) -> Option<Result<(), StorageError>> {
         lock(&self.outcome).clone()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
