@@ -330,9 +330,12 @@ fn newest(file: &dyn VfsFile, path: &Path) -> Result<Slot, OpenError> {
         };
         match found {
             Ok(slot) => {
-                best = best
-                    .filter(|best| best.sequence >= slot.sequence)
-                    .or(Some(slot));
+                if best
+                    .as_ref()
+                    .is_none_or(|best| best.sequence < slot.sequence)
+                {
+                    best = Some(slot);
+                }
             }
             Err(FormatFault::Newer(found)) => {
                 return Err(OpenError::newer_format(path, found, slot::VERSION));

@@ -69,11 +69,9 @@ fn counts_that_cannot_be_are_a_fault() {
     let changes: [fn(&mut Properties); 3] = [
         |table| table.tombstone_count = 10,
         |table| {
-            (
-                table.entry_count,
-                table.tombstone_count,
-                table.user_key_count,
-            ) = (0, 0, 0)
+            table.entry_count = 0;
+            table.tombstone_count = 0;
+            table.user_key_count = 0;
         },
         |table| table.smallest = Bytes::from_static(b"\xFF\0"),
     ];
