@@ -4,5 +4,6 @@ pub(crate) mod codec;
 pub(crate) mod error;
 pub(crate) mod lock;
 pub(crate) mod payload;
+pub(crate) mod task;
 pub(crate) mod timing;
 pub(crate) mod type_config;

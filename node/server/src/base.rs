@@ -7,4 +7,5 @@ pub(crate) mod events;
 pub mod lock;
 pub(crate) mod memory_plan;
 pub(crate) mod source;
+pub(crate) mod task;
 pub(crate) mod wrong_port;

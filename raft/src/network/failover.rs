@@ -20,6 +20,7 @@ use openraft::raft::TransferLeaderRequest;
 use tokio::time::sleep;
 
 use crate::base::lock::Lock;
+use crate::base::task;
 use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
@@ -61,7 +62,7 @@ impl Failover {
             clock: Arc::clone(clock),
             ended_lease: Lock::default(),
         });
-        tokio::spawn(Arc::clone(&failover).run());
+        task::spawn(Arc::clone(&failover).run());
         failover
     }
 

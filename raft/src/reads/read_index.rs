@@ -38,6 +38,7 @@ use tokio::time::Instant;
 use crate::base::codec::Codec;
 use crate::base::error::ReadError;
 use crate::base::lock::Lock;
+use crate::base::task;
 use crate::base::type_config::{EntryBytes, LogId, Vote, node_of};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
@@ -180,7 +181,7 @@ impl ReadIndex {
             state.running = true;
             drop(state);
             let this = Arc::clone(self);
-            tokio::spawn(async move { this.run(side).await });
+            task::spawn(async move { this.run(side).await });
         }
         receiver
     }

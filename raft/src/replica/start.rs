@@ -18,6 +18,7 @@ use super::owner::bind_owner;
 use super::{Inner, Raft};
 use crate::applier::Unflushed;
 use crate::base::error::StartError;
+use crate::base::task;
 use crate::base::type_config::raft_node;
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
@@ -134,7 +135,7 @@ impl Raft {
             progress: progress.clone(),
             status_changes: status_changes.clone(),
         };
-        tokio::spawn(retention.run());
+        task::spawn(retention.run());
         let inner = Arc::new(Inner {
             raft,
             links,
@@ -164,9 +165,9 @@ impl Raft {
 
     /// Starts the tasks that use the whole replica.
     fn with_tasks(self) -> Self {
-        tokio::spawn(upkeep::run(self.clone()));
+        task::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
-        tokio::spawn(clocks::follow_leader(reads, time, self.status_watch()));
+        task::spawn(clocks::follow_leader(reads, time, self.status_watch()));
         self
     }
 }
@@ -228,7 +229,7 @@ async fn open_raft(
 fn watch_status(raft: &OpenRaft) -> watch::Receiver<u64> {
     let (sender, receiver) = watch::channel(0);
     let mut metrics = raft.server_metrics();
-    tokio::spawn(async move {
+    task::spawn(async move {
         while metrics.changed().await.is_ok() {
             sender.send_modify(|count| *count += 1);
         }

@@ -12,6 +12,7 @@ use openraft::raft::VoteRequest;
 
 use super::Raft;
 use crate::base::error::RaftError;
+use crate::base::task;
 use crate::base::type_config::{LogId, NO_NODE, TypeConfig, Vote, raft_node};
 
 impl Raft {
@@ -29,7 +30,7 @@ impl Raft {
         triggered.map_err(|_| RaftError::Stopped)?;
         let submitted_vote = Arc::clone(&self.inner.server.submitted_vote);
         // A task of its own, because the caller may stop waiting.
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::time::sleep(deadline).await;
             if led.leader_id.node_id == raft_node(own) && submitted_vote.get() == Some(led) {
                 tracing::warn!(%to, "leadership transfer failed, stepping down");

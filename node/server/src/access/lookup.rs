@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_raft::access::{Credential, User};
 use kelp_raft::{ACCESS_FEATURES, BusError, NodeId, PeerBus, PeerClass, SendPermit};
 use tokio::time::{sleep, timeout};
 
 use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};
+use crate::base::task;
 use crate::replica::discovery::Addresses;
 use crate::replica::leadership::Route;
 use message::Reply;
@@ -100,7 +100,7 @@ impl Access {
                 links.suggest(node, seed);
             }
         });
-        join_all(identified).await;
+        task::join_few(identified).await;
     }
 
     async fn query_member(

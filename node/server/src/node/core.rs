@@ -30,6 +30,7 @@ use super::{
 };
 use crate::access::Access;
 use crate::base::descriptors::unauthenticated_max;
+use crate::base::task;
 use crate::observe::history::History;
 use crate::observe::reports::Reports;
 use crate::observe::{MemoryMetrics, Observer, log_leaders};
@@ -377,7 +378,7 @@ impl Core {
         // Not a vital task: an external datagram must not be able to stop the node.
         let own = options.node;
         let gate = Arc::clone(&self.gate);
-        let heartbeats = tokio::spawn(async move {
+        let heartbeats = task::spawn(async move {
             // Heartbeats carry the boot number, which is durable only once the gate is open.
             gate.opened().await;
             tokio::join!(heartbeats.run(), watch_clocks(&heartbeats, own));

@@ -6,6 +6,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::base::events::wait_until_set;
+use crate::base::task;
 
 /// Reports a panic in a vital task.
 #[derive(Clone)]
@@ -35,7 +36,7 @@ impl VitalTasks {
             name,
             vitals: self.clone(),
         };
-        tokio::spawn(async move {
+        task::spawn(async move {
             let _guard = guard;
             task.await;
         })

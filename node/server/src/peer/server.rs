@@ -38,6 +38,7 @@ use super::pipe::FramePipe;
 use super::{PeerLinks, RefusalReason};
 use crate::base::accept::{AcceptLoop, LogLimit};
 use crate::base::lock::lock;
+use crate::base::task;
 use crate::base::wrong_port;
 use crate::security::tls::{FirstByte, sniff};
 use session::Session;
@@ -72,7 +73,7 @@ impl PeerServer {
             refusal_log: Mutex::default(),
         };
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(accept_loop(listener, Arc::new(acceptor), stopped));
+        let task = task::spawn(accept_loop(listener, Arc::new(acceptor), stopped));
         Ok(Self {
             address,
             task,
@@ -109,7 +110,9 @@ async fn accept_loop(
         };
         let slot = acceptor.unauthenticated.enter(address.ip());
         let acceptor = Arc::clone(&acceptor);
-        connections.spawn(async move { acceptor.serve(stream, slot, address).await });
+        connections.spawn(task::boxed(async move {
+            acceptor.serve(stream, slot, address).await
+        }));
     }
     drop(accepting);
     connections.shutdown().await;

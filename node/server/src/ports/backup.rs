@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::base::lock::lock;
+use crate::base::task;
 
 #[doc(hidden)]
 pub use take::{Received, TakeOptions, take_with};
@@ -213,7 +214,7 @@ impl BackupService {
             check_capacity(&copies)?;
             copies.insert(number, copying);
         }
-        tokio::spawn(expire_idle(Arc::downgrade(self), number));
+        task::spawn(expire_idle(Arc::downgrade(self), number));
         let content = backup.encode();
         let mut answer = BytesMut::with_capacity(8 + content.len());
         answer.put_u64(number);

@@ -31,6 +31,7 @@ use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
+use crate::base::task;
 use crate::base::{closing, wrong_port};
 use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
@@ -84,11 +85,11 @@ pub(crate) async fn run(
         };
         if let Some(unauthenticated) = unauthenticated {
             let (tls, port, stop) = (tls.clone(), Arc::clone(&port), stop.clone());
-            connections.spawn(async move {
+            connections.spawn(task::boxed(async move {
                 let ended =
                     greet_and_serve(stream, address, unauthenticated, &tls, port, stop).await;
                 tracing::debug!(?ended, "client connection ended");
-            });
+            }));
             continue;
         }
         port.slots.refused(HandshakeRefusal::Crowded);

@@ -48,7 +48,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kelp_client::BoxStream;
 use kelp_raft::{GroupId, NodeId, RELEASE_0_3_FEATURES};
 use kelp_seams::Monotonic;
@@ -66,6 +65,7 @@ use super::connections::log_panic;
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
+use crate::base::task;
 use crate::observe::{HandshakeRefusal, RespMetrics};
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
@@ -218,17 +218,19 @@ pub(crate) async fn run(
 ) {
     // Dropped, and so ended, after the last connection.
     let mut services = JoinSet::new();
-    services.spawn(blocking::dispatch(Arc::clone(&context)));
-    services.spawn(publish::send_to_peers(Arc::clone(&context)));
-    services.spawn(registry::close_when_isolated(Arc::clone(&context)));
-    services.spawn(samples::report(Arc::clone(&context)));
+    services.spawn(task::boxed(blocking::dispatch(Arc::clone(&context))));
+    services.spawn(task::boxed(publish::send_to_peers(Arc::clone(&context))));
+    services.spawn(task::boxed(registry::close_when_isolated(Arc::clone(
+        &context,
+    ))));
+    services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     if let Some(port) = listeners.iter().find(|port| port.mode.is_cluster) {
         context
             .registry()
             .topology
             .own
             .get_or_init(|| port.mode.address);
-        services.spawn(cluster::follow_peers(Arc::clone(&context)));
+        services.spawn(task::boxed(cluster::follow_peers(Arc::clone(&context))));
     }
     let ports = listeners
         .into_iter()
@@ -236,7 +238,7 @@ pub(crate) async fn run(
     tokio::select! {
         biased;
         Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
-        _ = join_all(ports) => {}
+        _ = task::join_few(ports) => {}
     }
     context.put_backs.finish().await;
     if let Some(logged) = context.subscriptions_logged() {
@@ -270,11 +272,11 @@ async fn accept(
         match context.admit(is_open).await {
             Ok(slot) => {
                 let (tls, context, stop) = (tls.clone(), Arc::clone(&context), stop.clone());
-                connections.spawn(async move {
+                connections.spawn(task::boxed(async move {
                     let ended =
                         meet_and_serve(stream, address, slot, &tls, mode, context, stop).await;
                     tracing::debug!(?ended, "redis connection ended");
-                });
+                }));
             }
             Err(text) if rejected.len() < REJECTING_COUNT_MAX => {
                 rejected.spawn(reject(stream, text));

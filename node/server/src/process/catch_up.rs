@@ -7,6 +7,7 @@ use kelp_command::progress::{Measure, Progress};
 use kelp_raft::{LogIndex, Raft};
 use tokio::time::sleep;
 
+use crate::base::task;
 use crate::observe::cluster_view::Answer;
 use crate::observe::status_report::{ReportedRole, StatusReport};
 
@@ -41,7 +42,7 @@ pub enum Stage {
 pub(super) fn show_own(raft: &Raft) {
     let progress = Progress::start(&format!("waiting for {OWN_NAME}"), Measure::Time);
     if !progress.is_hidden() {
-        tokio::spawn(follow_own(raft.clone(), progress));
+        task::spawn(follow_own(raft.clone(), progress));
     }
 }
 

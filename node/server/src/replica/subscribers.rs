@@ -13,7 +13,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use kelp_raft::{NodeId, PeerBus, RELEASE_0_3_FEATURES};
 use kelp_redis::Reply;
 use kelp_redis::subscribers::{Listed, Tally, Topic, Update};
@@ -23,6 +22,7 @@ use tokio::time::sleep;
 
 use super::{Replica, features, maintenance};
 use crate::base::lock::lock;
+use crate::base::task;
 
 /// How often the directory is checked, which takes one point read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -180,6 +180,6 @@ impl SubscriberParts {
             }
             Some((key, count))
         });
-        join_all(checks).await.into_iter().flatten().collect()
+        task::join_few(checks).await.into_iter().flatten().collect()
     }
 }

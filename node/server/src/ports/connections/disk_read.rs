@@ -25,6 +25,7 @@ use super::disk_read_queue::{DiskReadQueue, LastRead};
 use super::lane::PendingRequest;
 use super::mailbox::ServedRead;
 use crate::base::lock::lock;
+use crate::base::task;
 
 /// The work budget of a first try: a few thousand elements, or about a millisecond.
 const SHORT_WORK_MAX: u64 = 512 << 10;
@@ -182,7 +183,7 @@ impl DiskReads {
                 pending.finish_reserved(served, share);
             } else if let Some(executor) = self.executor.upgrade() {
                 let long = run_long(executor, self.budget.clone(), pending, serve);
-                self.runtime.spawn(long);
+                self.runtime.spawn(task::boxed(long));
             }
         })
     }

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use kelp_raft::{
     HandleError, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply, PeerRequest,
     REDIS_FEATURES, SendPermit,
@@ -15,6 +14,7 @@ use kelp_wire::RespVersion;
 
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
+use crate::base::task;
 
 /// The kind of the message.
 pub(crate) const REDIS: u8 = NODE_KIND_FIRST + 9;
@@ -76,7 +76,7 @@ impl RedisContext {
             return Err(too_large());
         }
         let own = self.registry().answer(sender, arguments)?;
-        let others = join_all(
+        let others = task::join_few(
             self.other_members()
                 .into_iter()
                 .map(|node| self.call(node, &body)),

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kelp_raft::{ClusterId, NodeId, PeerBus, PeerClass};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::Addresses;
 use super::message::{self, DiscoveryReply, MemberStatus};
+use crate::base::task;
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
@@ -97,7 +97,7 @@ pub(crate) async fn search(parts: SearchParts) {
 impl SearchParts {
     /// Collects the replies of all reachable peers. Fails if this node is rejected.
     async fn query_peers(&self) -> Result<Vec<DiscoveryReply>, Refusal> {
-        let seeds = join_all(self.seeds.iter().map(|seed| self.links.identify(seed))).await;
+        let seeds = task::join_few(self.seeds.iter().map(|seed| self.links.identify(seed))).await;
         let own = self.links.node();
         let mut foreign = None;
         // All known peers, not only those in the log, which this node may not have.
@@ -118,7 +118,7 @@ impl SearchParts {
             }
         }
         peers.remove(&own);
-        let answers = join_all(peers.into_iter().map(|peer| self.query_peer(peer))).await;
+        let answers = task::join_few(peers.into_iter().map(|peer| self.query_peer(peer))).await;
         let answers: Vec<DiscoveryReply> = answers.into_iter().flatten().collect();
         let is_not_member = |found: &DiscoveryReply| found.member_status == MemberStatus::NotMember;
         if answers.iter().any(is_not_member) {

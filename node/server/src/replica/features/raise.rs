@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kelp_raft::{KnownFeatures, NodeId, Operation, PeerBus, PeerClass, sstable_format};
 use kelp_seams::mutant;
 use kelp_storage::Database;
 use tokio::time::sleep;
 
 use super::message;
+use crate::base::task;
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -64,7 +64,7 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
 async fn common_version(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
     let status = replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);
-    let answers = join_all(others.map(|node| features_of(replica, bus, *node))).await;
+    let answers = task::join_few(others.map(|node| features_of(replica, bus, *node))).await;
     let mut newest = replica.raft.known_features().newest;
     for answer in answers {
         match answer {
@@ -95,7 +95,11 @@ pub(crate) async fn members_below(
             None => Some(format!("node {node} ({name}) does not answer")),
         }
     });
-    join_all(reasons).await.into_iter().flatten().collect()
+    task::join_few(reasons)
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Whether a member runs and can be reached.

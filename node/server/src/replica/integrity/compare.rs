@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kelp_raft::{LogIndex, NodeId, PeerBus, PeerClass};
 use kelp_seams::mutant;
 use kelp_storage::{Damage, DamageKind, Database};
@@ -14,6 +13,7 @@ use tokio::time::sleep;
 
 use super::message::{self, Subject};
 use super::verdict::{Verdict, classify};
+use crate::base::task;
 use crate::replica::Replica;
 
 /// Bounds how long a diverged node serves wrong data. Idle clusters compare nothing.
@@ -115,7 +115,7 @@ async fn compare_hash(
     let queries = voters
         .iter()
         .map(|node| hash_of(parts, *node, subject, index));
-    let answers = join_all(queries).await;
+    let answers = task::join_few(queries).await;
     let verdict = classify(own, is_voter, &answers);
     let answers = voters.iter().zip(&answers);
     let differing = answers.filter(|(_, answer)| answer.is_some_and(|hash| hash != own));

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kelp_raft::{NodeId, PeerClass};
 use tokio::time::sleep;
 
 use super::notice::{self, Notice};
 use super::{Alarms, QuarantineParts};
+use crate::base::task;
 
 /// Relay interval, which bounds the time to notice a return. Usually there is nothing to relay.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ pub(crate) async fn pass_on(parts: QuarantineParts, alarms: Arc<Alarms>) {
         }
         for notice in raised {
             let others = members.keys().copied().filter(|node| *node != parts.node);
-            join_all(others.map(|member| pass_to(&parts, &alarms, &notice, member))).await;
+            task::join_few(others.map(|member| pass_to(&parts, &alarms, &notice, member))).await;
         }
     }
 }

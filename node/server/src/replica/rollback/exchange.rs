@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, FutureExt, join_all};
+use futures_util::future::{BoxFuture, FutureExt};
 use kelp_raft::{
     Boot, BusError, GroupId, HandleError, NodeId, PeerBus, PeerClass, Raft, SendPermit,
 };
@@ -22,6 +22,7 @@ use super::memory::PeerPositions;
 use super::message::{FEATURES_MIN, Positions};
 use super::position::{DiskPosition, FoundDisk};
 use crate::base::lock::lock;
+use crate::base::task;
 
 /// Report interval. Entries acknowledged this shortly before a disconnect are not remembered.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -226,7 +227,7 @@ impl Exchange {
         let round = others
             .iter()
             .map(|other| self.exchange(*other, ANSWER_TIME_MAX));
-        join_all(round).await;
+        task::join_few(round).await;
         sleep(QUERY_PAUSE).await;
     }
 
@@ -251,7 +252,7 @@ impl Exchange {
             .filter(|other| !reported.get(other).is_some_and(knows));
         let answers =
             outdated.map(|other| async { (*other, self.exchange(*other, deadline).await) });
-        for (other, heard) in join_all(answers).await {
+        for (other, heard) in task::join_few(answers).await {
             if let Some(heard) = heard {
                 reported.insert(other, heard);
             }

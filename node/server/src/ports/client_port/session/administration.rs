@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::request::deadline_of;
 use super::{RequestMark, Session};
 use crate::access::{AccessError, Actor};
+use crate::base::task;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::observe::reports::ReportRequest;
 use crate::ports::administration::{self, AccessRequest, answer_of};
@@ -110,7 +111,7 @@ impl Session {
             return;
         }
         let (pending_request, port) = (self.lane.pending_request(mark), Arc::clone(&self.port));
-        tokio::spawn(async move {
+        task::spawn(async move {
             let mut reply = BytesMut::new();
             let status = match work.await {
                 Ok(value) => {

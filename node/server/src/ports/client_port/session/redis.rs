@@ -13,6 +13,7 @@ use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
 use super::{RequestMark, Session};
 use crate::access::AccessRefusal;
+use crate::base::task;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
 use crate::ports::connections::bulk_delete::deletes_much;
@@ -98,7 +99,7 @@ impl Session {
         let pending_request = self.lane.pending_request(mark);
         let replica = Arc::clone(&self.port.replica);
         let budget = self.port.budget.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let mut share = budget.share();
             let value = replica.raft.whole_reply(&done, index).await;
             let value = value.filter(|value| budget.may_keep_reply(value.len()));

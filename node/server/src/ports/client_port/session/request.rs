@@ -12,6 +12,7 @@ use kelp_wire::{
 
 use super::{RequestMark, Session, translate};
 use crate::access::Verdict;
+use crate::base::task;
 use crate::observe::RequestKind;
 use crate::observe::reports::ReportKind;
 use crate::ports::client_port::needs;
@@ -226,7 +227,7 @@ impl Session {
             let pending_request = self.lane.pending_request(mark);
             let job = WatchJob::new(&self.port, mark, watch, DEADLINE_MAX);
             let served = job.serve(self.gate.actor(), self.user_changes.subscribe());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 let (served, share) = served.await;
                 pending_request.finish_reserved(served, share);
             });

@@ -9,12 +9,12 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use kelp_raft::NodeId;
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 
 use crate::base::lock::lock;
+use crate::base::task;
 use crate::ports::redis_port::RedisContext;
 
 /// The pause between calls, so that slots move in about the time of an election.
@@ -78,7 +78,7 @@ impl RedisContext {
     pub(super) async fn ask_new_members(&self) {
         let mut members = self.other_members();
         members.retain(|node| !lock(&self.registry().topology.peers).contains_key(node));
-        join_all(members.into_iter().map(|node| self.ask_for_port(node))).await;
+        task::join_few(members.into_iter().map(|node| self.ask_for_port(node))).await;
     }
 
     async fn ask_for_port(&self, node: NodeId) {
@@ -101,7 +101,7 @@ pub(crate) async fn follow_peers(context: Arc<RedisContext>) {
     loop {
         let members = context.other_members();
         lock(&context.registry().topology.peers).retain(|node, _| members.contains(node));
-        join_all(members.into_iter().map(|node| context.ask_for_port(node))).await;
+        task::join_few(members.into_iter().map(|node| context.ask_for_port(node))).await;
         tokio::time::sleep(PERIOD).await;
     }
 }

@@ -14,6 +14,7 @@ use kelp_redis::{Reply, Request};
 use tokio::sync::watch;
 
 use super::inverse::{has_elements, inverse};
+use crate::base::task;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;
@@ -148,10 +149,10 @@ impl PutBacks {
         // Without a runtime the node has stopped.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let running = self.0.subscribe();
-            runtime.spawn(async move {
+            runtime.spawn(task::boxed(async move {
                 work.await;
                 drop(running);
-            });
+            }));
         }
     }
 }

@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Mark, Session};
+use crate::base::task;
 use crate::ports::redis_port::execute::Call;
 
 type Step = Box<dyn FnOnce(&mut Session) + Send>;
@@ -104,7 +105,7 @@ impl Session {
             return then(self, result);
         }
         let (finished, client) = (self.tasks.finished.0.clone(), Arc::clone(&self.client));
-        tokio::spawn(async move {
+        task::spawn(async move {
             let result = work.await;
             if finished
                 .send(Box::new(|session| then(session, result)))
