@@ -85,7 +85,7 @@ impl Replica {
     ) -> WriteOutcome {
         let until = self.clock.monotonic() + deadline;
         match self.queue_as(credential, command, until, false) {
-            Some(mut write) => write.outcome().await,
+            Some(write) => write.into_outcome().await,
             None => WriteOutcome::NotExecuted(WriteRefusal::Overloaded),
         }
     }

@@ -51,6 +51,12 @@ impl QueuedWrite {
             .unwrap_or(WriteOutcome::Unknown)
     }
 
+    /// Waits without holding the waiter, so that a ticket that is dropped ends the wait too.
+    pub(crate) async fn into_outcome(self) -> WriteOutcome {
+        drop(self.waiter);
+        self.completion.await.unwrap_or(WriteOutcome::Unknown)
+    }
+
     /// Moves its deadline to now.
     pub(crate) fn give_up(&self, proposer: &Proposer) {
         proposer.give_up(Arc::clone(&self.waiter));
