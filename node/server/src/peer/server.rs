@@ -111,7 +111,7 @@ async fn accept_loop(
         let slot = acceptor.unauthenticated.enter(address.ip());
         let acceptor = Arc::clone(&acceptor);
         connections.spawn(task::boxed(async move {
-            acceptor.serve(stream, slot, address).await
+            acceptor.serve(stream, slot, address).await;
         }));
     }
     drop(accepting);

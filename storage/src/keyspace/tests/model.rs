@@ -63,7 +63,7 @@ impl Model {
                 Applied::Point(key, Some(value)) => drop(state.insert(key.clone(), value.clone())),
                 Applied::Point(key, None) => drop(state.remove(key)),
                 Applied::DeleteRange(start, end) => {
-                    state.retain(|key, _| key < start || end <= key)
+                    state.retain(|key, _| key < start || end <= key);
                 }
             }
         }

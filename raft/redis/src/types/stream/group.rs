@@ -288,8 +288,8 @@ impl Group {
         let Some(owner) = new.consumer() else {
             return Ok(());
         };
-        let owned = &mut self.consumer(context, owner)?.pending;
-        owned.insert(context, new.id, Bytes::new())
+        let pending = &mut self.consumer(context, owner)?.pending;
+        pending.insert(context, new.id, Bytes::new())
     }
 
     /// Removes a pending entry.
@@ -307,8 +307,8 @@ impl Group {
         let Some(owner) = delivery.consumer() else {
             return Ok(());
         };
-        let owned = &mut self.consumer(context, owner)?.pending;
-        owned.remove(context, delivery.id)
+        let pending = &mut self.consumer(context, owner)?.pending;
+        pending.remove(context, delivery.id)
     }
 
     fn decode(stream: &Stream, row: NamedRow) -> Result<Self> {

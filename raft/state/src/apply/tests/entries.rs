@@ -6,8 +6,8 @@ fn apply_error(replica: &Replica, index: u64, payload: &Bytes) -> ApplyError {
     let view = replica.keyspace.view();
     let mut batch = IndexedBatch::new();
     let mut applier = replica.applier.clone();
-    let applied = applier.apply(position(index), payload, &view, &mut batch);
-    applied.unwrap_err()
+    let result = applier.apply(position(index), payload, &view, &mut batch);
+    result.unwrap_err()
 }
 
 #[test]

@@ -98,9 +98,9 @@ impl Replica {
         let (index, view) = (self.next_index(), self.keyspace.view());
         let (mut batch, mut effects) = (IndexedBatch::new(), RedisEffects::default());
         let (mut applier, payload) = (self.applier.clone(), entry_of(index, NOW, operations));
-        let applied =
+        let result =
             applier.apply_with_effects(position(index), &payload, &view, &mut batch, &mut effects);
-        let replies = executed(applied.unwrap().outcome.sub_batches.remove(0));
+        let replies = executed(result.unwrap().outcome.sub_batches.remove(0));
         (replies, batch, effects)
     }
 
