@@ -128,6 +128,7 @@ impl Raft {
 
     /// A linearizable view for all reads that arrived before this call, if this node leads as the
     /// only voter. Otherwise, and for the first read of a term, use [`Raft::read_index`].
+    #[inline]
     pub fn view_alone(&self) -> Option<StateView> {
         let inner = &self.inner;
         // The progress is read before the view is taken, so the view includes at least that much.

@@ -35,6 +35,7 @@ pub(crate) struct Revocations(u64);
 
 impl SoleVoter {
     /// Whether a state that includes `applied` may serve a read that has already arrived.
+    #[inline]
     pub(crate) fn may_read(&self, applied: Option<LogIndex>) -> bool {
         let state = self.state.lock();
         state.granted_at.is_some()

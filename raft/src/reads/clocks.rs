@@ -98,6 +98,7 @@ impl ReplicatedClock {
     }
 
     /// The current time; `None` while the time elapsed since the last entry is unknown.
+    #[inline]
     pub(crate) fn known_now(&self) -> Option<StampMillis> {
         if mutant!("stamp_by_own_clock") {
             let unix = self.members_with_own().majority(&self.voter_sets())?;
@@ -182,6 +183,7 @@ impl ReplicatedClock {
     }
 
     /// The time as of the last applied entry.
+    #[inline]
     fn applied(&self) -> ReplicatedTime {
         self.progress.borrow().time
     }

@@ -30,6 +30,7 @@ impl Raft {
     }
 
     /// The applied Redis settings; `None` while the feature version has no Redis requests.
+    #[inline]
     pub fn redis_settings(&self) -> Option<Settings> {
         let progress = self.inner.progress.borrow();
         (progress.features >= REDIS_FEATURES).then_some(progress.redis_settings)

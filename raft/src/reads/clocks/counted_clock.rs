@@ -41,6 +41,7 @@ impl CountedClock {
     }
 
     /// The current time, at least `applied`; `None` while unknown.
+    #[inline]
     pub(crate) fn now(&self, applied: StampMillis) -> Option<StampMillis> {
         let boottime_millis = self.boottime_millis();
         let mut ahead = self.ahead.lock();
@@ -50,6 +51,7 @@ impl CountedClock {
     }
 
     /// Whether [`now`](Self::now) returns a time.
+    #[inline]
     pub(crate) fn is_known(&self) -> bool {
         self.ahead.lock().is_some()
     }
