@@ -1,7 +1,7 @@
 //! Spawning and joining futures with little machine code.
 //!
 //! Tokio compiles its task, and `futures` its `join_all`, again for each type of future. For the
-//! dozens of types in a node, that would be a sixth of this crate's build.
+//! dozens of types in a node, that is a large part of this crate's build.
 
 use std::future::poll_fn;
 use std::task::Poll;
