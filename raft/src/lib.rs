@@ -58,13 +58,13 @@ pub use kelp_state::{
     ENTRY_COMMANDS_MAX, Entry, EntryApplier, EntryBuilder, EntryFull, EntryOutcome, Expiry,
     GroupId, HELD_BYTES_FEATURES, HashPass, HashRange, KEY_BYTES_MAX, KnownFeatures, Limits,
     LogIndex, MachineClock, Member, MembershipRecord, MetaKey, NodeId, NodeProgress, Operation,
-    OperationError, OperationRef, Page, PageLimits, ParseClusterIdError, REDIS_FEATURES,
-    RELEASE_0_3_FEATURES, Record, RedisView, ReplicatedTime, ReplyStatus, Revision, SWEEP_KEYS_MAX,
-    Scan, ScanRange, ScanStep, ScanSteps, SessionId, SessionRecord, StampMillis, StateError,
-    StateKey, StateReader, StateView, SubBatch, SubBatchBuilder, SubBatchId, SubBatchOutcome,
-    TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder, TransactionRef, Trimmed,
-    TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, access, decode_replies, deferred_from,
-    encode_replies, is_digest, reference, sstable_format,
+    OperationError, OperationRef, PAGES_FEATURES, Page, PageLimits, ParseClusterIdError,
+    REDIS_FEATURES, RELEASE_0_3_FEATURES, Record, RedisView, ReplicatedTime, ReplyStatus, Revision,
+    SWEEP_KEYS_MAX, Scan, ScanRange, ScanStep, ScanSteps, SessionId, SessionRecord, StampMillis,
+    StateError, StateKey, StateReader, StateView, SubBatch, SubBatchBuilder, SubBatchId,
+    SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
+    TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, access,
+    decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
 };
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{

@@ -18,8 +18,8 @@ use crate::command::Command;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result, Settings,
-    Store,
+    Class, Deadline, Error, Event, Overlay, PAGES_FEATURES, RELEASE_0_3_FEATURES, Reply, Request,
+    Result, Settings, Store,
 };
 
 use effects::Effects;
@@ -122,7 +122,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: RELEASE_0_3_FEATURES,
+            features: PAGES_FEATURES,
             database,
             version: RespVersion::V2,
             is_nested: false,

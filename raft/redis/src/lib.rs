@@ -79,3 +79,6 @@ pub const DATABASE_COUNT: u8 = 16;
 
 /// The first feature version of release 0.3.0. Below it, commands write, answer and charge as in 0.2.0.
 pub const RELEASE_0_3_FEATURES: u32 = 9;
+
+/// The feature version from which collections are written in pages, and large strings in segments.
+pub const PAGES_FEATURES: u32 = 11;

@@ -20,8 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::collection::Collection;
 use crate::layout::{owner_of, record_key};
 use crate::{
-    Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay, RELEASE_0_3_FEATURES,
-    Reply, Request, Result, Rows, Settings, Span, Store, Value,
+    Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay, PAGES_FEATURES,
+    RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store, Value,
 };
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
@@ -46,7 +46,7 @@ impl Server {
             environment,
             version: RespVersion::V2,
             database: 0,
-            features: RELEASE_0_3_FEATURES,
+            features: PAGES_FEATURES,
             cost: (0, 0),
         }
     }

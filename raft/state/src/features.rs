@@ -17,6 +17,7 @@
 //! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it; users with channels and databases |
 //! | 9 | deferred commands, and a work budget for each transaction (`docs/formats/entry.md`) |
 //! | 10 | limits on the bytes that a Redis request and an entry hold (`docs/formats/entry.md`) |
+//! | 11 | collections in pages, strings in segments, and the other changes that `docs/formats/redis.md` lists for it |
 
 use kelp_storage::SstableFormat;
 
@@ -95,6 +96,9 @@ pub const RELEASE_0_3_FEATURES: u32 = kelp_redis::RELEASE_0_3_FEATURES;
 
 /// The feature version that limits the memory of Redis requests in apply.
 pub const HELD_BYTES_FEATURES: u32 = 10;
+
+/// The feature version that adds pages and segments.
+pub const PAGES_FEATURES: u32 = kelp_redis::PAGES_FEATURES;
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {

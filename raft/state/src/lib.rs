@@ -29,8 +29,8 @@ pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
 pub use features::{
-    ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, REDIS_FEATURES, RELEASE_0_3_FEATURES,
-    UnknownFeatures, sstable_format,
+    ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
+    RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
 };
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
