@@ -39,6 +39,7 @@ pub struct RespEncoder<'a> {
 
 impl<'a> RespEncoder<'a> {
     /// Appends to `out` in this version.
+    #[inline]
     pub fn new(out: &'a mut BytesMut, version: RespVersion) -> Self {
         Self { out, version }
     }
@@ -55,10 +56,10 @@ impl<'a> RespEncoder<'a> {
 
     /// An integer.
     pub fn integer(&mut self, value: i64) {
-        self.out.extend_from_slice(b":");
-        if value < 0 {
-            self.out.extend_from_slice(b"-");
+        if value >= 0 {
+            return self.head(b':', value.unsigned_abs());
         }
+        self.out.extend_from_slice(b":-");
         self.digits(value.unsigned_abs());
         self.out.extend_from_slice(b"\r\n");
     }
@@ -69,6 +70,7 @@ impl<'a> RespEncoder<'a> {
     }
 
     /// A bulk string.
+    #[inline]
     pub fn bulk(&mut self, value: &[u8]) {
         self.out.reserve(value.len() + 16);
         self.head(b'$', number(value.len()));
@@ -128,7 +130,24 @@ impl<'a> RespEncoder<'a> {
         self.out.extend_from_slice(b"\r\n");
     }
 
+    /// Most lengths have up to three digits. Those heads are one copy of a constant size.
+    #[inline]
     fn head(&mut self, mark: u8, value: u64) {
+        let digit = |unit: u64| b'0' + (value / unit % 10) as u8;
+        match value {
+            ..10 => self.out.extend_from_slice(&[mark, digit(1), b'\r', b'\n']),
+            10..100 => self
+                .out
+                .extend_from_slice(&[mark, digit(10), digit(1), b'\r', b'\n']),
+            100..1_000 => {
+                let head = [mark, digit(100), digit(10), digit(1), b'\r', b'\n'];
+                self.out.extend_from_slice(&head);
+            }
+            _ => self.long_head(mark, value),
+        }
+    }
+
+    fn long_head(&mut self, mark: u8, value: u64) {
         self.out.extend_from_slice(&[mark]);
         self.digits(value);
         self.out.extend_from_slice(b"\r\n");

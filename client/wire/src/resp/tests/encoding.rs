@@ -12,7 +12,20 @@ fn encoded(version: RespVersion, encode: impl FnOnce(&mut RespEncoder<'_>)) -> S
 
 #[test]
 fn numbers_are_written_in_full() {
-    for number in [0, 1, -1, 9, 10, i64::MAX, i64::MIN] {
+    for number in [
+        0,
+        1,
+        -1,
+        9,
+        10,
+        99,
+        100,
+        123,
+        999,
+        1_000,
+        i64::MAX,
+        i64::MIN,
+    ] {
         let text = encoded(RespVersion::V2, |out| out.integer(number));
         assert_eq!(text, format!(":{number}\r\n"));
     }
