@@ -3,6 +3,7 @@
 //! Each module lists its rows with `commands!`, which `rows` explains. A subcommand is a row named
 //! `parent|child`. A [`Spec`] is the public part of a row, and a `Command` all of it.
 
+mod names;
 pub(crate) mod rows;
 
 use std::fmt::Write;
@@ -231,24 +232,7 @@ impl Command {
 
     /// Finds a row by its name in any case.
     pub fn find(name: &[u8]) -> Option<&'static Self> {
-        /// Several times the number of rows, and longer than any name.
-        const BUCKET_COUNT: usize = 2_048;
-        fn bucket(name: &[u8]) -> usize {
-            name.iter().take(BUCKET_COUNT).fold(0, |hash, byte| {
-                (hash * 31 + usize::from(byte | 0x20)) % BUCKET_COUNT
-            })
-        }
-        static BUCKETS: LazyLock<Vec<Vec<&Command>>> = LazyLock::new(|| {
-            let mut buckets = vec![Vec::new(); BUCKET_COUNT];
-            for command in Command::all() {
-                buckets[bucket(command.name.as_bytes())].push(command);
-            }
-            buckets
-        });
-        BUCKETS[bucket(name)]
-            .iter()
-            .copied()
-            .find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
+        names::find(name)
     }
 
     /// Finds the command or subcommand that a client or script calls, and checks its arity.
