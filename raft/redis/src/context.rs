@@ -22,7 +22,7 @@ use crate::{
     Result, Settings, Store,
 };
 
-use effects::Effects;
+use effects::{ChangeEvents, Effects, check_records};
 use held::Held;
 
 pub use effects::{Blocked, Outcome};
@@ -69,6 +69,7 @@ pub struct Environment {
 
 impl Environment {
     /// The environment of a log command, with the default limits and settings.
+    #[inline]
     pub fn new(revision: u64, clock: u64) -> Self {
         Self {
             revision,
@@ -104,6 +105,11 @@ pub struct Context<'a> {
     work: Cell<u64>,
     held: Held,
     random_count: Cell<u64>,
+    /// The short values that still share a buffer of the store.
+    shared_count: Cell<u32>,
+    changes: ChangeEvents,
+    /// The size of the reply, if a single command has counted it.
+    reply_bytes: Option<usize>,
     /// The rights of the user; `None` allows everything.
     pub(crate) rights: Option<&'a Rights>,
     denial: Option<Denial>,
@@ -111,6 +117,7 @@ pub struct Context<'a> {
 
 impl<'a> Context<'a> {
     /// Starts a request in `database`. It sees the writes in `overlay` and adds its own.
+    #[inline]
     pub fn new(
         store: &'a dyn Store,
         overlay: &'a mut Overlay,
@@ -132,6 +139,9 @@ impl<'a> Context<'a> {
             work: Cell::new(0),
             held: Held::unlimited(),
             random_count: Cell::new(0),
+            shared_count: Cell::new(0),
+            changes: ChangeEvents::Listed,
+            reply_bytes: None,
             rights: None,
             denial: None,
         }
@@ -140,6 +150,7 @@ impl<'a> Context<'a> {
     /// Behaves as at feature version `features`, which apply must set. The default is the newest:
     /// the result of a read is not replicated, so it need not equal that of an older binary.
     #[must_use]
+    #[inline]
     pub fn at_features(mut self, features: u32) -> Self {
         self.features = features;
         self
@@ -147,12 +158,24 @@ impl<'a> Context<'a> {
 
     /// Limits the bytes that the request may hold; see [`HELD_BYTES_MAX`]. Beyond that it is over budget.
     #[must_use]
+    #[inline]
     pub fn with_held_bytes_max(mut self, bytes_max: usize) -> Self {
         self.held.bytes_max = bytes_max;
         self
     }
 
+    /// Leaves out `Event::Changed`, for a caller that reads [`Overlay::written_records`] instead.
+    /// Those records have a complete head.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn without_change_events(mut self) -> Self {
+        self.changes = ChangeEvents::Omitted;
+        self
+    }
+
     /// Whether the cluster has reached feature version `features`.
+    #[inline]
     pub fn has_features(&self, features: u32) -> bool {
         self.features >= features
     }
@@ -168,39 +191,55 @@ impl<'a> Context<'a> {
 
     /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and
     /// listings show only the keys that the user may read.
+    #[inline]
     pub fn execute_as(mut self, request: &Request, rights: Option<&'a Rights>) -> Result<Outcome> {
         self.rights = rights;
-        self.execute(request)
+        self.execute_in_place(request)
     }
 
     /// Executes a request. The only errors are `Store` and `Corrupt`; all others become replies.
-    pub fn execute(self, request: &Request) -> Result<Outcome> {
-        self.run(|context| context.run_request(request))
+    #[inline]
+    pub fn execute(mut self, request: &Request) -> Result<Outcome> {
+        self.execute_in_place(request)
     }
 
     /// Like `execute`, for work that is not a client's request.
     pub fn run(mut self, work: impl FnOnce(&mut Self) -> Result<Reply>) -> Result<Outcome> {
-        let result = caught(work(&mut self));
+        let result = work(&mut self);
+        self.finish(result)
+    }
+
+    /// A context is large, so the calls below the public ones borrow it.
+    fn execute_in_place(&mut self, request: &Request) -> Result<Outcome> {
+        let result = self.run_request(request);
+        self.finish(result)
+    }
+
+    fn finish(&mut self, result: Result<Reply>) -> Result<Outcome> {
+        let result = caught(result);
         let is_over_budget = matches!(result, Err(Error::OverBudget));
         let reply = match result {
-            Ok(reply) if reply.bytes() <= REPLY_BYTES_MAX => reply,
+            Ok(reply) if self.reply_bytes.unwrap_or_else(|| reply.bytes()) <= REPLY_BYTES_MAX => reply,
             Ok(_) => self.abort(format!("ERR the reply is over {REPLY_BYTES_MAX} bytes; nothing was changed, ask for less").into()),
             Err(Error::OverBudget) if self.held.is_exceeded() => self.abort(format!("ERR the request needs over {} bytes for its writes, messages and reply; nothing was changed, split it into smaller ones", self.held.bytes_max).into()),
             Err(Error::OverBudget) => self.abort("ERR the command reads or writes too many elements; nothing was changed, split it into smaller ones".into()),
             Err(Error::Abort(text)) => self.abort(text),
             Err(error) => return Err(error),
         };
-        self.effects.add_changes(self.overlay)?;
+        match self.changes {
+            ChangeEvents::Listed => self.effects.add_changes(self.overlay)?,
+            ChangeEvents::Omitted => check_records(self.overlay)?,
+        }
         Ok(Outcome {
             reply,
-            events: self.effects.events,
-            blocked: self.effects.blocked,
+            events: std::mem::take(&mut self.effects.events),
+            blocked: self.effects.blocked.take(),
             work: self.work.get().min(self.environment.work_max),
             has_changed_data: self.effects.has_changed_data,
             needs_log: self.effects.has_written || self.effects.has_changed_data,
             saw_overdue: self.saw_overdue.get(),
             is_over_budget,
-            denial: self.denial,
+            denial: self.denial.take(),
             has_script_flushed: self.effects.has_script_flushed,
         })
     }
@@ -245,6 +284,7 @@ impl<'a> Context<'a> {
     }
 
     /// Charges work that is not a read or write of rows. Call it before allocating or looping.
+    #[inline]
     pub(crate) fn charge(&self, work: u64) -> Result<()> {
         self.work.set(self.work.get().saturating_add(work));
         if self.work.get() > self.environment.work_max {
@@ -315,6 +355,9 @@ impl<'a> Context<'a> {
     /// Sends a keyspace notification for a key of the current database, if its class is enabled.
     pub(crate) fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
         let (settings, events) = (&self.environment.settings, &mut self.effects.events);
+        if !settings.notifies(class) {
+            return;
+        }
         let first = events.len();
         settings.notify(class, name, self.database, key, events);
         self.held.add_events(&events[first..]);
@@ -387,13 +430,18 @@ impl<'a> Context<'a> {
             });
         }
         match &request.commands[..] {
-            [command] if !request.is_transaction => self.run_command(command),
-            commands => Reply::try_array(commands.iter().map(|command| self.run_command(command))),
+            [command] if !request.is_transaction => {
+                let (reply, bytes) = self.run_command(command)?;
+                self.reply_bytes = Some(bytes);
+                Ok(reply)
+            }
+            commands => Reply::try_array(commands.iter().map(|each| Ok(self.run_command(each)?.0))),
         }
     }
 
-    /// Runs a command whose reply is held until the request ends.
-    fn run_command(&mut self, command: &[Bytes]) -> Result<Reply> {
+    /// Runs a command whose reply is held until the request ends. Returns it with its size.
+    #[inline]
+    fn run_command(&mut self, command: &[Bytes]) -> Result<(Reply, usize)> {
         let spec = self.resolve(command);
         let mut reply = caught(spec.and_then(|spec| self.call(spec, command)))?;
         let bytes = reply.bytes();
@@ -402,7 +450,7 @@ impl<'a> Context<'a> {
         }
         self.held.add_reply(bytes);
         self.check_held()?;
-        Ok(reply)
+        Ok((reply, bytes))
     }
 
     fn resolve(&self, command: &[Bytes]) -> Result<&'static Spec> {

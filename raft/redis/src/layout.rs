@@ -1,5 +1,7 @@
 //! The keys and record heads of the state, as specified in `docs/formats/redis.md`.
 
+use std::ops::Deref;
+
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::{Error, Result, Span};
@@ -35,6 +37,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kind of a number in the formats.
+    #[inline]
     pub fn from_number(number: u8) -> Option<Self> {
         let all = [
             Self::String,
@@ -85,17 +88,21 @@ pub struct Value {
 impl Value {
     /// Reads a record.
     pub fn decode(mut bytes: Bytes) -> Result<Self> {
-        if bytes.len() < HEAD_BYTES {
+        let Some(head) = bytes.first_chunk::<HEAD_BYTES>() else {
             return Err(Error::Corrupt("record"));
-        }
-        let kind = Kind::from_number(bytes.get_u8()).ok_or(Error::Corrupt("record kind"))?;
-        let (flags, revision) = (bytes.get_u8(), bytes.get_u64());
-        let deadline = match (flags, bytes.get_u64()) {
+        };
+        let Some(kind) = Kind::from_number(head[0]) else {
+            return Err(Error::Corrupt("record kind"));
+        };
+        let number = |at: usize| u64::from_be_bytes(std::array::from_fn(|i| head[at + i]));
+        let deadline = match (head[1], number(10)) {
             (0, 0) => None,
             (0, clock) => Some(Deadline::Clock(clock)),
             (FLAG_DATE, date) => Some(Deadline::Date(date)),
             _ => return Err(Error::Corrupt("record flags")),
         };
+        let revision = number(2);
+        bytes.advance(HEAD_BYTES);
         Ok(Self {
             kind,
             revision,
@@ -160,15 +167,19 @@ pub(crate) fn expiry_key(deadline: Deadline, database: u8, key: &[u8]) -> Bytes 
 /// The common prefix of a collection's rows. The escaping keeps the order of user keys.
 pub fn element_prefix(database: u8, key: &[u8], id: u64) -> Bytes {
     let mut out = Vec::with_capacity(key.len() + 12);
-    out.put_slice(&[ELEMENT, database]);
-    for byte in key {
-        out.push(*byte);
-        if *byte == 0 {
-            out.push(0xFF);
+    out.extend_from_slice(&[ELEMENT, database]);
+    if key.contains(&0) {
+        for byte in key {
+            out.push(*byte);
+            if *byte == 0 {
+                out.push(0xFF);
+            }
         }
+    } else {
+        out.extend_from_slice(key);
     }
-    out.put_slice(&[0, 1]);
-    out.put_u64(id);
+    out.extend_from_slice(&[0, 1]);
+    out.extend_from_slice(&id.to_be_bytes());
     out.into()
 }
 
@@ -199,11 +210,64 @@ pub fn prefix_span(prefix: Bytes) -> Span {
     prefix..end
 }
 
+/// It is inlined, so that parts of a constant length are copied without a call.
+#[inline]
 pub(crate) fn join(parts: &[&[u8]]) -> Bytes {
-    parts.concat().into()
+    let mut out = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
+    for part in parts {
+        out.extend_from_slice(part);
+    }
+    out.into_boxed_slice().into()
+}
+
+/// Like [`join`], on the stack unless it is long. It is for a key that is only looked up.
+pub(crate) struct StackKey {
+    short: [u8; Self::SHORT_BYTES_MAX],
+    length: usize,
+    long: Vec<u8>,
+}
+
+impl StackKey {
+    /// The row of a member fits if the key and the name are a UUID each.
+    const SHORT_BYTES_MAX: usize = 96;
+
+    #[inline]
+    pub(crate) fn join(parts: &[&[u8]]) -> Self {
+        let mut key = Self {
+            short: [0; Self::SHORT_BYTES_MAX],
+            length: parts.iter().map(|part| part.len()).sum(),
+            long: Vec::new(),
+        };
+        if key.length > Self::SHORT_BYTES_MAX {
+            key.long = parts.concat();
+            return key;
+        }
+        let mut at = 0;
+        for part in parts {
+            key.short[at..at + part.len()].copy_from_slice(part);
+            at += part.len();
+        }
+        key
+    }
+
+    /// Like [`record_key`].
+    #[inline]
+    pub(crate) fn of_record(database: u8, key: &[u8]) -> Self {
+        Self::join(&[&[RECORD, database], key])
+    }
+}
+
+impl Deref for StackKey {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        self.short.get(..self.length).unwrap_or(&self.long)
+    }
 }
 
 /// Appends a LEB128 number.
+#[inline]
 pub(crate) fn put_varint(out: &mut impl BufMut, mut number: u64) {
     while number >= 0x80 {
         out.put_u8(number.to_le_bytes()[0] | 0x80);
@@ -212,13 +276,30 @@ pub(crate) fn put_varint(out: &mut impl BufMut, mut number: u64) {
     out.put_u8(number.to_le_bytes()[0]);
 }
 
-pub(crate) fn take_varint(bytes: &mut Bytes) -> Result<u64> {
+/// The length of a LEB128 number.
+pub(crate) fn varint_bytes(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
+}
+
+/// Takes a LEB128 number from a buffer of one chunk.
+#[inline]
+pub(crate) fn take_varint(bytes: &mut impl Buf) -> Result<u64> {
+    let (number, length) = match bytes.chunk() {
+        [byte @ ..0x80, ..] => (u64::from(*byte), 1),
+        long => long_varint(long)?,
+    };
+    bytes.advance(length);
+    Ok(number)
+}
+
+/// The LEB128 number at the start of `bytes`, and its length.
+fn long_varint(bytes: &[u8]) -> Result<(u64, usize)> {
+    const BYTES_MAX: usize = 10;
     let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = bytes.try_get_u8()?;
-        number |= u64::from(byte & 0x7F) << shift;
-        if byte < 0x80 {
-            return Ok(number);
+    for (at, byte) in bytes.iter().take(BYTES_MAX).enumerate() {
+        number |= u64::from(byte & 0x7F) << (7 * at);
+        if *byte < 0x80 {
+            return Ok((number, at + 1));
         }
     }
     Err(Error::Corrupt("number"))
@@ -230,6 +311,7 @@ pub(crate) fn put_sized(out: &mut impl BufMut, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
+#[inline]
 pub(crate) fn take_sized(bytes: &mut Bytes) -> Result<Bytes> {
     match usize::try_from(take_varint(bytes)?) {
         Ok(length) if length <= bytes.len() => Ok(bytes.split_to(length)),

@@ -2,6 +2,8 @@
 //!
 //! A key that several requests change is written once.
 
+mod points;
+
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -9,8 +11,11 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use bytes::Bytes;
 
+use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::{Direction, Result, Rows, ScanCache, Span, Store};
+pub(crate) use points::Key;
+use points::{Point, Points};
 
 /// Scans are cached once they have passed this many pending deletes: tens of microseconds.
 const UNCACHED_STEPS_MAX: u64 = 1_024;
@@ -36,13 +41,15 @@ pub enum Write {
 /// - While writes are pending, the store changes only with a call of [`Overlay::note_stored`].
 #[derive(Debug, Default)]
 pub struct Overlay {
-    points: BTreeMap<Bytes, Point>,
+    points: Points,
     /// Start to end.
     spans: BTreeMap<Bytes, Bytes>,
     /// The number of the running request.
     request: u64,
+    /// The positions of `points` that are older than the running request.
+    older_count: usize,
     /// What the running request replaced, oldest first.
-    undo_points: Vec<(Bytes, Option<Point>)>,
+    undo_points: Vec<(usize, Option<Point>)>,
     undo_spans: Vec<(Bytes, Option<Bytes>)>,
     growth: Growth,
     /// Decides what a script call is charged. Neither a rollback nor `drain` changes it.
@@ -50,12 +57,6 @@ pub struct Overlay {
     /// The pending deletes that `scan_uncharged` has passed, and what it has found since then.
     steps: Cell<u64>,
     scans: ScanCache,
-}
-
-#[derive(Debug)]
-struct Point {
-    value: Option<Bytes>,
-    request: u64,
 }
 
 /// What the running request has added. It decides replies, so it is part of the log format.
@@ -71,6 +72,7 @@ struct Growth {
 
 impl Overlay {
     /// Whether nothing is pending.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.points.is_empty() && self.spans.is_empty()
     }
@@ -79,8 +81,9 @@ impl Overlay {
     pub fn drain(&mut self) -> impl Iterator<Item = Write> + use<> {
         let spans = std::mem::take(&mut self.spans).into_iter();
         let points = std::mem::take(&mut self.points)
+            .into_sorted()
             .into_iter()
-            .map(|(key, point)| match point.value {
+            .map(|(key, value)| match value {
                 Some(value) => Write::Put(key, value),
                 None => Write::Delete(key),
             });
@@ -93,6 +96,7 @@ impl Overlay {
     /// Starts a request. Earlier writes can no longer be rolled back.
     pub fn begin(&mut self) {
         self.request += 1;
+        self.older_count = self.points.len();
         self.growth = Growth::default();
         self.undo_points.clear();
         self.undo_spans.clear();
@@ -103,38 +107,52 @@ impl Overlay {
 
     /// Undoes the writes of the running request.
     pub fn roll_back(&mut self) {
-        for (key, _) in &self.undo_points {
-            self.scans.forget_key(key);
+        for (position, old) in self.undo_points.drain(..).rev() {
+            self.scans.forget_key(self.points.at(position).0);
+            self.points.replace(position, old);
         }
+        self.points.truncate(self.older_count);
         for (start, _) in &self.undo_spans {
             if let Some(end) = self.spans.get(start) {
                 self.scans.forget(&(start.clone()..end.clone()));
             }
         }
         self.growth = Growth::default();
-        undo(&mut self.points, &mut self.undo_points);
-        undo(&mut self.spans, &mut self.undo_spans);
+        for (start, end) in self.undo_spans.drain(..).rev() {
+            match end {
+                Some(end) => self.spans.insert(start, end),
+                None => self.spans.remove(&start),
+            };
+        }
     }
 
     /// Sets or deletes a key. Returns the length of the pending value that this replaces.
     pub fn set(&mut self, key: Bytes, value: Option<Bytes>) -> usize {
-        self.scans.forget_key(&key);
-        let request = self.request;
-        self.growth.written_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
-        let old = self.points.insert(key.clone(), Point { value, request });
+        self.set_key(Key::Owned(key), value)
+    }
+
+    /// Like `set`, for a key that may be borrowed.
+    pub(crate) fn set_key(&mut self, key: Key<'_>, value: Option<Bytes>) -> usize {
+        let (request, key_bytes) = (self.request, key.bytes().len());
+        let position = self.points.position(key);
+        self.scans.forget_key(self.points.at(position).0);
+        self.growth.written_bytes += key_bytes + value.as_ref().map_or(0, Bytes::len);
+        let old = self
+            .points
+            .replace(position, Some(Point { value, request }));
         let replaced = old
             .as_ref()
             .and_then(|old| old.value.as_ref())
             .map_or(0, Bytes::len);
         match &old {
             Some(old) if old.request == request => {
-                self.growth.written_bytes -= key.len() + replaced;
+                self.growth.written_bytes -= key_bytes + replaced;
                 return replaced;
             }
-            Some(_) => self.growth.replaced_bytes += key.len() + replaced,
+            Some(_) => self.growth.replaced_bytes += key_bytes + replaced,
             None => self.growth.count += 1,
         }
-        self.undo_points.push((key, old));
+        self.undo_points.push((position, old));
         replaced
     }
 
@@ -158,9 +176,10 @@ impl Overlay {
         self.scans.forget(&span);
         self.growth.written_bytes += span.start.len() + span.end.len();
         self.growth.count += 1;
-        let covered = self.points.extract_if(span.clone(), |_, _| true);
-        self.undo_points
-            .extend(covered.map(|(key, old)| (key, Some(old))));
+        for position in self.points.within(&span).collect::<Vec<_>>() {
+            let old = self.points.replace(position, None);
+            self.undo_points.push((position, old));
+        }
         if let Some((start, _)) = self.span_around(&span.start) {
             span.start = start.clone();
         }
@@ -179,10 +198,20 @@ impl Overlay {
 
     /// The value of `key` in `store` after the pending writes.
     pub fn get(&self, store: &dyn Store, key: &[u8]) -> Result<Option<Bytes>> {
-        match self.points.get(key) {
-            Some(point) => Ok(point.value.clone()),
-            None if self.span_around(key).is_some() => Ok(None),
+        match self.pending(key) {
+            Some(value) => Ok(value.cloned()),
             None => store.get(key),
+        }
+    }
+
+    /// What the pending writes make of `key`, if they change it.
+    #[expect(clippy::option_option, reason = "unchanged, deleted or set")]
+    #[inline]
+    pub(crate) fn pending(&self, key: &[u8]) -> Option<Option<&Bytes>> {
+        match self.points.get(key) {
+            Some(point) => Some(point.value.as_ref()),
+            None if self.spans.is_empty() => None,
+            None => self.span_around(key).map(|_| None),
         }
     }
 
@@ -198,7 +227,8 @@ impl Overlay {
         if span.is_empty() {
             return Box::new(std::iter::empty());
         }
-        let mut pending = direction.order(self.points.range(span.clone())).peekable();
+        let pending = self.points.within(&span).map(|at| self.points.at(at));
+        let mut pending = direction.order(pending).peekable();
         let mut rest = span;
         let gaps = std::iter::from_fn(move || self.next_gap(&mut rest, direction));
         let stored = gaps.flat_map(move |gap| -> Rows<'a> {
@@ -222,7 +252,7 @@ impl Overlay {
                     Ordering::Greater => {}
                 }
                 let (key, point) = pending.next()?;
-                if let Some(value) = &point.value {
+                if let Some(value) = point.and_then(|point| point.value.as_ref()) {
                     return Some(Ok((key.clone(), value.clone())));
                 }
                 if let Err(error) = step(false) {
@@ -262,6 +292,11 @@ impl Overlay {
             Ok(())
         };
         if self.spans.is_empty() {
+            let is_unchanged = !rest.is_empty()
+                && (self.points.is_empty() || self.points.within(&rest).next().is_none());
+            if is_unchanged {
+                return store.scan(rest, direction);
+            }
             return self.scan(store, rest, direction, step);
         }
         let parts = std::iter::from_fn(move || {
@@ -279,13 +314,15 @@ impl Overlay {
         Box::new(parts.flat_map(move |part| self.scan(store, part, direction, step)))
     }
 
-    /// The keys that the running request has set or deleted, with their values now.
-    pub(crate) fn written(&self, first_byte: u8) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
-        let keys = self
-            .undo_points
-            .iter()
-            .filter(move |(key, _)| key.first() == Some(&first_byte));
-        keys.filter_map(|(key, _)| Some((key, self.points.get(key)?.value.as_ref())))
+    /// The keys of the records that the running request has set or deleted, with their values now.
+    /// The database and the user key start at bytes 1 and 2.
+    #[doc(hidden)]
+    pub fn written_records(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
+        self.undo_points.iter().filter_map(|(position, _)| {
+            let (key, point) = self.points.at(*position);
+            let point = point.filter(|_| key.first() == Some(&RECORD))?;
+            Some((key, point.value.as_ref()))
+        })
     }
 
     fn span_around(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
@@ -322,15 +359,6 @@ impl Overlay {
                 end.clone()..std::mem::replace(&mut rest.end, start.clone())
             }
         })
-    }
-}
-
-fn undo<T>(map: &mut BTreeMap<Bytes, T>, replaced: &mut Vec<(Bytes, Option<T>)>) {
-    for (key, old) in replaced.drain(..).rev() {
-        match old {
-            Some(old) => map.insert(key, old),
-            None => map.remove(&key),
-        };
     }
 }
 
@@ -390,6 +418,28 @@ mod tests {
             }
             let found = overlay.scan_uncharged(&store, span.clone(), direction);
             assert_eq!(found.collect::<Vec<_>>(), expected, "step {step}");
+        }
+    }
+
+    #[test]
+    fn a_rollback_frees_its_keys_and_keeps_the_older_ones() {
+        let (store, mut overlay) = (MemoryStore::default(), Overlay::default());
+        let key = |number: u32| Bytes::from(number.to_string());
+        for round in 1..=20 {
+            overlay.begin();
+            for number in 50 * (round - 1)..50 * round {
+                overlay.set(key(number), Some(key(number)));
+            }
+            overlay.begin();
+            for number in 0..200 * round {
+                overlay.set(key(number), Some(Bytes::new()));
+            }
+            overlay.roll_back();
+            assert_eq!(overlay.points.len(), 50 * round as usize);
+            for number in 0..200 * round {
+                let expected = (number < 50 * round).then(|| key(number));
+                assert_eq!(overlay.get(&store, &key(number)), Ok(expected));
+            }
         }
     }
 }

@@ -120,7 +120,11 @@ impl Reply {
             | Self::BigNumber(text)
             | Self::Verbatim(_, text) => text.len(),
             Self::Array(items) | Self::Set(items) | Self::Map(items) | Self::Push(items) => {
-                items.iter().map(Self::bytes).sum()
+                let bytes = |item: &Self| match item {
+                    Self::Bulk(text) => 8 + text.len(),
+                    other => other.bytes(),
+                };
+                items.iter().map(bytes).sum()
             }
             _ => 8,
         }
@@ -176,7 +180,11 @@ impl Reply {
                     _ => encoder.array(items.len()),
                 }
                 for item in items {
-                    item.encode_into(version, out);
+                    // Most items are strings, which need no recursive call.
+                    match item {
+                        Self::Bulk(text) => RespEncoder::new(out, version).bulk(text),
+                        other => other.encode_into(version, out),
+                    }
                 }
             }
         }
@@ -271,10 +279,13 @@ enum Fault {
 }
 
 fn line(mark: u8, text: &[u8], out: &mut BytesMut) {
-    out.put_u8(mark);
-    out.extend(text.iter().map(|byte| match byte {
-        b'\r' | b'\n' => b' ',
-        _ => *byte,
-    }));
-    out.put_slice(b"\r\n");
+    out.extend_from_slice(&[mark]);
+    let start = out.len();
+    out.extend_from_slice(text);
+    for byte in &mut out[start..] {
+        if matches!(byte, b'\r' | b'\n') {
+            *byte = b' ';
+        }
+    }
+    out.extend_from_slice(b"\r\n");
 }

@@ -89,46 +89,66 @@ impl Request {
     }
 
     /// Reads the body of a log command. Arguments share its memory.
-    pub fn decode(mut body: Bytes) -> Result<Self> {
+    pub fn decode(body: Bytes) -> Result<Self> {
+        let mut request = Self::command(Vec::new(), RespVersion::V2);
+        request.decode_in_place(body)?;
+        Ok(request)
+    }
+
+    /// Like `decode`, and reuses the vectors of this request. After an error it is invalid.
+    #[doc(hidden)]
+    pub fn decode_in_place(&mut self, mut body: Bytes) -> Result<()> {
         let flags = body.try_get_u8()?;
-        let watches = (0..take_varint(&mut body)?).map(|_| {
-            Ok(Watch {
+        self.watches.clear();
+        for _ in 0..take_varint(&mut body)? {
+            self.watches.push(Watch {
                 database: body.try_get_u8()?,
                 key: take_sized(&mut body)?,
                 revision: body.try_get_u64()?,
-            })
-        });
-        let watches = watches.collect::<Result<Vec<_>>>()?;
-        let absent_through = if watches.iter().any(Watch::is_absent) {
+            });
+        }
+        self.absent_through = if self.watches.iter().any(Watch::is_absent) {
             body.try_get_u64()?
         } else {
             0
         };
-        let mut commands = Vec::with_capacity(1);
+        let mut count = 0;
         while !body.is_empty() {
-            let arguments = (0..take_varint(&mut body)?).map(|_| take_sized(&mut body));
-            commands.push(arguments.collect::<Result<Vec<_>>>()?);
+            if count == self.commands.len() {
+                self.commands.push(Vec::new());
+            }
+            take_command(&mut body, &mut self.commands[count])?;
+            count += 1;
         }
-        let is_transaction = flags & FLAG_TRANSACTION != 0;
+        self.commands.truncate(count);
+        self.is_transaction = flags & FLAG_TRANSACTION != 0;
+        self.is_disk_full = flags & FLAG_DISK_FULL != 0;
         let has_unknown_flag = flags & !(FLAG_RESP3 | FLAG_TRANSACTION | FLAG_DISK_FULL) != 0;
-        if has_unknown_flag
-            || commands.iter().any(Vec::is_empty)
-            || !(is_transaction || commands.len() == 1)
-        {
+        if has_unknown_flag || !(self.is_transaction || count == 1) {
             return Err(Error::Corrupt("request"));
         }
-        let version = if flags & FLAG_RESP3 == 0 {
+        self.version = if flags & FLAG_RESP3 == 0 {
             RespVersion::V2
         } else {
             RespVersion::V3
         };
-        Ok(Self {
-            version,
-            is_transaction,
-            is_disk_full: flags & FLAG_DISK_FULL != 0,
-            watches,
-            absent_through,
-            commands,
-        })
+        Ok(())
     }
+}
+
+/// Replaces `arguments` by those of the next command.
+fn take_command(body: &mut Bytes, arguments: &mut Vec<Bytes>) -> Result<()> {
+    /// Most commands have no more arguments. A larger count may be damaged, so it reserves nothing.
+    const RESERVED_COUNT_MAX: usize = 64;
+    let Ok(count @ 1..) = usize::try_from(take_varint(body)?) else {
+        return Err(Error::Corrupt("request"));
+    };
+    arguments.clear();
+    if count <= RESERVED_COUNT_MAX {
+        arguments.reserve_exact(count);
+    }
+    for _ in 0..count {
+        arguments.push(take_sized(body)?);
+    }
+    Ok(())
 }

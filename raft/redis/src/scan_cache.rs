@@ -63,6 +63,7 @@ impl ScanCache {
     }
 
     /// Follows a change of one key.
+    #[inline]
     pub(crate) fn forget_key(&mut self, key: &Bytes) {
         if !self.segments.get_mut().is_empty() {
             self.forget(&(key.clone()..successor(key)));

@@ -1,5 +1,6 @@
 //! Tests across the whole command table, and of the encodings that all commands share.
 
+mod allocations;
 mod bad_input;
 mod budget;
 mod encodings;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::acl::Denial;
-use crate::layout::RECORD;
-use crate::{Event, Kind, Overlay, Reply, Result, Value};
+use crate::layout::HEAD_BYTES;
+use crate::{Error, Event, Kind, Overlay, Reply, Result, Value};
 
 /// The effects of the running request. An abort takes all of them back, together with its writes.
 #[derive(Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Effects {
 impl Effects {
     /// Adds an event for each record that the request has written.
     pub(super) fn add_changes(&mut self, overlay: &Overlay) -> Result<()> {
-        for (key, record) in overlay.written(RECORD) {
+        for (key, record) in overlay.written_records() {
             self.events.push(Event::Changed {
                 value: record.cloned().map(Value::decode).transpose()?,
                 database: key[1],
@@ -31,6 +31,22 @@ impl Effects {
         }
         Ok(())
     }
+}
+
+/// Whether an outcome has an event for each written record.
+#[derive(Clone, Copy)]
+pub(super) enum ChangeEvents {
+    Listed,
+    Omitted,
+}
+
+/// Fails if the request has written a record without a head, which it has copied from a damaged one.
+pub(super) fn check_records(overlay: &Overlay) -> Result<()> {
+    let mut records = overlay.written_records().filter_map(|(_, record)| record);
+    if records.any(|record| record.len() < HEAD_BYTES) {
+        return Err(Error::Corrupt("record"));
+    }
+    Ok(())
 }
 
 /// The result of a request.

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::Context;
 use crate::collection::Collection;
-use crate::layout::{encode_record, expiry_key, prefix_span, record_key};
+use crate::layout::{StackKey, encode_record, expiry_key, prefix_span};
+use crate::overlay::Key;
 use crate::types::hash::{self, Purge};
 use crate::{Class, Deadline, Error, Kind, Result, Value};
 
@@ -16,7 +17,7 @@ impl Context<'_> {
     }
 
     fn lookup_purging(&mut self, key: &[u8], extent: Purge) -> Result<Option<Value>> {
-        let Some(record) = self.get(&record_key(self.database, key))? else {
+        let Some(record) = self.get(&StackKey::of_record(self.database, key))? else {
             return Ok(None);
         };
         let value = Value::decode(record)?;
@@ -116,8 +117,7 @@ impl Context<'_> {
         if old.is_none() {
             self.notify(Class::New, "new", key);
         }
-        self.effects.has_changed_data = true;
-        self.put(record_key(self.database, key), record)
+        self.set_record(key, Some(record))
     }
 
     /// Adds a future deadline to the expiry index.
@@ -133,7 +133,12 @@ impl Context<'_> {
 
     /// Removes a key that has no rows.
     pub(crate) fn remove_record(&mut self, key: &[u8]) -> Result<()> {
+        self.set_record(key, None)
+    }
+
+    fn set_record(&mut self, key: &[u8], record: Option<Bytes>) -> Result<()> {
         self.effects.has_changed_data = true;
-        self.delete(record_key(self.database, key))
+        let key = StackKey::of_record(self.database, key);
+        self.set(Key::Borrowed(&key), record)
     }
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Context;
+use crate::overlay::Key;
 use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, Span};
 
 /// The work of one scanned row or one element of a reply, besides its bytes.
@@ -19,20 +20,32 @@ const NEW_BYTE_WORK: u64 = 3;
 pub(crate) const POINT_DELETES_MAX: u64 = 64;
 /// The most bytes that are read to find those rows, so that large elements can always be deleted.
 const POINT_DELETES_BYTES_MAX: usize = 1 << 20;
-/// A point read copies a shorter value. It would otherwise keep the engine's whole block of 4 KiB in
-/// memory, which is not charged: gigabytes for a million reads.
+/// A shorter value is copied before it is kept for long or in large numbers. It would otherwise keep
+/// the engine's whole block of 4 KiB in memory, which is not charged: gigabytes for a million reads.
 const SHARED_VALUE_BYTES_MIN: usize = 2 << 10;
+/// So many short values of a request are not copied. Most commands read fewer.
+const SHARED_READS_MAX: u32 = 16;
 
-impl Context<'_> {
+impl<'a> Context<'a> {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        let value = self.overlay.get(self.store, key)?;
+        let value = match self.overlay.pending(key) {
+            Some(value) => value.cloned(),
+            None => self.store.get(key)?.map(|value| self.share_or_copy(value)),
+        };
         let bytes = value.as_ref().map_or(0, Bytes::len);
         self.charge(POINT_WORK + (key.len() + bytes) as u64)?;
         self.held.add_read(bytes)?;
-        Ok(value.map(|value| match value.len() {
-            ..SHARED_VALUE_BYTES_MIN => Bytes::copy_from_slice(&value),
-            _ => value,
-        }))
+        Ok(value)
+    }
+
+    fn share_or_copy(&self, value: Bytes) -> Bytes {
+        if value.len() < SHARED_VALUE_BYTES_MIN {
+            if self.shared_count.get() == SHARED_READS_MAX {
+                return Bytes::copy_from_slice(&value);
+            }
+            self.shared_count.update(|count| count + 1);
+        }
+        value
     }
 
     /// A read that only a cache miss causes. Replicas differ in those, so it is not charged.
@@ -43,28 +56,43 @@ impl Context<'_> {
     /// The rows of `span`, which may be empty or crossed. The caller must stop at the first error,
     /// so it must not use `skip`, `nth` or `count`.
     pub(crate) fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
-        let charged = |row: Result<Row>| {
-            let (key, value) = row?;
-            self.charge(ROW_WORK + (key.len() + value.len()) as u64)?;
-            self.held.add_read(key.len() + value.len())?;
-            Ok((key, value))
-        };
+        Box::new(self.scan_unboxed(span, direction))
+    }
+
+    /// Like `scan`, for a loop over many rows.
+    pub(crate) fn scan_unboxed(&self, span: Span, direction: Direction) -> Scan<'_, 'a> {
+        Scan {
+            context: self,
+            unstarted: Some(span),
+            direction,
+            rows: None,
+        }
+    }
+
+    /// Charges the seek of a scan, and returns its rows unless the span is empty.
+    fn start_scan(&self, span: Span, direction: Direction) -> Result<Option<Rows<'_>>> {
+        if span.is_empty() {
+            return Ok(None);
+        }
         if !self.has_features(RELEASE_0_3_FEATURES) {
             let step = |is_seek| self.charge(if is_seek { SEEK_WORK } else { ROW_WORK / 8 });
-            let rows = self.overlay.scan(self.store, span, direction, step);
-            return Box::new(rows.map(charged));
+            return Ok(Some(self.overlay.scan(self.store, span, direction, step)));
         }
-        let start = move |span| match self.charge(SEEK_WORK) {
-            Ok(()) => self.overlay.scan_uncharged(self.store, span, direction),
-            Err(error) => Box::new(std::iter::once(Err(error))),
-        };
-        let span = Some(span).filter(|span| !span.is_empty());
-        Box::new(span.into_iter().flat_map(start).map(charged))
+        self.charge(SEEK_WORK)?;
+        Ok(Some(
+            self.overlay.scan_uncharged(self.store, span, direction),
+        ))
+    }
+
+    #[inline]
+    pub(crate) fn charge_row(&self, bytes: usize) -> Result<()> {
+        self.charge(ROW_WORK + bytes as u64)?;
+        self.held.add_read(bytes)
     }
 
     /// The first row of a scan.
     pub(crate) fn first(&self, span: Span, direction: Direction) -> Result<Option<Row>> {
-        self.scan(span, direction).next().transpose()
+        self.scan_unboxed(span, direction).next().transpose()
     }
 
     /// The keys of `span`, unless its rows are over one of the limits.
@@ -86,12 +114,16 @@ impl Context<'_> {
         Ok(Some(keys))
     }
 
-    pub(crate) fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.set(key, Some(value))
+    /// Writes a row. A short value that shares its buffer, with the request or the store, is copied.
+    pub(crate) fn put(&mut self, key: Bytes, mut value: Bytes) -> Result<()> {
+        if value.len() < SHARED_VALUE_BYTES_MIN && !value.is_unique() {
+            value = Bytes::copy_from_slice(&value);
+        }
+        self.set(Key::Owned(key), Some(value))
     }
 
     pub(crate) fn delete(&mut self, key: Bytes) -> Result<()> {
-        self.set(key, None)
+        self.set(Key::Owned(key), None)
     }
 
     /// Deletes a range that holds about `count` rows.
@@ -108,22 +140,53 @@ impl Context<'_> {
         self.check_held()
     }
 
-    fn set(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
+    pub(super) fn set(&mut self, key: Key<'_>, value: Option<Bytes>) -> Result<()> {
         /// The engine fails on a longer key, which would stop every replica.
         const ROW_KEY_BYTES_MAX: usize = 128 << 10;
         /// Above the largest argument, and below what a snapshot chunk or table block should hold.
         const ROW_BYTES_MAX: usize = 16 << 20;
-        let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
-        if key.len() >= ROW_KEY_BYTES_MAX || bytes > ROW_BYTES_MAX {
+        let key_bytes = key.bytes().len();
+        let bytes = key_bytes + value.as_ref().map_or(0, Bytes::len);
+        if key_bytes >= ROW_KEY_BYTES_MAX || bytes > ROW_BYTES_MAX {
             return Err(crate::Error::Abort(
                 "ERR a key, name or element is too long; nothing was changed".into(),
             ));
         }
         self.effects.has_written = true;
-        let replaced = self.overlay.set(key, value);
+        let replaced = self.overlay.set_key(key, value);
         self.charge(
             WRITE_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
         )?;
         self.check_held()
+    }
+}
+
+/// The rows of a span, each charged. The first call of `next` seeks, so an unused scan costs nothing.
+pub(crate) struct Scan<'c, 'a> {
+    context: &'c Context<'a>,
+    unstarted: Option<Span>,
+    direction: Direction,
+    rows: Option<Rows<'c>>,
+}
+
+impl Iterator for Scan<'_, '_> {
+    type Item = Result<Row>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.rows.is_none() {
+            let span = self.unstarted.take()?;
+            match self.context.start_scan(span, self.direction) {
+                Ok(rows) => self.rows = rows,
+                Err(error) => return Some(Err(error)),
+            }
+        }
+        let row = self.rows.as_mut()?.next();
+        if let Some(Ok((key, value))) = &row
+            && let Err(error) = self.context.charge_row(key.len() + value.len())
+        {
+            return Some(Err(error));
+        }
+        row
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::testing::Server;
+use crate::testing::{Server, numbered};
 use crate::{Reply, WORK_MAX};
 
 /// Enough for about 900 writes, or for reading 10,000 small rows.
@@ -149,12 +149,13 @@ fn lists_streams_and_databases_refuse_what_cannot_fit() {
 }
 
 #[test]
-fn reply_does_not_keep_the_block_of_a_small_value() {
-    let mut server = Server::new();
-    server.run("set k small");
-    let reply = server.outcome("get k").reply;
-    assert_eq!(reply, Reply::bulk("small"));
-    assert!(server.store.rows.values().all(Bytes::is_unique));
+fn reply_keeps_the_blocks_of_only_a_few_small_values() {
+    let mut server = Server::filled("mset", "k# small", 1_000);
+    let keys = numbered("k#", 0..1_000).join(" ");
+    let reply = server.outcome(&format!("mget {keys}")).reply;
+    assert_eq!(reply, Reply::bulks(vec![Bytes::from("small"); 1_000]));
+    let kept = server.store.rows.values().filter(|row| !row.is_unique());
+    assert_eq!(kept.count(), 16);
 }
 
 /// The collections of the golden log are too small for these paths. After a release, a difference

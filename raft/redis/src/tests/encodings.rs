@@ -7,7 +7,9 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 
-use crate::layout::{element_prefix, join, owner_of};
+use crate::layout::{
+    StackKey, element_prefix, join, owner_of, put_varint, take_varint, varint_bytes,
+};
 use crate::{Reply, Request, Watch};
 
 /// Mostly bytes that have a meaning in one of the encodings.
@@ -84,6 +86,25 @@ proptest! {
     }
 
     #[test]
+    fn request_that_is_decoded_in_place_keeps_nothing_of_the_old_one(
+        mut old in requests(),
+        new in requests(),
+    ) {
+        prop_assert_eq!(old.decode_in_place(new.encode()), Ok(()));
+        prop_assert_eq!(old, new);
+    }
+
+    #[test]
+    fn number_survives_its_encoding(bits: u64, shift in 0..64_u32, rest in bytes()) {
+        let (number, mut out) = (bits >> shift, Vec::new());
+        put_varint(&mut out, number);
+        prop_assert_eq!(out.len(), varint_bytes(number));
+        prop_assert!(take_varint(&mut &out[..out.len() - 1]).is_err());
+        let mut input = join(&[&out, &rest]);
+        prop_assert_eq!((take_varint(&mut input), input), (Ok(number), rest));
+    }
+
+    #[test]
     fn reply_survives_its_encoding(reply in replies(), at: Index, noise in bytes()) {
         for version in [V2, V3] {
             let encoded = reply.encode(version).freeze();
@@ -122,5 +143,14 @@ fn deep_or_oversized_reply_is_refused() {
         format!("${}\r\n", i64::MAX),
     ] {
         assert_eq!(Reply::decode(&mut text.into()), None);
+    }
+}
+
+#[test]
+fn key_on_the_stack_equals_the_joined_one_at_any_length() {
+    let long: Vec<u8> = (0..=255).collect();
+    for length in 0..long.len() {
+        let parts = [b"ab", &long[..length], b"c"];
+        assert_eq!(StackKey::join(&parts)[..], parts.concat());
     }
 }

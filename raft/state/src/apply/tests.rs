@@ -2,6 +2,7 @@
 
 mod access;
 mod against_model;
+mod allocations;
 mod commands;
 mod deduplication;
 mod deferral;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::deadlines::{Summary, index_key};
 use super::schedule_expiry;
 use crate::collection::Collection;
-use crate::layout::{put_varint, take_varint};
+use crate::layout::{put_varint, take_varint, varint_bytes};
 use crate::{Class, Context, Deadline, Kind, Result};
 
 /// The hash has exceeded a threshold of the listpack encoding.
@@ -196,8 +196,9 @@ impl Field {
     }
 
     fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(self.value.len() + 8);
-        put_varint(&mut out, self.date.unwrap_or(0));
+        let date = self.date.unwrap_or(0);
+        let mut out = Vec::with_capacity(varint_bytes(date) + self.value.len());
+        put_varint(&mut out, date);
         out.extend_from_slice(&self.value);
         out.into()
     }

@@ -8,6 +8,7 @@ use bytes::{Buf, Bytes};
 
 use super::sequence::{End, List, Occurrence};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
+use crate::layout::StackKey;
 use crate::{Context, Direction, Error, Result, Span};
 
 /// The table of the elements.
@@ -33,16 +34,23 @@ impl List {
             1 => start,
             _ => self.position_of(context, indexes.end - 1)?,
         };
-        let items: Vec<_> = if end == start + count && count <= POINT_READS_MAX {
-            let rows = (start..end).map(|position| context.get(&self.key(ELEMENTS, position)));
-            rows.filter_map(Result::transpose).collect::<Result<_>>()?
+        // `require` has bounded the count.
+        let mut items = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
+        if end == start + count && count <= POINT_READS_MAX {
+            let table = self.collection.row_key(ELEMENTS, &[]);
+            for position in start..end {
+                items.extend(context.get(&StackKey::join(&[&table, &position.to_be_bytes()]))?);
+            }
         } else {
-            let rows = self.scan(context, ELEMENTS, &(start..end), Direction::Forward);
-            rows.map(|row| Ok(row?.1)).collect::<Result<_>>()?
-        };
-        (items.len() as u64 == count)
-            .then_some(items)
-            .ok_or(Error::Corrupt("list"))
+            let span = self.span(ELEMENTS, &(start..end));
+            for row in context.scan_unboxed(span, Direction::Forward) {
+                items.push(row?.1);
+            }
+        }
+        if items.len() as u64 != count {
+            return Err(Error::Corrupt("list"));
+        }
+        Ok(items)
     }
 
     pub(super) fn put_row(

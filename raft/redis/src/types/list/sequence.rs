@@ -65,7 +65,8 @@ impl List {
                 self.positions.end,
                 self.element_bytes_max,
             ];
-            self.collection.header = fields.map(u64::to_be_bytes).concat().into();
+            self.collection.header =
+                Bytes::copy_from_slice(fields.map(u64::to_be_bytes).as_flattened());
             let bytes = self.count().saturating_mul(self.element_bytes_max + 2);
             self.collection.flags = u8::from(bytes > LISTPACK_BYTES_MAX) * FLAG_QUICKLIST;
         }

@@ -10,6 +10,9 @@ use crate::{Error, Reply, Result, StreamId};
 /// Redis refuses a longer id.
 const TEXT_BYTES_MAX: usize = 127;
 
+/// Two numbers of 20 digits, and the dash.
+pub(super) const WRITTEN_BYTES_MAX: usize = 41;
+
 pub(super) type Ids = RangeInclusive<StreamId>;
 
 pub(super) const ALL: Ids = StreamId::MIN..=StreamId::MAX;
@@ -69,7 +72,15 @@ impl StreamId {
     }
 
     pub(super) fn text(self) -> Bytes {
-        format!("{}-{}", self.millis, self.sequence).into()
+        Bytes::copy_from_slice(self.write_text(&mut [0; WRITTEN_BYTES_MAX]))
+    }
+
+    /// Writes `millis-sequence` at the end of `buffer`, and returns that part.
+    pub(super) fn write_text(self, buffer: &mut [u8; WRITTEN_BYTES_MAX]) -> &[u8] {
+        let dash = put_digits(buffer, self.sequence) - 1;
+        buffer[dash] = b'-';
+        let start = put_digits(&mut buffer[..dash], self.millis);
+        &buffer[start..]
     }
 
     pub(super) fn reply(self) -> Reply {
@@ -104,6 +115,19 @@ impl StreamId {
             _ => Err(Error::of(
                 "ERR Invalid stream ID specified as stream command argument",
             )),
+        }
+    }
+}
+
+/// Writes a decimal number at the end of `buffer`, and returns where it starts.
+fn put_digits(buffer: &mut [u8], mut number: u64) -> usize {
+    let mut start = buffer.len();
+    loop {
+        start -= 1;
+        buffer[start] = b'0' + (number % 10) as u8;
+        number /= 10;
+        if number == 0 {
+            return start;
         }
     }
 }

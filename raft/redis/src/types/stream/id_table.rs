@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 
 use super::id::{ALL, Ids};
 use crate::context::ROW_WORK;
-use crate::layout::{join, put_varint, take_varint};
+use crate::layout::{StackKey, join, put_varint, take_varint};
 use crate::{Context, Direction, Error, Result, Span, StreamId};
 
 const BAD_COUNT: Error = Error::Corrupt("stream count");
@@ -62,7 +62,8 @@ impl IdTable {
         if self.count == 0 || id < self.first || id > self.ceiling {
             return Ok(None);
         }
-        context.get(&self.key(id))
+        let id = [id.millis, id.sequence].map(u64::to_be_bytes);
+        context.get(&StackKey::join(&[&self.prefix, id.as_flattened()]))
     }
 
     /// The rows within `ids`. The caller must stop at the first error.
@@ -82,7 +83,7 @@ impl IdTable {
             return Box::new(found.into_iter().map(move |value| Ok((start, value?))));
         }
         // The count ends the scan before the tombstones that follow the last row.
-        let rows = (0..self.count).zip(context.scan(self.span(start, end), direction));
+        let rows = (0..self.count).zip(context.scan_unboxed(self.span(start, end), direction));
         Box::new(rows.map(|(_, row)| {
             let (key, value) = row?;
             let mut id = &key[self.prefix.len()..];

@@ -1,15 +1,18 @@
 //! The record of a stream, its entries, and the positions from which a group's lag follows.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
-use super::id::Ids;
+use super::id::{Ids, WRITTEN_BYTES_MAX};
 use super::id_table::IdTable;
 use crate::collection::Collection;
 use crate::context::ROW_WORK;
-use crate::layout::{put_sized, put_varint, take_sized, take_varint};
+use crate::layout::{put_sized, put_varint, take_sized, take_varint, varint_bytes};
 use crate::{Context, Direction, Kind, Reply, Result, StreamId};
 
 const ENTRIES: u8 = 6;
+
+/// The ids in a reply share buffers of this size, which hold about 30.
+const ID_BUFFER_BYTES: usize = 512;
 
 /// Approximate trimming removes whole chunks of this many entries: Redis' default node size.
 pub(super) const CHUNK_ENTRIES: u64 = 100;
@@ -114,7 +117,9 @@ impl Stream {
         id: StreamId,
         fields: &[Bytes],
     ) -> Result<()> {
-        let mut value = Vec::with_capacity(fields.iter().map(|field| field.len() + 2).sum());
+        // With spare capacity, the conversion to `Bytes` would allocate again.
+        let bytes = |field: &Bytes| varint_bytes(field.len() as u64) + field.len();
+        let mut value = Vec::with_capacity(fields.iter().map(bytes).sum());
         for field in fields {
             put_sized(&mut value, field);
         }
@@ -158,9 +163,16 @@ impl Stream {
         direction: Direction,
         count: usize,
     ) -> Result<Vec<Reply>> {
-        let rows = self.entries.scan(context, ids, direction).take(count);
-        rows.map(|row| row.and_then(|(id, value)| entry_reply(context, id, value)))
-            .collect()
+        let (mut entries, mut texts) = (Vec::new(), BytesMut::new());
+        for row in self.entries.scan(context, ids, direction).take(count) {
+            let (id, value) = row?;
+            if texts.capacity() < WRITTEN_BYTES_MAX {
+                texts = BytesMut::with_capacity(ID_BUFFER_BYTES);
+            }
+            texts.extend_from_slice(id.write_text(&mut [0; WRITTEN_BYTES_MAX]));
+            entries.push(entry_with_text(context, texts.split().freeze(), value)?);
+        }
+        Ok(entries)
     }
 
     /// Whether XDEL removed an entry from `id` on, so that counting deliveries gives no position.
@@ -180,19 +192,29 @@ impl Stream {
 }
 
 /// The fields and values of an entry's row.
-pub(super) fn decode_fields(context: &Context<'_>, mut value: Bytes) -> Result<Vec<Bytes>> {
-    let mut fields = Vec::new();
-    while !value.is_empty() {
-        context.charge(ROW_WORK)?;
-        fields.push(take_sized(&mut value)?);
-    }
-    Ok(fields)
+pub(super) fn decode_fields(context: &Context<'_>, value: Bytes) -> Result<Vec<Bytes>> {
+    map_fields(context, value, |field| field)
 }
 
 pub(super) fn entry_reply(context: &Context<'_>, id: StreamId, value: Bytes) -> Result<Reply> {
+    entry_with_text(context, id.text(), value)
+}
+
+fn entry_with_text(context: &Context<'_>, id: Bytes, value: Bytes) -> Result<Reply> {
     context.charge(2 * ROW_WORK)?;
-    Ok(Reply::Array(vec![
-        id.reply(),
-        Reply::bulks(decode_fields(context, value)?),
-    ]))
+    let fields = map_fields(context, value, Reply::Bulk)?;
+    Ok(Reply::Array(vec![Reply::Bulk(id), Reply::Array(fields)]))
+}
+
+fn map_fields<T>(
+    context: &Context<'_>,
+    mut value: Bytes,
+    item: impl Fn(Bytes) -> T,
+) -> Result<Vec<T>> {
+    let mut fields = Vec::new();
+    while !value.is_empty() {
+        context.charge(ROW_WORK)?;
+        fields.push(item(take_sized(&mut value)?));
+    }
+    Ok(fields)
 }

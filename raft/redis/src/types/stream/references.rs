@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use super::group::Group;
 use super::record::Stream;
-use crate::arguments::{at_least, is, keyword, next, next_many};
+use crate::arguments::{at_least, is, next, next_many};
 use crate::context::ROW_WORK;
 use crate::{Context, Error, Reply, Result, StreamId};
 
@@ -28,12 +28,13 @@ pub(super) enum Policy {
 
 impl Policy {
     pub(super) fn named(word: &[u8]) -> Option<Self> {
-        match &keyword(word)[..] {
-            b"keepref" => Some(Self::Keep),
-            b"delref" => Some(Self::Delete),
-            b"acked" => Some(Self::Acknowledged),
-            _ => None,
-        }
+        let all = [
+            ("keepref", Self::Keep),
+            ("delref", Self::Delete),
+            ("acked", Self::Acknowledged),
+        ];
+        let found = all.into_iter().find(|(name, _)| is(word, name));
+        found.map(|(_, policy)| policy)
     }
 }
 

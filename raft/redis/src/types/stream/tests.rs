@@ -277,3 +277,11 @@ fn released_entries_survive_a_dump_and_leave_with_their_group() {
     server.run("xgroup destroy k g");
     assert_eq!(server.store.rows.len(), 3);
 }
+
+#[test]
+fn ids_of_any_length_are_written_in_full() {
+    for (millis, sequence) in [(0, 0), (9, 10), (u64::MAX, 0), (u64::MAX, u64::MAX)] {
+        let text = StreamId::new(millis, sequence).text();
+        assert_eq!(text, format!("{millis}-{sequence}"));
+    }
+}

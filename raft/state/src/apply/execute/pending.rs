@@ -12,8 +12,36 @@ use crate::state::EntryStore;
 pub(super) struct PendingStore<'a> {
     pub(super) engine: EntryStore<'a>,
     pub(super) batch: &'a IndexedBatch,
+    /// It has caught up with `batch`.
+    pub(super) prefixes: BatchPrefixes,
     /// Built by the first read that needs it.
     pub(super) sorted: &'a OnceCell<SortedBatch>,
+}
+
+/// The first bytes of the keys in the batch. Usually it holds no row that a Redis request reads, and
+/// then its index is never built.
+#[derive(Clone, Copy, Default)]
+pub(super) struct BatchPrefixes {
+    bits: u64,
+    /// The number of operations that `bits` covers.
+    length: usize,
+}
+
+impl BatchPrefixes {
+    pub(super) fn catch_up(&mut self, batch: &IndexedBatch) {
+        while let Some((key, _)) = batch.operation(self.length) {
+            self.bits |= Self::bit(key);
+            self.length += 1;
+        }
+    }
+
+    fn may_contain(self, key: &[u8]) -> bool {
+        self.bits & Self::bit(key) != 0
+    }
+
+    fn bit(key: &[u8]) -> u64 {
+        1 << key.first().map_or(0, |byte| u32::from(*byte) % u64::BITS)
+    }
 }
 
 /// The first `length` operations of the batch in key order.
@@ -53,10 +81,12 @@ impl PendingStore<'_> {
 
 impl Store for PendingStore<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        if self.batch.deleted_ranges().is_empty() {
+        if !self.batch.deleted_ranges().is_empty() {
+            self.sorted().get(&self.engine, key)
+        } else if self.prefixes.may_contain(key) {
             self.batch.get(key).map_or_else(|| self.engine.get(key), Ok)
         } else {
-            self.sorted().get(&self.engine, key)
+            self.engine.get(key)
         }
     }
 

@@ -3,6 +3,8 @@
 //! Consecutive Redis requests of a sub-batch share an overlay, so each row is written once.
 //! Invariant: the overlay is empty whenever another command runs and when a sub-batch ends.
 
+mod buffers;
+
 use std::cell::OnceCell;
 
 use bytes::Bytes;
@@ -15,12 +17,13 @@ use kelp_seams::mutant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Execution;
-use super::pending::{PendingStore, SortedBatch};
+use super::pending::{BatchPrefixes, PendingStore, SortedBatch};
 use crate::access::AuditKind;
 use crate::changes::Change;
 use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
-use crate::state::{EntryStore, Record, StateError, run_or_roll_back};
+use crate::state::{EntryStore, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
+use buffers::Buffers;
 
 /// No request starts once an entry has done this much work. With one more request, its new rows stay
 /// below the engine's batch limit of 1 GiB.
@@ -82,6 +85,8 @@ pub(in crate::apply) struct RedisExecution {
     pub(in crate::apply) removals_since: Option<Revision>,
     overlay: Overlay,
     sorted: OnceCell<SortedBatch>,
+    prefixes: BatchPrefixes,
+    buffers: Buffers,
     reply_bytes: usize,
 }
 
@@ -97,6 +102,7 @@ impl RedisExecution {
     /// Follows a rollback of the batch, which leaves `change_count` changes.
     pub(super) fn truncate(&mut self, change_count: usize) {
         self.sorted.take();
+        self.prefixes = BatchPrefixes::default();
         self.effects
             .collections
             .retain(|(at, _)| *at < change_count);
@@ -112,16 +118,27 @@ impl Execution<'_> {
         database: u8,
         request: &[u8],
     ) -> Result<CommandReply, StateError> {
-        let Ok(request) = Request::decode(Bytes::copy_from_slice(request)) else {
+        let Some(request) = self.redis.buffers.decode(request) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
+        let reply = self.run_request(node, database, &request);
+        self.redis.buffers.recycle(request);
+        reply
+    }
+
+    fn run_request(
+        &mut self,
+        node: NodeId,
+        database: u8,
+        request: &Request,
+    ) -> Result<CommandReply, StateError> {
         let limits_bytes = self.features >= HELD_BYTES_FEATURES;
         if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX
             || (limits_bytes && self.work >= ENTRY_HELD_BYTES_MAX)
         {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
-        if !self.confirms_absence(&request)? {
+        if !self.confirms_absence(request)? {
             let value = Reply::NullArray.encode(request.version).freeze();
             return Ok(CommandReply {
                 status: ReplyStatus::ConditionFalse,
@@ -139,9 +156,9 @@ impl Execution<'_> {
             if limits_bytes {
                 context = context.with_held_bytes_max(HELD_BYTES_MAX);
             }
-            context.execute_as(&request, rights)
+            context.execute_as(request, rights)
         })?;
-        let mut value = outcome.reply.encode(request.version).freeze();
+        let mut value = self.redis.buffers.encode(&outcome.reply, request.version);
         if limits_bytes {
             self.work += self.bytes_held_since(first_change, first_event) + value.len();
         }
@@ -294,8 +311,10 @@ impl Execution<'_> {
             effects,
             overlay,
             sorted,
+            prefixes,
             ..
         } = &mut self.redis;
+        prefixes.catch_up(self.batch);
         if let Some(sorted) = sorted.get_mut() {
             // Ranges are deleted only by storing the overlay, which empties it.
             sorted.catch_up(self.batch, |key| overlay.note_stored(key));
@@ -303,38 +322,44 @@ impl Execution<'_> {
         let store = PendingStore {
             engine: EntryStore::with_scans(self.view, self.scans),
             batch: self.batch,
+            prefixes: *prefixes,
             sorted,
         };
         let outcome = run_or_roll_back(&store, overlay, environment, database, |context| {
-            run(context.at_features(self.features))
+            run(context.at_features(self.features).without_change_events())
         });
         let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
         store.engine.check()?;
         effects.work += outcome.work;
-        for event in outcome.events.drain(..) {
+        for event in std::mem::take(&mut outcome.events) {
             match event {
-                Event::Changed {
-                    database,
-                    key,
-                    mut value,
-                } => {
-                    if let Some(collection) = value.take_if(|value| value.kind != Kind::String) {
-                        effects
-                            .collections
-                            .push((self.changes.len(), collection.kind));
-                    }
-                    let value = value.map(|value| value.body);
-                    self.changes.push(Change {
-                        revision: self.revision,
-                        database,
-                        key,
-                        value,
-                    });
-                }
                 Event::Configured(new) => *settings = new,
                 other => effects.events.push(other),
             }
         }
+        self.record_redis_changes();
         Ok(outcome)
+    }
+
+    /// Adds a change for each record that the request has written.
+    fn record_redis_changes(&mut self) {
+        let RedisExecution {
+            overlay, effects, ..
+        } = &mut self.redis;
+        for (key, record) in overlay.written_records() {
+            let value = record.and_then(|record| match Kind::from_number(record[0]) {
+                Some(kind) if kind != Kind::String => {
+                    effects.collections.push((self.changes.len(), kind));
+                    None
+                }
+                _ => Some(record.slice(RECORD_HEAD_BYTES..)),
+            });
+            self.changes.push(Change {
+                revision: self.revision,
+                database: key[1],
+                key: key.slice(2..),
+                value,
+            });
+        }
     }
 }

@@ -1,0 +1,181 @@
+//! The pending writes of single keys, found by hash and sorted only when a caller needs the order.
+//!
+//! Most requests only get and set. A key keeps its position, so an undo record needs no copy of it.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::Span;
+
+/// An unused entry of the index.
+const FREE: usize = usize::MAX;
+/// The first index holds the writes of a few small requests.
+const INDEX_LENGTH_MIN: usize = 16;
+
+/// Invariants:
+/// - `index` has the position of each slot, is at most half full, and its length is a power of two.
+/// - Positions enter `index` in ascending order, so no search for an older slot passes a newer one.
+/// - `order`, once it is built, has exactly the slots that hold a point.
+/// - No result depends on a hash.
+#[derive(Debug, Default)]
+pub(super) struct Points {
+    slots: Vec<Slot>,
+    index: Vec<usize>,
+    order: OnceCell<BTreeMap<Bytes, usize>>,
+}
+
+#[derive(Debug)]
+struct Slot {
+    key: Bytes,
+    hash: usize,
+    /// `None` if a deleted span has covered the write.
+    point: Option<Point>,
+}
+
+/// The newest write of a key.
+#[derive(Debug)]
+pub(super) struct Point {
+    /// `None` is a delete.
+    pub(super) value: Option<Bytes>,
+    /// The number of the request that wrote it.
+    pub(super) request: u64,
+}
+
+impl Points {
+    /// The number of positions.
+    pub(super) fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.slots.is_empty()
+    }
+
+    #[inline]
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Point> {
+        if self.is_empty() {
+            return None;
+        }
+        let position = self.index[self.find(key, hash_of(key))];
+        self.slots.get(position)?.point.as_ref()
+    }
+
+    pub(super) fn at(&self, position: usize) -> (&Bytes, Option<&Point>) {
+        let slot = &self.slots[position];
+        (&slot.key, slot.point.as_ref())
+    }
+
+    /// The position of `key`, which gets one if it is new.
+    pub(super) fn position(&mut self, key: Key<'_>) -> usize {
+        if self.index.len() < 2 * (self.len() + 1) {
+            self.grow();
+        }
+        let hash = hash_of(key.bytes());
+        let at = self.find(key.bytes(), hash);
+        if self.index[at] == FREE {
+            self.index[at] = self.len();
+            let key = match key {
+                Key::Owned(key) => key,
+                Key::Borrowed(key) => Bytes::copy_from_slice(key),
+            };
+            let point = None;
+            self.slots.push(Slot { key, hash, point });
+        }
+        self.index[at]
+    }
+
+    /// Sets the point at a position, and returns the old one.
+    pub(super) fn replace(&mut self, position: usize, point: Option<Point>) -> Option<Point> {
+        let slot = &mut self.slots[position];
+        if let Some(order) = self.order.get_mut() {
+            match (&slot.point, &point) {
+                (None, Some(_)) => drop(order.insert(slot.key.clone(), position)),
+                (Some(_), None) => drop(order.remove(&slot.key)),
+                _ => {}
+            }
+        }
+        std::mem::replace(&mut slot.point, point)
+    }
+
+    /// Removes the positions from `length` on, which hold no point.
+    pub(super) fn truncate(&mut self, length: usize) {
+        for slot in self.slots[length..].iter().rev() {
+            let at = self.find(&slot.key, slot.hash);
+            self.index[at] = FREE;
+        }
+        self.slots.truncate(length);
+    }
+
+    /// The positions of the points within `span`, which is not crossed, in key order.
+    pub(super) fn within(&self, span: &Span) -> impl DoubleEndedIterator<Item = usize> + use<'_> {
+        let order = self.order.get_or_init(|| {
+            let slots = self.slots.iter().zip(0..);
+            let used = slots.filter(|(slot, _)| slot.point.is_some());
+            used.map(|(slot, at)| (slot.key.clone(), at)).collect()
+        });
+        let found = order.range::<Bytes, _>(&span.start..&span.end);
+        found.map(|(_, position)| *position)
+    }
+
+    /// Each key with its value, in key order.
+    pub(super) fn into_sorted(self) -> Vec<(Bytes, Option<Bytes>)> {
+        let write = |slot: Slot| Some((slot.key, slot.point?.value));
+        let mut writes: Vec<_> = self.slots.into_iter().filter_map(write).collect();
+        writes.sort_unstable_by(|(one, _), (other, _)| one[..].cmp(&other[..]));
+        writes
+    }
+
+    /// The entry of the index that has `key`, or else the free one for it.
+    fn find(&self, key: &[u8], hash: usize) -> usize {
+        let mask = self.index.len() - 1;
+        let mut at = hash & mask;
+        while let Some(slot) = self.slots.get(self.index[at])
+            && (slot.hash != hash || slot.key != key)
+        {
+            at = (at + 1) & mask;
+        }
+        at
+    }
+
+    fn grow(&mut self) {
+        let length = INDEX_LENGTH_MIN.max(2 * self.index.len());
+        self.slots.reserve_exact(length / 2 - self.len());
+        self.index = vec![FREE; length];
+        for (position, slot) in self.slots.iter().enumerate() {
+            let mut at = slot.hash & (length - 1);
+            while self.index[at] != FREE {
+                at = (at + 1) & (length - 1);
+            }
+            self.index[at] = position;
+        }
+    }
+}
+
+/// A key that is about to be written.
+pub(crate) enum Key<'a> {
+    Owned(Bytes),
+    /// It is copied only if it is not pending yet.
+    Borrowed(&'a [u8]),
+}
+
+impl Key<'_> {
+    pub(crate) fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Owned(key) => key,
+            Self::Borrowed(key) => key,
+        }
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "any bits of a hash do")]
+fn hash_of(key: &[u8]) -> usize {
+    /// Differs per process, so that clients cannot prepare keys that collide.
+    #[expect(clippy::disallowed_methods, reason = "no result depends on this seed")]
+    static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0_u8));
+    xxh3_64_with_seed(key, *SEED) as usize
+}

@@ -1,0 +1,46 @@
+//! Counts the allocations of reads.
+
+use kelp_wire::RespVersion;
+
+use crate::testing::{Server, split};
+use crate::{Context, Overlay, RELEASE_0_3_FEATURES, Reply, Request};
+
+fn server() -> Server {
+    let mut server = Server::new();
+    server.features = RELEASE_0_3_FEATURES;
+    for line in ["set s# v", "hset h f# v", "rpush l #", "xadd x * f #"] {
+        server.run_each(line, 0..200);
+    }
+    server
+}
+
+fn read(server: &Server, request: &Request) -> Reply {
+    let mut overlay = Overlay::default();
+    let context = Context::new(&server.store, &mut overlay, server.environment, 0);
+    context.execute(request).unwrap().reply
+}
+
+#[test]
+fn a_read_allocates_nothing_for_a_row() {
+    let server = server();
+    let limits = [
+        ("get s7", 0),
+        ("hget h f7", 3),
+        ("lrange l 0 9", 4),
+        ("lrange l 0 99", 6),
+        // The reply to an entry is two arrays.
+        ("xrange x - + count 100", 221),
+    ];
+    let counts = limits.map(|(line, _)| {
+        let request = Request::command(split(line), RespVersion::V2);
+        // The first read makes the rows of the store shareable, which allocates.
+        assert!(!matches!(
+            read(&server, &request),
+            Reply::Error(_) | Reply::Null
+        ));
+        let counted = allocation_counter::measure(|| drop(read(&server, &request)));
+        (line, counted.count_total)
+    });
+    let mut pairs = counts.iter().zip(limits);
+    assert!(pairs.all(|(count, limit)| count.1 <= limit.1), "{counts:?}");
+}
