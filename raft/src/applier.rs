@@ -146,7 +146,8 @@ impl Applier {
         published.publish_audit_end(&entries);
         published.chains.restart(start.applied, start.chain);
         let unflushed = Arc::clone(&parts.unflushed);
-        let read_ahead = ReadAhead::spawn(executor, parts.keyspace.clone(), unflushed);
+        let clock = Arc::clone(&parts.clock);
+        let read_ahead = ReadAhead::spawn(executor, clock, parts.keyspace.clone(), unflushed);
         let job = ApplierJob {
             parts,
             mailbox: Arc::clone(&mailbox),

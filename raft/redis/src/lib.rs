@@ -28,6 +28,7 @@ mod context;
 mod error;
 mod event;
 pub mod eviction;
+mod fetch;
 mod glob;
 mod keys;
 pub mod layout;

@@ -1,8 +1,11 @@
 //! Warms the caches for the Redis requests of an entry while the entry is synced and replicated.
 //!
-//! A job runs the requests on a read view and drops their writes. This reads what apply will read:
-//! records, members, list ends and the keys that a script computes. Only cached data remains, so no
-//! result depends on it. While nothing needs the disk, only a sample of the entries is inspected.
+//! A job fetches their records, members and list ends from a read view, and runs their scripts there.
+//! Only cached data remains, so no result depends on it.
+//!
+//! That pays only while apply would wait for the disk. A block in the page cache costs apply less
+//! than the second lookup costs the job. So only a sample of the entries is fetched until reads of the
+//! job are slow.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +13,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use kelp_redis::Request;
-use kelp_seams::{Executor, Job, JobHandle, Next, Step};
+use kelp_seams::{Clock, Executor, Job, JobHandle, Next, Step};
+use kelp_state::internal::{Fetcher, Misses};
 use kelp_state::{CommandOpcode, Commands, Entry, LogIndex, OperationRef, StateError, StateView};
 use kelp_storage::Keyspace;
 
@@ -24,10 +28,14 @@ const QUEUE_COUNT_MAX: usize = 16;
 const ENTRY_BYTES_MAX: usize = 2 << 20;
 /// The work for one entry: some 20,000 lookups, which bounds memory and the wait for a stop.
 const ENTRY_WORK_MAX: u64 = 16 << 20;
-/// Sampling starts after this many entries without a disk read: a miss rate below half a percent.
+/// Sampling starts after this many entries without a wait for the disk.
 const WARM_ENTRIES_MIN: u64 = 256;
 /// One entry in this many is sampled. It is prime, so that it matches no cycle of a workload.
 const SAMPLE_PERIOD: u64 = 61;
+/// One slow read outweighs this many misses that the page cache answered. It takes about as long.
+const SLOW_READ_WEIGHT: u64 = 16;
+/// The disk is in use from this weight on. A single slow read may only show a preempted thread.
+const DISK_WEIGHT_MIN: u64 = 2 * SLOW_READ_WEIGHT;
 
 /// Hands entries to the job. Clones refer to the same job.
 #[derive(Clone)]
@@ -38,25 +46,33 @@ pub(crate) struct ReadAhead {
 
 struct Shared {
     keyspace: Keyspace,
+    clock: Arc<dyn Clock>,
     unflushed: Arc<Unflushed>,
     queue: Lock<VecDeque<(LogIndex, Entry)>>,
-    /// The entries that were appended since a lookup of the job last needed the disk.
+    /// The entries that were appended since the job last waited for the disk.
     warm_count: AtomicU64,
 }
 
 impl ReadAhead {
     pub(super) fn spawn(
         executor: &dyn Executor,
+        clock: Arc<dyn Clock>,
         keyspace: Keyspace,
         unflushed: Arc<Unflushed>,
     ) -> Self {
         let shared = Arc::new(Shared {
             keyspace,
+            clock,
             unflushed,
             queue: Lock::default(),
-            warm_count: AtomicU64::new(0),
+            // The first entry is a sample.
+            warm_count: AtomicU64::new(WARM_ENTRIES_MIN.next_multiple_of(SAMPLE_PERIOD)),
         });
-        let job = executor.spawn_idle("read-ahead", Box::new(ReadAheadJob(Arc::clone(&shared))));
+        let job = ReadAheadJob {
+            shared: Arc::clone(&shared),
+            disk_weight: 0,
+        };
+        let job = executor.spawn_idle("read-ahead", Box::new(job));
         Self { shared, job }
     }
 
@@ -87,39 +103,54 @@ impl ReadAhead {
 }
 
 impl Shared {
-    fn warm(&self, index: LogIndex, entry: &Entry) -> Result<(), StateError> {
+    fn warm(&self, index: LogIndex, entry: &Entry) -> Result<Misses, StateError> {
         let is_applied = || self.unflushed.written_through() >= Some(index);
         if is_applied() {
-            return Ok(());
+            return Ok(Misses::default());
         }
         let state = StateView::new(self.keyspace.view());
-        let (mut view, mut work) = (state.redis(0)?.for_read_ahead(), 0);
+        let (mut fetcher, mut work) = (Fetcher::new(&state, &*self.clock)?, 0);
         for (database, request) in requests(entry) {
             // Apply refuses a malformed request without a read.
             if let Ok(request) = Request::decode(Bytes::copy_from_slice(request)) {
-                work += view.execute(database, &request)?.work;
+                work += fetcher.fetch(database, &request)?;
             }
             if work >= ENTRY_WORK_MAX || is_applied() {
                 break;
             }
         }
-        if view.has_missed_cache() {
-            self.warm_count.store(0, Ordering::Relaxed);
-        }
-        Ok(())
+        Ok(fetcher.misses())
     }
 }
 
-struct ReadAheadJob(Arc<Shared>);
+struct ReadAheadJob {
+    shared: Arc<Shared>,
+    /// Slow reads raise it and quick ones lower it.
+    disk_weight: u64,
+}
+
+impl ReadAheadJob {
+    /// Ends the sampling if the misses of an entry, with the recent ones, show waits for the disk.
+    fn weigh(&mut self, misses: Misses) {
+        let raised = self.disk_weight + misses.slow_count * SLOW_READ_WEIGHT;
+        self.disk_weight = raised
+            .saturating_sub(misses.quick_count)
+            .min(DISK_WEIGHT_MIN);
+        if misses.slow_count > 0 && self.disk_weight == DISK_WEIGHT_MIN {
+            self.shared.warm_count.store(0, Ordering::Relaxed);
+        }
+    }
+}
 
 impl Job for ReadAheadJob {
     fn step(&mut self) -> Step {
-        let Some((index, entry)) = self.0.queue.lock().pop_front() else {
+        let Some((index, entry)) = self.shared.queue.lock().pop_front() else {
             return Step::then(Next::Idle);
         };
-        if let Err(error) = self.0.warm(index, &entry) {
+        match self.shared.warm(index, &entry) {
+            Ok(misses) => self.weigh(misses),
             // Apply repeats the read, and stops the replica if it fails again.
-            tracing::warn!(%index, error = %chain(&error), "read-ahead failed");
+            Err(error) => tracing::warn!(%index, error = %chain(&error), "read-ahead failed"),
         }
         Step::then(Next::Again)
     }

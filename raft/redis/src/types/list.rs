@@ -78,6 +78,22 @@ pub(crate) fn fill(
     Ok(())
 }
 
+/// Reads the elements that a pop may take first, so that they are cached.
+pub(crate) fn fetch_ends(context: &Context<'_>, collection: Collection, pop: Pop) -> Result<()> {
+    let list = List::new(collection)?;
+    let ends: &[End] = match pop {
+        Pop::ListHead => &[End::Head],
+        Pop::ListTail => &[End::Tail],
+        Pop::ListEnd | Pop::Move => &[End::Head, End::Tail],
+        Pop::SetMembers | Pop::ScoredMembers => &[],
+    };
+    let all = 0..list.count();
+    for end in ends {
+        list.read(context, end.split(&all, all.end.min(1)).0)?;
+    }
+    Ok(())
+}
+
 /// Fails if adding `count` elements to a list would exceed the budget.
 pub(crate) fn require_pushes(context: &Context<'_>, count: usize) -> Result<()> {
     if count <= context.environment.inline_count_max {

@@ -20,9 +20,6 @@ use crate::model::DecodeError;
 /// The work budget of a read on a connection's task: about a thousand lookups.
 const CACHED_WORK_MAX: u64 = 512 << 10;
 
-/// The work budget of a request that only warms the caches: a few thousand lookups.
-const READ_AHEAD_WORK_MAX: u64 = 2 << 20;
-
 /// A read view on which Redis requests run. Later ones see the writes of earlier ones, which are
 /// never stored.
 pub struct RedisView<'a> {
@@ -101,21 +98,6 @@ impl<'a> RedisView<'a> {
         self.environment.settings = settings;
         self.environment.is_replicated = true;
         self
-    }
-
-    /// Like `for_trials`, with a small budget and with `has_missed_cache`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn for_read_ahead(mut self) -> Self {
-        self.environment.work_max = READ_AHEAD_WORK_MAX;
-        self.store.has_missed.set(Some(false));
-        self.for_trials(Settings::default())
-    }
-
-    /// Whether a point read needed the disk.
-    #[doc(hidden)]
-    pub fn has_missed_cache(&self) -> bool {
-        self.store.has_missed.get() == Some(true)
     }
 
     /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
@@ -204,8 +186,6 @@ pub(crate) struct EngineStore<'a, S = ScanCache> {
     view: &'a ReadView,
     /// Whether whatever may block is an error.
     is_cached_only: bool,
-    /// Whether a point read needed the disk; `None` if that is not tracked.
-    has_missed: Cell<Option<bool>>,
     failure: Cell<Option<StorageError>>,
     scans: S,
 }
@@ -225,7 +205,6 @@ impl<'a, S> EngineStore<'a, S> {
         Self {
             view,
             is_cached_only: false,
-            has_missed: Cell::new(None),
             failure: Cell::new(None),
             scans,
         }
@@ -270,12 +249,11 @@ impl<'a, S> EngineStore<'a, S> {
 
 impl<S: Borrow<ScanCache>> Store for EngineStore<'_, S> {
     fn get(&self, key: &[u8]) -> kelp_redis::Result<Option<Bytes>> {
-        if self.is_cached_only || self.has_missed.get() == Some(false) {
-            match self.view.get_cached(key) {
-                Cached::Hit(value) => return Ok(value),
-                Cached::NeedsDisk if self.is_cached_only => return Err(Error::Store),
-                Cached::NeedsDisk => self.has_missed.set(Some(true)),
-            }
+        if self.is_cached_only {
+            return match self.view.get_cached(key) {
+                Cached::Hit(value) => Ok(value),
+                Cached::NeedsDisk => Err(Error::Store),
+            };
         }
         self.view.get(key).map_err(|error| self.fail(error))
     }
