@@ -7,6 +7,7 @@
 
 pub(crate) mod copy;
 pub(crate) mod cursor;
+pub(crate) mod inline;
 pub(crate) mod members;
 pub(crate) mod pop;
 pub(crate) mod sample;
@@ -18,9 +19,7 @@ use crate::layout::{
     element_prefix, join, prefix_span, put_sized, put_varint, take_sized, take_varint,
 };
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Row, Span, Value};
-
-/// The most bytes of inline elements: each change rewrites them all.
-const INLINE_BYTES_MAX: usize = 2 << 10;
+use inline::Inline;
 
 /// A collection that was read from its record. Changes take effect with [`Collection::save`].
 #[derive(Clone, Debug)]
@@ -35,7 +34,7 @@ pub(crate) struct Collection {
     /// Fields of the type. They never contain the prefix, so rows can be copied to another key.
     pub(crate) header: Bytes,
     /// Name and value of each element; empty when it is in rows.
-    pub(crate) inline: Vec<Row>,
+    pub(crate) inline: Inline,
     /// 0 while it is inline.
     id: u64,
     prefix: Bytes,
@@ -97,14 +96,11 @@ impl Collection {
         let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
         let flags = body.try_get_u8()?;
         let header = take_sized(&mut body)?;
-        let mut inline = Vec::new();
-        while !body.is_empty() {
-            inline.push((take_sized(&mut body)?, take_sized(&mut body)?));
-        }
-        if inline.len() as u64 != if id == 0 { count } else { 0 } {
+        let inline = Inline::decode(body)?;
+        if inline.count() as u64 != if id == 0 { count } else { 0 } {
             return Err(Error::Corrupt("collection"));
         }
-        context.charge(16 * inline.len() as u64)?;
+        context.charge(16 * inline.count() as u64)?;
         let prefix = if id == 0 {
             Bytes::new()
         } else {
@@ -154,20 +150,15 @@ impl Collection {
 
     /// Whether the inline elements are over the limits of that layout.
     pub(crate) fn is_overfull(&self, context: &Context<'_>) -> bool {
-        self.inline.len() > context.environment.inline_count_max
-            || self.inline_bytes() > INLINE_BYTES_MAX
-    }
-
-    fn inline_bytes(&self) -> usize {
-        let bytes = |(name, value): &Row| name.len() + value.len();
-        self.inline.iter().map(bytes).sum()
+        self.inline
+            .is_overfull(context.environment.inline_count_max)
     }
 
     /// Switches to rows, and returns the inline elements for the caller to write.
     pub(crate) fn move_to_rows(&mut self, context: &Context<'_>) -> Vec<Row> {
         self.id = context.environment.revision;
         self.prefix = element_prefix(context.database, &self.key, self.id);
-        std::mem::take(&mut self.inline)
+        std::mem::take(&mut self.inline).rows().collect()
     }
 
     /// The key of a row in one of the collection's tables.
@@ -239,7 +230,7 @@ impl Collection {
             flags: 0,
             count: 0,
             header: Bytes::new(),
-            inline: Vec::new(),
+            inline: Inline::default(),
             id: 0,
             prefix: Bytes::new(),
             old: None,
@@ -248,21 +239,18 @@ impl Collection {
 
     /// The body of the record.
     pub(crate) fn encode(&self) -> Bytes {
-        let bytes = self.inline_bytes() + 4 * self.inline.len();
-        let mut out = Vec::with_capacity(24 + self.header.len() + bytes);
+        let inline = self.inline.encoded();
+        let mut out = Vec::with_capacity(24 + self.header.len() + inline.len());
         put_varint(&mut out, self.id);
         let count = if self.is_inline() {
-            self.inline.len() as u64
+            self.inline.count() as u64
         } else {
             self.count
         };
         put_varint(&mut out, count);
         out.put_u8(self.flags);
         put_sized(&mut out, &self.header);
-        for (name, value) in &self.inline {
-            put_sized(&mut out, name);
-            put_sized(&mut out, value);
-        }
+        out.put_slice(inline);
         out.into()
     }
 }

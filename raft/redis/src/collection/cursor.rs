@@ -72,7 +72,7 @@ fn page(
     count: u64,
 ) -> Result<(u64, Vec<Row>)> {
     if collection.is_inline() {
-        return Ok((0, collection.inline.clone()));
+        return Ok((0, collection.inline.rows().collect()));
     }
     let (mut rows, mut bytes, mut last) = (Vec::new(), 0, 0);
     let dropped = DROPPED_BITS * u32::from(context.has_features(RELEASE_0_3_FEATURES));

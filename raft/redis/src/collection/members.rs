@@ -32,8 +32,8 @@ impl Collection {
     pub(crate) fn member(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<Bytes>> {
         if self.is_inline() {
             context.charge(self.count)?;
-            let row = self.inline.iter().find(|row| row.0 == name);
-            return Ok(row.map(|row| row.1.clone()));
+            let found = self.inline.find(name);
+            return Ok(found.map(|(_, value)| self.inline.share(value)));
         }
         let mut found = context.get(&self.member_key(name))?;
         if let Some(value) = found.as_mut().filter(|_| name.len() > NAME_BYTES_MAX) {
@@ -67,9 +67,9 @@ impl Collection {
         }
         context.charge(self.count + value.len() as u64)?;
         if is_new {
-            self.inline.push((name.clone(), value));
-        } else if let Some(row) = self.inline.iter_mut().find(|row| row.0 == name) {
-            row.1 = value;
+            self.inline.insert(self.inline.count(), (name, &value));
+        } else if let Some((index, _)) = self.inline.find(name) {
+            self.inline.replace(index, (name, &value));
         }
         if !self.is_overfull(context) {
             return Ok(Vec::new());
@@ -85,7 +85,9 @@ impl Collection {
     pub(crate) fn remove_member(&mut self, context: &mut Context<'_>, name: &[u8]) -> Result<()> {
         self.count = self.count.checked_sub(1).ok_or(BAD_COUNT)?;
         if self.is_inline() {
-            self.inline.retain(|row| row.0 != name);
+            if let Some((index, _)) = self.inline.find(name) {
+                self.inline.remove(index);
+            }
             return context.charge(self.count);
         }
         context.delete(self.member_key(name))
@@ -130,7 +132,7 @@ impl Collection {
         hashes: Range<u64>,
     ) -> Rows<'a> {
         if self.is_inline() {
-            return Box::new(self.inline.iter().cloned().map(Ok));
+            return Box::new(self.inline.rows().map(Ok));
         }
         let bound = |hash| match hash {
             HASH_END.. => self.span(MEMBERS).end,

@@ -156,7 +156,7 @@ fn position_key(collection: &Collection, (date, hash): Position, name: &[u8]) ->
 }
 
 fn purge_inline(context: &mut Context<'_>, hash: &mut Hash) -> Result<()> {
-    for (name, stored) in hash.collection.inline.clone() {
+    for (name, stored) in hash.collection.inline.clone().rows() {
         let field = Field::decode(stored)?;
         if has_passed(context, field.date) {
             hash.remove(context, &name, &field)?;
@@ -261,9 +261,9 @@ impl Summary {
         }
         if collection.is_inline() {
             *self = Self::default();
-            for (name, stored) in &collection.inline {
-                if let Some(date) = Field::decode(stored.clone())?.date {
-                    self.add(date, name);
+            for (name, stored) in collection.inline.rows() {
+                if let Some(date) = Field::decode(stored)?.date {
+                    self.add(date, &name);
                 }
             }
         } else {

@@ -94,8 +94,9 @@ impl List {
         if !self.collection.is_inline() {
             return self.read_rows(context, indexes);
         }
-        let items = &self.collection.inline[slot(indexes.start)..slot(indexes.end)];
-        Ok(items.iter().map(|(item, _)| item.clone()).collect())
+        let inline = &self.collection.inline;
+        let items = inline.range(slot(indexes.start)..slot(indexes.end));
+        Ok(items.map(|(item, _)| inline.share(item)).collect())
     }
 
     /// Up to `found_max` occurrences of `value` within `compared_max` elements from an end.
@@ -108,9 +109,10 @@ impl List {
         compared_max: u64,
     ) -> Result<Vec<Occurrence>> {
         let items = if self.collection.is_inline() {
-            let items = self.collection.inline.iter().enumerate();
-            from.inward()
-                .order(items.map(|(at, (item, _))| Ok((at as u64, item.clone()))))
+            let inline = &self.collection.inline;
+            let items: Vec<_> = (0..).zip(inline.elements()).collect();
+            let shared = |(at, (item, _))| Ok((at, inline.share(item)));
+            from.inward().order(items.into_iter().map(shared))
         } else {
             self.scan(context, ELEMENTS, &self.positions, from.inward())
         };
@@ -152,9 +154,7 @@ impl List {
         item: Bytes,
     ) -> Result<()> {
         if self.collection.is_inline() {
-            self.collection
-                .inline
-                .insert(slot(index), (item, Bytes::new()));
+            self.collection.inline.insert(slot(index), (&item, &[]));
         } else {
             let position = self.free_position(context, index)?;
             self.put_row(context, position, item)?;
@@ -166,7 +166,7 @@ impl List {
     /// Replaces the element at `index`, which exists.
     pub(super) fn set(&mut self, context: &mut Context<'_>, index: u64, item: Bytes) -> Result<()> {
         if self.collection.is_inline() {
-            self.collection.inline[slot(index)].0 = item;
+            self.collection.inline.replace(slot(index), (&item, &[]));
             return self.move_to_rows_if_overfull(context);
         }
         let position = self.position_of(context, index)?;
@@ -195,7 +195,7 @@ impl List {
             let (removed, _) = end.split(&(0..self.count()), count);
             self.collection
                 .inline
-                .drain(slot(removed.start)..slot(removed.end));
+                .splice(slot(removed.start)..slot(removed.end), &[]);
         } else if count > 0 {
             self.trim_rows(context, end, count)?;
         }

@@ -74,7 +74,7 @@ fn combine(context: &mut Context<'_>, keys: &[Bytes], operation: Operation) -> R
 fn open_all(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<Collection>> {
     let charged = |key| {
         let set = open(context, key)?;
-        context.charge(ROW_WORK * set.inline.len() as u64)?;
+        context.charge(ROW_WORK * set.inline.count() as u64)?;
         Ok(set)
     };
     keys.iter().map(charged).collect()

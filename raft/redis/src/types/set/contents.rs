@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::collection::inline::Element;
 use crate::collection::members::MEMBERS;
 use crate::collection::{Collection, sample};
 use crate::context::WRITE_WORK;
@@ -75,11 +76,13 @@ pub(crate) fn add_absent(
     set.write_member(context, name, Bytes::new(), true)?;
     let number = parse_integer(name);
     if set.flags == INTSET && number.is_some() && set.count <= INTSET_COUNT_MAX {
-        if let Some(row) = set.inline.pop() {
-            let at = set
-                .inline
-                .partition_point(|row| parse_integer(&row.0) < number);
-            set.inline.insert(at, row);
+        if let Some(last) = set.inline.count().checked_sub(1) {
+            let is_lower = |element: &Element<'_>| parse_integer(element.0) < number;
+            let index = set.inline.range(0..last).take_while(is_lower).count();
+            if index < last {
+                set.inline.remove(last);
+                set.inline.insert(index, (name, &[]));
+            }
         }
     } else if set.count <= LISTPACK_COUNT_MAX && name.len() <= LISTPACK_NAME_BYTES_MAX {
         set.flags = set.flags.max(LISTPACK);

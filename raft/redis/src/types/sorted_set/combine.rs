@@ -240,7 +240,7 @@ impl Input {
         }
         let collection = Collection::decode(context, key, value)?;
         // All inputs are in memory at once.
-        context.charge(ROW_WORK * collection.inline.len() as u64)?;
+        context.charge(ROW_WORK * collection.inline.count() as u64)?;
         match collection.kind {
             Kind::Set => Ok(Self::Plain(collection)),
             _ => SortedSet::new(collection).map(Self::Sorted),

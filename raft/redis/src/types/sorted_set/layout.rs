@@ -11,6 +11,7 @@ use super::index::{Index, ORDER};
 use super::position::{self, SCORE_BYTES, before_score, score_of};
 use super::{Item, charge_sort};
 use crate::collection::Collection;
+use crate::collection::inline::{Element, Inline};
 use crate::collection::members::{short_name, whole_name, with_long_name};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::join;
@@ -69,10 +70,11 @@ impl SortedSet {
         direction: Direction,
     ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
         let Some(index) = &self.index else {
-            let rows = self.collection.inline[self.inline_range(&span)].iter();
-            return direction.order(rows.map(|(name, score)| {
+            let inline = &self.collection.inline;
+            let elements: Vec<_> = inline.range(self.inline_range(&span)).collect();
+            return direction.order(elements.into_iter().map(move |(name, score)| {
                 context.charge(ROW_WORK)?;
-                Ok((name.clone(), score_of(score)?))
+                Ok((inline.share(name), score_of(score)?))
             }));
         };
         let rows = index.rows(context, &self.collection, span, direction);
@@ -110,7 +112,7 @@ impl SortedSet {
         }
         let row = usize::try_from(rank)
             .ok()
-            .and_then(|rank| self.collection.inline.get(rank));
+            .and_then(|rank| self.collection.inline.elements().nth(rank));
         row.map_or(Ok(position::ALL.end), |(name, score)| {
             position::checked(join(&[score, name]))
         })
@@ -126,11 +128,7 @@ impl SortedSet {
         charge_sort(context, changes.len())?;
         let set = &mut self.collection;
         let Some(index) = &mut self.index else {
-            set.inline.retain(|(name, _)| !changes.contains_key(name));
-            let items = changes
-                .iter()
-                .filter_map(|(name, change)| Some(((*name).clone(), change.new?)));
-            extend_inline(context, set, items)?;
+            change_inline(context, set, changes)?;
             return self.save(context, event);
         };
         let (mut added, mut removed) = (Vec::new(), Vec::new());
@@ -149,7 +147,7 @@ impl SortedSet {
         index.insert(context, set, &added)?;
         index.remove(context, set, &removed, false)?;
         index.encode_into(set);
-        set.flags |= flags_for(set.count, changes.keys().copied());
+        set.flags |= flags_for(set.count, changes.keys().map(|name| &name[..]));
         self.save(context, event)
     }
 
@@ -181,10 +179,12 @@ impl SortedSet {
             index.encode_into(&mut self.collection);
         } else {
             let start = self.inline_rank(&positions[0]);
-            if start + items.len() > self.collection.inline.len() {
+            if start + items.len() > self.collection.inline.count() {
                 return Err(Error::Corrupt("order of a sorted set"));
             }
-            self.collection.inline.drain(start..start + items.len());
+            self.collection
+                .inline
+                .splice(start..start + items.len(), &[]);
             self.collection.count -= items.len() as u64;
         }
         self.save(context, event)
@@ -237,7 +237,7 @@ impl SortedSet {
     pub(super) fn replace(
         mut self,
         context: &mut Context<'_>,
-        items: Vec<Item>,
+        items: &[Item],
         event: &'static str,
     ) -> Result<()> {
         let set = &mut self.collection;
@@ -246,11 +246,9 @@ impl SortedSet {
         }
         set.count = 0;
         if !items.is_empty() {
-            let rows = items.into_iter();
-            set.inline = rows
-                .map(|(name, score)| (name, before_score(score)))
-                .collect();
-            move_into_rows(context, set)?;
+            let scores = encoded_scores(items);
+            let elements: Vec<_> = elements_of(items, &scores).collect();
+            move_into_rows(context, set, &elements)?;
         }
         self.save(context, event)
     }
@@ -264,7 +262,7 @@ impl SortedSet {
 
     /// Removes all members with one range delete.
     pub(super) fn clear(self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
-        self.replace(context, Vec::new(), event)
+        self.replace(context, &[], event)
     }
 
     fn save(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
@@ -276,10 +274,8 @@ impl SortedSet {
     }
 
     fn inline_rank(&self, position: &[u8]) -> usize {
-        let bound = position.split_at(SCORE_BYTES);
-        self.collection
-            .inline
-            .partition_point(|(name, score)| (&score[..], &name[..]) < bound)
+        let (score, name) = position.split_at(SCORE_BYTES);
+        inline_rank(&self.collection.inline, (name, score))
     }
 
     fn inline_range(&self, span: &Span) -> Range<usize> {
@@ -311,7 +307,7 @@ pub(crate) fn fill(
     {
         return Err(Error::Abort("ERR Bad data format".into()));
     }
-    extend_inline(context, collection, items.into_iter())
+    extend_inline(context, collection, &|_| true, &items)
 }
 
 /// Adds distinct members that the set does not have. The caller saves it.
@@ -322,7 +318,7 @@ pub(crate) fn extend(
 ) -> Result<()> {
     charge_sort(context, items.len())?;
     if set.is_inline() {
-        return extend_inline(context, set, items.into_iter());
+        return extend_inline(context, set, &|_| true, &items);
     }
     let mut index = Index::decode(set)?;
     let mut added = Vec::with_capacity(items.len());
@@ -332,34 +328,91 @@ pub(crate) fn extend(
     added.sort_unstable();
     index.insert(context, set, &added)?;
     index.encode_into(set);
-    set.flags |= flags_for(set.count, items.iter().map(|(name, _)| name));
+    set.flags |= flags_for(set.count, items.iter().map(|(name, _)| &name[..]));
     Ok(())
 }
 
-/// Adds new members to an inline set, which moves to rows if they do not fit.
+/// Changes members of an inline set. A single change that fits leaves the other elements encoded.
+fn change_inline(
+    context: &mut Context<'_>,
+    set: &mut Collection,
+    changes: &BTreeMap<&Bytes, Change>,
+) -> Result<()> {
+    if let (1, Some((name, change))) = (changes.len(), changes.first_key_value()) {
+        let mut inline = set.inline.clone();
+        if let Some((index, _)) = change.old.and_then(|_| inline.find(name)) {
+            inline.remove(index);
+        }
+        if let Some(score) = change.new.map(position::encode_score) {
+            inline.insert(inline_rank(&inline, (name, &score)), (name, &score));
+        }
+        if !inline.is_overfull(context.environment.inline_count_max) {
+            set.count = inline.count() as u64;
+            set.flags |= flags_for(set.count, [&name[..]].into_iter());
+            set.inline = inline;
+            return Ok(());
+        }
+    }
+    let new = |(name, change): (&&Bytes, &Change)| Some(((*name).clone(), change.new?));
+    let items: Vec<_> = changes.iter().filter_map(new).collect();
+    let old = set.inline.clone();
+    let stays = |name: &[u8]| !changes.contains_key(&old.share(name));
+    extend_inline(context, set, &stays, &items)
+}
+
+/// Adds new members to those of an inline set that stay. It moves to rows if they do not fit.
 fn extend_inline(
     context: &mut Context<'_>,
     set: &mut Collection,
-    items: impl Iterator<Item = Item>,
+    stays: &dyn Fn(&[u8]) -> bool,
+    items: &[Item],
 ) -> Result<()> {
-    set.inline
-        .extend(items.map(|(name, score)| (name, before_score(score))));
-    set.count = set.inline.len() as u64;
-    set.flags |= flags_for(set.count, set.inline.iter().map(|(name, _)| name));
-    if !set.is_overfull(context) {
-        set.inline
-            .sort_by(|one, other| (&one.1, &one.0).cmp(&(&other.1, &other.0)));
-        return Ok(());
+    let (old, scores) = (std::mem::take(&mut set.inline), encoded_scores(items));
+    let kept = old.elements().filter(|(name, _)| stays(name));
+    let mut elements: Vec<_> = kept.chain(elements_of(items, &scores)).collect();
+    set.count = elements.len() as u64;
+    set.flags |= flags_for(set.count, elements.iter().map(|(name, _)| *name));
+    if Inline::would_be_overfull(&elements, context.environment.inline_count_max) {
+        return move_into_rows(context, set, &elements);
     }
-    move_into_rows(context, set)
+    elements.sort_by_key(|(name, score)| (*score, *name));
+    set.inline = Inline::of(&elements);
+    Ok(())
 }
 
-/// Writes the inline elements, of which there is at least one, as the only rows of a new id.
-fn move_into_rows(context: &mut Context<'_>, set: &mut Collection) -> Result<()> {
-    context.require(set.inline.len() as u64, 2 * WRITE_WORK)?;
-    let rows = set.move_to_rows(context).into_iter();
-    let mut positions = rows
-        .map(|(name, score)| put_rows(context, set, &name, score))
+/// The number of inline elements that sort below this one.
+fn inline_rank(inline: &Inline, (name, score): Element<'_>) -> usize {
+    let head = |score: &[u8]| score.first_chunk().copied().map(u64::from_be_bytes);
+    let bound = (head(score), name);
+    let is_below = |(name, score): &Element<'_>| (head(score), *name) < bound;
+    inline.elements().take_while(is_below).count()
+}
+
+fn encoded_scores(items: &[Item]) -> Vec<[u8; SCORE_BYTES]> {
+    let scores = items
+        .iter()
+        .map(|(_, score)| position::encode_score(*score));
+    scores.collect()
+}
+
+fn elements_of<'a>(
+    items: &'a [Item],
+    scores: &'a [[u8; SCORE_BYTES]],
+) -> impl Iterator<Item = Element<'a>> {
+    (items.iter().zip(scores)).map(|((name, _), score)| (&name[..], &score[..]))
+}
+
+/// Writes the elements, of which there is at least one, as the only rows of a new id.
+fn move_into_rows(
+    context: &mut Context<'_>,
+    set: &mut Collection,
+    elements: &[Element<'_>],
+) -> Result<()> {
+    context.require(elements.len() as u64, 2 * WRITE_WORK)?;
+    set.move_to_rows(context);
+    let mut positions = elements
+        .iter()
+        .map(|(name, score)| put_rows(context, set, name, Bytes::copy_from_slice(score)))
         .collect::<Result<Vec<_>>>()?;
     positions.sort_unstable();
     Index::build(context, set, &positions)?.encode_into(set);
@@ -380,7 +433,7 @@ fn put_rows(
     Ok(position)
 }
 
-fn flags_for<'a>(count: u64, mut names: impl Iterator<Item = &'a Bytes>) -> u8 {
+fn flags_for<'a>(count: u64, mut names: impl Iterator<Item = &'a [u8]>) -> u8 {
     if count > LISTPACK_COUNT_MAX || names.any(|name| name.len() > LISTPACK_NAME_BYTES_MAX) {
         FLAG_SKIPLIST
     } else {

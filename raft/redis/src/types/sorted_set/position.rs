@@ -22,7 +22,12 @@ pub(super) const NONE: Span =
 
 /// The position of a member.
 pub(super) fn of(name: &[u8], score: f64) -> Bytes {
-    join(&[&ordered(score).to_be_bytes(), &short_name(name)])
+    join(&[&encode_score(score), &short_name(name)])
+}
+
+/// A score as it is stored.
+pub(super) fn encode_score(score: f64) -> [u8; SCORE_BYTES] {
+    ordered(score).to_be_bytes()
 }
 
 /// The smallest byte string above `position`.
@@ -32,7 +37,7 @@ pub(super) fn after(position: &[u8]) -> Bytes {
 
 /// The encoded score, which is also the lowest position with this score.
 pub(crate) fn before_score(score: f64) -> Bytes {
-    join(&[&ordered(score).to_be_bytes()])
+    join(&[&encode_score(score)])
 }
 
 /// The lowest position with a higher score.

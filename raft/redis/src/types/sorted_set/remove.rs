@@ -66,7 +66,7 @@ pub(super) fn remove_range(
         let end = set.rank(context, &span.end)?;
         let removed = end.saturating_sub(start).min(limit);
         if let Some(kept) = set.few_outside(context, start..start + removed)? {
-            set.replace(context, kept, event)?;
+            set.replace(context, &kept, event)?;
             return Ok(Reply::count(removed));
         }
         set.require_removals(context, removed)?;
