@@ -51,7 +51,7 @@ impl KeyStart {
 
 /// One entry of the JSON report.
 #[derive(Serialize)]
-struct SlowRequest<'a> {
+struct SlowRequest {
     /// Milliseconds since its answer.
     ago_ms: u64,
     took_ms: u64,
@@ -60,7 +60,7 @@ struct SlowRequest<'a> {
     request_bytes: usize,
     /// The start of the key, escaped.
     key: String,
-    client: &'a str,
+    client: String,
 }
 
 /// A finished request.
@@ -81,7 +81,7 @@ struct Entry {
     status: &'static str,
     bytes: usize,
     key: KeyStart,
-    client: String,
+    client: Caller,
     ended: Monotonic,
     took: Duration,
 }
@@ -118,7 +118,7 @@ impl SlowLog {
             status: request.status,
             bytes: request.bytes,
             key: request.key,
-            client: request.caller.to_string(),
+            client: request.caller.clone(),
             ended,
             took: request.took,
         });
@@ -129,7 +129,7 @@ impl SlowLog {
         let newest = lock(&self.newest);
         let mut both: Vec<&Entry> = newest.slow.iter().chain(&newest.major).collect();
         both.sort_by_key(|slow| Reverse(slow.ended));
-        let entries: Vec<SlowRequest<'_>> = both
+        let entries: Vec<SlowRequest> = both
             .into_iter()
             .map(|slow| SlowRequest {
                 ago_ms: millis(now.saturating_duration_since(slow.ended)),
@@ -138,7 +138,7 @@ impl SlowLog {
                 status: slow.status,
                 request_bytes: slow.bytes,
                 key: slow.key.as_bytes().escape_ascii().to_string(),
-                client: &slow.client,
+                client: slow.client.to_string(),
             })
             .collect();
         serde_json::to_string(&entries).expect("numbers and text are JSON")

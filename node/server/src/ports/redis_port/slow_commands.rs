@@ -1,6 +1,10 @@
 //! SLOWLOG and LATENCY. A duration runs from a command's arrival to its reply.
+//!
+//! All commands are slow when the node is overloaded, and most entries are never read. So an entry
+//! is kept as plain values, and becomes a reply only in SLOWLOG GET.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -10,6 +14,7 @@ use kelp_redis::route::SlowCommand;
 use kelp_redis::{Error, Reply, Result};
 
 use crate::base::lock::lock;
+use crate::ports::connections::KeyStart;
 
 /// The limits of a kept command, as in Redis.
 const ARGUMENT_COUNT_MAX: usize = 32;
@@ -25,23 +30,42 @@ pub(super) struct SlowCommands(Mutex<State>);
 #[derive(Default)]
 struct State {
     next_id: u64,
-    /// The newest first.
-    entries: VecDeque<Reply>,
+    /// With their ids, the newest first.
+    entries: VecDeque<(u64, SlowEntry)>,
     /// Unix seconds and milliseconds, the oldest first.
     spikes: VecDeque<[u64; 2]>,
     worst_millis: u64,
 }
 
+/// A slow command.
+pub(super) struct SlowEntry {
+    pub(super) unix_seconds: u64,
+    pub(super) took: Duration,
+    pub(super) words: Words,
+    pub(super) address: SocketAddr,
+    pub(super) client_name: String,
+}
+
+/// What is known of a slow command. It shares no memory with the connection's input.
+pub(super) enum Words {
+    /// Its name in the table, and the start of its key if it has one.
+    Start(&'static str, KeyStart),
+    All(Shortened),
+}
+
+/// A bounded copy of a command.
+pub(super) struct Shortened {
+    /// For each kept argument its whole length, then its start.
+    kept: Vec<u8>,
+    dropped_count: usize,
+}
+
 impl SlowCommands {
-    /// `fields` are those of a SLOWLOG entry after its id.
-    pub(super) fn add(&self, fields: [Reply; 5], count_max: u64) {
+    pub(super) fn add(&self, entry: SlowEntry, count_max: u64) {
         let mut state = lock(&self.0);
-        let entry = [Reply::count(state.next_id)]
-            .into_iter()
-            .chain(fields)
-            .collect();
+        let id = state.next_id;
         state.next_id += 1;
-        state.entries.push_front(Reply::Array(entry));
+        state.entries.push_front((id, entry));
         state
             .entries
             .truncate(usize::try_from(count_max).unwrap_or(usize::MAX));
@@ -83,7 +107,7 @@ impl SlowCommands {
                     entries
                         .iter()
                         .take(usize::try_from(count).unwrap_or(usize::MAX))
-                        .cloned()
+                        .map(|(id, entry)| entry.reply(*id))
                         .collect(),
                 )
             }
@@ -125,25 +149,82 @@ impl SlowCommands {
     }
 }
 
-/// A bounded copy of a command.
-pub(super) fn shortened(arguments: &[Bytes]) -> Vec<Bytes> {
-    let kept = if arguments.len() > ARGUMENT_COUNT_MAX {
-        ARGUMENT_COUNT_MAX - 1
-    } else {
-        arguments.len()
-    };
-    let copies = arguments[..kept].iter().map(|argument| {
-        match argument.split_at_checked(ARGUMENT_BYTES_MAX) {
-            Some((start, rest @ [_, ..])) => {
-                [start, format!("... ({} more bytes)", rest.len()).as_bytes()]
-                    .concat()
-                    .into()
+impl SlowEntry {
+    fn reply(&self, id: u64) -> Reply {
+        let words = match &self.words {
+            Words::Start(name, key) => {
+                let key = Some(key.as_bytes()).filter(|key| !key.is_empty());
+                let name = name.split('|').map(Bytes::from);
+                name.chain(key.map(Bytes::copy_from_slice)).collect()
             }
-            _ => Bytes::copy_from_slice(argument),
+            Words::All(command) => command.words(),
+        };
+        Reply::Array(vec![
+            Reply::count(id),
+            Reply::count(self.unix_seconds),
+            Reply::count(self.took.as_micros()),
+            Reply::bulks(words),
+            Reply::bulk(self.address.to_string()),
+            Reply::bulk(self.client_name.clone()),
+        ])
+    }
+}
+
+impl Shortened {
+    pub(super) fn of(arguments: &[Bytes]) -> Self {
+        let kept_count = if arguments.len() > ARGUMENT_COUNT_MAX {
+            ARGUMENT_COUNT_MAX - 1
+        } else {
+            arguments.len()
+        };
+        let lengths = arguments[..kept_count].iter().map(Bytes::len);
+        let bytes = lengths.map(|length| size_of::<usize>() + length.min(ARGUMENT_BYTES_MAX));
+        let mut kept = Vec::with_capacity(bytes.sum());
+        for argument in &arguments[..kept_count] {
+            kept.extend_from_slice(&argument.len().to_ne_bytes());
+            kept.extend_from_slice(&argument[..argument.len().min(ARGUMENT_BYTES_MAX)]);
         }
-    });
-    let more = arguments.len() - kept;
-    copies
-        .chain((more > 0).then(|| format!("... ({more} more arguments)").into()))
-        .collect()
+        Self {
+            kept,
+            dropped_count: arguments.len() - kept_count,
+        }
+    }
+
+    /// The words as Redis shows them.
+    fn words(&self) -> Vec<Bytes> {
+        let (mut words, mut rest) = (Vec::new(), &self.kept[..]);
+        while let Some((length, after)) = rest.split_first_chunk() {
+            let length = usize::from_ne_bytes(*length);
+            let (start, after) = after.split_at(length.min(ARGUMENT_BYTES_MAX));
+            let mut word = start.to_vec();
+            if length > start.len() {
+                word.extend(format!("... ({} more bytes)", length - start.len()).bytes());
+            }
+            words.push(word.into());
+            rest = after;
+        }
+        if self.dropped_count > 0 {
+            words.push(format!("... ({} more arguments)", self.dropped_count).into());
+        }
+        words
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_command_is_cut_as_in_redis_and_keeps_nothing_of_its_input() {
+        let long = Bytes::from(vec![b'v'; 1 << 20]);
+        let mut arguments = vec!["sadd".into(), Bytes::new(), long.slice(..128), long.clone()];
+        arguments.resize(40, "m".into());
+        let command = Shortened::of(&arguments);
+        drop(arguments);
+        assert!(long.is_unique() && command.kept.capacity() < 1 << 10);
+        let (words, start) = (command.words(), "v".repeat(128));
+        let cut = format!("{start}... (1048448 more bytes)");
+        assert_eq!(words[..5], ["sadd", "", &start, &cut, "m"]);
+        assert_eq!(words[30..], ["m", "... (9 more arguments)"]);
+    }
 }

@@ -21,7 +21,7 @@ use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::clients::{Client, Delivery, SharedMessage};
 use crate::ports::redis_port::commands::label_of;
 use crate::ports::redis_port::parameters::{Local, SLOW_MICROS};
-use crate::ports::redis_port::slow_commands::shortened;
+use crate::ports::redis_port::slow_commands::{Shortened, SlowEntry, Words};
 
 /// Invariant: a command is in `observed` at most from its start until [`Recorder::note_if_slow`].
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub(super) struct Recorder {
     /// The newest finished commands that the metrics do not have yet, and their count.
     uncounted: Option<(Finished, u64)>,
     /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
-    observed: BTreeMap<u64, Vec<Bytes>>,
+    observed: BTreeMap<u64, Shortened>,
 }
 
 /// Commands that are equal in this are counted together.
@@ -85,7 +85,7 @@ impl Recorder {
             return;
         }
         let arguments = redacted(command, arguments);
-        self.observed.insert(slot, shortened(&arguments));
+        self.observed.insert(slot, Shortened::of(&arguments));
         if command.has(Flag::Admin) || !has_monitors(context) {
             return;
         }
@@ -119,20 +119,16 @@ impl Recorder {
             context.slow_commands.add_spike(unix_seconds(), took);
         }
         if took >= Duration::from_micros(context.parameters.get(Local::SlowMicros)) {
-            let key =
-                Some(Bytes::copy_from_slice(mark.key.as_bytes())).filter(|key| !key.is_empty());
-            let name = command.name.split('|').map(Bytes::from);
-            let arguments = observed.unwrap_or_else(|| name.chain(key).collect());
-            let fields = [
-                Reply::count(unix_seconds()),
-                Reply::count(took.as_micros()),
-                Reply::bulks(arguments),
-                Reply::bulk(caller.address().to_string()),
-                Reply::bulk(client.details().name.clone()),
-            ];
+            let entry = SlowEntry {
+                unix_seconds: unix_seconds(),
+                took,
+                words: observed.map_or(Words::Start(command.name, mark.key), Words::All),
+                address: caller.address(),
+                client_name: client.details().name.clone(),
+            };
             context
                 .slow_commands
-                .add(fields, context.parameters.get(Local::SlowCountMax));
+                .add(entry, context.parameters.get(Local::SlowCountMax));
         }
     }
 }
