@@ -59,6 +59,24 @@ impl Request {
         }
     }
 
+    /// Appends what [`Request::encode`] returns for a single command, whose arguments are borrowed.
+    pub fn encode_command<'a>(
+        arguments: impl ExactSizeIterator<Item = &'a [u8]>,
+        version: RespVersion,
+        is_disk_full: bool,
+        out: &mut Vec<u8>,
+    ) {
+        let flags = (u8::from(version == RespVersion::V3) * FLAG_RESP3)
+            | (u8::from(is_disk_full) * FLAG_DISK_FULL);
+        // It has no watches.
+        out.extend_from_slice(&[flags, 0]);
+        put_varint(out, arguments.len() as u64);
+        for argument in arguments {
+            put_varint(out, argument.len() as u64);
+            out.extend_from_slice(argument);
+        }
+    }
+
     /// The body of a log command.
     pub fn encode(&self) -> Bytes {
         let arguments = self.commands.iter().flatten();

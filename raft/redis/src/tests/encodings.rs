@@ -105,6 +105,15 @@ proptest! {
     }
 
     #[test]
+    fn borrowed_command_is_encoded_as_an_owned_one(words in vec(bytes(), 1..4), flags: [bool; 2]) {
+        let (version, is_disk_full) = (if flags[0] { V2 } else { V3 }, flags[1]);
+        let mut out = Vec::new();
+        let borrowed = words.iter().map(|word| &word[..]);
+        Request::encode_command(borrowed, version, is_disk_full, &mut out);
+        prop_assert_eq!(Request { is_disk_full, ..Request::command(words, version) }.encode(), out);
+    }
+
+    #[test]
     fn reply_survives_its_encoding(reply in replies(), at: Index, noise in bytes()) {
         for version in [V2, V3] {
             let encoded = reply.encode(version).freeze();
