@@ -12,6 +12,7 @@ mod deferral;
 mod eviction;
 mod memory;
 mod metrics;
+mod mixed_pipelines;
 mod opcodes;
 mod order;
 mod outage;

@@ -255,7 +255,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "read_without_deadline",
-        place: "node/server/src/ports/connections/lane.rs",
+        place: "node/server/src/ports/connections/lane/giving_up.rs",
         bug: "A read in a failed round joins the next one, whatever its deadline.",
         needs: Traffic,
         finder: "an answer to each call within its deadline",

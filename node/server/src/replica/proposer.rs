@@ -40,8 +40,8 @@ use crate::base::events::wait_until_set;
 use crate::base::lock::lock;
 use crate::replica::proposer::metrics::OutboxMetrics;
 use outbox::{
-    Attempt, ConnectionOrder, EFFICIENT_WRITE_COUNT, Fenced, Outbox, OutboxLimits, Outcomes,
-    WriteOutcome, WriteRefusal,
+    Attempt, ConnectionOrder, EFFICIENT_WRITE_COUNT, Fenced, GroupPart, Outbox, OutboxLimits,
+    Outcomes, WriteOutcome, WriteRefusal,
 };
 
 /// Receives write outcomes and read views.
@@ -71,6 +71,18 @@ pub(crate) struct Ticket {
     /// Whether the deadline holds only until the write is sent, so that its outcome is never
     /// "unknown". Pops need that, and the writes that undo them.
     pub(crate) awaits_outcome: bool,
+    /// For a read in a group: the token of the next write there.
+    pub(crate) passed_by: Option<u32>,
+}
+
+/// What the outbox must know to accept a group.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupHead<'a> {
+    pub(crate) waiter: &'a dyn Waiter,
+    /// Whether earlier piggybacked reads of the connection must not see it.
+    pub(crate) after_reads: bool,
+    pub(crate) deadline: Monotonic,
+    pub(crate) write_count: usize,
 }
 
 impl Ticket {
@@ -103,6 +115,9 @@ impl Proposer {
         }
         let mut outbox = Outbox::new(node, boot, limits);
         outbox.awaits_outcome = |ticket: &Ticket| ticket.awaits_outcome && !mutant!("pop_in_doubt");
+        outbox.is_passed_by = |read: &Ticket, write: &Ticket| {
+            read.passed_by == Some(write.token) && read.is_of_same_waiter(write)
+        };
         Self {
             boot,
             outbox: Mutex::new(outbox),
@@ -150,6 +165,28 @@ impl Proposer {
             self.wake.notify_one();
         }
         Ok(())
+    }
+
+    /// Queues a group. Returns false, with `parts` unused, where [`Proposer::write`] fails.
+    pub(crate) fn write_group<'a>(
+        &self,
+        order: &mut ConnectionOrder,
+        head: GroupHead<'_>,
+        parts: impl Iterator<Item = GroupPart<'a, Ticket, Ticket>>,
+    ) -> bool {
+        let mut outbox = self.lock();
+        let is_admitted = !head.waiter.is_stopped()
+            && outbox.admit(order, head.after_reads, head.deadline, head.write_count);
+        if is_admitted {
+            outbox.push_group(order, head.deadline, parts);
+        }
+        self.is_behind.store(outbox.is_behind(), Ordering::Relaxed);
+        let is_due = is_admitted && outbox.is_due();
+        drop(outbox);
+        if is_due {
+            self.wake.notify_one();
+        }
+        is_admitted
     }
 
     /// Expires all writes of `waiter` at the next tick.
@@ -298,16 +335,17 @@ impl ApplyObserver for Proposer {
             // The packer reports the outcomes of its large entries: waking their many connections
             // from the applier's thread would slow the applier, which limits a busy leader.
             let is_large = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if replies.len() >= EFFICIENT_WRITE_COUNT);
-            let is_left_to_packer = sub_batch.is_proposed_here && is_large;
+            let is_complete = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if deferred_from(replies).is_none());
+            let is_left_to_packer = sub_batch.is_proposed_here && is_large && is_complete;
             if !is_left_to_packer && !resends_late_writes() {
                 self.settle(sub_batch, index);
             }
-            // Reads behind deferred writes wait until these are executed.
-            let is_complete = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if deferred_from(replies).is_none());
-            if !is_complete {
-                continue;
-            }
-            let readers = self.lock().applied(sub_batch.batch);
+            let readers = match sub_batch.outcome {
+                _ if is_complete => self.lock().applied(sub_batch.batch),
+                // Reads behind deferred writes wait until these are executed.
+                SubBatchOutcome::Executed(_) => self.lock().applied_in_part(sub_batch.batch),
+                _ => continue,
+            };
             for reader in readers {
                 reader
                     .waiter

@@ -15,7 +15,7 @@
 //!
 //! So a busy node needs no ReadIndex rounds: the log entry of its writes proves that the reads are
 //! up to date. A piggybacked read does not delay later writes: if they touch the same keys, the
-//! proposer ends the sub-batch after the read.
+//! proposer ends the sub-batch after the read. A [`group`] takes several requests there at once.
 //!
 //! The lane is protocol-independent: `M` identifies a request, `R` describes a read. Each outcome
 //! is returned once by [`Lane::next_outcome`]; [`Lane::next_ready`] returns the reads to serve.
@@ -37,8 +37,10 @@ use crate::replica::proposer::outbox::{ConnectionOrder, WriteOutcome, WriteRefus
 use crate::replica::proposer::{Ticket, Waiter};
 use disk_reads::DiskRead;
 use footprint::Footprint;
+use group::Group;
 use piggybacked::PiggybackedReads;
 
+pub(crate) use group::GROUPED_BYTES_MAX;
 pub(crate) use pending_request::PendingRequest;
 pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
 
@@ -46,6 +48,7 @@ mod capacity;
 mod disk_reads;
 pub(crate) mod footprint;
 mod giving_up;
+mod group;
 mod leaving;
 mod pending_request;
 mod piggybacked;
@@ -125,6 +128,8 @@ pub(crate) struct Lane<M, R> {
     refused_at_disk_count: usize,
     /// The deadline of the read that [`Lane::next_ready`] returned last.
     serving_deadline: Monotonic,
+    /// Its requests are earlier than those in `held`.
+    group: Group<M, R>,
     held: VecDeque<Held<M, R>>,
     /// Whether writes wait here, instead of being refused, while the proposer is full.
     waits_for_proposer: bool,
@@ -150,6 +155,7 @@ impl<M: Copy, R> Lane<M, R> {
             at_disk_count: 0,
             refused_at_disk_count: 0,
             serving_deadline: Monotonic::from_nanos(0),
+            group: Group::new(),
             held: VecDeque::new(),
             waits_for_proposer: false,
             is_pop: |_| false,
@@ -182,13 +188,14 @@ impl<M: Copy, R> Lane<M, R> {
             + self.waiting.len()
             + self.running.len()
             + self.ready.len()
+            + self.group.len()
             + self.held.len()
             + self.outcomes.len()
     }
 
     /// Whether a write has no outcome yet.
     pub(crate) fn is_writing(&self) -> bool {
-        !(self.writes.is_empty() && self.held.is_empty())
+        !(self.writes.is_empty() && self.group.is_empty() && self.held.is_empty())
     }
 
     /// True while a request can expire here or waits for capacity.
@@ -196,6 +203,7 @@ impl<M: Copy, R> Lane<M, R> {
         !(self.waiting.is_empty()
             && self.running.is_empty()
             && self.at_disk_count == 0
+            && self.group.is_empty()
             && self.held.is_empty()
             && self.piggybacked.is_empty()
             && self.ready.is_empty())
@@ -217,7 +225,7 @@ impl<M: Copy, R> Lane<M, R> {
         };
         // A write passes no held request. It also waits for the round of an earlier read of its
         // keys, whose view could otherwise contain it.
-        let encode = if self.held.is_empty() && !self.is_in_round(footprint) {
+        let encode = if self.submit_earlier() && !self.is_in_round(footprint) {
             match self.submit(mark, footprint, deadline, encode) {
                 Ok(()) => return,
                 Err(encode) => encode,
@@ -255,7 +263,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     fn queue_read(&mut self, job: ReadJob<M, R>) {
         // A held request may be a write that this read must see, so the read queues behind it.
-        let held = if self.held.is_empty() {
+        let held = if self.submit_earlier() {
             self.start_read(job)
         } else {
             Some(job)
@@ -346,6 +354,9 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Releases held requests in order, until one must still wait.
     pub(crate) fn release(&mut self) {
+        if !self.submit_group() {
+            return;
+        }
         while let Some(held) = self.held.pop_front() {
             let held = match held {
                 Held::Write(write) => {
@@ -368,37 +379,6 @@ impl<M: Copy, R> Lane<M, R> {
             self.held.push_front(held);
             return;
         }
-    }
-
-    /// Refuses waiting requests that are past their deadline, or all of them without a leader.
-    pub(crate) fn expire(&mut self, now: Monotonic) {
-        let is_leaderless = self.replica.leadership.is_lost();
-        let mut refused = Vec::new();
-        let mut keep = |mark: M, deadline: Monotonic, late: LaneRefusal| {
-            let refusal = if is_leaderless {
-                Some(LaneRefusal::Leaderless)
-            } else {
-                (deadline <= now).then_some(late)
-            };
-            refused.extend(refusal.map(|refusal| (mark, refusal)));
-            refusal.is_none()
-        };
-        self.waiting
-            .retain(|job| keep(job.mark, job.deadline, LaneRefusal::LateRead));
-        self.held.retain(|held| match held {
-            Held::Read(job) => keep(job.mark, job.deadline, LaneRefusal::LateRead),
-            Held::Write(write) => keep(write.mark, write.deadline, LaneRefusal::LateWrite),
-        });
-        self.piggybacked
-            .refuse_unless(|job| keep(job.mark, job.deadline, LaneRefusal::LateRead));
-        for (mark, refusal) in refused {
-            self.refuse(mark, refusal);
-        }
-        // A failed round is followed by the next at once, so its reads are never seen waiting.
-        if !mutant!("read_without_deadline") {
-            self.expire_round(now);
-        }
-        self.expire_with_view(now);
     }
 
     fn is_written(&self, footprint: Footprint) -> bool {
@@ -478,12 +458,16 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     fn ticket(&self, token: usize) -> Ticket {
-        let token = u32::try_from(token).expect("requests in flight are bounded");
-        Ticket {
-            waiter: Arc::clone(&self.mailbox) as Arc<dyn Waiter>,
-            token,
-            awaits_outcome: false,
-        }
+        ticket_for(&self.mailbox, token)
+    }
+}
+
+fn ticket_for(mailbox: &Arc<Mailbox>, token: usize) -> Ticket {
+    Ticket {
+        waiter: Arc::clone(mailbox) as Arc<dyn Waiter>,
+        token: u32::try_from(token).expect("requests in flight are bounded"),
+        awaits_outcome: false,
+        passed_by: None,
     }
 }
 

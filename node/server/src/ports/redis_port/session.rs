@@ -28,13 +28,17 @@ mod reads;
 mod recipient;
 mod recorder;
 mod replies;
+mod requests;
 mod rights;
 mod scan;
 mod server;
+mod stores;
 mod subscribe;
 mod tasks;
 mod touch;
+mod trailing;
 mod transaction;
+mod tries;
 mod upgrade;
 mod writes;
 
@@ -140,6 +144,8 @@ pub(super) struct Session {
     pass: Pass,
     pops: pops::Pops,
     pipeline: Pipeline,
+    requests: requests::Requests,
+    stores: stores::Stores,
     tasks: tasks::Tasks,
     transaction: Transaction,
     recipient: Recipient,
@@ -210,6 +216,7 @@ impl ProtocolSession for Session {
         self.delete.is_none()
             && !self.tasks.pause_input()
             && !self.client.is_quitting()
+            && !self.pops.tries.pause_input(self.replies.next_reply())
             && !self.holds_invalidations()
             && memory_use.accepts_input(self.replies.len())
             && (memory_use.output.len() < UNAUTHENTICATED_BYTES_MAX || self.is_greeted())
@@ -256,6 +263,8 @@ impl ProtocolSession for Session {
     fn report_held(&mut self, input_bytes: usize) {
         let queues =
             self.lane.allocated() + self.replies.allocated() + self.replies.undelivered().bytes();
+        let queues = queues + self.requests.allocated() + self.pops.allocated();
+        let queues = queues + self.tasks.trailing.allocated();
         self.memory_use
             .report(input_bytes + queues + self.parser.allocated() + self.state_bytes());
     }
@@ -267,6 +276,8 @@ impl ProtocolSession for Session {
     fn release_queues(&mut self) {
         self.lane.release_queues();
         self.replies.release();
+        self.requests.release(self.replies.next_reply());
+        self.tasks.trailing.release();
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
@@ -287,6 +298,7 @@ impl ProtocolSession for Session {
                     Some(name) => self.command(name, arguments, consumed),
                     None => Some(Flow::Continue),
                 };
+                self.pops.tries.end_command(input, consumed);
                 flow.map_or(Frame::Later, |flow| Frame::Taken {
                     bytes: consumed,
                     flow,
@@ -343,6 +355,7 @@ impl ProtocolSession for Session {
         self.lane.release();
         self.reply_finished();
         self.start_deferred();
+        self.lane.submit_group();
         self.send_messages();
         if self.replies.next_reply() != next_reply && self.output().is_empty() {
             // No output will be sent for silent replies, so nothing else resumes parsing.
@@ -415,6 +428,8 @@ impl Session {
             pass: Pass::default(),
             pops: pops::Pops::default(),
             pipeline: Pipeline::default(),
+            requests: requests::Requests::default(),
+            stores: stores::Stores::default(),
             tasks: tasks::Tasks::new(),
             transaction: Transaction::default(),
             recipient: Recipient::new(&context, &client),

@@ -22,7 +22,7 @@
 //! ([`deferral`]).
 //!
 //! Reads may piggyback on an unsent sub-batch. They are served from the state right after it,
-//! without a ReadIndex round.
+//! without a ReadIndex round. A connection can keep its requests together in one ([`group`]).
 //!
 //! The outbox has no clock, link or task; the sender drives it.
 
@@ -35,12 +35,14 @@ use kelp_raft::{
 use kelp_seams::Monotonic;
 
 use batch::{Batch, Closed, Pending};
+pub(crate) use group::GroupPart;
 pub(crate) use limits::{EFFICIENT_WRITE_COUNT, OutboxLimits};
 pub(crate) use sending::{Attempt, AttemptFailure};
 use window::Window;
 
 mod batch;
 mod deferral;
+mod group;
 mod limits;
 mod sending;
 #[cfg(test)]
@@ -119,6 +121,8 @@ pub(crate) struct Outbox<W, R> {
     window: Window,
     bytes: usize,
     readers: BTreeMap<u64, Vec<R>>,
+    /// The reads that get the state after the executed part of a deferred sub-batch.
+    passed_readers: BTreeMap<u64, Vec<R>>,
     /// The oldest unanswered sub-batch at the last deadline check.
     oldest: Option<BatchNumber>,
     /// Whether it was the same at the check before: replies are slow or missing.
@@ -131,6 +135,8 @@ pub(crate) struct Outbox<W, R> {
     pub(super) is_sole_voter: bool,
     /// Whether a waiter keeps waiting when the deadline of its sent write has passed.
     pub(super) awaits_outcome: fn(&W) -> bool,
+    /// Whether the write is the first of a group that has passed the read.
+    pub(super) is_passed_by: fn(&R, &W) -> bool,
 }
 
 impl<W, R> Outbox<W, R> {
@@ -148,12 +154,14 @@ impl<W, R> Outbox<W, R> {
             window: Window::new(&limits),
             bytes: 0,
             readers: BTreeMap::new(),
+            passed_readers: BTreeMap::new(),
             oldest: None,
             is_slow: false,
             has_deferred: false,
             write_count_peak: 0,
             is_sole_voter: false,
             awaits_outcome: |_| false,
+            is_passed_by: |_, _| false,
         }
     }
 
@@ -170,19 +178,7 @@ impl<W, R> Outbox<W, R> {
         waiter: W,
         encode: impl FnOnce(&mut BytesMut),
     ) -> Result<(), W> {
-        order.catch_up(self.epoch);
-        let cut = after_reads
-            && order
-                .last_piggyback
-                .is_some_and(|piggyback| piggyback.get() >= self.next_batch);
-        if cut || self.open_is_full() {
-            self.close_open();
-        }
-        let expected = self.window.answer_expected_at();
-        if self.bytes >= self.limits.bytes_max
-            || self.closed.len() >= self.limits.sub_batch_count_max
-            || expected.is_some_and(|expected| deadline < expected)
-        {
+        if !self.admit(order, after_reads, deadline, 1) {
             return Err(waiter);
         }
         self.bytes += self.open.push(waiter, deadline, encode);
@@ -195,6 +191,28 @@ impl<W, R> Outbox<W, R> {
         }
         order.last_write = Some(BatchNumber::new(self.next_batch));
         Ok(())
+    }
+
+    /// Prepares the open sub-batch for `write_count` writes, and returns whether it takes them.
+    pub(super) fn admit(
+        &mut self,
+        order: &mut ConnectionOrder,
+        after_reads: bool,
+        deadline: Monotonic,
+        write_count: usize,
+    ) -> bool {
+        order.catch_up(self.epoch);
+        let cut = after_reads
+            && order
+                .last_piggyback
+                .is_some_and(|piggyback| piggyback.get() >= self.next_batch);
+        if cut || self.open_is_full(write_count) {
+            self.close_open();
+        }
+        let expected = self.window.answer_expected_at();
+        self.bytes < self.limits.bytes_max
+            && self.closed.len() < self.limits.sub_batch_count_max
+            && expected.is_none_or(|expected| deadline >= expected)
     }
 
     /// Piggybacks a read on the open sub-batch, or else on the connection's last write if that is
@@ -227,9 +245,11 @@ impl<W, R> Outbox<W, R> {
 
     /// Returns the piggybacked reads up to `last`, whose states the applier has skipped.
     pub(crate) fn skipped(&mut self, last: BatchNumber) -> Vec<R> {
-        let later = self.readers.split_off(&last.get().saturating_add(1));
-        let skipped = std::mem::replace(&mut self.readers, later);
-        skipped.into_values().flatten().collect()
+        let skipped = [&mut self.passed_readers, &mut self.readers].map(|readers| {
+            let later = readers.split_off(&last.get().saturating_add(1));
+            std::mem::replace(readers, later).into_values().flatten()
+        });
+        skipped.into_iter().flatten().collect()
     }
 
     /// Moves the deadlines of matching waiters to `now`. [`Outbox::expire`] reports the outcomes.
@@ -321,13 +341,14 @@ impl<W, R> Outbox<W, R> {
     /// True if no command and no piggybacked read is waiting.
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
-        self.closed.is_empty() && self.open.pending.is_empty() && self.readers.is_empty()
+        let has_readers = !(self.readers.is_empty() && self.passed_readers.is_empty());
+        self.closed.is_empty() && self.open.pending.is_empty() && !has_readers
     }
 
-    fn open_is_full(&self) -> bool {
+    fn open_is_full(&self, more_writes: usize) -> bool {
         let bytes_target = self.limits.sub_batch_bytes_target;
         self.open.commands.len() >= self.window.sub_batch_bytes(bytes_target)
-            || self.open.pending.len() >= self.limits.command_count_max
+            || self.open.pending.len() + more_writes > self.limits.command_count_max
     }
 
     fn close_open(&mut self) {

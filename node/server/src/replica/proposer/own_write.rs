@@ -34,6 +34,7 @@ impl QueuedWrite {
             waiter: Arc::clone(&waiter),
             token: 0,
             awaits_outcome,
+            passed_by: None,
         };
         let mut order = ConnectionOrder::default();
         let queued = proposer.write(&mut order, false, deadline, ticket, |out| {

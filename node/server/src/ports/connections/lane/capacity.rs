@@ -11,6 +11,7 @@ impl<M: Copy, R> Lane<M, R> {
             + self.ready.capacity();
         reads * size_of::<ReadJob<M, R>>()
             + (self.writes.capacity() + self.pending.capacity()) * size_of::<Submitted<M>>()
+            + self.group.allocated()
             + self.held.capacity() * size_of::<Held<M, R>>()
             + self.outcomes.capacity() * size_of::<(M, RequestOutcome)>()
             // The mailbox has the other one of the two.
@@ -28,6 +29,7 @@ impl<M: Copy, R> Lane<M, R> {
         self.running.shrink_to_fit();
         self.ready.shrink_to_fit();
         self.pending.shrink_to_fit();
+        self.group.release();
         self.held.shrink_to_fit();
         self.outcomes.shrink_to_fit();
         self.completions.shrink_to_fit();

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use kelp_raft::OperationRef;
 
 /// The keys of one request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Footprint {
     /// One key, by its hash. A collision only causes an unnecessary wait.
     Key(u64),

@@ -93,7 +93,7 @@ impl WaitQueues {
         self.mark(waiter.keys());
     }
 
-    pub(super) fn has_waiters(&self, database: u8, keys: &[Bytes]) -> bool {
+    pub(crate) fn has_waiters(&self, database: u8, keys: &[Bytes]) -> bool {
         let state = lock(&self.state);
         keys.iter()
             .any(|key| state.queues.contains_key(&(database, key.clone())))

@@ -3,6 +3,7 @@
 //! ```text
 //! command    finds the row and checks the rights
 //!   |-> on a plain connection, `Route::Opcode` starts here without a copy of its arguments (keys)
+//!   |-> so does a small write with `Route::Log` (requests)
 //! admit      refuses or delays it for the state of the connection and the node
 //!   |-> in a transaction, it is queued
 //! run        matches on its `Route`
@@ -24,6 +25,7 @@ use super::cluster_mode::{change_libraries, cluster_refusal};
 use super::command_memory::memory_of;
 use super::recorder::is_observed;
 use super::touch::touches;
+use super::trailing::may_trail;
 use super::upgrade::upgrade_refusal;
 use super::{Mark, Session, Wait, guard};
 use crate::observe::RequestKind;
@@ -96,7 +98,11 @@ impl Session {
             let (key_count, database) = (arguments.len() - 1, self.database);
             audit_deletion(&self.context, &self.login, command, key_count, database);
         }
-        if plain.is_none() || self.with_own_opcode(mark, command, arguments).is_none() {
+        self.stores.note(command, self.transaction.is_open());
+        let is_started = plain.is_some()
+            && (self.with_own_opcode(mark, command, arguments).is_some()
+                || self.propose_in_place(mark, command, arguments).is_some());
+        if !is_started {
             self.admit(mark, command, checked.unwrap_or_else(|| copied(arguments)));
         }
         Some(Flow::Continue)
@@ -246,12 +252,12 @@ impl Session {
                 self.run_on_view(mark, arguments);
             }
             Route::BlockingIfAsked if has_block_option(&arguments) => {
-                self.run_blocking(mark, arguments);
+                self.run_blocking(mark, command, self.single_call(arguments));
             }
             Route::BlockingIfAsked if !command.has(Flag::Write) => {
                 self.run_on_view(mark, arguments);
             }
-            Route::Blocking(_) => self.run_blocking(mark, arguments),
+            Route::Blocking(_) => self.run_blocking(mark, command, self.single_call(arguments)),
             Route::Pop(_) if self.is_pop(mark) => self.pop(mark, self.single_call(arguments)),
             Route::Opcode(_)
             | Route::Log
@@ -266,11 +272,7 @@ impl Session {
                     self.try_on_view(mark, call);
                 }
             }
-            Route::Staged => {
-                let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
-                let stored = async move { context.store(&call).await };
-                self.reply_alone(mark, stored, Self::executed);
-            }
+            Route::Staged => self.store(mark, self.single_call(arguments)),
             Route::Direct(direct) => self.run_directly(mark, command, direct, arguments),
             // MULTI does not wait for earlier commands, so a transaction can be pipelined. WATCH and
             // EXEC order their own steps.
@@ -280,6 +282,12 @@ impl Session {
             Route::Node(node @ NodeCommand::Subscribe(_)) => {
                 self.start_subscribing(mark, command, node, arguments);
             }
+            Route::Node(node) if may_trail(node) => self.trail(mark, move |session| {
+                let reply = session.node_command(mark, command, node, arguments);
+                session.spawn(reply, move |session, reply| {
+                    session.answer_encoded(mark, reply);
+                });
+            }),
             // It may change the connection or report on it, so the earlier commands finish first.
             Route::Node(node) => self.after_earlier(mark, move |session| {
                 let reply = session.node_command(mark, command, node, arguments);
@@ -347,13 +355,6 @@ impl Session {
 
     fn run_on_view(&mut self, mark: Mark, arguments: Vec<Bytes>) {
         self.read(mark, Read::Request(self.single_call(arguments)));
-    }
-
-    fn run_blocking(&mut self, mut mark: Mark, arguments: Vec<Bytes>) {
-        let call = self.single_call(arguments);
-        mark.kind = RequestKind::Wait;
-        // It reads outside the lane, and must see the connection's earlier writes.
-        self.after_earlier(mark, move |session| session.block(mark, call));
     }
 
     /// During an upgrade only the older opcodes work, also for connections that are not plain.

@@ -22,7 +22,7 @@ use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::redis_port::answer::{Answer, SYNTAX, too_large_text};
 use crate::ports::redis_port::execute::request_too_large;
 use crate::ports::redis_port::read::Read;
-use crate::ports::redis_port::timeouts::{DEADLINE, PIECE_TIME_MAX, REPLY_TIME_MAX};
+use crate::ports::redis_port::timeouts::{PIECE_TIME_MAX, REPLY_TIME_MAX};
 
 const DATABASE_LAST: u8 = DATABASE_COUNT - 1;
 
@@ -140,28 +140,20 @@ impl Session {
 
     /// Hands checked operations to the proposer, which are executed together.
     pub(super) fn submit(&mut self, mark: Mark, database: u8, operations: &[OperationRef<'_>]) {
-        let now = self.now();
         if matches!(mark.wait, Wait::Chunk) {
             // Each chunk has its own timeout.
+            let now = self.now();
             self.reply_clock.begin(now);
             self.reply_clock.allow(PIECE_TIME_MAX);
         } else {
             self.reply_clock.allow(time_for(operations));
         }
-        let deadline = now + self.context.outage.time_max(DEADLINE);
-        self.lane.write(
-            mark,
-            Footprint::Everything,
-            deadline,
-            self.login.gate.log_credential(),
-            |buffer| {
-                for operation in operations {
-                    let head = operation.head(database);
-                    head.encode_into(operation.body_bytes(), buffer);
-                    operation.encode_body_into(buffer);
-                }
-            },
-        );
+        let footprint = match operations {
+            [only] if self.compares_keys() => Footprint::of_operation(database, only),
+            _ => Footprint::Everything,
+        };
+        self.enqueue(mark, database, operations, footprint);
+        self.pops.supplies.forget(footprint);
     }
 
     fn write_batches(&mut self, mut mark: Mark, answer: Answer, batches: &[Batch]) {

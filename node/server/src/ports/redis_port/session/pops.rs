@@ -9,15 +9,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{OperationRef, ReplyStatus};
+use kelp_raft::{ReplyStatus, is_digest};
 use kelp_redis::Result;
 use kelp_seams::Monotonic;
 
+use super::tries::Tries;
 use super::{Input, Mark, Session, Wait};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack};
 use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::state::Supplies;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// How long a pop may take for a client that has closed its side: longer than an election.
@@ -30,8 +32,16 @@ const PROBE_TIME: Duration = Duration::from_millis(100);
 pub(super) struct Pops {
     /// The pops in the lane, by their slots.
     pub(super) waiting: BTreeMap<u64, Arc<Call>>,
+    pub(super) tries: Tries,
+    pub(super) supplies: Supplies,
     /// The time of the first write after the client closed its side.
     probed: Option<Monotonic>,
+}
+
+impl Pops {
+    pub(super) fn allocated(&self) -> usize {
+        self.tries.allocated() + self.supplies.allocated()
+    }
 }
 
 impl Session {
@@ -46,15 +56,10 @@ impl Session {
         if self.settings().is_none() {
             return self.pop_alone(mark, call);
         }
-        match call.encode() {
-            Ok((request, time_max)) => {
-                mark.wait = Wait::Pop;
-                self.reply_clock.allow(time_max);
-                let operation = OperationRef::Redis { request: &request };
-                self.submit(mark, call.database, &[operation]);
-                self.pops.waiting.insert(mark.slot, call);
-            }
-            Err(error) => self.refuse(mark, error),
+        mark.wait = Wait::Pop;
+        if let Some(footprint) = self.enqueue_call(mark, &call) {
+            self.pops.supplies.forget(footprint);
+            self.pops.waiting.insert(mark.slot, call);
         }
     }
 
@@ -63,6 +68,11 @@ impl Session {
         let call = self.pops.waiting.remove(&mark.slot);
         let call = call.expect("a pop waits until its only outcome");
         match &outcome {
+            WriteOutcome::Done { reply, .. }
+                if reply.status == ReplyStatus::Ok && !is_digest(reply) =>
+            {
+                return self.deliver(mark, &call, reply.value.clone());
+            }
             WriteOutcome::Done { reply, .. } if reply.status != ReplyStatus::TryAgain => {}
             WriteOutcome::Done { .. } if self.replies.is_last(mark.slot) => {
                 return self.pop_alone(mark, call);

@@ -13,10 +13,9 @@ use kelp_redis::command::{Command, Group};
 use kelp_redis::{Reply, Request};
 use kelp_wire::{RespEncoder, Status};
 
-use super::{Mark, Session, Wait};
+use super::{Mark, Session, Wait, requests::footprint_of_read};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
-use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::BROKEN_READ;
 use crate::ports::redis_port::execute::Call;
@@ -30,7 +29,8 @@ const OVERDUE: Status = Status::NotFound;
 impl Session {
     pub(super) fn read(&mut self, mark: Mark, read: Read) {
         let deadline = mark.started + self.context.outage.time_max(DEADLINE);
-        self.lane.read(mark, Footprint::Everything, deadline, read);
+        let footprint = |read: &Read| footprint_of_read(mark, read);
+        self.lane.read_in_group(mark, deadline, read, footprint);
     }
 
     /// The read that all other replies wait for is served even if those fill the memory.

@@ -7,7 +7,7 @@ use kelp_wire::{RespEncoder, RespLimits};
 
 use super::recorder::Finished;
 use super::{Mark, Session, Wait};
-use crate::observe::CommandResult;
+use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::RequestOutcome;
 use crate::ports::connections::{Answered, SMALL_REPLY_BYTES};
@@ -30,6 +30,11 @@ impl Session {
                 self.recipient.tracking.note_own_write(reply.revision);
                 self.pipeline.note_executed(mark.slot);
             }
+            let mark = match mark.kind {
+                RequestKind::Wait => self.tried(mark, &completed),
+                _ => Some(mark),
+            };
+            let Some(mark) = mark else { continue };
             match (completed, mark.wait) {
                 (RequestOutcome::Written(outcome), Wait::Chunk) => {
                     self.continue_delete(mark, &outcome);
@@ -52,6 +57,8 @@ impl Session {
                     unreachable!("a write waits for its outcome")
                 }
             }
+            // Now, so that the next reply goes straight to the output.
+            self.run_trailing();
         }
     }
 

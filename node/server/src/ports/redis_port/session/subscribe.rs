@@ -8,9 +8,11 @@ use futures_util::future::BoxFuture;
 use kelp_redis::command::Command;
 use kelp_redis::route::NodeCommand;
 use kelp_redis::subscribers::Topic;
-use kelp_redis::{Error, Reply};
+use kelp_redis::table::Flag;
+use kelp_redis::{Class, Error, Reply};
 
 use super::{Mark, Session};
+use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::subscriptions::Message;
 
@@ -35,8 +37,9 @@ impl Session {
             arguments[2].clone(),
             topic == Topic::Shard,
         );
+        let database = self.database;
         let send = move |session: &mut Self| {
-            let (database, words) = (session.database, [command.name.into(), channel.clone()]);
+            let words = [command.name.into(), channel.clone()];
             if let Err(error) = session
                 .login
                 .check_again(|own| own.check_in(database, command, &words))
@@ -54,10 +57,14 @@ impl Session {
                 session.answer(mark, Ok(count));
             });
         };
-        if self.lane.in_flight_count() == 0 {
-            send(self);
-        } else {
+        // The notifications of later writes must not overtake the message.
+        let notifies = self.settings().is_some_and(|settings| {
+            settings.notifies(Class::Keyspace) || settings.notifies(Class::Keyevent)
+        });
+        if notifies && !self.have_earlier_run() {
             self.after_earlier(mark, send);
+        } else {
+            self.trail(mark, send);
         }
     }
 
@@ -76,7 +83,7 @@ impl Session {
                 session.answer_encoded(mark, reply);
             });
         };
-        if self.lane.in_flight_count() == 0 {
+        if self.have_earlier_run() {
             start(self);
         } else {
             self.after_earlier(mark, start);
@@ -100,4 +107,10 @@ impl Session {
         }
         .boxed()
     }
+}
+
+/// Whether the request has a script or a PUBLISH, whose messages apply delivers.
+pub(super) fn may_publish(call: &Call) -> bool {
+    let mut commands = call.request.commands.iter();
+    commands.any(|words| Command::resolve(words).is_ok_and(|command| command.has(Flag::MayWrite)))
 }

@@ -8,15 +8,17 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 
+use super::trailing::Trailing;
 use super::{Mark, Session};
 use crate::base::task;
 use crate::ports::redis_port::execute::Call;
 
-type Step = Box<dyn FnOnce(&mut Session) + Send>;
+pub(super) type Step = Box<dyn FnOnce(&mut Session) + Send>;
 
 pub(super) struct Tasks {
     /// The step that runs once all commands before this one are answered.
     deferred: Option<(Mark, Step)>,
+    pub(super) trailing: Trailing,
     /// Whether a task runs that later commands wait for.
     is_running: bool,
     /// The memory of that task if it is a blocking command, otherwise 0.
@@ -33,6 +35,7 @@ impl Tasks {
     pub(super) fn new() -> Self {
         Self {
             deferred: None,
+            trailing: Trailing::default(),
             is_running: false,
             blocking_bytes: 0,
             blocked: None,
@@ -123,6 +126,8 @@ impl Session {
     }
 
     pub(super) fn start_deferred(&mut self) {
+        self.run_trailing();
+        self.block_after_tries();
         if let Some((mark, step)) = self
             .tasks
             .deferred
@@ -134,7 +139,7 @@ impl Session {
         }
     }
 
-    fn run_step(&mut self, mark: Mark, step: impl FnOnce(&mut Self)) {
+    pub(super) fn run_step(&mut self, mark: Mark, step: impl FnOnce(&mut Self)) {
         if self.pipeline.has_failed_before(mark.slot) {
             self.refuse_behind_failure(mark);
         } else {

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use kelp_raft::{OperationRef, ReplyStatus, is_digest};
+use kelp_raft::{ReplyStatus, is_digest};
 use kelp_redis::Result;
 use tokio::sync::oneshot;
 
+use super::stores::{GROWN, is_store};
+use super::subscribe::may_publish;
 use super::{Input, Mark, Session, Wait};
 use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::execute::{Call, Executed};
@@ -23,18 +25,14 @@ impl Session {
         if self.settings().is_none() {
             return self.try_on_view(mark, call);
         }
-        match call.encode() {
-            Ok((request, time_max)) => {
-                mark.wait = Wait::Request;
-                self.reply_clock.allow(time_max);
-                self.submit(
-                    mark,
-                    call.database,
-                    &[OperationRef::Redis { request: &request }],
-                );
-                self.replies.keep_for_repeat(call);
-            }
-            Err(error) => self.refuse(mark, error),
+        if self.tasks.trailing.has_message() && may_publish(&call) {
+            // Its messages would overtake that one.
+            return self.after_earlier(mark, move |session| session.propose(mark, call));
+        }
+        mark.wait = Wait::Request;
+        if let Some(footprint) = self.enqueue_call(mark, &call) {
+            self.pops.supplies.forget(footprint);
+            self.replies.keep_for_repeat(call);
         }
     }
 
@@ -55,7 +53,7 @@ impl Session {
         }
         let context = Arc::clone(&self.context);
         let then = move |session: &mut Self, result| session.executed(mark, result);
-        match (status, self.replies.take_repeatable(mark.slot)) {
+        match (status, self.take_repeatable(mark.slot)) {
             (ReplyStatus::TryAgain, Some(call)) => {
                 self.alone(mark, async move { context.propose(&call).await }, then);
             }
@@ -68,6 +66,7 @@ impl Session {
                 };
                 self.alone(mark, staged, then);
             }
+            (ReplyStatus::TransactionTooLarge, None) if is_store(mark) => self.error(mark, GROWN),
             _ => {
                 let executed = async move { context.executed(outcome, Purpose::Command).await };
                 self.spawn(executed.boxed(), then);
@@ -92,7 +91,7 @@ impl Session {
 
     /// Runs a blocking command. All earlier commands are answered.
     pub(super) fn block(&mut self, mark: Mark, call: Arc<Call>) {
-        if self.input != Input::Open {
+        if self.input != Input::Open || self.client.is_quitting() {
             return self.close_unanswered(mark);
         }
         let bytes = call.request.commands[0].len() * WAITING_KEY_BYTES;

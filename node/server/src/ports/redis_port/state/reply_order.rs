@@ -101,6 +101,14 @@ impl ReplyOrder {
         self.silent.contains(&slot)
     }
 
+    /// Whether `slot` has its reply, which may still wait for earlier ones.
+    pub(crate) fn is_answered(&self, slot: u64) -> bool {
+        slot.checked_sub(self.first).is_none_or(|position| {
+            let position = usize::try_from(position).expect("few commands wait");
+            matches!(self.waiting.get(position), Some(Some(_)))
+        })
+    }
+
     /// Whether no command came after the one in `slot`.
     pub(crate) fn is_last(&self, slot: u64) -> bool {
         slot == self.last_command

@@ -168,6 +168,7 @@ impl<W, R> Outbox<W, R> {
             let executed = closed.keep_deferred(deferred);
             self.bytes -= bytes - closed.bytes();
             self.has_deferred = true;
+            self.keep_passed_reads(batch, &executed);
             executed
         } else {
             std::mem::take(&mut closed.pending)

@@ -2,6 +2,7 @@
 
 mod deadlines;
 mod deferral;
+mod groups;
 mod piggyback;
 
 use bytes::BufMut;

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn send(outbox: &mut TestOutbox) -> Option<Attempt> {
+pub(super) fn send(outbox: &mut TestOutbox) -> Option<Attempt> {
     outbox.requeue(|one, other| one[..1] == other[..1]);
     let attempt = outbox.next_to_send()?;
     assert!(attempt.permit.claim());
@@ -18,7 +18,7 @@ fn send_all(outbox: &mut TestOutbox, names: &[&'static str]) -> Attempt {
 }
 
 /// Answers that only the first `count` commands were executed.
-fn defer(outbox: &mut TestOutbox, attempt: &Attempt, count: u64) -> Vec<&'static str> {
+pub(super) fn defer(outbox: &mut TestOutbox, attempt: &Attempt, count: u64) -> Vec<&'static str> {
     let mut replies: Vec<_> = (0..count).map(reply).collect();
     let all = attempt.sub_batch.command_count as usize;
     replies.resize(all, CommandReply::of(ReplyStatus::Deferred));
@@ -27,7 +27,7 @@ fn defer(outbox: &mut TestOutbox, attempt: &Attempt, count: u64) -> Vec<&'static
 }
 
 /// Number, floor and commands of all that is due.
-fn due(outbox: &mut TestOutbox) -> Vec<String> {
+pub(super) fn due(outbox: &mut TestOutbox) -> Vec<String> {
     let text = |Attempt { sub_batch, .. }| {
         let (batch, floor) = (sub_batch.id.batch.get(), sub_batch.floor.get());
         format!("{batch} {floor} {}", sub_batch.commands.escape_ascii())
