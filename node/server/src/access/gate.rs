@@ -3,6 +3,7 @@
 //! A decision that needs a ReadIndex round or a hash returns [`Verdict::Later`]. The connection then
 //! leaves the request in its input, polls the gate, and presents the same request again.
 
+mod held;
 mod starting;
 
 use std::sync::Arc;
@@ -65,6 +66,8 @@ pub struct AccessGate {
     user: Option<Arc<User>>,
     /// Set for good once the connection has lost its user.
     is_ended: bool,
+    /// Whether changes of the table are put off; see [`AccessGate::hold_default`].
+    is_held: bool,
     /// Whether the feature version allows credentials in commands.
     has_features: bool,
     /// Whether a login, or the lack of one, has been counted.
@@ -87,6 +90,7 @@ impl AccessGate {
             credential: Credential::Anonymous,
             user: None,
             is_ended: false,
+            is_held: false,
             has_features: false,
             is_noted: false,
             is_starting: !access.has_confirmed(),
@@ -165,7 +169,7 @@ impl AccessGate {
     /// after input or a view has arrived, and before they are used.
     #[inline]
     pub(crate) fn refresh(&mut self) -> bool {
-        self.tables.has_changed() && self.take_table()
+        self.tables.has_changed() && !self.is_held && self.take_table()
     }
 
     /// Decides on a request. `check` is the port's one function that knows its right and keys.
@@ -287,6 +291,9 @@ impl AccessGate {
         {
             self.end_wait(waited);
             return Poll::Ready(());
+        }
+        if self.is_held {
+            return Poll::Pending;
         }
         self.tables.poll(context)
     }

@@ -22,6 +22,7 @@ mod keys;
 mod login;
 mod messages;
 mod pass;
+mod password;
 mod pause;
 mod pops;
 mod reads;

@@ -47,7 +47,8 @@ fn requirepass_is_the_password_of_default_on_all_nodes() {
     let mut tuner = user(&mut first, &cluster, "tuner", "+config|set");
     let refused = no_command("tuner", "acl|setuser");
     tuner.check("CONFIG SET requirepass mine", &refused);
-    first.check("CONFIG SET requirepass secret", "OK");
+    let commands = "CONFIG SET requirepass old; CONFIG SET requirepass secret; SET own 1; GET own";
+    first.check(commands, "OK; OK; OK; 1");
     for node in &cluster.nodes {
         let mut wire = Wire::open(&node.resp);
         let commands = "AUTH secret; CONFIG GET requirepass; RESET; GET k; AUTH other";
@@ -56,7 +57,8 @@ fn requirepass_is_the_password_of_default_on_all_nodes() {
     }
     assert_eq!(second.next(), None);
     let mut wire = cluster.wire(0);
-    wire.check("AUTH secret; CONFIG SET requirepass ", "OK; OK");
+    wire.check("AUTH secret; CONFIG SET requirepass ; GET own", "OK; OK; 1");
+    assert_eq!(first.next(), None, "the password of its login is gone");
     let mut wire = cluster.wire(1);
     wire.check("GET k", "nil");
 }

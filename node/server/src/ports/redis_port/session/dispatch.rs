@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{
-    ConnectionCommand, DirectCommand, NodeCommand, Opcode, Route, TransactionCommand,
+    ConnectionCommand, DirectCommand, NodeCommand, Opcode, Route, ServerCommand, TransactionCommand,
 };
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{Error, Reply, Request, arguments};
@@ -288,6 +288,9 @@ impl Session {
                     session.answer_encoded(mark, reply);
                 });
             }),
+            Route::Node(NodeCommand::Server(ServerCommand::ConfigSet)) => {
+                self.configure(mark, command, arguments);
+            }
             // It may change the connection or report on it, so the earlier commands finish first.
             Route::Node(node) => self.after_earlier(mark, move |session| {
                 let reply = session.node_command(mark, command, node, arguments);
