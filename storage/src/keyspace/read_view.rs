@@ -143,7 +143,17 @@ impl ReadView {
         bounds: (Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
     ) -> RangeIterator {
-        RangeIterator::new(self, &bounds, direction)
+        RangeIterator::new(self, &bounds, direction, false)
+    }
+
+    /// Like [`range`](Self::range), but never waits for the disk. Where it would have to, it ends
+    /// with [`StorageError::Io`] of the kind `WouldBlock`. So does each scan of a B+tree's file.
+    pub fn range_cached(
+        &self,
+        bounds: (Bound<Bytes>, Bound<Bytes>),
+        direction: Direction,
+    ) -> RangeIterator {
+        RangeIterator::new(self, &bounds, direction, true)
     }
 
     /// The entries whose keys begin with `prefix`, as [`range`](Self::range) gives them.

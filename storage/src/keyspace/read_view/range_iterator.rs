@@ -55,6 +55,8 @@ enum Input {
     Tree(Box<dyn StoreCursor>),
     /// A keyspace without order.
     Refused(KeyspaceKind),
+    /// A scan that may not read the disk, of a store, whose cursors cannot promise that.
+    NeedsDisk,
     Ended,
 }
 
@@ -102,8 +104,12 @@ impl RangeIterator {
         view: &ReadView,
         bounds: &(Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
+        is_cached_only: bool,
     ) -> Self {
-        let mut iterator = Self::of_ordered_sources(view, bounds, direction);
+        let mut iterator = Self::of_ordered_sources(view, bounds, direction, is_cached_only);
+        if is_cached_only && view.sources.version().store().is_some() {
+            iterator.input = Input::NeedsDisk;
+        }
         if let kind @ KeyspaceKind::Hash = view.sources.version().options().kind() {
             iterator.input = Input::Refused(kind);
         }
@@ -115,6 +121,7 @@ impl RangeIterator {
         view: &ReadView,
         bounds: &(Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
+        is_cached_only: bool,
     ) -> Self {
         let (sources, sequence) = (&view.sources, view.sequence);
         let memtable = |memtable: &Arc<Memtable>| {
@@ -124,7 +131,9 @@ impl RangeIterator {
         let written = sources.memtables().filter(|memtable| !memtable.is_empty());
         let memtables = written.map(memtable).map(Cursor::Memtable);
         let tables = sources.version().cursors(sequence, bounds, direction);
-        let tables = tables.into_iter().map(Cursor::Tables);
+        let tables = tables
+            .into_iter()
+            .map(|table| Cursor::Tables(table.cached_only(is_cached_only)));
         let mut cursors: Vec<_> = memtables.chain(tables).collect();
         let store = sources.version().store();
         let tree = store.filter(|store| store.meta().kind == StoreKind::Tree);
@@ -173,6 +182,11 @@ impl RangeIterator {
             Input::Refused(kind) => {
                 let (kind, operation) = (*kind, "ordered scans");
                 return Err(StorageError::Unsupported { kind, operation });
+            }
+            Input::NeedsDisk => {
+                return Err(StorageError::Io(Arc::new(
+                    std::io::ErrorKind::WouldBlock.into(),
+                )));
             }
             Input::Ended => return Ok(None),
         };

@@ -56,6 +56,12 @@ impl SstableCursor {
         }
     }
 
+    /// Chooses whether it fails with `WouldBlock` instead of reading the disk.
+    pub(crate) fn cached_only(mut self, is_cached_only: bool) -> Self {
+        self.entries.is_cached_only = is_cached_only;
+        self
+    }
+
     /// The next key. May read the disk. An error ends the scan and every later call repeats it.
     pub(crate) fn peek(&mut self) -> Result<Option<&Bytes>, SstableError> {
         if matches!(self.next, NextItem::Unpositioned | NextItem::Unknown) {

@@ -21,6 +21,8 @@ pub(crate) struct EntryCursor {
     levels: Vec<Level>,
     /// The remaining budget for cache inserts.
     kept_bytes_left: usize,
+    /// Whether it fails instead of reading the disk.
+    pub(super) is_cached_only: bool,
 }
 
 struct Level {
@@ -41,6 +43,7 @@ impl EntryCursor {
             reader,
             levels: Vec::new(),
             kept_bytes_left: KEPT_BYTES_MAX,
+            is_cached_only: false,
         }
     }
 
@@ -155,7 +158,11 @@ impl EntryCursor {
         let handle = self
             .reader
             .handle(parent.cursor.value_slice(), parent.offset)?;
-        let block = self.reader.block(handle, self.kept_bytes_left > 0)?;
+        let block = if self.is_cached_only {
+            self.reader.block_in_memory(handle)?
+        } else {
+            self.reader.block(handle, self.kept_bytes_left > 0)?
+        };
         self.kept_bytes_left = self.kept_bytes_left.saturating_sub(block.bytes());
         self.levels.push(Level {
             cursor: BlockCursor::new(block),

@@ -370,6 +370,13 @@ impl SstableReader {
         Ok(block)
     }
 
+    /// Like `block`, but a block that is not in memory is an error of the kind `WouldBlock`.
+    pub(super) fn block_in_memory(&self, handle: Handle) -> Result<Block, SstableError> {
+        self.cached_block(handle).ok_or_else(|| {
+            SstableError::io("read", &self.path, handle.offset)(io::ErrorKind::WouldBlock.into())
+        })
+    }
+
     /// The open file. `offset` is only for the error message.
     fn file(&self, offset: u64) -> Result<Arc<dyn VfsFile>, SstableError> {
         match (&self.file, self.cache.files()) {

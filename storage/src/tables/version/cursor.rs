@@ -25,6 +25,7 @@ pub(crate) struct VersionCursor {
     bounds: Bounds,
     direction: Direction,
     open: Option<SstableCursor>,
+    is_cached_only: bool,
 }
 
 impl Version {
@@ -45,6 +46,7 @@ impl Version {
             bounds: bounds.clone(),
             direction,
             open: None,
+            is_cached_only: false,
         };
         let newest = self.level(0).iter().enumerate();
         let newest = newest
@@ -60,6 +62,12 @@ impl Version {
 }
 
 impl VersionCursor {
+    /// Chooses whether it fails with `WouldBlock` instead of reading the disk.
+    pub(crate) fn cached_only(mut self, is_cached_only: bool) -> Self {
+        self.is_cached_only = is_cached_only;
+        self
+    }
+
     /// The range tombstone of these tables that covers `key`.
     pub(crate) fn covering_tombstone(&self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
         let tables = self.version.level(self.level);
@@ -108,12 +116,13 @@ impl VersionCursor {
             return false;
         };
         let table = &self.version.level(self.level)[place];
-        self.open = Some(SstableCursor::new(
+        let cursor = SstableCursor::new(
             Arc::clone(table.reader()),
             self.sequence,
             self.bounds.clone(),
             self.direction,
-        ));
+        );
+        self.open = Some(cursor.cached_only(self.is_cached_only));
         true
     }
 }

@@ -146,6 +146,32 @@ fn a_flush_between_a_write_and_its_states_loses_none_of_them() {
 }
 
 #[test]
+fn a_cached_scan_fails_until_another_scan_has_read_its_blocks() {
+    use std::io::ErrorKind::WouldBlock;
+    use std::ops::Bound::Unbounded;
+
+    let fixture = Fixture::new();
+    fixture.put_one("flushed", "1");
+    fixture.settle();
+    let fixture = fixture.reopened();
+    fixture.put_one("new", "2");
+    let (view, all) = (fixture.view(), || (Unbounded, Unbounded));
+    let directions = [Direction::Forward, Direction::Reverse];
+    for direction in directions {
+        let found: Vec<_> = view.range_cached(all(), direction).collect();
+        let [Err(StorageError::Io(error))] = &found[..] else {
+            panic!("{found:?}");
+        };
+        assert_eq!(error.kind(), WouldBlock);
+    }
+    for direction in directions {
+        let expected: Vec<_> = view.range(all(), direction).map(Result::unwrap).collect();
+        let found = view.range_cached(all(), direction).map(Result::unwrap);
+        assert_eq!((expected.len(), found.collect::<Vec<_>>()), (2, expected));
+    }
+}
+
+#[test]
 fn memory_says_when_the_disk_is_needed() {
     let fixture = Fixture::new();
     fixture.put_one("key", "value");
