@@ -66,6 +66,7 @@ pub use kelp_state::{
     TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, access,
     decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
 };
+pub use kelp_state::{CachedRequest, NotCached};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

@@ -44,9 +44,9 @@ pub use model::{
     TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
 };
 pub use state::{
-    AppliedRecord, CachedRecord, ChainRecord, HashPass, Limits, MembershipRecord, MetaKey,
-    NodeProgress, Page, PageLimits, Record, RedisView, Scan, ScanRange, ScanStep, ScanSteps,
-    SessionRecord, StateError, StateKey, StateReader, StateView,
+    AppliedRecord, CachedRecord, CachedRequest, ChainRecord, HashPass, Limits, MembershipRecord,
+    MetaKey, NodeProgress, NotCached, Page, PageLimits, Record, RedisView, Scan, ScanRange,
+    ScanStep, ScanSteps, SessionRecord, StateError, StateKey, StateReader, StateView,
 };
 
 /// What only `kelp-raft` needs; not a stable API.

@@ -7,6 +7,7 @@
 //! The keyspace is not in the write-ahead log; the Raft log is. Each flushed state is therefore the
 //! exact result of a prefix of the log.
 
+mod cached_request;
 mod fetch;
 mod key;
 mod meta;
@@ -26,6 +27,7 @@ use kelp_storage::StorageError;
 
 use crate::model::DecodeError;
 
+pub use cached_request::{CachedRequest, NotCached};
 pub use fetch::{Fetcher, Misses};
 pub use key::{MetaKey, StateKey, cluster_ranges};
 pub(crate) use key::{expiry_start, put_expiry_key, put_record_key};

@@ -3,6 +3,7 @@
 mod access;
 mod against_model;
 mod allocations;
+mod cached_reads;
 mod commands;
 mod deduplication;
 mod deferral;

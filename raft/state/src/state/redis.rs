@@ -15,9 +15,9 @@ use kelp_storage::{Cached, ReadView, StorageError};
 
 use super::{StateError, StateView};
 use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES};
-use crate::model::DecodeError;
+use crate::model::{DecodeError, ReplicatedTime};
 
-/// The work budget of a read on a connection's task: about a thousand lookups.
+/// The work budget of a request that needs only point reads: about a thousand lookups.
 const CACHED_WORK_MAX: u64 = 512 << 10;
 
 /// A read view on which Redis requests run. Later ones see the writes of earlier ones, which are
@@ -33,14 +33,7 @@ pub struct RedisView<'a> {
 impl StateView {
     /// Prepares Redis requests, which may read the disk. `seed` decides their random choices.
     pub fn redis(&self, seed: u64) -> Result<RedisView<'_>, StateError> {
-        let time = self.time()?;
-        let environment = Environment {
-            seed,
-            asked_at: time.clock.max(self.asked_at).get(),
-            unix_offset: time.unix_offset,
-            is_replicated: false,
-            ..Environment::new(u64::MAX, time.clock.get())
-        };
+        let environment = self.environment(self.time()?, seed);
         Ok(RedisView {
             state: self,
             store: EngineStore::new(self.engine()),
@@ -48,6 +41,17 @@ impl StateView {
             environment,
             rights: None,
         })
+    }
+
+    /// The environment of a read. `time` is that of this view.
+    pub(super) fn environment(&self, time: ReplicatedTime, seed: u64) -> Environment {
+        Environment {
+            seed,
+            asked_at: time.clock.max(self.asked_at).get(),
+            unix_offset: time.unix_offset,
+            is_replicated: false,
+            ..Environment::new(u64::MAX, time.clock.get())
+        }
     }
 
     /// Runs a request if it is small and needs only point reads from memory.
@@ -102,11 +106,7 @@ impl<'a> RedisView<'a> {
 
     /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
     pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
-        let features = match self.state.features()? {
-            // A new cluster is about to be raised, and its writes wait for that.
-            ..REDIS_FEATURES => RELEASE_0_3_FEATURES,
-            features => features,
-        };
+        let features = features_of_reads(self.state.features()?);
         let outcome = run_or_roll_back(
             &self.store,
             &mut self.overlay,
@@ -139,6 +139,15 @@ impl<'a> RedisView<'a> {
         read: impl FnOnce(&dyn Store) -> kelp_redis::Result<T>,
     ) -> Result<T, StateError> {
         read(&self.store).map_err(|error| self.store.cause_of(&error))
+    }
+}
+
+/// The feature version at which requests run on a view of a state that has `features`.
+pub(super) fn features_of_reads(features: u32) -> u32 {
+    match features {
+        // A new cluster is about to be raised, and its writes wait for that.
+        ..REDIS_FEATURES => RELEASE_0_3_FEATURES,
+        features => features,
     }
 }
 

@@ -83,6 +83,8 @@ pub struct StateView {
     view: ReadView,
     /// The position and clock, read on first use.
     applied: OnceLock<Option<AppliedRecord>>,
+    /// The feature version, read on first use.
+    features: OnceLock<u32>,
     /// The replicated time of the read request, if known.
     pub(super) asked_at: StampMillis,
     /// The last revision before this view, if it ends within an entry.
@@ -96,6 +98,7 @@ impl StateView {
         Self {
             view,
             applied: OnceLock::new(),
+            features: OnceLock::new(),
             asked_at: StampMillis::default(),
             ends_at: None,
         }
@@ -331,6 +334,25 @@ impl StateView {
                 self.view.get_cached(&MetaKey::Applied.encode()),
                 Cached::Hit(_)
             )
+    }
+
+    /// The time and the feature version, if both are in memory and intact. Each is read once.
+    pub(super) fn cached_basis(&self) -> Option<(ReplicatedTime, u32)> {
+        let cached = |key: MetaKey| match self.view.get_cached(&key.encode()) {
+            Cached::Hit(value) => Some(value),
+            Cached::NeedsDisk => None,
+        };
+        if self.applied.get().is_none() {
+            let applied = cached(MetaKey::Applied)?.map(|value| AppliedRecord::decode(&value));
+            let applied = applied.transpose().ok()?;
+            self.applied.get_or_init(|| applied);
+        }
+        if self.features.get().is_none() {
+            let version = cached(MetaKey::FeatureVersion)?.map(|value| decode_features(&value));
+            let version = version.transpose().ok()?.unwrap_or(features::FIRST);
+            self.features.get_or_init(|| version);
+        }
+        Some((self.time().ok()?, *self.features.get()?))
     }
 
     #[inline]

@@ -1,0 +1,112 @@
+//! Requests that run from memory alone, on states that apply has written.
+
+use kelp_redis::table::{self, Flag};
+use kelp_redis::{Outcome, Overlay, Reply, Settings};
+
+use super::redis::{LARGE, filled};
+use super::*;
+use crate::features::PAGES_FEATURES;
+use crate::state::{CachedRequest, NotCached, StateView};
+use crate::testing::redis::{EXAMPLES, FlushedState};
+
+fn cached_as(view: &StateView, line: &str, trial: Option<Settings>) -> Result<Outcome, NotCached> {
+    let call = CachedRequest {
+        database: 0,
+        request: &request(line),
+        seed: 1,
+        rights: None,
+        trial,
+    };
+    let mut overlay = Overlay::default();
+    let outcome = view.execute_cached(call, &mut overlay);
+    assert!(overlay.is_empty(), "{line}");
+    outcome
+}
+
+fn cached(view: &StateView, line: &str) -> Result<Reply, NotCached> {
+    cached_as(view, line, None).map(|outcome| outcome.reply)
+}
+
+fn from_disk(view: &StateView, line: &str) -> Reply {
+    let mut view = view.redis(1).unwrap();
+    view.execute(0, &request(line)).unwrap().reply
+}
+
+fn with_script(version: u32, script: &str) -> StateView {
+    let mut replica = Replica::new();
+    let script = redis(&format!("eval \"{script}\" 0"));
+    let replies = replica.run_at(NOW, &[raise(version), script]);
+    assert!(!replies[1].value.starts_with(b"-"), "{replies:?}");
+    replica.view()
+}
+
+#[test]
+fn a_read_never_touches_the_disk_and_runs_once_its_blocks_are_cached() {
+    let state = FlushedState::default();
+    filled(Replica::on(state.keyspace.clone()), LARGE);
+    let state = state.reopened();
+    let view = StateView::new(state.keyspace.view());
+    let is_read = |line: &&str| table::resolve(&split(line)).is_ok_and(|it| it.has(Flag::ReadOnly));
+    let (mut read_count, mut cold_count) = (0, 0);
+    for line in EXAMPLES.lines().filter(is_read) {
+        let operations = state.disk.operation_count();
+        let cold = cached(&view, line);
+        assert_eq!(state.disk.operation_count(), operations, "{line}");
+        let expected = Ok(from_disk(&view, line));
+        if cold == Err(NotCached::MayBlock) {
+            cold_count += 1;
+        } else {
+            assert_eq!(cold, expected, "{line}");
+        }
+        assert_eq!(cached(&view, line), expected, "{line}");
+        read_count += 1;
+    }
+    assert!(
+        read_count > 50 && cold_count > 3,
+        "{cold_count} of {read_count}"
+    );
+}
+
+#[test]
+fn a_thousand_elements_are_within_the_budget_and_many_more_are_not() {
+    let script = "local v = string.rep('v', 100) for n = 1, 1000 do redis.call('hset', 'h', n, v) \
+        redis.call('zadd', 'z', n, n .. v) redis.call('xadd', 'x', '*', 'f', v) \
+        redis.call('sadd', 's', n .. v) end for n = 1, 10000 do redis.call('rpush', 'l', v) end";
+    for version in [RELEASE_0_3_FEATURES, PAGES_FEATURES] {
+        let view = with_script(version, script);
+        for line in [
+            "hgetall h",
+            "zrange z 0 -1 withscores",
+            "xrange x - +",
+            "smembers s",
+            "lrange l 0 999",
+        ] {
+            assert_eq!(cached(&view, line), Ok(from_disk(&view, line)), "{line}");
+        }
+        assert_eq!(cached(&view, "lrange l 0 -1"), Err(NotCached::TooLong));
+    }
+}
+
+#[test]
+fn many_deleted_keys_end_a_scan_even_in_short_runs() {
+    let view = |count: u32| {
+        let script = format!(
+            "for n = 1, {count} do redis.call('set', 'k' .. 10000 + n, 1) end \
+             for n = 1, {count} do if n % 20 > 0 then redis.call('del', 'k' .. 10000 + n) end end"
+        );
+        with_script(RELEASE_0_3_FEATURES, &script)
+    };
+    assert_eq!(cached(&view(400), "keys *x"), Ok(Reply::Array(Vec::new())));
+    assert_eq!(cached(&view(4_000), "keys *x"), Err(NotCached::MayBlock));
+}
+
+#[test]
+fn a_script_ends_at_the_budget_and_reports_its_writes() {
+    let view = with_script(RELEASE_0_3_FEATURES, "return 1");
+    let trial = |line| cached_as(&view, line, Some(Settings::default()));
+    assert!(!trial("eval \"return 1\" 0").unwrap().needs_log);
+    let write = trial("eval \"redis.call('set', 'k', 1)\" 0").unwrap();
+    assert!(write.needs_log && write.has_changed_data);
+    let endless = trial("eval \"while true do end\" 0");
+    assert_eq!(endless.err(), Some(NotCached::TooLong));
+}

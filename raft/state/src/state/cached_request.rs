@@ -1,0 +1,137 @@
+//! Redis requests that run on a connection's task, where they may neither block nor take long.
+//!
+//! Such a request reads only what is in memory, within a small work budget. If it cannot end so, it
+//! has no effect, and its caller runs it again on a [`RedisView`](super::RedisView).
+
+use std::cell::Cell;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use kelp_redis::acl::Rights;
+use kelp_redis::{
+    Direction, Error, Outcome, Overlay, Request, Result, Row, Rows, Settings, Span, Store,
+};
+use kelp_storage::{Cached, ReadView, StorageError};
+
+use super::StateView;
+use super::redis::{features_of_reads, run_or_roll_back};
+
+/// The work budget: a few thousand elements or 400 pages, which take about a millisecond.
+const WORK_MAX: u64 = 512 << 10;
+
+/// The deleted keys that the scans of a request may pass. No budget is charged for them.
+const DELETED_COUNT_MAX: usize = 2_048;
+
+/// Deleted keys are counted in runs of this length. Shorter runs cost little beside their rows.
+const DELETED_STEP: usize = 8;
+
+/// A request for [`StateView::execute_cached`].
+#[derive(Clone, Copy)]
+pub struct CachedRequest<'a> {
+    /// The database in which it starts.
+    pub database: u8,
+    /// Its commands.
+    pub request: &'a Request,
+    /// The seed of its random choices.
+    pub seed: u64,
+    /// The rights of its user; `None` allows everything.
+    pub rights: Option<&'a Rights>,
+    /// With settings it runs as apply would. The caller must propose it if it needs the log.
+    pub trial: Option<Settings>,
+}
+
+/// Why a [`CachedRequest`] has no outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotCached {
+    /// It needs the disk, or passes many deleted keys.
+    MayBlock,
+    /// It exceeds the small work budget.
+    TooLong,
+}
+
+impl StateView {
+    /// Runs a request if it is small and all that it reads is in memory. Its writes are dropped.
+    /// `overlay` is empty before and after. Requests that share one are charged once for compiling a
+    /// script.
+    ///
+    /// # Errors
+    /// It must run on a thread that may block, which also reports a failure of the storage.
+    pub fn execute_cached(
+        &self,
+        call: CachedRequest<'_>,
+        overlay: &mut Overlay,
+    ) -> std::result::Result<Outcome, NotCached> {
+        let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
+        let mut environment = self.environment(time, call.seed);
+        environment.work_max = WORK_MAX;
+        if let Some(settings) = call.trial {
+            (environment.settings, environment.is_replicated) = (settings, true);
+        }
+        let store = CachedStore {
+            view: self.engine(),
+            deleted_count: Cell::new(0),
+            failure: Cell::new(None),
+        };
+        let outcome = run_or_roll_back(&store, overlay, environment, call.database, |context| {
+            let context = context.at_features(features_of_reads(features));
+            context.execute_as(call.request, call.rights)
+        });
+        overlay.roll_back();
+        match (outcome, store.failure.get()) {
+            (_, Some(failure)) => Err(failure),
+            (Ok(outcome), None) if outcome.is_over_budget => Err(NotCached::TooLong),
+            (outcome, None) => outcome.map_err(|_| NotCached::MayBlock),
+        }
+    }
+}
+
+/// A read view of the engine that fails where it would block or take long.
+struct CachedStore<'a> {
+    view: &'a ReadView,
+    deleted_count: Cell<usize>,
+    failure: Cell<Option<NotCached>>,
+}
+
+impl CachedStore<'_> {
+    #[cold]
+    fn fail(&self, failure: NotCached) -> Error {
+        self.failure.set(Some(failure));
+        Error::Store
+    }
+
+    /// Counts the deleted keys at which a scan has paused. Any other error ends the request.
+    #[cold]
+    fn interrupted(&self, error: &StorageError) -> Option<Result<Row>> {
+        self.deleted_count.update(|count| count + DELETED_STEP);
+        let continues = matches!(error, StorageError::ManyDeleted { .. })
+            && self.deleted_count.get() <= DELETED_COUNT_MAX;
+        (!continues).then(|| Err(self.fail(NotCached::MayBlock)))
+    }
+}
+
+impl Store for CachedStore<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        match self.view.get_cached(key) {
+            // The source of a script would be compiled before it is charged.
+            Cached::Hit(Some(value)) if value.len() as u64 > WORK_MAX => {
+                Err(self.fail(NotCached::TooLong))
+            }
+            Cached::Hit(value) => Ok(value),
+            Cached::NeedsDisk => Err(self.fail(NotCached::MayBlock)),
+        }
+    }
+
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        let direction = match direction {
+            Direction::Forward => kelp_storage::Direction::Forward,
+            Direction::Reverse => kelp_storage::Direction::Reverse,
+        };
+        let bounds = (Bound::Included(span.start), Bound::Excluded(span.end));
+        let rows = self.view.range_cached(bounds, direction);
+        let rows = rows.pausing_after_deleted(DELETED_STEP);
+        Box::new(rows.filter_map(|row| match row {
+            Ok(row) => Some(Ok(row)),
+            Err(error) => self.interrupted(&error),
+        }))
+    }
+}
