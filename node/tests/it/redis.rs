@@ -2,6 +2,7 @@
 
 mod admission;
 mod blocking;
+mod cached_reads;
 mod ceiling;
 mod clients;
 mod cluster_mode;

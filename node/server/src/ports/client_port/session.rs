@@ -283,7 +283,7 @@ impl Session {
     }
 
     /// Answers from memory, or sends the read to the disk.
-    fn serve(&mut self, mark: RequestMark, mut read: Read, view: StateView) {
+    fn serve(&mut self, mark: RequestMark, mut read: Read, view: Arc<StateView>) {
         if self.has_user_changed
             && let Err(refusal) = self.gate.check_again(|rights| read.check(rights))
         {

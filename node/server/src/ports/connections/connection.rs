@@ -84,6 +84,12 @@ pub(crate) trait ProtocolSession {
     fn is_greeted(&self) -> bool;
     /// False while the connection applies backpressure.
     fn accepts_input(&self) -> bool;
+    /// Called when the connection's task runs again after other tasks.
+    fn begin_turn(&mut self) {}
+    /// True when it has worked so long that other tasks must run. It then leaves its work.
+    fn has_used_turn(&self) -> bool {
+        false
+    }
     /// The port's read-ahead counter; `None` if the protocol does not read ahead.
     fn read_ahead(&self) -> Option<ReadAhead> {
         None
@@ -155,6 +161,8 @@ enum Event {
     Completions,
     /// Output was sent that reads or further input were waiting for.
     Sent,
+    /// The session has left work at the end of its last turn.
+    Resumed,
     Received {
         bytes: usize,
     },
@@ -232,7 +240,7 @@ impl<D: ProtocolSession> Connection<D> {
         }
         match event {
             Event::Completions => self.session.take_completions(),
-            Event::Sent | Event::Access => {}
+            Event::Sent | Event::Resumed | Event::Access => {}
             Event::Received { bytes: 0 } => {
                 self.input_ended = true;
                 self.session.input_ends(false);

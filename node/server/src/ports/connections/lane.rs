@@ -119,7 +119,8 @@ pub(crate) struct Lane<M, R> {
     waiting: Vec<ReadJob<M, R>>,
     /// Reads of the round in flight.
     running: Vec<ReadJob<M, R>>,
-    ready: VecDeque<(ReadJob<M, R>, StateView)>,
+    /// The reads of a round share its view, and so read its clock and position once.
+    ready: VecDeque<(ReadJob<M, R>, Arc<StateView>)>,
     /// Requests that wait for the disk, another node or a timer.
     pending: Slab<Pending<M>>,
     /// How many of them are disk reads.
@@ -274,7 +275,7 @@ impl<M: Copy, R> Lane<M, R> {
     /// Queues a read that already has its view, bypassing the ordering rules.
     pub(crate) fn serve(&mut self, mark: M, deadline: Monotonic, read: R, view: StateView) {
         let job = ReadJob::new(mark, Footprint::Everything, deadline, read);
-        self.ready.push_back((job, view));
+        self.ready.push_back((job, Arc::new(view)));
     }
 
     /// Returns the next outcome. Each is returned once.
@@ -288,7 +289,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// A read that may be served from this view now.
-    pub(crate) fn next_ready(&mut self) -> Option<(M, R, StateView)> {
+    pub(crate) fn next_ready(&mut self) -> Option<(M, R, Arc<StateView>)> {
         if self.at_disk_count >= AT_DISK_COUNT_MAX {
             return None;
         }
@@ -327,7 +328,7 @@ impl<M: Copy, R> Lane<M, R> {
                 }
                 Completion::View { token, view } => {
                     if let Some(job) = self.piggybacked.remove(slot(token)) {
-                        self.ready.push_back((job, view));
+                        self.ready.push_back((job, Arc::new(view)));
                     }
                 }
                 Completion::PiggybackLost { token } => {

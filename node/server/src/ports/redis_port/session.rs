@@ -10,6 +10,7 @@
 //! The other modules connect these parts with the lane. `dispatch` is the place to start.
 
 mod audit;
+mod cached_reads;
 mod client;
 mod cluster_mode;
 mod command_memory;
@@ -67,6 +68,7 @@ use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{KeyStart, SMALL_REQUEST_BYTES};
 
+use cached_reads::CachedReads;
 use login::Login;
 use pass::Pass;
 use recipient::Recipient;
@@ -143,6 +145,7 @@ pub(super) struct Session {
     /// While it is set, no further command is parsed.
     delete: Option<ChunkedDelete>,
     pass: Pass,
+    cached_reads: CachedReads,
     pops: pops::Pops,
     pipeline: Pipeline,
     requests: requests::Requests,
@@ -215,6 +218,7 @@ impl ProtocolSession for Session {
                 && !is_behind
         };
         self.delete.is_none()
+            && !self.has_used_turn()
             && !self.tasks.pause_input()
             && !self.client.is_quitting()
             && !self.pops.tries.pause_input(self.replies.next_reply())
@@ -222,6 +226,14 @@ impl ProtocolSession for Session {
             && memory_use.accepts_input(self.replies.len())
             && (memory_use.output.len() < UNAUTHENTICATED_BYTES_MAX || self.is_greeted())
             && (self.replies.len() == 0 || (!self.login.is_next && may_take()))
+    }
+
+    fn begin_turn(&mut self) {
+        self.cached_reads.begin_turn();
+    }
+
+    fn has_used_turn(&self) -> bool {
+        self.cached_reads.has_used_turn()
     }
 
     fn read_ahead(&self) -> Option<ReadAhead> {
@@ -427,6 +439,7 @@ impl Session {
             memory_use: MemoryUse::new(port),
             delete: None,
             pass: Pass::default(),
+            cached_reads: CachedReads::new(&context),
             pops: pops::Pops::default(),
             pipeline: Pipeline::default(),
             requests: requests::Requests::default(),

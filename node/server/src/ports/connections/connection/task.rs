@@ -64,6 +64,7 @@ where
         connection: Connection::new(port, session, unauthenticated),
         round: None,
         has_yielded: false,
+        has_left_work: false,
         tick: tokio::time::interval(TICK),
     };
     task.tick
@@ -95,11 +96,15 @@ struct Task<S, D> {
     tick: Interval,
     /// Whether `poll_late_input` has yielded and not read yet.
     has_yielded: bool,
+    /// Whether the session has used up a turn, and has not been resumed yet.
+    has_left_work: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
     /// Handles events until there is none.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<End>> {
+        self.has_left_work |= self.connection.session.has_used_turn();
+        self.connection.session.begin_turn();
         for _ in 0..PASSES_MAX {
             if self.connection.session.needs_open_client() {
                 ready!(self.poll_late_input(context))?;
@@ -120,6 +125,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             if self.round.is_none() && connection.session.wants_round() {
                 connection.session.begin_round();
                 self.round = Some(start_round(&connection.port.replica));
+            }
+            if connection.session.has_used_turn() {
+                // Unlike after a plain wake, the runtime polls its sockets before it returns here.
+                ready!(pin!(tokio::task::yield_now()).poll(context));
             }
             match self.poll_event(context)? {
                 Poll::Ready(event) => self.connection.handle(event),
@@ -179,6 +188,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
                 self.tick.reset_after(interval.min(TICK_MAX));
             }
             return Poll::Ready(Ok(Event::Tick));
+        }
+        if std::mem::take(&mut self.has_left_work) {
+            return Poll::Ready(Ok(Event::Resumed));
         }
         self.poll_receive(context)
     }

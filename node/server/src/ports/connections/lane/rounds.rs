@@ -1,5 +1,7 @@
 //! The ReadIndex rounds of a connection: one at a time, shared by all waiting reads.
 
+use std::sync::Arc;
+
 use kelp_raft::{ReadError, StateView};
 use kelp_seams::Monotonic;
 
@@ -21,7 +23,8 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn end_round(&mut self, result: Result<StateView, ReadError>) {
         let refusal = match result {
             Ok(view) => {
-                let ready = self.running.drain(..).map(|job| (job, view.clone()));
+                let view = Arc::new(view);
+                let ready = self.running.drain(..).map(|job| (job, Arc::clone(&view)));
                 self.ready.extend(ready);
                 return;
             }

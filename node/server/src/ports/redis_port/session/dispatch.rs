@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! command    finds the row and checks the rights
+//!   |-> on a plain connection, a read from memory may be answered here (cached_reads)
 //!   |-> on a plain connection, `Route::Opcode` starts here without a copy of its arguments (keys)
 //!   |-> so does a small write with `Route::Log` (requests)
 //! admit      refuses or delays it for the state of the connection and the node
@@ -83,7 +84,7 @@ impl Session {
             checked = Some(copy);
         }
         let command = found.expect("an unknown command is refused");
-        // A GET that is answered here needs no slot, so this precedes `open`.
+        // A read that is answered here needs no slot, so this precedes `open`.
         if plain.is_some() && command.is_get() {
             if touches(command, self.settings(), &self.client) {
                 self.context.registry().samples.add(self.database, first);
@@ -91,6 +92,8 @@ impl Session {
             if self.get_directly(command, arguments).is_some() {
                 return Some(Flow::Continue);
             }
+        } else if plain.is_some() && self.read_directly(command, arguments, bytes).is_some() {
+            return Some(Flow::Continue);
         }
         let mark = self.open(found, arguments, bytes);
         // The record precedes the delete. A queued delete is recorded at EXEC.

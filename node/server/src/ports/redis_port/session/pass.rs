@@ -4,8 +4,8 @@
 //! arrived when its view was taken.
 
 use kelp_raft::StateView;
-use kelp_redis::Settings;
 use kelp_redis::command::Command;
+use kelp_redis::{Reply, Settings};
 use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
 
@@ -14,6 +14,9 @@ use super::recorder::Finished;
 use crate::observe::{CommandResult, RequestKind};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::read::cached_value;
+
+/// The work of a GET besides its reply, as its handler would be charged.
+const GET_WORK: u64 = 400;
 
 #[derive(Default)]
 pub(super) struct Pass {
@@ -28,6 +31,15 @@ impl Pass {
         *self
             .now
             .get_or_insert_with(|| context.port.clock.monotonic())
+    }
+
+    pub(super) fn view(&self) -> Option<&StateView> {
+        self.view.as_ref()
+    }
+
+    /// Call it before a command takes a view of its own: a later read must not see an older state.
+    pub(super) fn drop_view(&mut self) {
+        self.view = None;
     }
 }
 
@@ -66,17 +78,38 @@ impl Session {
         command: &'static Command,
         arguments: RespArguments<'_>,
     ) -> Option<()> {
-        let is_next = self.replies.len() == 0 && self.memory_use.may_serve();
-        let key = arguments.get(1).filter(|_| is_next)?;
-        let started = self.now();
-        if self.pass.view.is_none() {
-            self.pass.view = self.lane.replica().raft.view_alone();
-            if self.follow_table() {
-                return None;
-            }
+        let key = arguments.get(1).filter(|_| self.may_answer_directly())?;
+        let reply = cached_value(self.pass.view()?, self.database, key)?;
+        self.cached_reads.add_work(GET_WORK);
+        self.answer_directly(command, &reply)
+    }
+
+    /// Whether the command that was just parsed may be answered from the view of this pass.
+    pub(super) fn may_answer_directly(&mut self) -> bool {
+        self.replies.len() == 0 && self.memory_use.may_serve() && self.take_view()
+    }
+
+    /// Gives the pass a view, if it needs no round for that. Returns whether the pass has one, on
+    /// which the rights that were checked still hold.
+    pub(super) fn take_view(&mut self) -> bool {
+        if self.pass.view.is_some() {
+            return true;
         }
-        let reply = cached_value(self.pass.view.as_ref()?, self.database, key)?;
-        self.has_memory_for(&reply).then_some(())?;
+        // The latency of the command counts from here.
+        self.now();
+        self.pass.view = self.lane.replica().raft.view_alone();
+        self.pass.view.is_some() && !self.follow_table()
+    }
+
+    /// Appends the reply to a read that has no slot. Without memory for it, it does nothing and
+    /// returns `None`.
+    pub(super) fn answer_directly(
+        &mut self,
+        command: &'static Command,
+        reply: &Reply,
+    ) -> Option<()> {
+        self.has_memory_for(reply).then_some(())?;
+        let started = self.now();
         self.replies.skip();
         self.pass.last_command = Some(command);
         reply.encode_into(self.version, &mut self.memory_use.output.bytes);
@@ -95,6 +128,7 @@ impl Session {
         if self.pass.now.is_some() {
             self.update_details();
         }
+        self.cached_reads.end_pass();
         self.pass.settings = None;
         self.pass.now = None;
         self.pass.view = None;

@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use kelp_raft::{StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
-use kelp_redis::command::{Command, Group};
+use kelp_redis::command::Command;
 use kelp_redis::{Reply, Request};
 use kelp_wire::{RespEncoder, Status};
 
+use super::cached_reads::Place;
 use super::{Mark, Session, Wait, requests::footprint_of_read};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
@@ -36,6 +37,7 @@ impl Session {
     /// The read that all other replies wait for is served even if those fill the memory.
     pub(super) fn serve_ready(&mut self) {
         while let Some(next) = self.lane.peek_ready()
+            && !self.cached_reads.has_used_turn()
             && (self.memory_use.may_serve()
                 || (next.slot == self.replies.next_reply() && self.memory_use.output.is_empty()))
             && let Some((mark, read, view)) = self.lane.next_ready()
@@ -77,7 +79,7 @@ impl Session {
         bytes <= SMALL_REPLY_BYTES || bytes <= self.memory_use.reply_bytes_free()
     }
 
-    fn serve(&mut self, mark: Mark, read: Read, view: StateView) {
+    fn serve(&mut self, mark: Mark, read: Read, view: Arc<StateView>) {
         // A request checks itself when it is executed.
         let allowed = self
             .login
@@ -101,8 +103,6 @@ impl Session {
         {
             return self.answer(mark, Ok(reply));
         }
-        let user = self.login.gate.user().expect("the check has found a user");
-        let rights = Arc::clone(&user.rights);
         match read {
             Read::Get(database, key) => {
                 let call = Call {
@@ -110,17 +110,21 @@ impl Session {
                     request: Request::command(vec!["get".into(), key], mark.version),
                     credential: self.login.gate.actor().credential,
                 };
-                self.serve_request(mark, Arc::new(call), view, rights);
+                self.serve_request(mark, Arc::new(call), view);
             }
-            Read::Request(call) => self.serve_request(mark, call, view, rights),
-            Read::Keys(database, pattern) => self.lane.read_from_disk(mark, move |out, limit| {
-                let found = keys(&view, &rights, database, &pattern, limit)?;
-                Ok(found.map(|found| {
-                    *out = found.encode(mark.version);
-                    Status::Ok
-                }))
-            }),
+            Read::Request(call) => self.serve_request(mark, call, view),
+            Read::Keys(database, pattern) => {
+                let rights = self.rights();
+                self.lane.read_from_disk(mark, move |out, limit| {
+                    let found = keys(&view, &rights, database, &pattern, limit)?;
+                    Ok(found.map(|found| {
+                        *out = found.encode(mark.version);
+                        Status::Ok
+                    }))
+                });
+            }
             Read::Size(database) => {
+                let rights = self.rights();
                 let storage_bytes = self.context.storage_bytes();
                 self.lane.read_from_disk(mark, move |out, _| {
                     RespEncoder::new(out, mark.version)
@@ -129,6 +133,7 @@ impl Session {
                 });
             }
             Read::Scan(database, job) => {
+                let rights = self.rights();
                 let serve = move |access, out: &mut bytes::BytesMut| {
                     let mut encoder = RespEncoder::new(out, mark.version);
                     job.serve(database, &view, &rights, access, &mut encoder)
@@ -146,20 +151,29 @@ impl Session {
         }
     }
 
-    fn serve_request(&mut self, mark: Mark, call: Arc<Call>, view: StateView, rights: Arc<Rights>) {
-        let seed = self.context.next_seed();
-        // A script may compute for a second without reading anything.
-        let may_be_short = mark.command.is_some_and(|command| {
-            !matches!(command.group, Group::Scripting | Group::Transactions)
-        });
-        let limited = (!rights.are_all()).then_some(&*rights);
-        if may_be_short
-            && let Some(outcome) = view.redis_cached_as(seed, call.database, &call.request, limited)
+    /// The rights for a read that has passed its check.
+    fn rights(&self) -> Arc<Rights> {
+        let user = self.login.gate.user().expect("the check has found a user");
+        Arc::clone(&user.rights)
+    }
+
+    fn serve_request(&mut self, mark: Mark, call: Arc<Call>, view: Arc<StateView>) {
+        let place = Place {
+            view: &view,
+            slot: mark.slot,
+            database: call.database,
+            trial: None,
+        };
+        let cached = self
+            .cached_reads
+            .execute(place, &self.login, Some(&call.request));
+        if let Ok(outcome) = cached
             && !outcome.saw_overdue
             && self.has_memory_for(&outcome.reply)
         {
             return self.answer(mark, Ok(outcome.reply));
         }
+        let (seed, rights) = (self.context.next_seed(), self.rights());
         if self.replies.is_last(mark.slot) && mark.wait != Wait::SecondRead {
             self.replies.keep_for_repeat(Arc::clone(&call));
         }

@@ -104,6 +104,7 @@ impl Session {
         mut work: futures_util::future::BoxFuture<'static, T>,
         then: impl FnOnce(&mut Self, T) + Send + 'static,
     ) {
+        self.pass.drop_view();
         if let Some(result) = (&mut work).now_or_never() {
             return then(self, result);
         }

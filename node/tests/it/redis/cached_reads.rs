@@ -1,0 +1,76 @@
+//! Reads that run on the connection's task, and so need no thread that may block.
+
+use super::*;
+
+/// A hash, a list, a sorted set and a stream with the elements 1 to 1,000.
+const FILL: &str = "for n = 1, 1000 do redis.call('hset', 'h', n, n) redis.call('rpush', 'l', n) \
+    redis.call('zadd', 'z', n, n) redis.call('xadd', 'x', n, 'f', n) end";
+
+const READS: &str = "HGET h 7; LRANGE l 0 999; HGETALL h; ZRANGE z 0 999; XRANGE x - +; \
+    XREAD COUNT 2 STREAMS x 0; OBJECT ENCODING l; MGET a b; LLEN h; MULTI; LRANGE l 0 1; EXEC";
+
+fn fill(wire: &mut Wire) {
+    wire.until("SET a 1", "OK");
+    wire.send_words(&[b"EVAL", FILL.as_bytes(), b"0"]);
+    wire.expect("nil");
+}
+
+fn replies(wire: &mut Wire, lines: &str) -> Vec<String> {
+    wire.start(lines);
+    lines.split("; ").map(|_| wire.next().unwrap()).collect()
+}
+
+#[test]
+fn cached_collections_are_read_while_no_thread_for_disk_reads_is_free() {
+    for count in [1, 3] {
+        let mut cluster = TestCluster::start(count);
+        let executor = cluster.restart_holdable(0);
+        let mut wire = cluster.wire(0);
+        fill(&mut wire);
+        let found = replies(&mut wire, READS);
+        executor.hold_blocking_work();
+        assert_eq!(replies(&mut wire, READS), found);
+        let errors: Vec<_> = found.iter().filter(|it| it.starts_with('-')).collect();
+        assert!(matches!(errors[..], [only] if only.starts_with("-WRONGTYPE")));
+        assert_eq!(found[0], "\"7\"");
+        assert!(found[1..5].iter().all(|reply| reply.contains("\"1000\"")));
+        executor.release();
+    }
+}
+
+#[test]
+fn direct_reads_follow_the_writes_and_the_database_of_their_connection() {
+    let (_cluster, mut wire) = alone();
+    wire.until("HSET h f 0", ":");
+    wire.check(
+        "HGET h f; HSET h f 1; HGET h f; SELECT 1; HGET h f; SELECT 0; HGET h f",
+        "0; :0; 1; OK; nil; OK; 1",
+    );
+    wire.check("SELECT 1; HGET h f; SELECT 0; HGET h f", "OK; nil; OK; 1");
+    wire.check("CONFIG RESETSTAT; HGET h f; HGET h g", "OK; 1; nil");
+    wire.check_start("LLEN h", "-WRONGTYPE");
+    wire.check_part("INFO commandstats", "cmdstat_hget:calls=2,");
+    wire.check_part("INFO errorstats", "errorstat_WRONGTYPE:count=1");
+}
+
+#[test]
+fn pipelines_of_costly_reads_take_turns_on_one_thread() {
+    const COUNT: usize = 100;
+    let (cluster, mut first) = alone();
+    fill(&mut first);
+    let mut second = cluster.wire(0);
+    second.check("LPOS l x; CONFIG RESETSTAT", "nil; OK");
+    // Each pipeline is parsed from one read of its socket, and has only short replies.
+    let pipeline = ["LPOS l x"; COUNT].join("; ") + "; INFO commandstats";
+    let paused = cluster.nodes[0].pause_tasks();
+    first.start(&pipeline);
+    second.start(&pipeline);
+    drop(paused);
+    for mut wire in [first, second] {
+        wire.expect(&["nil"; COUNT].join("; "));
+        let info = wire.next().unwrap();
+        let (_, rest) = info.split_once("cmdstat_lpos:calls=").expect(&info);
+        let calls: usize = rest.split(',').next().unwrap().parse().unwrap();
+        assert!(calls > COUNT * 3 / 2, "{info}");
+    }
+}
