@@ -21,6 +21,7 @@ use tokio::runtime::Builder;
 use tokio::time::timeout;
 
 use crate::base::descriptors;
+use crate::base::read_threads::ReadThreads;
 use crate::config::{MemberSettings, NodeSettings, StartSettings, memory, variables};
 use crate::node::{
     EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
@@ -111,8 +112,11 @@ pub fn default_settings(node: &NodeSettings) -> StartSettings {
 /// The worker threads for each of `node_count` nodes on this machine. One core per node is left to
 /// the log writer, the applier and flushes; a worker for it too was slower (docs/adr/0022).
 pub fn workers_per_node(node_count: usize) -> usize {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    (cores / node_count).saturating_sub(1).max(1)
+    (core_count() / node_count).saturating_sub(1).max(1)
+}
+
+fn core_count() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Has the kernel kill this process when its parent exits. A process paused by a debugger or a test
@@ -144,7 +148,8 @@ async fn serve(
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let options = node_options(process, Arc::clone(&clock))?;
     let (node, cluster) = (options.node, options.cluster);
-    let seams = seams(clock)?;
+    let memory_bytes = memory_ceiling(process.memory)?;
+    let seams = seams_with(clock, ReadThreads::of_machine(core_count(), memory_bytes))?;
     let _hangups = hangup::reload_on_hangup(&options.material)
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
@@ -154,7 +159,7 @@ async fn serve(
         resp_outage: process.resp_outage,
         is_auth_required: process.auth,
         http_names: process.http_names.clone(),
-        memory_bytes: Some(memory_ceiling(process.memory)?),
+        memory_bytes: Some(memory_bytes),
         frame_time_max: None,
         console: Some(console),
     };
@@ -261,11 +266,17 @@ async fn open_health(address: Option<SocketAddr>) -> Result<Option<HealthPort>, 
 
 /// The real disk, threads and randomness.
 pub fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
+    seams_with(clock, ReadThreads::default())
+}
+
+fn seams_with(clock: Arc<dyn Clock>, threads: ReadThreads) -> Result<Seams, Failure> {
+    let executor = ThreadExecutor::new(Arc::clone(&clock));
+    let executor = executor.with_blocking_threads(threads.total_count());
     let rng = OsRng::open()
         .map_err(|error| Failure::new(Exit::Refused, format!("/dev/urandom: {error}")))?;
     Ok(Seams {
         vfs: Arc::new(RealFs),
-        executor: Arc::new(PriorityExecutor(ThreadExecutor::new(Arc::clone(&clock)))),
+        executor: Arc::new(PriorityExecutor(executor)),
         rng: Arc::new(rng),
         clock,
     })

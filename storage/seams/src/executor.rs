@@ -81,6 +81,11 @@ pub trait Executor: Send + Sync + 'static {
     /// Runs `work` where it may block, then its completion. Only the completion may publish the
     /// result, because the simulator inserts disk latency between the two.
     fn run_blocking(&self, work: BlockingWork);
+
+    /// How many pieces of blocking work run at once at most; `None` if the executor does not say.
+    fn blocking_thread_count(&self) -> Option<usize> {
+        None
+    }
 }
 
 /// The executor's side of a [`JobHandle`].

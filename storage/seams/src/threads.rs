@@ -10,8 +10,7 @@ use std::thread::{self, JoinHandle, Thread};
 
 use crate::{BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Next, Step};
 
-/// Threads for blocking work. Reads that miss memory wait for the disk, not for the processor, so
-/// a few more than processors; more would only queue in the disk instead of here.
+/// The default number of threads for blocking work: enough for an embedded database.
 const BLOCKING_THREADS: usize = 4;
 
 /// The stack of each thread. The deepest Redis script needs 1.4 MiB in a debug build. Without an
@@ -23,6 +22,7 @@ pub const THREAD_STACK_BYTES: usize = 4 << 20;
 pub struct ThreadExecutor {
     clock: Arc<dyn Clock>,
     pool: Arc<Pool>,
+    blocking_thread_count: usize,
 }
 
 impl ThreadExecutor {
@@ -31,7 +31,15 @@ impl ThreadExecutor {
         Self {
             clock,
             pool: Arc::default(),
+            blocking_thread_count: BLOCKING_THREADS,
         }
+    }
+
+    /// Runs blocking work on up to `count` threads, and at least on one.
+    #[must_use]
+    pub fn with_blocking_threads(mut self, count: usize) -> Self {
+        self.blocking_thread_count = count.max(1);
+        self
     }
 
     fn control(&self, name: &str, job: Box<dyn Job>) -> Arc<Control> {
@@ -66,7 +74,7 @@ impl Executor for ThreadExecutor {
     fn run_blocking(&self, work: BlockingWork) {
         let mut queue = lock(&self.pool.queue);
         queue.work.push_back(work);
-        if queue.idle < queue.work.len() && queue.threads < BLOCKING_THREADS {
+        if queue.idle < queue.work.len() && queue.threads < self.blocking_thread_count {
             let pool = Arc::clone(&self.pool);
             let started = start(&format!("blocking-{}", queue.threads), move || pool.run());
             assert!(started.is_ok() || queue.threads > 0, "{NO_THREAD}");
@@ -74,6 +82,10 @@ impl Executor for ThreadExecutor {
         }
         drop(queue);
         self.pool.arrived.notify_one();
+    }
+
+    fn blocking_thread_count(&self) -> Option<usize> {
+        Some(self.blocking_thread_count)
     }
 }
 

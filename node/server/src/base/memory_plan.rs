@@ -43,9 +43,6 @@ const INPUT_BYTES_MAX: usize = 4_096 * MIB;
 const SUBSCRIBERS_BYTES_MAX: usize = 512 * MIB;
 const TRACKING_BYTES_MAX: usize = 192 * MIB;
 
-/// Half of the threads for blocking work, so that short reads always find one.
-const LONG_READ_COUNT_MAX: usize = 2;
-
 /// The shares of one node, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryPlan {
@@ -114,12 +111,10 @@ impl MemoryPlan {
         self.ceiling.map_or(bytes, |ceiling| scaled(bytes, ceiling))
     }
 
-    /// How many long reads run at once.
+    /// How many long reads have memory at once.
     pub(crate) fn long_read_count(&self) -> usize {
         let count = self.long_reads as u64 / WORK_MAX;
-        usize::try_from(count).map_or(LONG_READ_COUNT_MAX, |count| {
-            count.clamp(1, LONG_READ_COUNT_MAX)
-        })
+        usize::try_from(count).unwrap_or(usize::MAX).max(1)
     }
 
     /// The work budget of a long read. A unit of work is at most a byte of memory. Nearly the

@@ -30,6 +30,7 @@ use super::{
 };
 use crate::access::Access;
 use crate::base::descriptors::unauthenticated_max;
+use crate::base::read_threads::ReadThreads;
 use crate::base::task;
 use crate::observe::history::History;
 use crate::observe::reports::Reports;
@@ -291,7 +292,13 @@ impl Core {
         let connections = observer.connections();
         let limits = options.limits;
         let memory = Arc::clone(&self.memory);
-        let budget = Budget::new(limits.held_bytes_max, Arc::clone(&connections), memory);
+        let threads = ReadThreads::of_executor(&*seams.executor);
+        let budget = Budget::new(
+            limits.held_bytes_max,
+            Arc::clone(&connections),
+            memory,
+            threads,
+        );
         PortContext {
             node: options.node,
             cluster: options.cluster,

@@ -65,6 +65,7 @@ use super::connections::log_panic;
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
+use crate::base::read_threads::ReadThreads;
 use crate::base::task;
 use crate::observe::{HandshakeRefusal, RespMetrics};
 use crate::peer::PeerLinks;
@@ -154,7 +155,9 @@ impl RedisContext {
             statistics: statistics::Statistics::new(),
             slow_commands: slow_commands::SlowCommands::default(),
             writing_scripts: execute::WritingScripts::default(),
-            long_trials: tokio::sync::Semaphore::new(execute::LONG_TRIALS_MAX),
+            long_trials: tokio::sync::Semaphore::new(
+                ReadThreads::of_executor(&*port.executor).long_count(),
+            ),
             outage,
             put_backs: pops::PutBacks::default(),
             started: port.clock.monotonic(),

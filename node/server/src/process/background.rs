@@ -32,6 +32,10 @@ impl Executor for PriorityExecutor {
     fn run_blocking(&self, work: BlockingWork) {
         self.0.run_blocking(work);
     }
+
+    fn blocking_thread_count(&self) -> Option<usize> {
+        self.0.blocking_thread_count()
+    }
 }
 
 /// Lowers the priority of its thread before the first step.

@@ -67,6 +67,18 @@ fn blocking_work_runs_on_another_thread() {
     assert_ne!(receiver.recv_timeout(TIMEOUT).unwrap(), here);
 }
 
+#[test]
+fn as_much_blocking_work_runs_at_once_as_was_chosen() {
+    let count = BLOCKING_THREADS + 3;
+    let executor = ThreadExecutor::new(Arc::new(SystemClock::new())).with_blocking_threads(count);
+    let (barrier, (sender, receiver)) = (Arc::new(std::sync::Barrier::new(count)), mpsc::channel());
+    for _ in 0..count {
+        let (barrier, sender) = (Arc::clone(&barrier), sender.clone());
+        drop(blocking(&executor, move || sender.send(barrier.wait())));
+    }
+    assert!(receiver.recv_timeout(TIMEOUT).is_ok());
+}
+
 struct StopSelf {
     own: mpsc::Receiver<JobHandle>,
     _alive: mpsc::Sender<()>,

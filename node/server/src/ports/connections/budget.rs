@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::reclaim::Accounts;
 use crate::base::memory_plan::MemoryPlan;
+use crate::base::read_threads::ReadThreads;
 use crate::observe::{ConnectionMetrics, MemoryMetrics};
 
 /// A reply up to this size needs no reservation. It nearly always goes straight into the socket.
@@ -89,6 +90,7 @@ impl Budget {
         bytes_max: usize,
         connections: Arc<ConnectionMetrics>,
         memory: Arc<MemoryMetrics>,
+        threads: ReadThreads,
     ) -> Self {
         let plan = memory.plan;
         let soft_bytes = bytes_max.min(plan.replies / 4 * 3);
@@ -101,7 +103,7 @@ impl Budget {
             is_tight: AtomicBool::new(false),
             shortage: AtomicUsize::new(0),
             queue: Mutex::new(()),
-            long_reads: Semaphore::new(plan.long_read_count()),
+            long_reads: Semaphore::new(plan.long_read_count().min(threads.long_count())),
             tls_waiters: Arc::new(Semaphore::new(plan.input / TLS_INPUT_BYTES)),
             accounts: Accounts::default(),
         }))
@@ -334,7 +336,12 @@ pub(super) mod tests {
     /// The budget of a node with 512 MiB.
     pub(in crate::ports::connections) fn smallest() -> Budget {
         let memory = MemoryMetrics::new(MemoryPlan::new(512 << 20, 100));
-        Budget::new(usize::MAX, Arc::default(), Arc::new(memory))
+        Budget::new(
+            usize::MAX,
+            Arc::default(),
+            Arc::new(memory),
+            ReadThreads::default(),
+        )
     }
 
     #[tokio::test(start_paused = true)]
@@ -374,7 +381,12 @@ pub(super) mod tests {
     #[test]
     fn what_one_connection_holds_another_cannot_take() {
         let metrics = Arc::new(ConnectionMetrics::default());
-        let budget = Budget::new(100, Arc::clone(&metrics), Arc::default());
+        let budget = Budget::new(
+            100,
+            Arc::clone(&metrics),
+            Arc::default(),
+            ReadThreads::default(),
+        );
         let (mut one, other) = (budget.share(), budget.share());
         one.set(60);
         assert!(other.has_budget(39));

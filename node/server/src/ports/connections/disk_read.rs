@@ -1,14 +1,16 @@
 //! Runs a read on a blocking thread, within the node's memory for reads and replies.
 //!
 //! The size of a reply is known only after the read. So a read first runs with a small budget.
-//! If it exceeds that, it runs again as a long read, of which only one or two run at once:
+//! If it exceeds that, it runs again as a long read, of which only a few run at once. A walk over
+//! many keys takes time but may need no memory, so it has a step in between:
 //!
 //! ```text
 //! first try -> fits: reply
-//!           -> wait for a permit -> second try -> wait for a reservation -> reply
+//!           -> a walk waits for its turn -> runs without a limit of keys -> fits: reply
+//!           -> wait for a permit -> long try -> wait for a reservation -> reply
 //! ```
 //!
-//! Short reads therefore never queue behind long ones.
+//! Each step has its own part of the threads, so short reads never queue behind long ones.
 
 use std::sync::{Arc, Mutex, Weak};
 
@@ -18,6 +20,7 @@ use kelp_redis::{Outcome, REPLY_BYTES_MAX, Request, WORK_MAX};
 use kelp_seams::{Completion, Executor};
 use kelp_wire::Status;
 use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::Budget;
 use super::budget::{SMALL_REPLY_BYTES, Share};
@@ -25,19 +28,37 @@ use super::disk_read_queue::{DiskReadQueue, LastRead};
 use super::lane::PendingRequest;
 use super::mailbox::ServedRead;
 use crate::base::lock::lock;
+use crate::base::read_threads::ReadThreads;
 use crate::base::task;
 
 /// The work budget of a first try: a few thousand elements, or about a millisecond.
 const SHORT_WORK_MAX: u64 = 512 << 10;
+
+/// The keys that the first try of a walk passes, deleted ones included: about a millisecond.
+const SHORT_WALK_KEYS_MAX: usize = 2_048;
 
 /// A first try with a longer reply takes more than a small read of the disk.
 const QUICK_REPLY_BYTES: usize = 64 << 10;
 
 /// What one try of a read may use.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_field_names, reason = "each is a limit")]
 pub(crate) struct ReadLimit {
     pub(crate) work_max: u64,
     pub(crate) reply_bytes_max: usize,
+    /// Lowered only for a read of the class [`ReadClass::Walk`].
+    pub(crate) walked_keys_max: usize,
+}
+
+/// What is known of a read before it runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReadClass {
+    /// Its work budget also bounds its time.
+    Unknown,
+    /// It may pass all keys without keeping them.
+    Walk,
+    /// It has already exceeded the budget of a first try.
+    Long,
 }
 
 /// The status of the reply that was appended; `None` if the read exceeds its limit.
@@ -57,6 +78,7 @@ impl ReadLimit {
     pub(crate) const NONE: Self = Self {
         work_max: WORK_MAX,
         reply_bytes_max: REPLY_BYTES_MAX,
+        walked_keys_max: usize::MAX,
     };
 
     /// The limit of a first try with `work_max`.
@@ -69,6 +91,7 @@ impl ReadLimit {
             reply_bytes_max: budget
                 .reply_bytes_free()
                 .min(Self::long(budget).reply_bytes_max),
+            ..Self::NONE
         }
     }
 
@@ -76,6 +99,7 @@ impl ReadLimit {
         Self {
             work_max: budget.plan().read_work_max(),
             reply_bytes_max: budget.plan().reply_bytes_max(),
+            ..Self::NONE
         }
     }
 
@@ -128,70 +152,165 @@ impl Shortage {
 
 type Serve = dyn Fn(&mut BytesMut, ReadLimit) -> Tried + Send;
 
+/// A read with the request that waits for its reply.
+struct Job {
+    pending: PendingRequest,
+    class: ReadClass,
+    serve: Box<Serve>,
+}
+
+/// A reply with the reservation that it needs, if it needs one.
+type Reserved = (ServedRead, Option<Share>);
+
 /// The disk reads of all connections.
 pub(crate) struct DiskReads {
     /// Weak, because the executor's queue holds this.
     executor: Weak<dyn Executor>,
     budget: Budget,
     runtime: Handle,
-    /// The executor has one piece of work for each entry, which takes whichever is next.
-    queue: Mutex<DiskReadQueue<(PendingRequest, Box<Serve>)>>,
+    first_tries: Mutex<FirstTries>,
+    walks: Semaphore,
+}
+
+/// Invariant: reads wait in `queue` only while some work with the executor will take them.
+struct FirstTries {
+    queue: DiskReadQueue<Job>,
+    /// How many more pieces of work the executor may get.
+    free_count: usize,
 }
 
 impl DiskReads {
     pub(crate) fn new(executor: &Arc<dyn Executor>, budget: &Budget) -> Arc<Self> {
+        let threads = ReadThreads::of_executor(&**executor);
         Arc::new(Self {
             executor: Arc::downgrade(executor),
             budget: budget.clone(),
             runtime: Handle::current(),
-            queue: Mutex::new(DiskReadQueue::new()),
+            first_tries: Mutex::new(FirstTries {
+                queue: DiskReadQueue::new(),
+                free_count: threads.first_try_count(),
+            }),
+            walks: Semaphore::new(threads.long_count()),
         })
     }
 
-    /// Runs `serve` once or twice, and finishes `pending` with its reply or a [`Shortage`].
-    pub(super) fn start(self: &Arc<Self>, pending: PendingRequest, serve: Box<Serve>) {
-        // Without it, the node has stopped.
-        let Some(executor) = self.executor.upgrade() else {
-            return;
-        };
-        let last = pending.mailbox().last_read();
-        lock(&self.queue).push((pending, serve), last);
-        let reads = Arc::clone(self);
-        executor.run_blocking(Box::new(move || reads.try_next()));
+    /// Waits for the turn of a walk over many keys.
+    pub(crate) async fn walk_permit(&self) -> SemaphorePermit<'_> {
+        self.walks.acquire().await.expect("it is never closed")
     }
 
-    fn try_next(self: Arc<Self>) -> Completion {
-        let next = lock(&self.queue).pop();
-        let (pending, serve) = next.expect("each read adds one piece of work");
-        if pending.is_abandoned() {
-            return Box::new(|| {});
-        }
-        let served = match try_once(&*serve, ReadLimit::short(&self.budget, SHORT_WORK_MAX)) {
-            Ok(served) => served,
-            Err(error) => return Box::new(move || pending.finish(Err(error))),
+    /// Runs `serve` until it is within its limit, and finishes `pending` with its reply or a
+    /// [`Shortage`].
+    pub(super) fn start(
+        self: &Arc<Self>,
+        pending: PendingRequest,
+        class: ReadClass,
+        serve: Box<Serve>,
+    ) {
+        let job = Job {
+            pending,
+            class,
+            serve,
         };
-        pending.mailbox().set_last_read(match &served {
+        if class == ReadClass::Long {
+            return Arc::clone(self).spawn_long(job);
+        }
+        let last = job.pending.mailbox().last_read();
+        let mut first_tries = lock(&self.first_tries);
+        if first_tries.free_count == 0 {
+            return first_tries.queue.push(job, last);
+        }
+        first_tries.free_count -= 1;
+        drop(first_tries);
+        Arc::clone(self).submit(job);
+    }
+
+    fn submit(self: Arc<Self>, job: Job) {
+        // Without it, the node has stopped.
+        if let Some(executor) = self.executor.upgrade() {
+            executor.run_blocking(Box::new(move || self.try_first(job)));
+        }
+    }
+
+    fn try_first(self: Arc<Self>, job: Job) -> Completion {
+        let mut limit = ReadLimit::short(&self.budget, SHORT_WORK_MAX);
+        if job.class == ReadClass::Walk {
+            limit.walked_keys_max = SHORT_WALK_KEYS_MAX;
+        }
+        let tried = self.try_short(&job, limit);
+        Box::new(move || {
+            if let Some(job) = job.finish(tried) {
+                Arc::clone(&self).spawn_long(job);
+            }
+            let mut first_tries = lock(&self.first_tries);
+            let next = first_tries.queue.pop();
+            first_tries.free_count += usize::from(next.is_none());
+            drop(first_tries);
+            if let Some(next) = next {
+                self.submit(next);
+            }
+        })
+    }
+
+    /// Returns `None` if the read exceeds `limit`, has no memory for its reply, or is abandoned.
+    fn try_short(&self, job: &Job, limit: ReadLimit) -> Result<Option<Reserved>, StateError> {
+        if job.pending.is_abandoned() {
+            return Ok(None);
+        }
+        let served = try_once(&*job.serve, limit)?;
+        job.pending.mailbox().set_last_read(match &served {
             Some(served) if served.reply.len() <= QUICK_REPLY_BYTES => LastRead::Small,
             _ => LastRead::Large,
         });
-        let reserved = served.and_then(|served| match served.reply.len() {
+        Ok(served.and_then(|served| match served.reply.len() {
             ..=SMALL_REPLY_BYTES => Some((served, None)),
             bytes => Some((served, Some(self.budget.try_reserve(bytes)?))),
-        });
-        Box::new(move || {
-            if let Some((served, share)) = reserved {
-                pending.finish_reserved(served, share);
-            } else if let Some(executor) = self.executor.upgrade() {
-                let long = run_long(executor, self.budget.clone(), pending, serve);
-                self.runtime.spawn(task::boxed(long));
+        }))
+    }
+
+    fn spawn_long(self: Arc<Self>, mut job: Job) {
+        let Some(executor) = self.executor.upgrade() else {
+            return;
+        };
+        self.runtime.clone().spawn(task::boxed(async move {
+            if job.class == ReadClass::Walk {
+                match self.walk(&*executor, job).await {
+                    Some(unfinished) => job = unfinished,
+                    None => return,
+                }
             }
-        })
+            run_long(&*executor, &self.budget, job.pending, job.serve).await;
+        }));
+    }
+
+    /// Runs a walk with the memory of a first try. Returns it if it needs more.
+    async fn walk(self: &Arc<Self>, executor: &dyn Executor, job: Job) -> Option<Job> {
+        let (_permit, reads) = (self.walk_permit().await, Arc::clone(self));
+        let walked = kelp_seams::blocking(executor, move || {
+            let tried = reads.try_short(&job, ReadLimit::short(&reads.budget, SHORT_WORK_MAX));
+            (job, tried)
+        });
+        // The work is lost only when the node has stopped.
+        let (job, tried) = walked.await.ok()?;
+        job.finish(tried)
+    }
+}
+
+impl Job {
+    /// Delivers the result of a short try. Returns the job if it needs another try.
+    fn finish(self, tried: Result<Option<Reserved>, StateError>) -> Option<Self> {
+        match tried {
+            Ok(Some((served, share))) => self.pending.finish_reserved(served, share),
+            Ok(None) => return (!self.pending.is_abandoned()).then_some(self),
+            Err(error) => self.pending.finish(Err(error)),
+        }
+        None
     }
 }
 
 async fn run_long(
-    executor: Arc<dyn Executor>,
-    budget: Budget,
+    executor: &dyn Executor,
+    budget: &Budget,
     pending: PendingRequest,
     serve: Box<Serve>,
 ) {
@@ -199,8 +318,8 @@ async fn run_long(
     if permit.is_none() || pending.is_abandoned() {
         return pending.finish(Ok(Shortage::Busy.served()));
     }
-    let limit = ReadLimit::long(&budget);
-    let served = match kelp_seams::blocking(&*executor, move || try_once(&*serve, limit)).await {
+    let limit = ReadLimit::long(budget);
+    let served = match kelp_seams::blocking(executor, move || try_once(&*serve, limit)).await {
         Ok(Ok(Some(served))) => served,
         Ok(Ok(None)) => {
             budget.memory().count_refusal();
@@ -225,3 +344,6 @@ fn try_once(serve: &Serve, limit: ReadLimit) -> Result<Option<ServedRead>, State
     let status = serve(&mut reply, limit)?;
     Ok(status.map(|status| ServedRead { status, reply }))
 }
+
+#[cfg(test)]
+mod tests;

@@ -68,6 +68,7 @@ impl NodeCall {
             }
             Ok(reply)
         };
+        let _permit = self.context.walk_permit().await?;
         self.context
             .within_memory(|reply: &Reply| reply, filter)
             .await
@@ -109,6 +110,7 @@ impl RedisContext {
             }
             Ok(count)
         };
+        let _permit = self.walk_permit().await?;
         self.on_disk(count).await.map(Reply::count)
     }
 
@@ -133,6 +135,7 @@ impl RedisContext {
             }
             Ok(Some(Reply::bulks(keys)))
         };
+        let _permit = self.walk_permit().await?;
         self.on_disk(list).await?.ok_or(Error::of(
             "ERR the command reads too many keys; ask for fewer, or use SCAN",
         ))

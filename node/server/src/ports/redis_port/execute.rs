@@ -38,9 +38,6 @@ pub(super) const REQUEST_BYTES_MAX: usize =
 /// About 200,000 set members, or a second.
 const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
 
-/// Half of the threads for blocking work, so that scripts that loop leave some for other reads.
-pub(super) const LONG_TRIALS_MAX: usize = 2;
-
 /// A view, and the rights that a user has on it.
 pub(super) struct UserView {
     pub(super) view: StateView,

@@ -4,15 +4,18 @@ use std::sync::Arc;
 
 use kelp_raft::StateError;
 use kelp_redis::{Error, Outcome, Reply, Result};
+use tokio::sync::SemaphorePermit;
 
 use super::RedisContext;
 use super::execute::{Call, Executed};
-use super::timeouts::REPLY_TIME_MAX;
+use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
 
 /// The work budget of the first try: enough to compile a large script and to read the largest value.
 const SHORT_WORK_MAX: u64 = 12 << 20;
+
+const BUSY: &str = "TRYAGAIN this node is busy with long reads; not executed";
 
 impl RedisContext {
     /// Runs `trial` once or twice on a thread that may block. It returns `None` over its limit.
@@ -29,8 +32,7 @@ impl RedisContext {
         let busy = || shortage_error(Shortage::Busy);
         let time_max = self.outage.time_max(REPLY_TIME_MAX);
         let permit = tokio::time::timeout(time_max, budget.long_read_permit()).await;
-        let late = |_| Error::of("TRYAGAIN this node is busy with long reads; not executed");
-        let _permit = permit.map_err(late)?.ok_or_else(busy)?;
+        let _permit = permit.map_err(|_| Error::of(BUSY))?.ok_or_else(busy)?;
         let limit = ReadLimit::long(budget);
         let Some(outcome) = self.on_disk(move || trial(limit)).await? else {
             budget.memory().count_refusal();
@@ -42,6 +44,12 @@ impl RedisContext {
             drop(budget.reserve(bytes).await.ok_or_else(busy)?);
         }
         Ok(outcome)
+    }
+
+    /// Waits for the turn of a read that may pass all keys.
+    pub(super) async fn walk_permit(&self) -> Result<SemaphorePermit<'_>> {
+        let permit = tokio::time::timeout(DEADLINE, self.port.disk_reads.walk_permit()).await;
+        permit.map_err(|_| Error::of(BUSY))
     }
 
     /// Encodes a reply from a view once it has memory. One write may wake thousands of readers.

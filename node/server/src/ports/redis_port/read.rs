@@ -165,7 +165,7 @@ impl ScanJob {
 }
 
 /// KEYS. Unlike in a script, its work is not limited: it delays no write. Returns `None` if its
-/// memory exceeds `limit`.
+/// memory or the keys that it passes exceed `limit`.
 pub(super) fn keys(
     view: &StateView,
     rights: &Rights,
@@ -174,8 +174,18 @@ pub(super) fn keys(
     limit: ReadLimit,
 ) -> Result<Option<Reply>, StateError> {
     let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
-    for record in records(view, rights, database, pattern.prefix()) {
-        let (key, _) = record?;
+    let mut keys_left = limit.walked_keys_max;
+    let ranges = readable(rights, database, pattern.prefix(), None);
+    for step in ranges.flat_map(|range| view.scan(range).with_collections().steps(SKIPPED_STEP)) {
+        let (count, key) = match step? {
+            ScanStep::Record(key, _) => (1, Some(key)),
+            ScanStep::Passed(count, _) => (count, None),
+        };
+        let Some(left) = keys_left.checked_sub(count) else {
+            return Ok(None);
+        };
+        keys_left = left;
+        let Some(key) = key else { continue };
         steps += 64 * key.len() as u64;
         match pattern.matches_within(&key, &mut steps) {
             None => {

@@ -12,7 +12,7 @@ use kelp_seams::Monotonic;
 use kelp_wire::Status;
 
 use super::{AT_DISK_COUNT_MAX, Lane, LaneRefusal, Pending};
-use crate::ports::connections::disk_read::{ReadLimit, Tried};
+use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Tried};
 
 /// The time that a read has at least, after its client has made space for the reply.
 const AFTER_CLIENT_TIME: Duration = Duration::from_secs(2);
@@ -39,6 +39,16 @@ impl<M: Copy, R> Lane<M, R> {
         mark: M,
         serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
     ) {
+        self.read_from_disk_as(ReadClass::Unknown, mark, serve);
+    }
+
+    /// Like [`Lane::read_from_disk`], for a read of a known class.
+    pub(crate) fn read_from_disk_as(
+        &mut self,
+        class: ReadClass,
+        mark: M,
+        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
+    ) {
         self.at_disk_count += 1;
         let flags = Arc::<Flags>::default();
         let at_disk = Some(DiskRead {
@@ -53,12 +63,13 @@ impl<M: Copy, R> Lane<M, R> {
             }
             flags.has_started.store(true, Ordering::Relaxed);
             let tried = serve(reply, limit);
-            // Until its second try, it waits for its turn again.
+            // Until its next try, it waits for its turn again.
             let is_over = !matches!(tried, Ok(None));
             flags.has_started.store(is_over, Ordering::Relaxed);
             tried
         };
-        self.disk_reads.start(pending_request, Box::new(serve));
+        self.disk_reads
+            .start(pending_request, class, Box::new(serve));
     }
 
     /// Call it while the client has replies to read: reads that wait for that are not late.

@@ -14,7 +14,7 @@ pub(crate) struct PendingRequest {
 }
 
 impl PendingRequest {
-    pub(super) fn new(token: u32, mailbox: Arc<Mailbox>) -> Self {
+    pub(in crate::ports::connections) fn new(token: u32, mailbox: Arc<Mailbox>) -> Self {
         Self { token, mailbox }
     }
 

@@ -7,7 +7,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use kelp_raft::{StateError, StateView};
+use kelp_raft::{NotCached, StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
 use kelp_redis::command::Command;
 use kelp_redis::{Reply, Request};
@@ -16,7 +16,7 @@ use kelp_wire::{RespEncoder, Status};
 use super::cached_reads::Place;
 use super::{Mark, Session, Wait, requests::footprint_of_read};
 use crate::ports::connections::SMALL_REPLY_BYTES;
-use crate::ports::connections::disk_read::{ReadLimit, Shortage};
+use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage};
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::BROKEN_READ;
 use crate::ports::redis_port::execute::Call;
@@ -115,7 +115,8 @@ impl Session {
             Read::Request(call) => self.serve_request(mark, call, view),
             Read::Keys(database, pattern) => {
                 let rights = self.rights();
-                self.lane.read_from_disk(mark, move |out, limit| {
+                let class = ReadClass::Walk;
+                self.lane.read_from_disk_as(class, mark, move |out, limit| {
                     let found = keys(&view, &rights, database, &pattern, limit)?;
                     Ok(found.map(|found| {
                         *out = found.encode(mark.version);
@@ -167,6 +168,7 @@ impl Session {
         let cached = self
             .cached_reads
             .execute(place, &self.login, Some(&call.request));
+        let is_long = matches!(cached, Err(NotCached::TooLong));
         if let Ok(outcome) = cached
             && !outcome.saw_overdue
             && self.has_memory_for(&outcome.reply)
@@ -178,21 +180,27 @@ impl Session {
             self.replies.keep_for_repeat(Arc::clone(&call));
         }
         let is_get = mark.command.is_some_and(Command::is_get);
-        self.lane.read_from_disk(mark, move |out, mut limit| {
-            if is_get {
-                // It reads one value, and a second try would read that again.
-                limit.work_max = ReadLimit::NONE.work_max;
-            }
-            let view = view.redis(seed)?.with_rights(&rights);
-            let Some(outcome) = limit.execute(view, call.database, &call.request)? else {
-                return Ok(None);
-            };
-            *out = outcome.reply.encode(mark.version);
-            Ok(Some(if outcome.saw_overdue {
-                OVERDUE
-            } else {
-                Status::Ok
-            }))
-        });
+        let class = if is_long && !is_get {
+            ReadClass::Long
+        } else {
+            ReadClass::Unknown
+        };
+        self.lane
+            .read_from_disk_as(class, mark, move |out, mut limit| {
+                if is_get {
+                    // It reads one value, and a second try would read that again.
+                    limit.work_max = ReadLimit::NONE.work_max;
+                }
+                let view = view.redis(seed)?.with_rights(&rights);
+                let Some(outcome) = limit.execute(view, call.database, &call.request)? else {
+                    return Ok(None);
+                };
+                *out = outcome.reply.encode(mark.version);
+                Ok(Some(if outcome.saw_overdue {
+                    OVERDUE
+                } else {
+                    Status::Ok
+                }))
+            });
     }
 }
