@@ -93,6 +93,9 @@ const REJECTING_COUNT_MAX: usize = 64;
 /// How long a stopping node waits until its closed subscribers no longer count: several commits.
 const UNCOUNT_TIME_MAX: Duration = Duration::from_millis(250);
 
+/// The compiled scripts that a thread keeps at most.
+const WORKER_SCRIPT_BYTES: usize = 16 << 20;
+
 const CROWDED: &str = "ERR max number of clients reached: too many have not logged in yet";
 
 const TLS_ONLY: &str = "ERR this port speaks TLS only; connect with TLS and the CA of this cluster";
@@ -123,6 +126,8 @@ pub(crate) struct RedisContext {
     slow_commands: slow_commands::SlowCommands,
     writing_scripts: execute::WritingScripts,
     long_trials: tokio::sync::Semaphore,
+    /// Whether the memory allows each worker thread its own compiled scripts.
+    runs_scripts_on_tasks: bool,
     outage: Outage,
     put_backs: pops::PutBacks,
 }
@@ -158,6 +163,8 @@ impl RedisContext {
             long_trials: tokio::sync::Semaphore::new(
                 ReadThreads::of_executor(&*port.executor).long_count(),
             ),
+            runs_scripts_on_tasks: port.budget.plan().long_reads / WORKER_SCRIPT_BYTES
+                >= tokio::runtime::Handle::current().metrics().num_workers(),
             outage,
             put_backs: pops::PutBacks::default(),
             started: port.clock.monotonic(),

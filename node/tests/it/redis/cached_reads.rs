@@ -74,3 +74,25 @@ fn pipelines_of_costly_reads_take_turns_on_one_thread() {
         assert!(calls > COUNT * 3 / 2, "{info}");
     }
 }
+
+const GET: &str = "EVAL return(redis.call('get',KEYS[1])) 1 a";
+
+#[test]
+fn scripts_that_read_need_no_thread_and_keep_their_place_among_writes() {
+    let writes = "EVAL if(ARGV[1]=='w')then(redis.call)('incr','a')end 0";
+    for count in [1, 3] {
+        let mut cluster = TestCluster::start(count);
+        let executor = cluster.restart_holdable(0);
+        let mut wire = cluster.wire(0);
+        wire.until("SET a 1", "OK");
+        wire.check(&format!("{GET}; {writes} r"), "1; nil");
+        executor.hold_blocking_work();
+        wire.check(
+            &format!("{GET}; {GET}; INCR a; {GET}; GET a; {writes} r; {writes} w; {GET}; GET a"),
+            "1; 1; :2; 2; 2; nil; nil; 3; 3",
+        );
+        executor.release();
+        let long = "EVAL for\tn=1,1e6\tdo\tend\treturn(7) 0";
+        wire.check(&format!("{long}; {GET}"), ":7; 3");
+    }
+}

@@ -287,7 +287,7 @@ impl WritingScripts {
         lock(&self.0).contains(&Self::hash(call))
     }
 
-    fn add(&self, call: &Call) {
+    pub(super) fn add(&self, call: &Call) {
         let mut known = lock(&self.0);
         if known.len() >= Self::COUNT_MAX {
             known.clear();

@@ -33,6 +33,7 @@ mod replies;
 mod requests;
 mod rights;
 mod scan;
+mod scripts;
 mod server;
 mod stores;
 mod subscribe;
@@ -307,6 +308,7 @@ impl ProtocolSession for Session {
                 consumed,
                 arguments,
             }) => {
+                self.pass.begin_command(consumed, input.len());
                 let flow = match arguments.get(0) {
                     Some(name) => self.command(name, arguments, consumed),
                     None => Some(Flow::Continue),

@@ -272,7 +272,7 @@ impl Session {
                 if self.context.writing_scripts.contains(&call) {
                     self.propose(mark, call);
                 } else {
-                    self.try_on_view(mark, call);
+                    self.run_script(mark, call);
                 }
             }
             Route::Staged => self.store(mark, self.single_call(arguments)),

@@ -1,7 +1,8 @@
 //! What the commands of one pass over the input share: a clock reading, a view and a metrics update.
 //!
-//! A pass ends with [`Session::end_pass`], before the socket is read again. So all its commands had
-//! arrived when its view was taken.
+//! A view serves only commands that had arrived before it was requested. The only voter gets one at
+//! once, which serves the whole pass: that ends with [`Session::end_pass`], before the socket is read
+//! again. The view that a script has waited for serves the input that had arrived with the script.
 
 use kelp_raft::StateView;
 use kelp_redis::command::Command;
@@ -22,11 +23,42 @@ const GET_WORK: u64 = 400;
 pub(super) struct Pass {
     now: Option<Monotonic>,
     view: Option<StateView>,
+    /// The bytes after the last parsed command that `view` may serve.
+    served_bytes: usize,
+    /// The bytes that had arrived behind the last parsed command.
+    arrived_bytes: usize,
     settings: Option<Settings>,
     pub(super) last_command: Option<&'static Command>,
 }
 
+/// The input that had arrived behind a command when it was parsed.
+#[derive(Clone, Copy)]
+pub(super) struct Arrived {
+    bytes: usize,
+}
+
 impl Pass {
+    /// Notes a command of `bytes`, at the start of `input_bytes` that are not consumed yet.
+    #[inline]
+    pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
+        self.arrived_bytes = input_bytes - bytes;
+        match self.served_bytes.checked_sub(bytes) {
+            Some(left) => self.served_bytes = left,
+            None => self.view = None,
+        }
+    }
+
+    pub(super) fn arrived(&self) -> Arrived {
+        Arrived {
+            bytes: self.arrived_bytes,
+        }
+    }
+
+    /// Takes a view that was requested after the last parsed command, which `arrived` is of.
+    pub(super) fn share_view(&mut self, view: StateView, arrived: Arrived) {
+        (self.view, self.served_bytes) = (Some(view), arrived.bytes);
+    }
+
     pub(super) fn now(&mut self, context: &RedisContext) -> Monotonic {
         *self
             .now
@@ -71,8 +103,8 @@ impl Session {
         (details.queued, details.watched) = self.transaction.counts();
     }
 
-    /// Answers a GET without the lane, if no earlier command is in flight, the node is the only
-    /// voter and the value is in memory. Otherwise, and on errors, it does nothing and returns `None`.
+    /// Answers a GET without the lane, if no earlier command is in flight, the pass has a view and
+    /// the value is in memory. Otherwise, and on errors, it does nothing and returns `None`.
     pub(super) fn get_directly(
         &mut self,
         command: &'static Command,
@@ -98,6 +130,7 @@ impl Session {
         // The latency of the command counts from here.
         self.now();
         self.pass.view = self.lane.replica().raft.view_alone();
+        self.pass.served_bytes = usize::MAX;
         self.pass.view.is_some() && !self.follow_table()
     }
 
@@ -132,5 +165,38 @@ impl Session {
         self.pass.settings = None;
         self.pass.now = None;
         self.pass.view = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+    use kelp_storage::{Database, DatabaseOptions, MemFs, Seams};
+
+    use super::*;
+
+    #[test]
+    fn a_shared_view_serves_no_command_that_was_incomplete_when_it_was_requested() {
+        let clock = Arc::new(ManualClock::new());
+        let seams = Seams {
+            vfs: Arc::new(MemFs::new()),
+            executor: Arc::new(SteppedExecutor::new(clock.clone())),
+            rng: Arc::new(SeededRng::new(1)),
+            clock,
+        };
+        let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams);
+        let view = StateView::new(database.unwrap().unlogged_keyspace("state").unwrap().view());
+        let mut pass = Pass::default();
+        pass.begin_command(30, 100);
+        pass.share_view(view, pass.arrived());
+        pass.begin_command(40, 500);
+        assert!(pass.view().is_some());
+        pass.begin_command(31, 460);
+        assert!(pass.view().is_none());
+        pass.begin_command(10, 429);
+        assert!(pass.view().is_none());
     }
 }
