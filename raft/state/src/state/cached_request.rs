@@ -8,6 +8,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
+use kelp_redis::command::{Command, Group};
+use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{
     Direction, Error, Outcome, Overlay, Request, Result, Row, Rows, Settings, Span, Store,
 };
@@ -18,6 +20,9 @@ use super::redis::{features_of_reads, run_or_roll_back};
 
 /// The work budget: a few thousand elements or 400 pages, which take about a millisecond.
 const WORK_MAX: u64 = 512 << 10;
+
+/// One value of at least this length does not count as work of a command that only shares it.
+const LARGE_VALUE_BYTES: usize = 16 << 10;
 
 /// The deleted keys that the scans of a request may pass. No budget is charged for them.
 const DELETED_COUNT_MAX: usize = 2_048;
@@ -61,18 +66,35 @@ impl StateView {
         call: CachedRequest<'_>,
         overlay: &mut Overlay,
     ) -> std::result::Result<Outcome, NotCached> {
+        let mut store = CachedStore::new(self.engine(), WORK_MAX);
+        let mut result = self.execute_on(&store, call, overlay);
+        let large_bytes = store.large_bytes.get();
+        if large_bytes > 0 && shares_its_value(call.request) {
+            // Such a value is charged by its length, but costs no more time than a short one.
+            if matches!(result, Err(NotCached::TooLong)) {
+                store = CachedStore::new(self.engine(), WORK_MAX + large_bytes);
+                result = self.execute_on(&store, call, overlay);
+            }
+            if let Ok(outcome) = &mut result {
+                outcome.work = outcome.work.saturating_sub(large_bytes);
+            }
+        }
+        result
+    }
+
+    fn execute_on(
+        &self,
+        store: &CachedStore<'_>,
+        call: CachedRequest<'_>,
+        overlay: &mut Overlay,
+    ) -> std::result::Result<Outcome, NotCached> {
         let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
         let mut environment = self.environment(time, call.seed);
-        environment.work_max = WORK_MAX;
+        environment.work_max = store.work_max;
         if let Some(settings) = call.trial {
             (environment.settings, environment.is_replicated) = (settings, true);
         }
-        let store = CachedStore {
-            view: self.engine(),
-            deleted_count: Cell::new(0),
-            failure: Cell::new(None),
-        };
-        let outcome = run_or_roll_back(&store, overlay, environment, call.database, |context| {
+        let outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
             let context = context.at_features(features_of_reads(features));
             context.execute_as(call.request, call.rights)
         });
@@ -85,14 +107,39 @@ impl StateView {
     }
 }
 
+/// Whether the request is one command that at most copies a value into its reply, such as TTL.
+#[cold]
+fn shares_its_value(request: &Request) -> bool {
+    let ([arguments], false) = (&request.commands[..], request.is_transaction) else {
+        return false;
+    };
+    Command::resolve(arguments).is_ok_and(|command| {
+        command.has(Flag::Fast)
+            || (command.group == Group::String && matches!(command.keys, Keys::OneKey))
+    })
+}
+
 /// A read view of the engine that fails where it would block or take long.
 struct CachedStore<'a> {
     view: &'a ReadView,
+    work_max: u64,
+    /// The length of the largest value that a lookup has found, if it is large.
+    large_bytes: Cell<u64>,
     deleted_count: Cell<usize>,
     failure: Cell<Option<NotCached>>,
 }
 
-impl CachedStore<'_> {
+impl<'a> CachedStore<'a> {
+    fn new(view: &'a ReadView, work_max: u64) -> Self {
+        Self {
+            view,
+            work_max,
+            large_bytes: Cell::new(0),
+            deleted_count: Cell::new(0),
+            failure: Cell::new(None),
+        }
+    }
+
     #[cold]
     fn fail(&self, failure: NotCached) -> Error {
         self.failure.set(Some(failure));
@@ -112,9 +159,14 @@ impl CachedStore<'_> {
 impl Store for CachedStore<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         match self.view.get_cached(key) {
-            // The source of a script would be compiled before it is charged.
-            Cached::Hit(Some(value)) if value.len() as u64 > WORK_MAX => {
-                Err(self.fail(NotCached::TooLong))
+            Cached::Hit(Some(value)) if value.len() >= LARGE_VALUE_BYTES => {
+                let bytes = value.len() as u64;
+                self.large_bytes.update(|largest| largest.max(bytes));
+                // The source of a script would be compiled before it is charged.
+                if bytes > self.work_max {
+                    return Err(self.fail(NotCached::TooLong));
+                }
+                Ok(Some(value))
             }
             Cached::Hit(value) => Ok(value),
             Cached::NeedsDisk => Err(self.fail(NotCached::MayBlock)),

@@ -110,3 +110,24 @@ fn a_script_ends_at_the_budget_and_reports_its_writes() {
     let endless = trial("eval \"while true do end\" 0");
     assert_eq!(endless.err(), Some(NotCached::TooLong));
 }
+
+#[test]
+fn one_large_value_is_no_work_for_a_command_that_only_shares_it() {
+    let script = "redis.call('set', 'a', string.rep('a', 1e6)) \
+        redis.call('set', 'b', string.rep('b', 1e6)) redis.call('set', 'c', string.rep('c', 1e5))";
+    let view = with_script(RELEASE_0_3_FEATURES, script);
+    for line in [
+        "exists a",
+        "ttl a",
+        "getbit a 1",
+        "getrange a 5 9",
+        "strlen c",
+    ] {
+        let outcome = cached_as(&view, line, None).unwrap();
+        assert_eq!(outcome.reply, from_disk(&view, line), "{line}");
+        assert!(outcome.work < 2_000, "{line}: {}", outcome.work);
+    }
+    for line in ["bitcount a", "dump a", "mget a b", "mget a a"] {
+        assert_eq!(cached(&view, line), Err(NotCached::TooLong), "{line}");
+    }
+}
