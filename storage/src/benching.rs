@@ -104,9 +104,9 @@ impl BenchTable {
             Direction::Reverse => (Bound::Unbounded, start),
         };
         let reader = Arc::clone(&self.0);
-        let mut cursor = SstableCursor::new(reader, SequenceNumber::MAX, bounds, direction);
+        let mut cursor = SstableCursor::new(reader, SequenceNumber::MAX, direction);
         let mut walked = 0;
-        while walked < count && cursor.next()?.is_some() {
+        while walked < count && cursor.advance(&bounds)? {
             walked += 1;
         }
         Ok(walked)

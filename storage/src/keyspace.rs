@@ -40,7 +40,7 @@ pub(crate) mod transaction;
 pub(crate) mod write;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use kelp_seams::{Completion, WallMillis};
 
@@ -52,7 +52,7 @@ use crate::base::error::StorageError;
 use crate::base::event;
 use crate::base::kind::KeyspaceKind;
 use crate::entries::batch::WriteBatch;
-use crate::entries::memtable::Memtable;
+use crate::entries::memtable::{GroupOf, Memtable};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::pace::Throttle;
@@ -80,7 +80,7 @@ pub use write::written::Written;
 /// The memtable usage of a keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemtableUsage {
-    /// Estimated memory, list nodes included.
+    /// Estimated memory, indexes included.
     pub bytes: usize,
     /// The count of versions, tombstones included.
     pub entries: usize,
@@ -139,6 +139,8 @@ struct Shared {
     throttle: Throttle,
     /// The time that [`Keyspace::remove_expired`] was given, in milliseconds.
     expired_by: AtomicU64,
+    /// What [`Keyspace::group_keys_by`] was given.
+    group_of: OnceLock<GroupOf>,
 }
 
 /// The dependencies of a keyspace.
@@ -178,6 +180,7 @@ impl Keyspace {
                 recent: Arc::default(),
                 throttle: Throttle::default(),
                 expired_by: AtomicU64::new(0),
+                group_of: OnceLock::new(),
             }),
             handle: Handle::default(),
         }

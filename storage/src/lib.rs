@@ -32,8 +32,7 @@
 //! A [`Database`] is a directory of keyspaces, which share one write-ahead log. A [`Keyspace`] is
 //! a map of byte strings: an LSM tree, a B+tree or a hash index ([`KeyspaceKind`]). The engine is
 //! synchronous, has no network code, and uses disk, time, randomness and threads only through
-//! [`Seams`]. Databases in one process share only a list of locked directories and the
-//! `crossbeam-epoch` collector.
+//! [`Seams`]. Databases in one process share only a list of locked directories.
 //!
 //! [`seams`] has the traits of those parts, and [`testing`] has simulated ones. [`raft`] has the
 //! logs and snapshots that a replicated system needs.

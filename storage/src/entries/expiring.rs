@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
 
 /// The expiry time precedes the value: little-endian milliseconds since the Unix epoch.
-const TIME_BYTES: usize = 8;
+pub(crate) const TIME_BYTES: usize = 8;
 
 /// A value and when it expires, as one string of bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,7 @@
 //! Merges sorted sources; for each key the newest source wins.
+//!
+//! Sources lend their keys, and the merge copies none. While one source has the next keys, a step
+//! takes one comparison, and none once the others have ended.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -6,177 +9,168 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use crate::base::direction::Direction;
-use crate::entries::loser_tree::LoserTree;
+use crate::entries::key_range::Bounds;
 
-/// A sorted source of unique keys.
+/// A sorted source of unique keys. It begins before its first key.
 pub(crate) trait KeySource {
-    type Item;
     type Error;
 
-    fn next(&mut self) -> Result<Option<(Bytes, Self::Item)>, Self::Error>;
+    /// Moves to the next key within `bounds`; false if there is none.
+    fn advance(&mut self, bounds: &Bounds) -> Result<bool, Self::Error>;
 
-    /// Seeks to `bound`, which must not be before the current position.
-    fn skip_to(&mut self, bound: Bound<Bytes>);
+    /// The key that the last `advance` has found.
+    fn key(&self) -> &[u8];
+
+    /// Goes before the first key within `bounds`, a part of the scan that is still ahead. The next
+    /// `advance` gets the same bounds.
+    fn restart(&mut self, bounds: &Bounds);
 }
 
-/// Yields each key once, with the item from the newest source that has it.
+/// Stops at each key once, in the newest source that has it.
 ///
-/// Sources advance lazily, so a caller that stops early has not read ahead.
-pub(crate) struct KeyMerge<S: KeySource> {
+/// A source is at most one key ahead of the merge, so a caller that stops early has read little
+/// more than it needed. After an error the merge must not be used.
+///
+/// Invariant: the sources in `waiting` are at different keys.
+pub(crate) struct KeyMerge<S> {
     /// Newest first.
     sources: Vec<S>,
-    /// Each source's current entry; `None` if it is exhausted or the entry was just yielded.
-    heads: Vec<Option<Head<S::Item>>>,
+    /// The places of the sources that have not ended. The one with the next key is last.
+    waiting: Vec<usize>,
+    bounds: Bounds,
     direction: Direction,
-    /// `None` if it must be rebuilt from the heads.
-    tree: Option<LoserTree>,
-    /// None before the first key.
-    yielded: Option<LastYielded>,
+    state: State,
 }
 
-/// A key with its item from the newest source that has it.
-pub(crate) struct Newest<T> {
-    /// The index of that source.
-    pub(crate) place: usize,
-    pub(crate) key: Bytes,
-    pub(crate) item: T,
-}
-
-struct Head<T> {
-    /// The first eight bytes of the key, which decide most comparisons.
-    prefix: u64,
-    key: Bytes,
-    item: T,
-}
-
-/// The last key yielded and its source. The same key in other sources is skipped.
-struct LastYielded {
-    place: usize,
-    prefix: u64,
-    key: Vec<u8>,
+#[derive(Clone, Copy)]
+enum State {
+    Unstarted,
+    /// The caller has seen the key of the last waiting source.
+    AtKey,
+    BeforeKey,
 }
 
 impl<S: KeySource> KeyMerge<S> {
-    /// Merges sources that walk in `direction`, newest first.
-    pub(crate) fn new(sources: Vec<S>, direction: Direction) -> Self {
+    /// Merges the keys within `bounds` of sources that walk in `direction`, newest first.
+    pub(crate) fn new(sources: Vec<S>, bounds: Bounds, direction: Direction) -> Self {
         Self {
-            heads: Vec::with_capacity(sources.len()),
+            waiting: Vec::with_capacity(sources.len()),
             sources,
+            bounds,
             direction,
-            tree: None,
-            yielded: None,
+            state: State::Unstarted,
         }
     }
 
     /// The sources, newest first.
+    #[inline]
     pub(crate) fn sources(&self) -> &[S] {
         &self.sources
     }
 
-    pub(crate) fn next(&mut self) -> Result<Option<Newest<S::Item>>, S::Error> {
-        match &self.yielded {
-            Some(yielded) => self.advance(yielded.place)?,
-            None => self.start()?,
-        }
-        while let Some(place) = self.tree.as_ref().and_then(LoserTree::winner)
-            && let Some(head) = self.heads[place].take()
-        {
-            let Head { prefix, key, item } = head;
-            if let Some(yielded) = &mut self.yielded {
-                if yielded.prefix == prefix && yielded.key == *key {
-                    self.advance(place)?;
-                    continue;
-                }
-                (yielded.place, yielded.prefix) = (place, prefix);
-                yielded.key.clear();
-                yielded.key.extend_from_slice(&key);
-            } else {
-                let key = key.to_vec();
-                self.yielded = Some(LastYielded { place, prefix, key });
+    /// The sources that are newer than the one at `place`, which the caller must not move, and that one.
+    #[inline]
+    pub(crate) fn split_at(&mut self, place: usize) -> (&mut [S], &S) {
+        let (newer, others) = self.sources.split_at_mut(place);
+        (newer, &others[0])
+    }
+
+    /// Moves to the next key, and returns the place of the source that is at it.
+    #[inline]
+    pub(crate) fn advance(&mut self) -> Result<Option<usize>, S::Error> {
+        let (State::AtKey, Some(&place)) = (self.state, self.waiting.last()) else {
+            return self.resume();
+        };
+        if self.sources[place].advance(&self.bounds)? {
+            let [.., second, _] = *self.waiting else {
+                return Ok(Some(place));
+            };
+            let order = self.compare(place, second);
+            if order.is_lt() {
+                return Ok(Some(place));
             }
-            return Ok(Some(Newest { place, key, item }));
+            self.waiting.pop();
+            self.enqueue(place, usize::from(order.is_gt()))?;
+        } else {
+            self.waiting.pop();
         }
-        Ok(None)
+        Ok(self.waiting.last().copied())
     }
 
-    /// Advances the winning source.
-    fn advance(&mut self, place: usize) -> Result<(), S::Error> {
-        self.heads[place] = head_of(&mut self.sources[place])?;
-        let (heads, direction) = (&self.heads, self.direction);
-        let comes_first = |left, right| comes_first(heads, direction, left, right);
-        match &mut self.tree {
-            Some(tree) => tree.replay(comes_first),
-            None => self.tree = Some(LoserTree::new(heads.len(), comes_first)),
-        }
-        Ok(())
-    }
-
-    /// Moves the sources from index `first` on past `range`, if they are within it.
+    /// Moves the sources from place `first` on past `range`, if they are within it. It must contain
+    /// the current key, whose source must be one of them.
     pub(crate) fn skip(&mut self, first: usize, range: &(Bytes, Bytes)) -> Result<(), S::Error> {
         let (start, end) = range;
-        let is_within = |key: &[u8]| **start <= *key && *key < **end;
-        for place in first..self.sources.len() {
-            // The source of the last key is advanced by the next call to `next`.
-            let yielded = self
-                .yielded
-                .as_ref()
-                .filter(|yielded| yielded.place == place);
-            let stands_within = match (&self.heads[place], yielded) {
-                (Some(head), _) => is_within(&head.key),
-                (None, Some(yielded)) => is_within(&yielded.key),
-                (None, None) => false,
-            };
-            if stands_within {
-                self.sources[place].skip_to(match self.direction {
-                    Direction::Forward => Bound::Included(end.clone()),
-                    Direction::Reverse => Bound::Excluded(start.clone()),
-                });
-                if yielded.is_none() {
-                    self.heads[place] = head_of(&mut self.sources[place])?;
+        let rest = match self.direction {
+            Direction::Forward => (Bound::Included(end.clone()), self.bounds.1.clone()),
+            Direction::Reverse => (self.bounds.0.clone(), Bound::Excluded(start.clone())),
+        };
+        let sources = &self.sources;
+        let is_skipped = |place: &mut usize| {
+            let key = sources[*place].key();
+            *place >= first && **start <= *key && *key < **end
+        };
+        let skipped: Vec<_> = self.waiting.extract_if(.., is_skipped).collect();
+        self.state = State::BeforeKey;
+        for place in skipped {
+            self.sources[place].restart(&rest);
+            if self.sources[place].advance(&rest)? {
+                self.enqueue(place, 0)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops the sources, so that there is no further key.
+    pub(crate) fn close(&mut self) {
+        self.waiting.clear();
+        self.sources.clear();
+    }
+
+    /// Like `advance`, when there is no current key to leave.
+    #[inline(never)]
+    fn resume(&mut self) -> Result<Option<usize>, S::Error> {
+        if let State::Unstarted = std::mem::replace(&mut self.state, State::AtKey) {
+            for place in 0..self.sources.len() {
+                if self.sources[place].advance(&self.bounds)? {
+                    self.enqueue(place, 0)?;
                 }
             }
         }
-        self.tree = None;
-        Ok(())
+        Ok(self.waiting.last().copied())
     }
 
-    fn start(&mut self) -> Result<(), S::Error> {
-        self.heads.clear();
-        for source in &mut self.sources {
-            self.heads.push(head_of(source)?);
+    /// Adds a source to `waiting`, of which the last `earlier` are known to come before it. Of two
+    /// sources at the same key, the older one moves on.
+    #[inline(never)]
+    fn enqueue(&mut self, mut place: usize, earlier: usize) -> Result<(), S::Error> {
+        let mut end = self.waiting.len() - earlier;
+        loop {
+            match self.waiting[..end].binary_search_by(|other| self.compare(place, *other)) {
+                Ok(at) => {
+                    let other = self.waiting[at];
+                    (self.waiting[at], place) = (other.min(place), other.max(place));
+                    if !self.sources[place].advance(&self.bounds)? {
+                        return Ok(());
+                    }
+                    end = at;
+                }
+                Err(at) => {
+                    self.waiting.insert(at, place);
+                    return Ok(());
+                }
+            }
         }
-        let (heads, direction) = (&self.heads, self.direction);
-        let comes_first = |left, right| comes_first(heads, direction, left, right);
-        self.tree = Some(LoserTree::new(heads.len(), comes_first));
-        Ok(())
     }
-}
 
-fn head_of<S: KeySource>(source: &mut S) -> Result<Option<Head<S::Item>>, S::Error> {
-    let next = source.next()?;
-    Ok(next.map(|(key, item)| Head {
-        prefix: prefix(&key),
-        key,
-        item,
-    }))
-}
-
-/// For equal keys the newer source comes first, in both directions.
-fn comes_first<T>(
-    heads: &[Option<Head<T>>],
-    direction: Direction,
-    left: usize,
-    right: usize,
-) -> bool {
-    let (Some(one), Some(other)) = (&heads[left], &heads[right]) else {
-        return heads[left].is_some() || (heads[right].is_none() && left < right);
-    };
-    let order = one.prefix.cmp(&other.prefix);
-    let order = order.then_with(|| one.key.cmp(&other.key));
-    match (order, direction) {
-        (Ordering::Equal, _) => left < right,
-        (order, Direction::Forward) => order.is_lt(),
-        (order, Direction::Reverse) => order.is_gt(),
+    /// The order in the scan of the keys of two sources.
+    #[inline]
+    fn compare(&self, left: usize, right: usize) -> Ordering {
+        let order = self.sources[left].key().cmp(self.sources[right].key());
+        match self.direction {
+            Direction::Forward => order,
+            Direction::Reverse => order.reverse(),
+        }
     }
 }
 

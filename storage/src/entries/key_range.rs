@@ -4,6 +4,7 @@ use std::ops::{Bound, Range, RangeFrom, RangeFull, RangeInclusive, RangeTo, Rang
 
 use bytes::Bytes;
 
+use crate::base::direction::Direction;
 use crate::base::limits::KEY_BYTES_MAX;
 use crate::entries::internal_key::successor;
 
@@ -93,6 +94,47 @@ pub(crate) fn is_before_end(key: &[u8], end: &Bound<Bytes>) -> bool {
         Bound::Included(end) => key <= end.as_ref(),
         Bound::Excluded(end) => key < end.as_ref(),
         Bound::Unbounded => true,
+    }
+}
+
+/// Whether a scan of `bounds` in `direction` ends before `key`.
+#[inline]
+pub(crate) fn is_beyond(key: &[u8], bounds: &Bounds, direction: Direction) -> bool {
+    match direction {
+        Direction::Forward => !is_before_end(key, &bounds.1),
+        Direction::Reverse => !is_after_start(key, &bounds.0),
+    }
+}
+
+/// The key of a bound, whether it is included or not.
+pub(crate) fn key_of(bound: &Bound<Bytes>) -> Option<&[u8]> {
+    match bound {
+        Bound::Included(key) | Bound::Excluded(key) => Some(key),
+        Bound::Unbounded => None,
+    }
+}
+
+/// The first bytes that keys within `bounds` may have. The empty key counts as beginning with 0.
+pub(crate) fn first_bytes(bounds: &Bounds) -> Range<usize> {
+    let first = |key: &[u8]| key.first().map_or(0, |byte| usize::from(*byte));
+    let end = match &bounds.1 {
+        Bound::Excluded(key) if key.len() == 1 => first(key).max(1),
+        Bound::Included(key) | Bound::Excluded(key) => first(key) + 1,
+        Bound::Unbounded => usize::from(u8::MAX) + 1,
+    };
+    key_of(&bounds.0).map_or(0, first)..end
+}
+
+/// Whether a range that starts among the keys that begin with `prefix` also ends among them.
+pub(crate) fn ends_within_prefix(end: &Bound<Bytes>, prefix: &[u8]) -> bool {
+    let is_prefix_end = |end: &[u8]| {
+        let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+        last.is_some_and(|last| end.split_last() == Some((&(prefix[last] + 1), &prefix[..last])))
+    };
+    match end {
+        Bound::Included(end) => end.starts_with(prefix),
+        Bound::Excluded(end) => end.starts_with(prefix) || is_prefix_end(end),
+        Bound::Unbounded => false,
     }
 }
 

@@ -9,11 +9,13 @@
 //! scan ([`order`]) or a flush ([`merge`]); docs/adr/0022 has the measurements.
 
 mod cursor;
+mod hash_index;
 mod key;
 mod merge;
 mod order;
 mod reclaimer;
 mod sort;
+mod sorted_keys;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -21,29 +23,31 @@ mod versions;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::base::ids::Lsn;
 use crate::entries::batch::{Change, Operation, WriteBatch};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
-use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeVersions;
 use crate::entries::sequence_number::SequenceNumber;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 pub(crate) use cursor::MemtableCursor;
-use key::{MemKey, Probe};
+use key::UserKey;
 pub(crate) use merge::MemtableMerge;
+pub(crate) use order::GroupOf;
 use order::Order;
 pub(crate) use reclaimer::Reclaimer;
 use values::Values;
-use versions::Versions;
+use versions::{Pushed, Versions};
 
-/// Memory per entry besides key and value: 104 bytes in the list of versions, and 32 to 64 in the
-/// hash indexes.
+/// Memory per entry besides key and value: 104 bytes in the list of versions, 32 to 64 in the hash
+/// indexes, and 4 in each sorted list.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 
-/// Further memory per entry that a scan has sorted: a skip list node of mean height 2.
-const NODE_BYTES: usize = 112;
+/// Memory per group of keys: its bucket, its slots in the hash indexes, and its sorted list.
+const GROUP_BYTES: usize = 160;
 
 /// An append-only ordered map of (user key, sequence number) to a change.
 ///
@@ -88,7 +92,13 @@ impl Memtable {
         }
     }
 
-    /// The amount that `batch` would add to [`bytes`](Self::bytes).
+    /// Says which keys are scanned together. The caller is the only writer, and has not written yet.
+    pub(crate) fn group_keys_by(&self, group_of: GroupOf) {
+        assert!(self.is_empty(), "earlier keys would be in no group");
+        self.order.group_of.get_or_init(|| group_of);
+    }
+
+    /// The amount that `batch` would add to [`bytes`](Self::bytes), without new groups.
     pub(crate) fn bytes_of(batch: &WriteBatch) -> usize {
         batch.bytes() + batch.len() * ENTRY_OVERHEAD_BYTES
     }
@@ -151,9 +161,8 @@ impl Memtable {
             let (kind, value) = change.into_stored();
             expires |= kind == Kind::PutUntil;
             tombstones += u64::from(kind == Kind::Delete);
-            bytes += key.len() + value.len() + ENTRY_OVERHEAD_BYTES;
-            let value = self.values.keep(value);
-            self.versions.push(key, Trailer::new(sequence, kind), value);
+            let (key, value) = (UserKey::new(key), self.values.keep(value));
+            bytes += self.push(key, Trailer::new(sequence, kind), value);
         }
         if tombstones > 0 {
             self.tombstones.fetch_add(tombstones, Ordering::Relaxed);
@@ -165,26 +174,26 @@ impl Memtable {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// The newest change of `key` at or below `sequence`; none if this memtable holds no such
-    /// version.
-    pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Change> {
-        let deleted = self
-            .ranges
-            .newest(key.bytes, sequence)
-            .map(|(newest, _)| newest);
-        match self.versions.newest_at(key, sequence) {
-            Some(version) if Some(version.trailer.sequence()) > deleted => Some(
-                Change::from_stored(version.trailer.kind(), version.value.clone()),
-            ),
-            _ => deleted.map(|_| Change::Delete),
+    /// Adds a version and returns the memory that it takes.
+    fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> usize {
+        let bytes = key.as_slice().len() + value.len() + ENTRY_OVERHEAD_BYTES;
+        match self.versions.push(key, trailer, value) {
+            Pushed::First(position) if self.order.add(&self.versions, position) => {
+                bytes + GROUP_BYTES
+            }
+            Pushed::First(_) | Pushed::Overwrite => bytes,
         }
     }
 
-    /// Brings the skip list up to date within `bounds`.
-    fn prepare_scan(&self, bounds: &Bounds) {
-        let inserted = self.order.cover(&self.versions, bounds);
-        self.bytes
-            .fetch_add(inserted * NODE_BYTES, Ordering::Relaxed);
+    /// The newest change of `key` at or below `sequence`; none if this memtable holds no such
+    /// version.
+    pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Change> {
+        let version = self.versions.newest_at(key, sequence);
+        let written = version.map_or(SequenceNumber::ZERO, |version| version.trailer.sequence());
+        if self.ranges.is_deleted(key.bytes, written, sequence) {
+            return Some(Change::Delete);
+        }
+        version.map(|version| Change::from_stored(version.trailer.kind(), version.value.clone()))
     }
 
     /// Whether any value has an expiry time.

@@ -8,4 +8,4 @@ mod set;
 mod versions;
 
 pub(crate) use set::RangeSet;
-pub(crate) use versions::RangeVersions;
+pub(crate) use versions::{RangeCursor, RangeVersions};

@@ -4,7 +4,9 @@
 //! space of those sources cannot be freed meanwhile.
 
 mod calls;
+mod cursor;
 pub(super) mod deleted_runs;
+mod key_buffer;
 pub(crate) mod outdated;
 mod passed_keys;
 mod range_iterator;
@@ -143,7 +145,7 @@ impl ReadView {
         bounds: (Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
     ) -> RangeIterator {
-        RangeIterator::new(self, &bounds, direction, false)
+        RangeIterator::new(self, bounds, direction, false)
     }
 
     /// Like [`range`](Self::range), but never waits for the disk. Where it would have to, it ends
@@ -153,7 +155,7 @@ impl ReadView {
         bounds: (Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
     ) -> RangeIterator {
-        RangeIterator::new(self, &bounds, direction, true)
+        RangeIterator::new(self, bounds, direction, true)
     }
 
     /// The entries whose keys begin with `prefix`, as [`range`](Self::range) gives them.

@@ -31,8 +31,7 @@ pub(crate) struct Sources {
     active: Arc<Memtable>,
     /// Immutable memtables, newest first.
     frozen: Vec<Arc<Memtable>>,
-    /// Their size when this list was made. Scans enlarge them later, but whether a list accepts
-    /// writes must not change: only a new list starts or ends a write stall.
+    /// Their size. Only a new list starts or ends a write stall.
     frozen_bytes: usize,
     version: Arc<Version>,
     deleted_runs: Arc<DeletedRuns>,

@@ -152,6 +152,20 @@ fn a_range_whose_bounds_cross_is_empty() {
 }
 
 #[test]
+fn the_keys_of_a_scan_share_few_buffers() {
+    let keyspace = usual();
+    for key in 0..1_000_u64 {
+        keyspace.put_one(key.to_be_bytes().to_vec(), "value");
+        if key == 500 {
+            flush_all(&keyspace);
+        }
+    }
+    let entries = scan(&keyspace.view(), Direction::Forward);
+    let buffers = entries.chunk_by(|(one, _), (next, _)| one.as_ptr_range().end == next.as_ptr());
+    assert!(entries.len() == 1_000 && buffers.count() <= 12);
+}
+
+#[test]
 fn a_prefix_is_a_range() {
     let keyspace = usual();
     let keys: [&[u8]; 7] = [

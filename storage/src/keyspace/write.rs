@@ -68,6 +68,9 @@ impl<'a> WriteGuard<'a> {
     fn insert(&self, batch: WriteBatch, logged_at: Option<Lsn>) {
         let active = self.sources.active();
         let (was_empty, counted_bytes) = (active.is_empty(), rounded(active.bytes()));
+        if was_empty && let Some(group_of) = self.keyspace.shared.group_of.get() {
+            active.group_keys_by(*group_of);
+        }
         if let Some(start) = logged_at {
             active.note_logged(start);
         }
@@ -145,6 +148,19 @@ impl Keyspace {
             logged.wait(options.durability)?;
         }
         Ok(written)
+    }
+
+    /// Names groups of keys that are scanned together, such as the rows of one list. A scan sorts
+    /// the unflushed keys that it needs: without groups, all that have the same first byte. A scan
+    /// within one group sorts only those of the group.
+    ///
+    /// `group_of` returns the length of the prefix that names the group of a key, or `None`. It must
+    /// return the same for all keys that begin with that prefix, or scans miss keys.
+    ///
+    /// Only the first call counts. It holds for the memtables that get their first write later,
+    /// until the database is closed.
+    pub fn group_keys_by(&self, group_of: fn(&[u8]) -> Option<usize>) {
+        self.shared.group_of.get_or_init(|| group_of);
     }
 
     /// How long the writer of `batch` should pause, so that flushes and compactions keep up without a

@@ -1,267 +1,137 @@
-//! Iterates over a memtable in either direction, yielding each key's newest visible version.
+//! Scans a memtable in either direction, and stops at each key's newest visible version.
 //!
-//! The cursor holds no pointer into the list, so inserts cannot invalidate it. It copies a run of
-//! entries ("stops") under one guard and seeks again for the next run. Runs grow from
-//! [`RUN_STOPS_MIN`] to [`RUN_STOPS_MAX`], so that a short scan reads little ahead.
+//! The cursor holds positions in lists that only grow, so inserts cannot invalidate it. It lends
+//! keys and values, and takes no lock from one key to the next.
 
-use std::collections::VecDeque;
-use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use crossbeam_epoch::Guard;
-use crossbeam_skiplist::base::Entry;
+use bytes::Bytes;
 
-use super::key::INLINE_BYTES_MAX;
-use super::{Memtable, Probe};
+use super::Memtable;
+use super::order::Buckets;
+use super::sorted_keys::KeyWalk;
+use super::versions::NONE;
 use crate::base::direction::Direction;
-use crate::entries::batch::Change;
-use crate::entries::internal_key::Trailer;
-use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
+use crate::entries::internal_key::Kind;
+use crate::entries::key_range::{Bounds, is_beyond};
+use crate::entries::range_tombstone::RangeCursor;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// The first run: about one screen of a paged scan, cheaper than the search that leads to it.
-const RUN_STOPS_MIN: usize = 8;
-
-/// The longest run: amortizes the seek, yet wastes little if the cursor is dropped.
-const RUN_STOPS_MAX: usize = 64;
-
-/// Versions of one key to step over before seeking instead; a seek costs about as much.
-const VERSION_STEPS_MAX: usize = 8;
-
-/// An owned position between two user keys of a memtable.
+/// An owned position in a memtable. Every call gets the bounds of the scan.
 pub(crate) struct MemtableCursor {
     memtable: Arc<Memtable>,
     sequence: SequenceNumber,
     direction: Direction,
-    /// The key range not yet read into `run`.
-    rest: Bounds,
-    run: VecDeque<Stop>,
-    run_stops: usize,
-    exhausted: bool,
-    /// Shared buffer for the short keys of a run.
-    keys: BytesMut,
-}
-
-/// The version of a user key at which the cursor stops.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stop {
-    pub(crate) key: Bytes,
-    pub(crate) change: Change,
-}
-
-type ListEntry<'a, 'g> = Entry<'a, 'g, super::MemKey, Bytes>;
-
-/// The list has no backward links. Each step back is a search, so reading ahead saves little.
-fn first_run(direction: Direction) -> usize {
-    match direction {
-        Direction::Forward => RUN_STOPS_MIN,
-        Direction::Reverse => 1,
-    }
+    buckets: Buckets,
+    /// The rest of the current bucket.
+    keys: Option<KeyWalk>,
+    /// The current version, and what it counts as.
+    position: u32,
+    kind: Kind,
+    /// The deleted ranges around its own keys, and around those of older sources, which may be
+    /// behind.
+    ranges: RangeCursor,
+    ranges_of_older: RangeCursor,
 }
 
 impl MemtableCursor {
-    /// A cursor over `bounds` as of `sequence`, positioned before the first entry.
+    /// A cursor before the first key within `bounds`, as of `sequence`. `None` if the memtable
+    /// plainly has neither a key nor a deleted range there.
     pub(crate) fn new(
-        memtable: Arc<Memtable>,
+        memtable: &Arc<Memtable>,
         sequence: SequenceNumber,
-        bounds: Bounds,
+        bounds: &Bounds,
         direction: Direction,
-    ) -> Self {
-        Self {
-            memtable,
+    ) -> Option<Self> {
+        let buckets = memtable.order.buckets(&memtable.versions, bounds);
+        let ranges = memtable.ranges.cursor(sequence, bounds, direction);
+        if matches!(buckets, Buckets::None) && ranges.has_ended() {
+            return None;
+        }
+        Some(Self {
+            memtable: Arc::clone(memtable),
             sequence,
             direction,
-            rest: bounds,
-            run: VecDeque::new(),
-            run_stops: first_run(direction),
-            exhausted: false,
-            keys: BytesMut::new(),
-        }
+            buckets,
+            keys: None,
+            position: NONE,
+            kind: Kind::Delete,
+            ranges_of_older: ranges.clone(),
+            ranges,
+        })
     }
 
-    /// The range tombstone that covers `key` as of `sequence`. It applies to all older sources.
-    pub(crate) fn covering_tombstone(
-        &self,
-        key: &[u8],
-        sequence: SequenceNumber,
-    ) -> Option<(Bytes, Bytes)> {
-        let newest = self.memtable.ranges.newest(key, sequence);
+    /// Whether it may hide keys of older sources from here on.
+    pub(crate) fn has_ranges(&self) -> bool {
+        !self.ranges_of_older.has_ended()
+    }
+
+    /// The range tombstone that covers `key`, a key of an older source. Keys must come in the order
+    /// of the scan.
+    pub(crate) fn covering_tombstone(&mut self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
+        let newest = self.ranges_of_older.newest(&self.memtable.ranges, key);
         newest.map(|(_, range)| range)
     }
 
-    /// Seeks to `bound`, which must not be before the current position in scan order.
-    pub(crate) fn skip_to(&mut self, bound: Bound<Bytes>) {
-        match self.direction {
-            Direction::Forward => self.rest.0 = bound,
-            Direction::Reverse => self.rest.1 = bound,
-        }
-        self.run.clear();
-        self.exhausted = false;
+    /// Goes before the first key within `bounds`, a part of the scan that is still ahead.
+    pub(crate) fn restart(&mut self, bounds: &Bounds) {
+        self.buckets = self.memtable.order.buckets(&self.memtable.versions, bounds);
+        self.keys = None;
     }
 
-    /// The key of the next stop.
-    pub(crate) fn peek(&mut self) -> Option<&Bytes> {
-        if self.run.is_empty() && !self.exhausted {
-            self.refill();
-        }
-        self.run.front().map(|stop| &stop.key)
-    }
-
-    /// Returns the next entry. Tombstones are included, because they hide older sources.
-    pub(crate) fn next(&mut self) -> Option<Stop> {
-        self.peek()?;
-        self.run.pop_front()
-    }
-
-    fn refill(&mut self) {
-        let memtable = Arc::clone(&self.memtable);
-        if self.run_stops == first_run(self.direction) {
-            memtable.prepare_scan(&self.rest);
-        }
-        let guard = crossbeam_epoch::pin();
-        self.keys = BytesMut::with_capacity(self.run_stops * INLINE_BYTES_MAX);
-        match self.direction {
-            Direction::Forward => self.refill_forward(&memtable, &guard),
-            Direction::Reverse => self.refill_reverse(&memtable, &guard),
-        }
-        self.exhausted = self.run.len() < self.run_stops;
-        self.run_stops = (self.run_stops * 2).min(RUN_STOPS_MAX);
-        if let Some(stop) = self.run.back() {
-            let reached = Bound::Excluded(stop.key.clone());
-            match self.direction {
-                Direction::Forward => self.rest.0 = reached,
-                Direction::Reverse => self.rest.1 = reached,
-            }
-        }
-    }
-
-    /// Copies an entry, as a tombstone if a later range tombstone covers it.
-    fn stop_at(&mut self, memtable: &Memtable, entry: &ListEntry<'_, '_>) -> Stop {
-        let key = entry.key().to_user_key(&mut self.keys);
-        let sequence = entry.key().trailer().sequence();
-        let deleted = memtable.ranges.newest(&key, self.sequence);
-        let change = match deleted {
-            Some((by, _)) if by > sequence => Change::Delete,
-            _ => Change::from_stored(entry.key().trailer().kind(), entry.value().clone()),
-        };
-        Stop { key, change }
-    }
-
-    fn refill_forward(&mut self, memtable: &Memtable, guard: &Guard) {
-        let mut position = match &self.rest.0 {
-            Bound::Included(key) => seek_forward(memtable, key, Trailer::BEFORE_ALL, guard),
-            Bound::Excluded(key) => seek_forward(memtable, key, Trailer::AFTER_ALL, guard),
-            Bound::Unbounded => memtable.order.list.front(guard),
-        };
-        while let Some(first) = position {
-            let key = first.key().user_key();
-            if self.run.len() == self.run_stops || !is_before_end(key, &self.rest.1) {
-                return;
-            }
-            let Some(candidate) = self.newest_visible(memtable, &first, guard) else {
-                return;
+    /// Moves to the next key; false if there is none. It also stops at tombstones, because they
+    /// hide older sources.
+    #[inline]
+    pub(crate) fn advance(&mut self, bounds: &Bounds) -> bool {
+        loop {
+            let direction = self.direction;
+            let Some(first) = self.keys.as_mut().and_then(|keys| keys.next(direction)) else {
+                if self.enter_bucket(bounds) {
+                    continue;
+                }
+                return false;
             };
-            if candidate.key().has_user_key(key) {
-                let stop = self.stop_at(memtable, &candidate);
-                self.run.push_back(stop);
-                position = next_user_key(memtable, &candidate, guard);
-            } else {
-                position = Some(candidate);
+            let versions = &self.memtable.versions;
+            let visible = versions.newest_from(first, self.sequence);
+            let version = visible.map_or_else(|| versions.at(first), |(_, version)| version);
+            let key = version.key.as_slice();
+            if is_beyond(key, bounds, direction) {
+                (self.keys, self.buckets) = (None, Buckets::None);
+                return false;
+            }
+            if let Some((position, _)) = visible {
+                self.position = position;
+                self.kind = match self.ranges.newest(&self.memtable.ranges, key) {
+                    Some((by, _)) if by > version.trailer.sequence() => Kind::Delete,
+                    _ => version.trailer.kind(),
+                };
+                return true;
             }
         }
     }
 
-    /// The first entry from `entry` on that is visible or belongs to another key.
-    fn newest_visible<'a: 'g, 'g>(
-        &self,
-        memtable: &'a Memtable,
-        entry: &ListEntry<'a, 'g>,
-        guard: &'g Guard,
-    ) -> Option<ListEntry<'a, 'g>> {
-        let key = entry.key().user_key();
-        let mut candidate = entry.clone();
-        for _ in 0..VERSION_STEPS_MAX {
-            if candidate.key().trailer().sequence() <= self.sequence
-                || !candidate.key().has_user_key(key)
-            {
-                return Some(candidate);
-            }
-            candidate = candidate.next()?;
-        }
-        seek_forward(memtable, key, Trailer::newest_at(self.sequence), guard)
+    /// The current key. This and the next two calls need a successful `advance`.
+    #[inline]
+    pub(crate) fn key(&self) -> &[u8] {
+        self.memtable.versions.key(self.position)
     }
 
-    fn refill_reverse(&mut self, memtable: &Memtable, guard: &Guard) {
-        let mut position = match &self.rest.1 {
-            Bound::Included(key) => seek_reverse(memtable, key, Trailer::AFTER_ALL, guard),
-            Bound::Excluded(key) => seek_reverse(memtable, key, Trailer::BEFORE_ALL, guard),
-            Bound::Unbounded => memtable.order.list.back(guard),
-        };
-        // Each position is the oldest version of its key: the last of the key in the order of the
-        // list.
-        while let Some(oldest) = position {
-            let key = oldest.key().user_key();
-            if self.run.len() == self.run_stops || !is_after_start(key, &self.rest.0) {
-                return;
-            }
-            let before = oldest.prev();
-            let single = before
-                .as_ref()
-                .is_none_or(|entry| !entry.key().has_user_key(key));
-            let visible = oldest.key().trailer().sequence() <= self.sequence;
-            if visible && single {
-                let stop = self.stop_at(memtable, &oldest);
-                self.run.push_back(stop);
-            } else if visible {
-                let newest = seek_forward(memtable, key, Trailer::newest_at(self.sequence), guard);
-                let stop = newest.as_ref().map(|entry| self.stop_at(memtable, entry));
-                self.run.extend(stop);
-            }
-            position = if single {
-                before
-            } else {
-                seek_reverse(memtable, key, Trailer::BEFORE_ALL, guard)
-            };
-        }
+    /// The kind of its version: a tombstone if a later range tombstone covers it.
+    pub(crate) fn kind(&self) -> Kind {
+        self.kind
     }
-}
 
-/// The first entry of the user key after that of `entry`.
-fn next_user_key<'a: 'g, 'g>(
-    memtable: &'a Memtable,
-    entry: &ListEntry<'a, 'g>,
-    guard: &'g Guard,
-) -> Option<ListEntry<'a, 'g>> {
-    let key = entry.key().user_key();
-    let mut candidate = entry.clone();
-    for _ in 0..VERSION_STEPS_MAX {
-        candidate = candidate.next()?;
-        if !candidate.key().has_user_key(key) {
-            return Some(candidate);
-        }
+    /// Its stored value.
+    #[inline]
+    pub(crate) fn value(&self) -> &Bytes {
+        &self.memtable.versions.at(self.position).value
     }
-    seek_forward(memtable, key, Trailer::AFTER_ALL, guard)
-}
 
-/// The first entry after (`key`, `trailer`).
-fn seek_forward<'a: 'g, 'g>(
-    memtable: &'a Memtable,
-    key: &[u8],
-    trailer: Trailer,
-    guard: &'g Guard,
-) -> Option<ListEntry<'a, 'g>> {
-    let (list, probe) = (&memtable.order.list, Probe::new(key, trailer));
-    list.lower_bound(Bound::Included(probe.as_dyn()), guard)
-}
-
-/// The last entry before (`key`, `trailer`).
-fn seek_reverse<'a: 'g, 'g>(
-    memtable: &'a Memtable,
-    key: &[u8],
-    trailer: Trailer,
-    guard: &'g Guard,
-) -> Option<ListEntry<'a, 'g>> {
-    let (list, probe) = (&memtable.order.list, Probe::new(key, trailer));
-    list.upper_bound(Bound::Included(probe.as_dyn()), guard)
+    /// Returns false if there is no further bucket.
+    fn enter_bucket(&mut self, bounds: &Bounds) -> bool {
+        let (order, versions) = (&self.memtable.order, &self.memtable.versions);
+        let keys = order.enter_next(versions, &mut self.buckets, self.direction);
+        self.keys = keys.map(|keys| KeyWalk::new(keys, versions, bounds, self.direction));
+        self.keys.is_some()
+    }
 }

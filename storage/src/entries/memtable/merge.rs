@@ -33,7 +33,7 @@ impl MemtableMerge {
                 .map(move |position| (number, position))
         });
         Self {
-            rest: sorted(ids, |id| version_at(memtables, id)).into_iter(),
+            rest: sorted(ids, 0, |id| version_at(memtables, id)).into_iter(),
             memtables: memtables.to_vec(),
             prefetch_at: usize::MAX,
         }
@@ -61,8 +61,9 @@ impl MemtableMerge {
             self.rest.next();
         }
         let is_deleted = self.memtables.iter().any(|memtable| {
-            let deleted = memtable.ranges.newest(key, memtable.published());
-            deleted.is_some_and(|(by, _)| by > sequence)
+            memtable
+                .ranges
+                .is_deleted(key, sequence, memtable.published())
         });
         Some(if is_deleted {
             (key, Trailer::new(sequence, Kind::Delete), &[])

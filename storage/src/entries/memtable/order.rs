@@ -1,76 +1,200 @@
-//! The skip list that scans of a memtable read. Scans fill it, not writes.
+//! The order of a memtable's keys. Scans work it out, not writes.
 //!
-//! A scan inserts the missing versions whose first key byte is within its bounds. So a periodic scan
-//! of one kind of key, such as an expiry index, does not sort all the others.
+//! The writer only links each new key into the bucket of its first byte, and into that of its group
+//! if it has one. A scan sorts the new keys of the buckets that it enters: of one group if its
+//! bounds are within one. So it does not pay for the writes to other groups, or to keys of another
+//! kind.
 //!
-//! No node is ever replaced or removed, so the epoch guard has nothing to free. It is pinned only
-//! because the list asks for it.
+//! A scan sorts without a lock and then stores its result for the next one. Concurrent scans may do
+//! the same work, but none waits for another.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
+use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
-use crossbeam_skiplist::base::SkipList;
-
-use super::key::MemKey;
+use super::hash_index::HashIndex;
 use super::sort::sorted;
-use super::versions::Versions;
+use super::sorted_keys::SortedKeys;
+use super::versions::{Chain, NONE, Versions};
+use crate::base::direction::Direction;
+use crate::base::sync::atomic::{AtomicU32, Ordering};
 use crate::base::sync::{Mutex, lock};
-use crate::entries::key_range::Bounds;
+use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::{Bounds, ends_within_prefix, first_bytes, is_crossed};
 
-/// Invariant: each version before `Missing::end` is either in `list` or in `Missing::by_first_byte`.
-pub(super) struct Order {
-    pub(super) list: SkipList<MemKey, Bytes>,
-    /// Held while a scan inserts. Writes and point lookups never take it.
-    missing: Mutex<Missing>,
-}
+/// The length of the prefix that names a key's group; see
+/// [`Keyspace::group_keys_by`](crate::Keyspace::group_keys_by).
+pub(crate) type GroupOf = fn(&[u8]) -> Option<usize>;
 
+/// Invariant: each key is in the bucket of its first byte, and in that of its group.
 #[derive(Default)]
-struct Missing {
-    end: u32,
-    by_first_byte: BTreeMap<u8, Vec<u32>>,
+pub(super) struct Order {
+    /// Set before the first key, or never.
+    pub(super) group_of: OnceLock<GroupOf>,
+    buckets: boxcar::Vec<Bucket>,
+    /// Numbers of buckets, or [`NONE`]. The empty key counts as beginning with 0.
+    by_first_byte: OnceLock<Box<[AtomicU32]>>,
+    by_group: HashIndex,
 }
 
-impl Default for Order {
-    fn default() -> Self {
-        Self {
-            list: SkipList::new(crossbeam_epoch::default_collector().clone()),
-            missing: Mutex::default(),
-        }
-    }
+/// Keys that are next to each other in key order. Never empty.
+struct Bucket {
+    /// The key that was added last, where the chain begins.
+    latest: AtomicU32,
+    /// The length of the group's prefix; 0 in the bucket of a first byte.
+    prefix_bytes: usize,
+    /// Locked only to clone or replace the `Arc`.
+    sorted: Mutex<Option<Arc<SortedKeys>>>,
+}
+
+/// The buckets that a scan has yet to enter.
+pub(super) enum Buckets {
+    None,
+    One(u32),
+    FirstBytes(Range<usize>),
 }
 
 impl Order {
-    /// Inserts at least the versions within `bounds`, and returns how many it inserted.
-    pub(super) fn cover(&self, versions: &Versions, bounds: &Bounds) -> usize {
-        let mut missing = lock(&self.missing);
-        let Missing { end, by_first_byte } = &mut *missing;
-        while let Some(version) = versions.get(*end) {
-            let first = first_byte(version.key.as_slice());
-            by_first_byte.entry(first).or_default().push(*end);
-            *end += 1;
+    /// Adds the key whose first version is at `position`, and returns whether it begins a group.
+    /// The caller is the only writer.
+    pub(super) fn add(&self, versions: &Versions, position: u32) -> bool {
+        let key = versions.key(position);
+        let unused = || (0..=u8::MAX).map(|_| AtomicU32::new(NONE)).collect();
+        let first_byte = key.first().map_or(0, |byte| usize::from(*byte));
+        let number = &self.by_first_byte.get_or_init(unused)[first_byte];
+        match number.load(Ordering::Relaxed) {
+            NONE => number.store(self.begin_bucket(position, 0), Ordering::Release),
+            number => self.bucket(number).add(versions, position),
         }
-        let first_of = |bound: &Bound<Bytes>, unbounded| match bound {
-            Bound::Included(key) | Bound::Excluded(key) => first_byte(key),
-            Bound::Unbounded => unbounded,
+        let Some(prefix) = self.group(key) else {
+            return false;
         };
-        let within = first_of(&bounds.0, u8::MIN)..=first_of(&bounds.1, u8::MAX);
-        let due = by_first_byte.extract_if(within, |_, _| true);
-        // In key order, consecutive inserts search the same nodes.
-        let due = sorted(due.flat_map(|(_, positions)| positions), |position| {
-            versions.at(position)
-        });
-        let guard = crossbeam_epoch::pin();
-        for version in due.iter().map(|position| versions.at(*position)) {
-            let key = MemKey::new(version.key.clone(), version.trailer);
-            self.list
-                .insert(key, version.value.clone(), &guard)
-                .release(&guard);
+        let matching = |number| self.is_of(versions, number, prefix).then_some(number);
+        let (slot, found) = self.by_group.entry(HashedKey::new(prefix).hash, matching);
+        match found {
+            Some(number) => self.bucket(number).add(versions, position),
+            None => slot.set(self.begin_bucket(position, prefix.len())),
         }
-        due.len()
+        found.is_none()
+    }
+
+    /// The buckets that have all published keys within `bounds`.
+    pub(super) fn buckets(&self, versions: &Versions, bounds: &Bounds) -> Buckets {
+        if is_crossed(bounds) {
+            return Buckets::None;
+        }
+        if let Bound::Included(start) | Bound::Excluded(start) = &bounds.0
+            && let Some(prefix) = self.group(start)
+            && ends_within_prefix(&bounds.1, prefix)
+        {
+            let matching = |number| self.is_of(versions, number, prefix).then_some(number);
+            let found = self.by_group.get(HashedKey::new(prefix).hash, matching);
+            return found.map_or(Buckets::None, Buckets::One);
+        }
+        let bytes = first_bytes(bounds);
+        match bytes.clone().find(|byte| self.of_byte(*byte).is_some()) {
+            Some(first) => Buckets::FirstBytes(first..bytes.end),
+            None => Buckets::None,
+        }
+    }
+
+    /// Takes the next bucket from `buckets` and returns its keys: at least all published ones.
+    pub(super) fn enter_next(
+        &self,
+        versions: &Versions,
+        buckets: &mut Buckets,
+        direction: Direction,
+    ) -> Option<Arc<SortedKeys>> {
+        let number = match buckets {
+            Buckets::None => None,
+            Buckets::One(number) => {
+                let number = *number;
+                *buckets = Buckets::None;
+                Some(number)
+            }
+            Buckets::FirstBytes(bytes) => match direction {
+                Direction::Forward => bytes.find_map(|byte| self.of_byte(byte)),
+                Direction::Reverse => bytes.rev().find_map(|byte| self.of_byte(byte)),
+            },
+        };
+        Some(self.bucket(number?).sorted(versions))
+    }
+
+    /// How many keys scans have sorted, in all buckets.
+    #[cfg(test)]
+    pub(super) fn sorted_count(&self) -> usize {
+        let count = |bucket: &Bucket| lock(&bucket.sorted).as_ref().map_or(0, |keys| keys.len());
+        self.buckets.iter().map(|(_, bucket)| count(bucket)).sum()
+    }
+
+    /// The prefix of the group of `key`.
+    fn group<'a>(&self, key: &'a [u8]) -> Option<&'a [u8]> {
+        let length = self.group_of.get()?(key)?;
+        key.get(..length).filter(|prefix| !prefix.is_empty())
+    }
+
+    /// Whether bucket `number` is that of the group `prefix`.
+    fn is_of(&self, versions: &Versions, number: u32, prefix: &[u8]) -> bool {
+        let bucket = self.bucket(number);
+        let key = versions.key(bucket.latest.load(Ordering::Acquire));
+        key[..bucket.prefix_bytes] == *prefix
+    }
+
+    fn of_byte(&self, byte: usize) -> Option<u32> {
+        let number = self.by_first_byte.get()?[byte].load(Ordering::Acquire);
+        (number != NONE).then_some(number)
+    }
+
+    fn begin_bucket(&self, position: u32, prefix_bytes: usize) -> u32 {
+        let number = self.buckets.push(Bucket {
+            latest: AtomicU32::new(position),
+            prefix_bytes,
+            sorted: Mutex::new(None),
+        });
+        u32::try_from(number).expect("2^32 buckets would take 500 GiB")
+    }
+
+    fn bucket(&self, number: u32) -> &Bucket {
+        let bucket = self.buckets.get(number as usize);
+        bucket.expect("buckets are never removed")
     }
 }
 
-fn first_byte(key: &[u8]) -> u8 {
-    key.first().copied().unwrap_or(u8::MIN)
+impl Bucket {
+    fn chain(&self) -> Chain {
+        match self.prefix_bytes {
+            0 => Chain::FirstByte,
+            _ => Chain::Group,
+        }
+    }
+
+    fn add(&self, versions: &Versions, position: u32) {
+        let earlier = versions.earlier(position, self.chain());
+        earlier.store(self.latest.load(Ordering::Relaxed), Ordering::Relaxed);
+        self.latest.store(position, Ordering::Release);
+    }
+
+    fn sorted(&self, versions: &Versions) -> Arc<SortedKeys> {
+        let latest = self.latest.load(Ordering::Acquire);
+        let stored = lock(&self.sorted).clone();
+        let known = match stored {
+            Some(keys) if keys.latest() >= latest => return keys,
+            known => known,
+        };
+        let end = known.as_ref().map_or(NONE, |keys| keys.latest());
+        let earlier = |position: &u32| {
+            let link = versions.earlier(*position, self.chain());
+            Some(link.load(Ordering::Relaxed)).filter(|earlier| *earlier != end)
+        };
+        let added = std::iter::successors(Some(latest), earlier);
+        let added = sorted(added, self.prefix_bytes, |position| versions.at(position));
+        let keys = Arc::new(match known {
+            Some(known) => known.with(versions, &added, latest),
+            None => SortedKeys::new(added, latest),
+        });
+        let mut stored = lock(&self.sorted);
+        if stored.as_ref().is_none_or(|other| other.latest() < latest) {
+            *stored = Some(Arc::clone(&keys));
+        }
+        keys
+    }
 }

@@ -1,7 +1,5 @@
-use std::borrow::Borrow;
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,11 +8,10 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::cursor::MemtableCursor;
-use super::key::{MemKey, Probe, UserKey, VersionedKey};
-use super::{ENTRY_OVERHEAD_BYTES, HashedKey, Memtable, MemtableMerge, NODE_BYTES};
+use super::{ENTRY_OVERHEAD_BYTES, HashedKey, Memtable, MemtableMerge};
 use crate::base::direction::Direction;
 use crate::entries::batch::{Change, WriteBatch};
-use crate::entries::internal_key::{Kind, Trailer};
+use crate::entries::key_range::{Bounds, prefix_bounds};
 use crate::entries::sequence_number::SequenceNumber;
 
 /// Keys that often share eight bytes, or are each other's prefix.
@@ -38,10 +35,47 @@ fn write(memtable: &Memtable, batch: WriteBatch) {
 
 fn stops(memtable: &Arc<Memtable>, sequence: u64, direction: Direction) -> Vec<(Bytes, Change)> {
     let bounds = (Bound::Unbounded, Bound::Unbounded);
+    stops_within(memtable, sequence, &bounds, direction)
+}
+
+fn stops_within(
+    memtable: &Arc<Memtable>,
+    sequence: u64,
+    bounds: &Bounds,
+    direction: Direction,
+) -> Vec<(Bytes, Change)> {
     let sequence = SequenceNumber::new(sequence);
-    let mut cursor = MemtableCursor::new(Arc::clone(memtable), sequence, bounds, direction);
-    let stops = std::iter::from_fn(|| cursor.next());
-    stops.map(|stop| (stop.key, stop.change)).collect()
+    let (mut cursor, mut stops) = (
+        MemtableCursor::new(memtable, sequence, bounds, direction),
+        Vec::new(),
+    );
+    while let Some(cursor) = &mut cursor
+        && cursor.advance(bounds)
+    {
+        let change = Change::from_stored(cursor.kind(), cursor.value().clone());
+        stops.push((Bytes::copy_from_slice(cursor.key()), change));
+    }
+    stops
+}
+
+/// A memtable in which a group is named by everything up to the first byte 0xFF.
+fn grouped() -> Arc<Memtable> {
+    let memtable = memtable(0);
+    memtable.group_keys_by(|key| Some(key.iter().position(|byte| *byte == 0xFF)? + 1));
+    Arc::new(memtable)
+}
+
+fn bounds() -> impl Strategy<Value = Bounds> {
+    let key = || key().prop_map(Bytes::from);
+    let bound = || {
+        let (included, excluded) = (
+            key().prop_map(Bound::Included),
+            key().prop_map(Bound::Excluded),
+        );
+        prop_oneof![included, excluded, Just(Bound::Unbounded)]
+    };
+    let prefix = key().prop_map(|key| prefix_bounds(&key[..key.len().min(2)]));
+    prop_oneof![(bound(), bound()), prefix]
 }
 
 proptest! {
@@ -69,21 +103,25 @@ proptest! {
     }
 
     #[test]
-    fn keys_order_by_user_key_and_then_newest_first(
-        left in (key(), 0..4_u64),
-        right in (key(), 0..4_u64),
+    fn scans_between_writes_find_the_keys_within_their_bounds(
+        rounds in vec((vec(key(), 0..300), bounds()), 1..12),
     ) {
-        let mem_key = |(key, sequence): &(Vec<u8>, u64)| {
-            let trailer = Trailer::new(SequenceNumber::new(*sequence), Kind::Put);
-            MemKey::new(UserKey::new(Bytes::from(key.clone())), trailer)
-        };
-        let expected = (&left.0, Reverse(left.1)).cmp(&(&right.0, Reverse(right.1)));
-        let (left_key, right_key) = (mem_key(&left), mem_key(&right));
-        prop_assert_eq!(left_key.cmp(&right_key), expected);
-
-        let probe = Probe::new(&left.0, left_key.trailer());
-        let borrowed: &dyn VersionedKey = right_key.borrow();
-        prop_assert_eq!(probe.as_dyn().cmp(borrowed), expected);
+        let (memtable, mut model) = (grouped(), BTreeMap::new());
+        for (round, (keys, bounds)) in rounds.into_iter().enumerate() {
+            let (mut batch, value) = (WriteBatch::new(), Bytes::from(round.to_string()));
+            for key in keys {
+                batch.put(key.clone(), value.clone());
+                model.insert(Bytes::from(key), Change::Put(value.clone()));
+            }
+            write(&memtable, batch);
+            let within = model.clone().into_iter().filter(|(key, _)| bounds.contains(key));
+            let mut expected: Vec<_> = within.collect();
+            for direction in [Direction::Forward, Direction::Reverse] {
+                let found = stops_within(&memtable, memtable.published().get(), &bounds, direction);
+                prop_assert_eq!(&found, &expected);
+                expected.reverse();
+            }
+        }
     }
 }
 
@@ -184,17 +222,59 @@ fn a_lookup_finds_every_version_while_the_index_grows() {
 fn a_scan_sorts_only_the_keys_with_its_first_bytes_and_each_once() {
     let memtable = Arc::new(memtable(0));
     let mut batch = WriteBatch::new();
-    for key in ["", "a1", "b1", "b2", "c1"] {
+    for key in ["", "a1", "b1", "b2", "b2", "c1"] {
         batch.put(key, "");
     }
     write(&memtable, batch);
-    let unsorted = memtable.bytes();
     let sorted_after = |start: &'static str, end: &'static str| {
-        memtable.prepare_scan(&(Bound::Included(start.into()), Bound::Included(end.into())));
-        (memtable.bytes() - unsorted) / NODE_BYTES
+        let bounds = (Bound::Included(start.into()), Bound::Excluded(end.into()));
+        stops_within(&memtable, 6, &bounds, Direction::Forward);
+        memtable.order.sorted_count()
     };
     assert_eq!(sorted_after("c", "a"), 0);
-    assert_eq!(sorted_after("b", "b1"), 2);
-    assert_eq!(sorted_after("b", "c"), 3);
-    assert_eq!(stops(&memtable, 5, Direction::Forward).len(), 5);
+    assert_eq!(sorted_after("b", "c"), 2);
+    assert_eq!(sorted_after("b", "c0"), 3);
+    assert_eq!(stops(&memtable, 6, Direction::Forward).len(), 5);
+}
+
+#[test]
+fn a_scan_within_a_group_sorts_no_other_key() {
+    let (memtable, mut batch) = (grouped(), WriteBatch::new());
+    for number in 0..1_000_u16 {
+        for group in [b"ka\xFF", b"kc\xFF"] {
+            batch.put([&group[..], &number.to_le_bytes()].concat(), "");
+        }
+    }
+    for row in [&b"kb\xFF2"[..], b"kb\xFF", b"kb\xFF1"] {
+        batch.put(row, "");
+    }
+    write(&memtable, batch);
+    for direction in [Direction::Forward, Direction::Reverse] {
+        let count =
+            |prefix: &[u8]| stops_within(&memtable, 2_003, &prefix_bounds(prefix), direction).len();
+        assert_eq!(
+            [count(b"kb\xFF"), count(b"kb\xFF1"), count(b"kd\xFF")],
+            [3, 1, 0]
+        );
+    }
+    assert_eq!(memtable.order.sorted_count(), 3);
+}
+
+#[test]
+fn keys_that_are_added_one_by_one_between_scans_stay_in_order() {
+    let (memtable, mut model) = (Arc::new(memtable(0)), std::collections::BTreeSet::new());
+    for number in 0..700_u16 {
+        let key = Bytes::from([&b"k"[..], &number.wrapping_mul(40_503).to_be_bytes()].concat());
+        write(&memtable, WriteBatch::of_put(key.clone(), ""));
+        model.insert(key.clone());
+        let keys = |bounds, direction| {
+            let stops = stops_within(&memtable, 700, &bounds, direction);
+            stops.into_iter().map(|(key, _)| key)
+        };
+        let (from, to) = (Bound::Included(key.clone()), Bound::Excluded(key.clone()));
+        let forward = keys((from, Bound::Unbounded), Direction::Forward);
+        assert!(forward.eq(model.range(key.clone()..).cloned()));
+        let reverse = keys((Bound::Unbounded, to), Direction::Reverse);
+        assert!(reverse.eq(model.range(..key).rev().cloned()));
+    }
 }

@@ -1,197 +1,231 @@
 //! The versions of a memtable in write order, with a hash index for point lookups.
 //!
 //! ```text
-//! index slot (hash, position) -> newest version of a key -> previous -> previous ...
+//! index slot (hash, position) -> newest version of a key -> previous -> ... -> first version
+//!                                          ^------------------------------------------'
 //! ```
 //!
-//! There is one writer at a time. Readers take no lock: a version never changes, and it is complete
-//! before a slot points to it.
-
-use std::sync::OnceLock;
+//! The position of its first version identifies a key, so an overwrite changes no order of keys.
+//!
+//! There is one writer at a time. Readers take no lock: key and value of a version never change,
+//! and it is complete before anything points to it.
 
 use bytes::Bytes;
 
+use super::hash_index::HashIndex;
 use super::key::UserKey;
-use crate::base::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use crate::base::sync::atomic::{AtomicU32, Ordering};
 use crate::entries::internal_key::Trailer;
 use crate::entries::key_hash::HashedKey;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// The slots of the first index. There may be thousands of nearly empty memtables.
-const SLOTS_MIN: usize = 16;
-
-/// Each index is twice as large as the one before; the last has a slot for every 32-bit hash.
-const INDEXES_MAX: usize = 29;
-
 /// The position of no version.
-const NONE: u32 = u32::MAX;
-
-/// An unused slot.
-const EMPTY: u64 = u64::MAX;
+pub(super) const NONE: u32 = u32::MAX;
 
 /// One write to one key.
 pub(super) struct Version {
     pub(super) key: UserKey,
     pub(super) trailer: Trailer,
     pub(super) value: Bytes,
-    /// The next older version of the key.
-    previous: u32,
-    /// The nearest older version whose `ordinal` is 0. An old view of a key that is written often
-    /// skips 256 versions per step.
-    skip: u32,
-    /// The number of older versions, modulo 256.
-    ordinal: u8,
+    links: Links,
+}
+
+/// The positions of related versions.
+enum Links {
+    First {
+        newest: AtomicU32,
+        /// The key that was added before this one, by [`Chain`].
+        earlier: [AtomicU32; 2],
+    },
+    Later {
+        first: u32,
+        /// The next older version of the key.
+        previous: u32,
+        /// The nearest older version that is the first or has `ordinal` 0. An old view of a key
+        /// that is written often skips 256 versions per step.
+        skip: u32,
+        /// The number of older versions, modulo 256.
+        ordinal: u8,
+    },
+}
+
+/// A list of keys from the latest to the earliest; see [`Order`](super::order::Order).
+#[derive(Clone, Copy)]
+pub(super) enum Chain {
+    FirstByte,
+    Group,
+}
+
+/// What a new version was for its key.
+pub(super) enum Pushed {
+    /// The first one, at this position.
+    First(u32),
+    Overwrite,
 }
 
 /// Invariants:
 /// - The versions of a key are pushed in ascending sequence order.
-/// - The index in use is at most half full and has the newest version of every key.
-/// - An outgrown index is kept: it has everything that was published when a reader picked it.
+/// - `index` and the first version of every key point to its newest version.
 #[derive(Default)]
 pub(super) struct Versions {
     all: boxcar::Vec<Version>,
-    indexes: [OnceLock<Box<[AtomicU64]>>; INDEXES_MAX],
-    index_in_use: AtomicUsize,
-    key_count: AtomicUsize,
+    index: HashIndex,
 }
 
 impl Versions {
     /// Adds the newest version of `key`. The caller is the only writer.
-    pub(super) fn push(&self, key: Bytes, trailer: Trailer, value: Bytes) {
-        let key_count = self.key_count.load(Ordering::Relaxed);
-        let hashed = HashedKey::new(&key);
-        let (tag, _) = split(hashed.hash);
-        let (slot, newest) = self.find(self.index_for(key_count + 1), hashed);
-        let (previous, skip, ordinal) = match newest {
-            Some((position, older)) if older.ordinal == 0 => (position, position, 1),
-            Some((position, older)) => (position, older.skip, older.ordinal.wrapping_add(1)),
-            None => {
-                self.key_count.store(key_count + 1, Ordering::Relaxed);
-                (NONE, NONE, 0)
-            }
+    pub(super) fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> Pushed {
+        let hashed = HashedKey::new(key.as_slice());
+        let matching = |position| Some((position, self.of_key(position, hashed)?));
+        let (slot, older) = self.index.entry(hashed.hash, matching);
+        let links = match older {
+            Some((position, older)) => older.links.of_successor(position),
+            None => Links::First {
+                newest: AtomicU32::new(NONE),
+                earlier: [NONE; 2].map(AtomicU32::new),
+            },
+        };
+        let first = match links {
+            Links::First { .. } => None,
+            Links::Later { first, .. } => Some(first),
         };
         let position = self.all.push(Version {
-            key: UserKey::new(key),
+            key,
             trailer,
             value,
-            previous,
-            skip,
-            ordinal,
+            links,
         });
         let position = u32::try_from(position).expect("2^32 versions would take 400 GiB");
-        slot.store(
-            u64::from(tag) << 32 | u64::from(position),
-            Ordering::Release,
-        );
+        slot.set(position);
+        let Some(first) = first else {
+            return Pushed::First(position);
+        };
+        let (newest, _) = self.at(first).first_links();
+        newest.store(position, Ordering::Release);
+        Pushed::Overwrite
     }
 
     /// The newest version of `key` at or below `sequence`.
+    #[inline]
     pub(super) fn newest_at(
         &self,
         key: HashedKey<'_>,
         sequence: SequenceNumber,
     ) -> Option<&Version> {
-        let (_, mut version) = self.find(self.index()?, key).1?;
-        let is_too_new = |version: &Version| version.trailer.sequence() > sequence;
-        while is_too_new(version) {
-            let skipped = self.get(version.skip).filter(|older| is_too_new(older));
-            version = skipped.or_else(|| self.get(version.previous))?;
-        }
-        Some(version)
+        let matching = |position| Some((position, self.of_key(position, key)?));
+        let newest = self.index.get(key.hash, matching)?;
+        self.back_to(newest, sequence).map(|(_, version)| version)
+    }
+
+    /// Like `newest_at`, with the position, for the key whose first version is at `first`.
+    #[inline]
+    pub(super) fn newest_from(
+        &self,
+        first: u32,
+        sequence: SequenceNumber,
+    ) -> Option<(u32, &Version)> {
+        let version = self.at(first);
+        let newest = match version.first_links().0.load(Ordering::Acquire) {
+            NONE => (first, version),
+            position => (position, self.at(position)),
+        };
+        self.back_to(newest, sequence)
+    }
+
+    /// The link in `chain` of the key whose first version is at `first`.
+    pub(super) fn earlier(&self, first: u32, chain: Chain) -> &AtomicU32 {
+        &self.at(first).first_links().1[chain as usize]
     }
 
     pub(super) fn key_count(&self) -> usize {
-        self.key_count.load(Ordering::Relaxed)
-    }
-
-    /// The version at `position`; `None` past the end.
-    pub(super) fn get(&self, position: u32) -> Option<&Version> {
-        self.all.get(position as usize)
+        self.index.len()
     }
 
     /// The version at a position that this list has returned.
+    #[inline]
     pub(super) fn at(&self, position: u32) -> &Version {
-        self.get(position).expect("versions are never removed")
+        let version = self.all.get(position as usize);
+        version.expect("versions are never removed")
+    }
+
+    /// The key of the version at `position`.
+    #[inline]
+    pub(super) fn key(&self, position: u32) -> &[u8] {
+        self.at(position).key.as_slice()
     }
 
     /// The position of each key's newest version, in write order. There must be no writer.
     pub(super) fn newest(&self) -> impl Iterator<Item = u32> + use<> {
         let mut is_newest = vec![false; self.all.count()];
-        for used in self.index().into_iter().flat_map(used_slots) {
-            is_newest[split(used).1 as usize] = true;
+        for position in self.index.numbers() {
+            is_newest[position as usize] = true;
         }
         (0..)
             .zip(is_newest)
             .filter_map(|(position, is_newest)| is_newest.then_some(position))
     }
 
-    /// The slot of `key` and its newest version, or else the free slot for it. Probes linearly.
-    fn find<'a>(
+    /// The version at `position`, if it is one of `key`.
+    #[inline]
+    fn of_key(&self, position: u32, key: HashedKey<'_>) -> Option<&Version> {
+        let version = self.at(position);
+        (version.key.as_slice() == key.bytes).then_some(version)
+    }
+
+    /// Goes from a version to the first at or below `sequence`.
+    #[inline]
+    fn back_to<'a>(
         &'a self,
-        index: &'a [AtomicU64],
-        key: HashedKey<'_>,
-    ) -> (&'a AtomicU64, Option<(u32, &'a Version)>) {
-        let (wanted, _) = split(key.hash);
-        let mut at = wanted as usize;
-        loop {
-            let slot = &index[at & (index.len() - 1)];
-            let (tag, position) = split(slot.load(Ordering::Acquire));
-            if position == NONE {
-                return (slot, None);
-            }
-            if tag == wanted {
-                let version = self.at(position);
-                if version.key.as_slice() == key.bytes {
-                    return (slot, Some((position, version)));
-                }
-            }
-            at += 1;
+        (mut position, mut version): (u32, &'a Version),
+        sequence: SequenceNumber,
+    ) -> Option<(u32, &'a Version)> {
+        let is_too_new = |version: &Version| version.trailer.sequence() > sequence;
+        while is_too_new(version) {
+            let Links::Later { previous, skip, .. } = version.links else {
+                return None;
+            };
+            position = if is_too_new(self.at(skip)) {
+                skip
+            } else {
+                previous
+            };
+            version = self.at(position);
         }
-    }
-
-    /// `None` before the first write.
-    fn index(&self) -> Option<&[AtomicU64]> {
-        let index = &self.indexes[self.index_in_use.load(Ordering::Acquire)];
-        index.get().map(|index| &**index)
-    }
-
-    /// The index, doubled if `key_count` keys would fill more than half of it.
-    fn index_for(&self, key_count: usize) -> &[AtomicU64] {
-        let in_use = self.index_in_use.load(Ordering::Relaxed);
-        let index = self.indexes[in_use].get_or_init(|| rehashed(&[], SLOTS_MIN));
-        if key_count * 2 <= index.len() {
-            return index;
-        }
-        let doubled = rehashed(index, index.len() * 2);
-        let doubled = self.indexes[in_use + 1].get_or_init(|| doubled);
-        self.index_in_use.store(in_use + 1, Ordering::Release);
-        doubled
+        Some((position, version))
     }
 }
 
-/// A copy of `index` with `slot_count` slots, a power of two.
-fn rehashed(index: &[AtomicU64], slot_count: usize) -> Box<[AtomicU64]> {
-    let mut slots = vec![EMPTY; slot_count];
-    for used in used_slots(index) {
-        let mut at = split(used).0 as usize & (slot_count - 1);
-        while slots[at] != EMPTY {
-            at = (at + 1) & (slot_count - 1);
+impl Version {
+    /// The position of the newest version, or [`NONE`] if it is this one, and the chain links.
+    #[inline]
+    fn first_links(&self) -> (&AtomicU32, &[AtomicU32; 2]) {
+        match &self.links {
+            Links::First { newest, earlier } => (newest, earlier),
+            Links::Later { .. } => unreachable!("a key is identified by its first version"),
         }
-        slots[at] = used;
     }
-    slots.into_iter().map(AtomicU64::new).collect()
 }
 
-fn used_slots(index: &[AtomicU64]) -> impl Iterator<Item = u64> {
-    let slots = index.iter().map(|slot| slot.load(Ordering::Acquire));
-    slots.filter(|slot| *slot != EMPTY)
-}
-
-/// The upper and the lower half of a word.
-#[expect(
-    clippy::cast_possible_truncation,
-    reason = "the other half is returned too"
-)]
-fn split(word: u64) -> (u32, u32) {
-    ((word >> 32) as u32, word as u32)
+impl Links {
+    /// The links of the version that follows this one, which is at `position`.
+    fn of_successor(&self, position: u32) -> Self {
+        let (first, skip, ordinal) = match *self {
+            Self::First { .. } => (position, position, 1),
+            Self::Later {
+                first, ordinal: 0, ..
+            } => (first, position, 1),
+            Self::Later {
+                first,
+                skip,
+                ordinal,
+                ..
+            } => (first, skip, ordinal.wrapping_add(1)),
+        };
+        Self::Later {
+            first,
+            previous: position,
+            skip,
+            ordinal,
+        }
+    }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::base::codec::{Reader, long, push_varint};
 use crate::base::limits::KEY_BYTES_MAX;
 use crate::entries::internal_key::successor;
+use crate::entries::key_range::{Bounds, is_before_end, key_of};
 
 /// Deleted half-open ranges, without sequence numbers.
 ///
@@ -50,6 +51,15 @@ impl RangeSet {
         let after = self.0.partition_point(|(start, _)| **start <= *key);
         let range = self.0.get(after.checked_sub(1)?)?;
         (*key < *range.1).then_some(range)
+    }
+
+    /// Whether a key within `bounds` may be deleted.
+    pub(crate) fn may_cover(&self, bounds: &Bounds) -> bool {
+        let from = key_of(&bounds.0).unwrap_or_default();
+        let first = self
+            .0
+            .get(self.0.partition_point(|(_, end)| **end <= *from));
+        first.is_some_and(|(start, _)| is_before_end(start, &bounds.1))
     }
 
     /// Whether every key from `smallest` to `largest` is deleted.

@@ -25,8 +25,10 @@ pub(super) struct PassedKeys {
     sequence: SequenceNumber,
     time: WallMillis,
     direction: Direction,
-    /// The first and the last one, in the order of the scan.
-    ends: Option<(Bytes, Bytes)>,
+    /// Whether a key was passed. If so, the first and the last one, in the order of the scan.
+    has_passed: bool,
+    first: Vec<u8>,
+    last: Vec<u8>,
     /// Keys passed since the last cache hit.
     steps: usize,
 }
@@ -43,24 +45,26 @@ impl PassedKeys {
             sequence,
             time,
             direction,
-            ends: None,
+            has_passed: false,
+            first: Vec::new(),
+            last: Vec::new(),
             steps: 0,
         }
     }
 
     /// Records the deleted `key`. Returns a cached run around it that the scan can skip.
-    pub(super) fn pass(&mut self, key: Bytes) -> Option<(Bytes, Bytes)> {
+    pub(super) fn pass(&mut self, key: &[u8]) -> Option<(Bytes, Bytes)> {
         self.steps += 1;
         let is_lookup_due = self.steps >= STEPS_BEFORE_LOOKUP && self.steps.is_power_of_two();
         let known = if is_lookup_due {
-            self.runs.find(&key, self.sequence, self.time)
+            self.runs.find(key, self.sequence, self.time)
         } else {
             None
         };
-        match &mut self.ends {
-            Some((_, last)) => *last = key,
-            none => *none = Some((key.clone(), key)),
+        if !std::mem::replace(&mut self.has_passed, true) {
+            key.clone_into(&mut self.first);
         }
+        key.clone_into(&mut self.last);
         if known.is_some() {
             self.steps = 0;
         } else if self.steps.is_multiple_of(PART_KEYS) {
@@ -69,24 +73,28 @@ impl PassedKeys {
         known
     }
 
+    /// The key that was passed last.
+    pub(super) fn last(&self) -> Bytes {
+        Bytes::copy_from_slice(&self.last)
+    }
+
     /// The scan has come to an entry, or to its end.
+    #[inline]
     pub(super) fn end(&mut self) {
         if self.steps >= RUN_KEYS_MIN {
             self.record_run();
         }
         self.steps = 0;
-        self.ends = None;
+        self.has_passed = false;
     }
 
     fn record_run(&self) {
-        let Some((first, last)) = &self.ends else {
-            return;
-        };
+        let (first, last) = (&self.first, &self.last);
         let (smallest, largest) = match self.direction {
             Direction::Forward => (first, last),
             Direction::Reverse => (last, first),
         };
-        let (start, end) = (smallest.clone(), successor(largest));
+        let (start, end) = (Bytes::copy_from_slice(smallest), successor(largest));
         self.runs.add(start, end, self.sequence, self.time);
     }
 }

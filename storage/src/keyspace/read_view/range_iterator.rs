@@ -1,41 +1,48 @@
 //! Merges the sources of a view into one ordered scan.
 //!
-//! Each source yields its newest visible version of each key, and the newest source wins. A range
+//! Each source lends its newest visible version of each key, and the newest source wins. A range
 //! tombstone hides keys in all older sources, which seek past the range after a few such keys. All
 //! sources seek past a run of deleted keys that an earlier scan has recorded.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::iter::FusedIterator;
-use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use kelp_seams::WallMillis;
 
 use super::ReadView;
+use super::cursor::Cursor;
+use super::key_buffer::KeyBuffer;
 use super::outdated::{ViewOrigin, explain};
 use super::passed_keys::PassedKeys;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
 use crate::base::kind::KeyspaceKind;
-use crate::entries::batch::Change;
+use crate::entries::expiring::{TIME_BYTES, has_expired};
+use crate::entries::internal_key::Kind;
 use crate::entries::key_merge::{KeyMerge, KeySource};
-use crate::entries::memtable::{Memtable, MemtableCursor};
-use crate::entries::sequence_number::SequenceNumber;
-use crate::tables::stores::{StoreCursor, StoreKind};
-use crate::tables::version::VersionCursor;
+use crate::entries::key_range::Bounds;
+use crate::entries::memtable::MemtableCursor;
+use crate::tables::stores::StoreKind;
 
 /// Keys of a deleted range to step over before seeking past it, which costs a search per source.
 const STEPS_BEFORE_SEEK: usize = 8;
 
+/// A key and its value, until the next step of the scan.
+type Lent<'a> = (&'a [u8], &'a [u8]);
+
 /// An owned scan over a [`ReadView`](super::ReadView), which it keeps alive. Yields key and value.
 /// It is fused, and ends after any error except [`StorageError::ManyDeleted`].
+///
+/// Keys and values share their memory with a few KiB of others, so copy those that you keep for long.
 pub struct RangeIterator {
-    input: Input,
-    sequence: SequenceNumber,
+    /// Has no sources once the scan has ended.
+    merge: KeyMerge<Cursor>,
     time: WallMillis,
     direction: Direction,
-    /// Whether a source has deleted a range.
+    /// Whether a source may have deleted a range within the bounds.
     has_ranges: bool,
     /// Keys of a deleted range that were passed over one after the other.
     steps: usize,
@@ -43,75 +50,36 @@ pub struct RangeIterator {
     deleted_max: usize,
     deleted: usize,
     passed: PassedKeys,
-    /// Whether the scan has yet to report that its keyspace was dropped.
-    is_dropped: bool,
+    keys: KeyBuffer,
+    /// Reported after the last entry: why the keyspace cannot be scanned.
+    refusal: Option<Box<StorageError>>,
     origin: Option<Arc<ViewOrigin>>,
 }
 
-/// Where the changes come from.
-enum Input {
-    Merge(KeyMerge<Cursor>),
-    /// A tree without unflushed writes, which needs no merge.
-    Tree(Box<dyn StoreCursor>),
-    /// A keyspace without order.
-    Refused(KeyspaceKind),
-    /// A scan that may not read the disk, of a store, whose cursors cannot promise that.
-    NeedsDisk,
-    Ended,
-}
-
-/// A scan of one source. Memory cannot fail, so errors are those of a table.
-enum Cursor {
-    Memtable(MemtableCursor),
-    Tables(VersionCursor),
-    Tree(Box<dyn StoreCursor>),
-}
-
-impl Cursor {
-    /// This source's range tombstone that covers `key` at `sequence`.
-    fn covering_tombstone(&self, key: &[u8], sequence: SequenceNumber) -> Option<(Bytes, Bytes)> {
-        match self {
-            Self::Memtable(cursor) => cursor.covering_tombstone(key, sequence),
-            Self::Tables(cursor) => cursor.covering_tombstone(key).cloned(),
-            Self::Tree(_) => None,
-        }
-    }
-}
-
-impl KeySource for Cursor {
-    type Item = Change;
-    type Error = StorageError;
-
-    fn next(&mut self) -> Result<Option<(Bytes, Change)>, StorageError> {
-        match self {
-            Self::Memtable(cursor) => Ok(cursor.next().map(|stop| (stop.key, stop.change))),
-            Self::Tables(cursor) => Ok(cursor.next()?),
-            Self::Tree(cursor) => Ok(cursor.next()?),
-        }
-    }
-
-    fn skip_to(&mut self, bound: Bound<Bytes>) {
-        match self {
-            Self::Memtable(cursor) => cursor.skip_to(bound),
-            Self::Tables(cursor) => cursor.skip_to(bound),
-            Self::Tree(cursor) => cursor.skip_to(bound),
-        }
-    }
+/// Where the current entry is.
+#[derive(Clone, Copy)]
+struct Found {
+    /// The place of its source in the merge.
+    place: usize,
+    /// Where the value starts in its stored form.
+    value_start: usize,
 }
 
 impl RangeIterator {
     pub(super) fn new(
         view: &ReadView,
-        bounds: &(Bound<Bytes>, Bound<Bytes>),
+        bounds: Bounds,
         direction: Direction,
         is_cached_only: bool,
     ) -> Self {
         let mut iterator = Self::of_ordered_sources(view, bounds, direction, is_cached_only);
-        if is_cached_only && view.sources.version().store().is_some() {
-            iterator.input = Input::NeedsDisk;
-        }
-        if let kind @ KeyspaceKind::Hash = view.sources.version().options().kind() {
-            iterator.input = Input::Refused(kind);
+        let version = view.sources.version();
+        if let kind @ KeyspaceKind::Hash = version.options().kind() {
+            let operation = "ordered scans";
+            iterator.refuse(StorageError::Unsupported { kind, operation });
+        } else if is_cached_only && version.store().is_some() {
+            // The cursor of a store cannot promise to stay in memory.
+            iterator.refuse(StorageError::Io(Arc::new(ErrorKind::WouldBlock.into())));
         }
         iterator
     }
@@ -119,48 +87,41 @@ impl RangeIterator {
     /// Scans all sources except a hash store.
     pub(super) fn of_ordered_sources(
         view: &ReadView,
-        bounds: &(Bound<Bytes>, Bound<Bytes>),
+        bounds: Bounds,
         direction: Direction,
         is_cached_only: bool,
     ) -> Self {
         let (sources, sequence) = (&view.sources, view.sequence);
-        let memtable = |memtable: &Arc<Memtable>| {
-            let memtable = Arc::clone(memtable);
-            MemtableCursor::new(memtable, sequence, bounds.clone(), direction)
-        };
-        let written = sources.memtables().filter(|memtable| !memtable.is_empty());
-        let memtables = written.map(memtable).map(Cursor::Memtable);
-        let tables = sources.version().cursors(sequence, bounds, direction);
-        let tables = tables
-            .into_iter()
-            .map(|table| Cursor::Tables(table.cached_only(is_cached_only)));
-        let mut cursors: Vec<_> = memtables.chain(tables).collect();
-        let store = sources.version().store();
-        let tree = store.filter(|store| store.meta().kind == StoreKind::Tree);
-        let input = match tree.map(|tree| tree.cursor(bounds.clone(), direction)) {
-            Some(tree) if cursors.is_empty() => Input::Tree(tree),
-            tree => {
-                cursors.extend(tree.map(Cursor::Tree));
-                Input::Merge(KeyMerge::new(cursors, direction))
+        let mut cursors = Vec::new();
+        for memtable in sources.memtables().filter(|memtable| !memtable.is_empty()) {
+            if let Some(cursor) = MemtableCursor::new(memtable, sequence, &bounds, direction) {
+                cursors.push(Cursor::Memtable(cursor));
             }
-        };
+        }
+        let tables = sources.version().cursors(sequence, &bounds, direction);
+        cursors.extend(tables.map(|table| Cursor::Tables(table.cached_only(is_cached_only))));
+        let store = sources.version().store();
+        if let Some(tree) = store.filter(|store| store.meta().kind == StoreKind::Tree) {
+            cursors.push(Cursor::tree(
+                tree.cursor(bounds.clone(), direction),
+                direction,
+            ));
+        }
         // Without its store, a scan of a hash keyspace cannot tell that a run has no live key.
         let own_runs =
             (sources.version().options().kind() == KeyspaceKind::Hash).then(Arc::default);
         let runs = own_runs.as_ref().unwrap_or(sources.deleted_runs());
-        let mut ranged = sources.memtables();
         Self {
-            input,
-            sequence,
+            has_ranges: cursors.iter().any(Cursor::has_ranges),
+            merge: KeyMerge::new(cursors, bounds, direction),
             time: view.time,
             direction,
-            has_ranges: sources.version().has_ranges()
-                || ranged.any(|memtable| !memtable.ranges().is_empty()),
             steps: 0,
             deleted_max: usize::MAX,
             deleted: 0,
             passed: PassedKeys::new(runs, sequence, view.time, direction),
-            is_dropped: sources.is_dropped(),
+            keys: KeyBuffer::default(),
+            refusal: sources.check_exists().err().map(Box::new),
             origin: view.origin.clone(),
         }
     }
@@ -174,57 +135,102 @@ impl RangeIterator {
         self
     }
 
-    /// The next key with its newest change, including tombstones.
-    fn next_change(&mut self) -> Result<Option<(Bytes, Change)>, StorageError> {
-        let merge = match &mut self.input {
-            Input::Merge(merge) => merge,
-            Input::Tree(cursor) => return Ok(cursor.next()?),
-            Input::Refused(kind) => {
-                let (kind, operation) = (*kind, "ordered scans");
-                return Err(StorageError::Unsupported { kind, operation });
+    /// Like [`next`](Iterator::next), but lends key and value until the next call, which costs
+    /// less. The two calls can be mixed.
+    pub fn next_borrowed(&mut self) -> Option<Result<Lent<'_>, StorageError>> {
+        let found = match self.advance() {
+            Ok(found) => found?,
+            Err(error) => return Some(Err(*error)),
+        };
+        let source = &self.merge.sources()[found.place];
+        Some(Ok((
+            source.key(),
+            &source.value_slice()[found.value_start..],
+        )))
+    }
+
+    /// Moves to the next key that has a value. The error is boxed, so that the result is small.
+    fn advance(&mut self) -> Result<Option<Found>, Box<StorageError>> {
+        loop {
+            let place = match self.merge.advance() {
+                Ok(Some(place)) => place,
+                Ok(None) => return self.end(),
+                Err(error) => return Err(Box::new(self.fail(error))),
+            };
+            let deleted_by = if self.has_ranges {
+                self.covering_tombstone(place)
+            } else {
+                None
+            };
+            let source = &self.merge.sources()[place];
+            let value_start = match source.kind() {
+                _ if deleted_by.is_some() => None,
+                Kind::Put => Some(0),
+                Kind::PutUntil if !has_expired(source.value_slice(), self.time) => Some(TIME_BYTES),
+                Kind::PutUntil | Kind::Delete => None,
+            };
+            if let Some(value_start) = value_start {
+                (self.deleted, self.steps) = (0, 0);
+                self.passed.end();
+                return Ok(Some(Found { place, value_start }));
             }
-            Input::NeedsDisk => {
-                return Err(StorageError::Io(Arc::new(
-                    std::io::ErrorKind::WouldBlock.into(),
-                )));
+            self.pass(place, deleted_by)?;
+        }
+    }
+
+    /// The place of a source that is newer than the one at `place`, and deletes a range with its key.
+    fn covering_tombstone(&mut self, place: usize) -> Option<usize> {
+        let (newer, source) = self.merge.split_at(place);
+        let mut newer = newer.iter_mut();
+        newer.position(|newer| newer.covering_tombstone(source.key()).is_some())
+    }
+
+    /// Skips the deleted key at `place`, which a range of the source at `deleted_by` may cover. Also
+    /// skips the rest of a long range, and of a run that is cached.
+    #[inline(never)]
+    fn pass(&mut self, place: usize, deleted_by: Option<usize>) -> Result<(), Box<StorageError>> {
+        let (newer, source) = self.merge.split_at(place);
+        let run = self.passed.pass(source.key());
+        self.steps = deleted_by.map_or(0, |_| self.steps + 1);
+        let range = deleted_by
+            .filter(|_| self.steps > STEPS_BEFORE_SEEK)
+            .and_then(|by| {
+                let range = newer[by].covering_tombstone(source.key())?;
+                Some((by + 1, range.clone()))
+            });
+        for (first, range) in range.into_iter().chain(run.map(|run| (0, run))) {
+            if let Err(error) = self.merge.skip(first, &range) {
+                return Err(Box::new(self.fail(error)));
             }
-            Input::Ended => return Ok(None),
-        };
-        let Some(newest) = merge.next()? else {
-            return Ok(None);
-        };
-        let (key, change) = (newest.key, newest.item);
-        if !self.has_ranges {
-            return Ok(Some((key, change)));
         }
-        let mut newer = merge.sources()[..newest.place].iter().enumerate();
-        let deleting = newer.find_map(|(newer, source)| {
-            let range = source.covering_tombstone(&key, self.sequence)?;
-            Some((newer, range))
-        });
-        let Some((by, range)) = deleting else {
-            self.steps = 0;
-            return Ok(Some((key, change)));
-        };
-        self.steps += 1;
-        if self.steps > STEPS_BEFORE_SEEK {
-            merge.skip(by + 1, &range)?;
+        self.deleted += 1;
+        if self.deleted >= self.deleted_max {
+            self.deleted = 0;
+            let through = self.passed.last();
+            return Err(Box::new(StorageError::ManyDeleted { through }));
         }
-        Ok(Some((key, Change::Delete)))
+        Ok(())
+    }
+
+    /// Makes `error` the only item.
+    fn refuse(&mut self, error: StorageError) {
+        self.merge.close();
+        self.refusal = Some(Box::new(error));
+    }
+
+    /// Ends the scan after its last key.
+    #[inline(never)]
+    fn end(&mut self) -> Result<Option<Found>, Box<StorageError>> {
+        self.passed.end();
+        self.merge.close();
+        self.refusal.take().map_or(Ok(None), Err)
     }
 
     /// Ends the scan after a failed read.
+    #[cold]
     fn fail(&mut self, error: StorageError) -> StorageError {
-        self.input = Input::Ended;
+        self.merge.close();
         explain(self.origin.as_deref(), error)
-    }
-
-    /// Skips a deleted key, and the rest of its run if that is cached.
-    fn pass(&mut self, key: Bytes) -> Result<(), StorageError> {
-        match (self.passed.pass(key), &mut self.input) {
-            (Some(run), Input::Merge(merge)) => merge.skip(0, &run),
-            _ => Ok(()),
-        }
     }
 }
 
@@ -232,35 +238,15 @@ impl Iterator for RangeIterator {
     type Item = Result<(Bytes, Bytes), StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if let Input::Ended = self.input {
-            return None;
+        let found = match self.advance() {
+            Ok(found) => found?,
+            Err(error) => return Some(Err(*error)),
+        };
+        let (key, mut value) = self.merge.sources()[found.place].owned_entry(&mut self.keys);
+        if found.value_start > 0 {
+            value.advance(found.value_start);
         }
-        loop {
-            match self.next_change() {
-                Ok(Some((key, change))) => {
-                    if let Some(value) = change.into_value(self.time) {
-                        self.deleted = 0;
-                        self.passed.end();
-                        return Some(Ok((key, value)));
-                    }
-                    self.deleted += 1;
-                    if let Err(error) = self.pass(key.clone()) {
-                        return Some(Err(self.fail(error)));
-                    }
-                    if self.deleted >= self.deleted_max {
-                        self.deleted = 0;
-                        return Some(Err(StorageError::ManyDeleted { through: key }));
-                    }
-                }
-                Ok(None) => {
-                    self.passed.end();
-                    self.input = Input::Ended;
-                    let is_dropped = std::mem::take(&mut self.is_dropped);
-                    return is_dropped.then_some(Err(StorageError::KeyspaceDropped));
-                }
-                Err(error) => return Some(Err(self.fail(error))),
-            }
-        }
+        Some(Ok((key, value)))
     }
 }
 

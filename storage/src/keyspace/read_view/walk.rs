@@ -39,7 +39,7 @@ impl ReadView {
         let is_hash = version.options().kind() == KeyspaceKind::Hash;
         let store = version.store().filter(|_| is_hash);
         Walk {
-            ordered: RangeIterator::of_ordered_sources(self, &all, Direction::Forward, false),
+            ordered: RangeIterator::of_ordered_sources(self, all, Direction::Forward, false),
             unordered: store.map(|store| (store.walk(), self.clone())),
         }
     }

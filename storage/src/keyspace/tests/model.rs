@@ -9,6 +9,7 @@ use proptest::sample::Index;
 
 use super::*;
 use crate::crash_driver::scaled_count;
+use crate::entries::key_range::{copied, prefix_bounds};
 use crate::keyspace::read_view::RangeIterator;
 
 type Bounds = (Bound<Bytes>, Bound<Bytes>);
@@ -18,7 +19,7 @@ enum Step {
     Write(Vec<(Bytes, Option<u8>)>),
     /// Deletes a half-open range, then puts some keys.
     DeleteRange(Bytes, Bytes, Vec<(Bytes, Option<u8>)>),
-    /// Puts one key of each first byte, so that scans take more than one run.
+    /// Puts one key of each first byte, so that scans enter many buckets.
     Fill(u8),
     Freeze,
     /// Asks for a flush.
@@ -99,6 +100,7 @@ struct Comparison {
 impl Comparison {
     fn new(options: DatabaseOptions) -> Self {
         let keyspace = Fixture::with(options, KeyspaceOptions::unlogged());
+        keyspace.group_keys_by(group_of);
         Self {
             first: keyspace.view(),
             keyspace,
@@ -146,8 +148,14 @@ impl Comparison {
             }
             Step::AdvanceIterators(count) => {
                 for (iterator, expected) in &mut self.iterators {
-                    for _ in 0..count {
-                        assert_eq!(iterator.next().map(Result::unwrap), expected.pop_front());
+                    for number in 0..count {
+                        let found = if number % 2 == 0 {
+                            iterator.next().map(Result::unwrap)
+                        } else {
+                            let lent = iterator.next_borrowed().map(Result::unwrap);
+                            lent.map(|(key, value)| (copied(key), copied(value)))
+                        };
+                        assert_eq!(found, expected.pop_front());
                     }
                 }
             }
@@ -181,6 +189,7 @@ impl Comparison {
 
     fn reopen(&mut self) {
         self.keyspace = self.keyspace.reopened();
+        self.keyspace.group_keys_by(group_of);
         let before = std::mem::replace(&mut self.first, self.keyspace.view());
         let last = self.first.sequence();
         let mut batches = self.written.iter();
@@ -208,8 +217,13 @@ impl Comparison {
     }
 }
 
+/// Keys that begin with `a` are grouped by their second byte.
+fn group_of(key: &[u8]) -> Option<usize> {
+    matches!(key, [b'a', _, ..]).then_some(2)
+}
+
 /// Few keys, so that they are met again; with the extremes, ties in the first eight bytes,
-/// prefixes of each other, and keys too long for a list node.
+/// prefixes of each other, and keys too long to be inline.
 fn key() -> impl Strategy<Value = Bytes> {
     let ties = vec(prop_oneof![Just(0_u8), Just(0xFF), Just(b'a')], 6..10);
     let short = vec(prop_oneof![Just(0_u8), Just(0xFF), Just(b'a')], 0..3);
@@ -232,7 +246,9 @@ fn direction() -> impl Strategy<Value = Direction> {
 
 fn step() -> impl Strategy<Value = Step> {
     let query = || {
-        let parts = (any::<Index>(), (bound(), bound()), direction());
+        let prefix = key().prop_map(|key| prefix_bounds(&key[..key.len().min(2)]));
+        let bounds = prop_oneof![3 => (bound(), bound()), 1 => prefix];
+        let parts = (any::<Index>(), bounds, direction());
         parts.prop_map(|(at, bounds, direction)| Query {
             at,
             bounds,

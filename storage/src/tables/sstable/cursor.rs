@@ -1,5 +1,5 @@
-//! Scans a table in either direction and yields the newest visible version of each user key, like a
-//! memtable cursor that can fail.
+//! Scans a table in either direction and stops at the newest visible version of each user key,
+//! like a memtable cursor that can fail. It lends keys and values.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -10,49 +10,52 @@ use super::entry_cursor::EntryCursor;
 use super::error::SstableError;
 use super::reader::SstableReader;
 use crate::base::direction::Direction;
-use crate::entries::batch::Change;
-use crate::entries::internal_key::Trailer;
+use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
 use crate::entries::sequence_number::SequenceNumber;
 
 /// Versions of one key to step over before seeking past the rest.
 const VERSION_STEPS_MAX: usize = 8;
 
-/// An owned position between two user keys of a table.
+/// An owned position in a table. Every call gets the bounds of the scan.
 pub(crate) struct SstableCursor {
+    /// At the current version in a forward scan. A reverse scan has to pass a key to know its newest
+    /// version, so there it is at the oldest version of the next key.
     entries: EntryCursor,
     sequence: SequenceNumber,
     direction: Direction,
-    bounds: Bounds,
-    next: NextItem,
+    state: State,
+    /// Whether the current block of a forward scan ends within the bounds.
+    is_block_within: bool,
+    /// The key whose versions are being passed.
+    key: Vec<u8>,
+    /// The current version of a reverse scan.
+    passed: Option<(Kind, Bytes)>,
 }
 
-/// The state of the next item.
-enum NextItem {
-    /// Not read yet; `entries` is not positioned.
+enum State {
     Unpositioned,
-    /// Not read yet; `entries` is just past the versions of the previous key.
-    Unknown,
-    Known(Bytes, Change),
-    None,
+    AtKey,
+    Ended,
     /// The scan has failed permanently.
-    Failed(SstableError),
+    Failed(Box<SstableError>),
 }
 
 impl SstableCursor {
-    /// A cursor before the first key within `bounds`, in `direction`, reading at `sequence`.
+    /// A cursor before the first key in `direction`, reading at `sequence`.
     pub(crate) fn new(
         reader: Arc<SstableReader>,
         sequence: SequenceNumber,
-        bounds: Bounds,
         direction: Direction,
     ) -> Self {
         Self {
             entries: EntryCursor::new(reader),
             sequence,
             direction,
-            bounds,
-            next: NextItem::Unpositioned,
+            state: State::Unpositioned,
+            is_block_within: false,
+            key: Vec::new(),
+            passed: None,
         }
     }
 
@@ -62,52 +65,101 @@ impl SstableCursor {
         self
     }
 
-    /// The next key. May read the disk. An error ends the scan and every later call repeats it.
-    pub(crate) fn peek(&mut self) -> Result<Option<&Bytes>, SstableError> {
-        if matches!(self.next, NextItem::Unpositioned | NextItem::Unknown) {
-            self.next = match self.find() {
-                Ok(Some((key, change))) => NextItem::Known(key, change),
-                Ok(None) => NextItem::None,
-                Err(error) => NextItem::Failed(error),
-            };
-        }
-        match &self.next {
-            NextItem::Known(key, _) => Ok(Some(key)),
-            NextItem::Failed(error) => Err(error.clone()),
-            NextItem::None | NextItem::Unpositioned | NextItem::Unknown => Ok(None),
-        }
-    }
-
-    /// Returns the next item. Tombstones are included, as they hide keys in older sources.
-    pub(crate) fn next(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
-        self.peek()?;
-        match std::mem::replace(&mut self.next, NextItem::None) {
-            NextItem::Known(key, change) => {
-                self.next = NextItem::Unknown;
-                Ok(Some((key, change)))
+    /// Moves to the next key within `bounds`; false if there is none. It also stops at tombstones,
+    /// as they hide keys in older sources. May read the disk. An error ends the scan and every later
+    /// call repeats it.
+    #[inline]
+    pub(crate) fn advance(&mut self, bounds: &Bounds) -> Result<bool, SstableError> {
+        let has_stepped = matches!(
+            (&self.state, self.direction),
+            (State::AtKey, Direction::Forward)
+        ) && self.entries.next_if_other_key();
+        if has_stepped {
+            let entry = self.entries.in_block();
+            if entry.trailer().sequence() <= self.sequence
+                && (self.is_block_within || is_before_end(entry.user_key(), &bounds.1))
+            {
+                return Ok(true);
             }
-            _ => Ok(None),
+        }
+        self.search(bounds, has_stepped)
+    }
+
+    /// The current key. This and the next three calls need a successful `advance`.
+    #[inline]
+    pub(crate) fn key(&self) -> &[u8] {
+        match self.passed {
+            None => self.entries.in_block().user_key(),
+            Some(_) => &self.key,
         }
     }
 
-    fn find(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
-        if matches!(self.next, NextItem::Unpositioned) {
-            self.seek_start()?;
-        }
-        match self.direction {
-            Direction::Forward => self.find_forward(),
-            Direction::Reverse => self.find_reverse(),
+    /// The kind of its version.
+    #[inline]
+    pub(crate) fn kind(&self) -> Kind {
+        match self.passed {
+            None => self.entries.in_block().trailer().kind(),
+            Some((kind, _)) => kind,
         }
     }
 
-    fn seek_start(&mut self) -> Result<(), SstableError> {
+    /// Its stored value.
+    #[inline]
+    pub(crate) fn value_slice(&self) -> &[u8] {
+        match &self.passed {
+            None => self.entries.in_block().value_slice(),
+            Some((_, value)) => value,
+        }
+    }
+
+    /// Its stored value, which keeps its block in memory.
+    #[inline]
+    pub(crate) fn value(&self) -> Bytes {
+        match &self.passed {
+            None => self.entries.in_block().value(),
+            Some((_, value)) => value.clone(),
+        }
+    }
+
+    /// A copy of the current key, with its change.
+    #[cfg(test)]
+    pub(crate) fn entry(&self) -> (Bytes, crate::entries::batch::Change) {
+        let change = crate::entries::batch::Change::from_stored(self.kind(), self.value());
+        (Bytes::copy_from_slice(self.key()), change)
+    }
+
+    /// The general case of `advance`. With `has_stepped`, `entries` has already left the last key.
+    #[inline(never)]
+    fn search(&mut self, bounds: &Bounds, has_stepped: bool) -> Result<bool, SstableError> {
+        let left = match (&self.state, self.direction) {
+            (State::Ended, _) => return Ok(false),
+            (State::Failed(error), _) => return Err(SstableError::clone(error)),
+            (State::Unpositioned, _) => self.seek_start(bounds),
+            (State::AtKey, Direction::Forward) if !has_stepped => {
+                self.skip_versions(Trailer::AFTER_ALL)
+            }
+            (State::AtKey, _) => Ok(()),
+        };
+        let found = left.and_then(|()| match self.direction {
+            Direction::Forward => self.find_forward(&bounds.1),
+            Direction::Reverse => self.find_reverse(&bounds.0),
+        });
+        self.state = match &found {
+            Ok(true) => State::AtKey,
+            Ok(false) => State::Ended,
+            Err(error) => State::Failed(Box::new(error.clone())),
+        };
+        found
+    }
+
+    fn seek_start(&mut self, bounds: &Bounds) -> Result<(), SstableError> {
         match self.direction {
-            Direction::Forward => match &self.bounds.0 {
+            Direction::Forward => match &bounds.0 {
                 Bound::Included(key) => self.entries.seek(key, Trailer::BEFORE_ALL),
                 Bound::Excluded(key) => self.entries.seek(key, Trailer::AFTER_ALL),
                 Bound::Unbounded => self.entries.seek_first(),
             },
-            Direction::Reverse => match &self.bounds.1 {
+            Direction::Reverse => match &bounds.1 {
                 Bound::Included(key) => self.entries.seek_before(key, Trailer::AFTER_ALL),
                 Bound::Excluded(key) => self.entries.seek_before(key, Trailer::BEFORE_ALL),
                 Bound::Unbounded => self.entries.seek_last(),
@@ -116,87 +168,77 @@ impl SstableCursor {
     }
 
     /// Expects `entries` at the newest version of a key.
-    fn find_forward(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
-        loop {
-            let Some((key, trailer)) = self.entries.entry() else {
-                return Ok(None);
-            };
-            if !is_before_end(key, &self.bounds.1) {
-                return Ok(None);
+    fn find_forward(&mut self, end: &Bound<Bytes>) -> Result<bool, SstableError> {
+        while let Some((key, trailer)) = self.entries.entry()
+            && is_before_end(key, end)
+        {
+            if trailer.sequence() <= self.sequence {
+                self.is_block_within = is_before_end(self.entries.block_key_max(), end);
+                return Ok(true);
             }
-            let key = Bytes::copy_from_slice(key);
-            let found = if trailer.sequence() <= self.sequence {
-                let value = self.entries.value();
-                value.map(|value| Change::from_stored(trailer.kind(), value))
-            } else {
-                self.skip_forward(&key, Trailer::newest_at(self.sequence))?;
-                self.change_of(&key)
-            };
-            if let Some(change) = found {
-                self.entries.next()?;
-                self.skip_forward(&key, Trailer::AFTER_ALL)?;
-                return Ok(Some((key, change)));
-            }
+            self.skip_versions(Trailer::newest_at(self.sequence))?;
         }
+        Ok(false)
     }
 
-    /// Goes to the first version at or after (`key`, `trailer`), from a version of `key` before.
-    fn skip_forward(&mut self, key: &[u8], trailer: Trailer) -> Result<(), SstableError> {
+    /// Leaves the current version, for the first one at or after its key with `trailer`.
+    fn skip_versions(&mut self, trailer: Trailer) -> Result<(), SstableError> {
+        self.key.clear();
+        self.key
+            .extend_from_slice(self.entries.in_block().user_key());
         for _ in 0..VERSION_STEPS_MAX {
-            match self.entries.entry() {
-                // A greater trailer is a newer version.
-                Some((other, found)) if other == key && found > trailer => self.entries.next()?,
-                _ => return Ok(()),
+            self.entries.next()?;
+            // A greater trailer is a newer version.
+            let is_before = |(key, found): (&[u8], Trailer)| key == self.key && found > trailer;
+            if !self.entries.entry().is_some_and(is_before) {
+                return Ok(());
             }
         }
-        self.entries.seek(key, trailer)
+        self.entries.seek(&self.key, trailer)
     }
 
     /// Expects `entries` at the oldest version of a key.
-    fn find_reverse(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
-        loop {
-            let Some((key, _)) = self.entries.entry() else {
-                return Ok(None);
-            };
-            if !is_after_start(key, &self.bounds.0) {
-                return Ok(None);
-            }
-            let key = Bytes::copy_from_slice(key);
-            if let Some(change) = self.newest_reverse(&key)? {
-                return Ok(Some((key, change)));
+    fn find_reverse(&mut self, start: &Bound<Bytes>) -> Result<bool, SstableError> {
+        while let Some((key, _)) = self.entries.entry()
+            && is_after_start(key, start)
+        {
+            self.key.clear();
+            self.key.extend_from_slice(key);
+            self.passed = self.newest_reverse()?;
+            if self.passed.is_some() {
+                return Ok(true);
             }
         }
+        Ok(false)
     }
 
-    /// The newest visible change of `key`, from its oldest version on; leaves `entries` at the
+    /// The newest visible version of `key`, from its oldest version on; leaves `entries` at the
     /// last version of the key before.
-    fn newest_reverse(&mut self, key: &[u8]) -> Result<Option<Change>, SstableError> {
+    fn newest_reverse(&mut self) -> Result<Option<(Kind, Bytes)>, SstableError> {
         let mut newest = None;
         for _ in 0..VERSION_STEPS_MAX {
-            match self.entries.entry() {
-                Some((other, _)) if other != key => return Ok(newest),
-                None => return Ok(newest),
-                Some((_, trailer)) if trailer.sequence() <= self.sequence => {
-                    newest = self.change_of(key);
-                }
-                Some(_) => {}
-            }
+            newest = self.visible_version().or(newest);
             self.entries.prev()?;
+            if !self.is_at_key() {
+                return Ok(newest);
+            }
         }
-        self.entries.seek(key, Trailer::newest_at(self.sequence))?;
-        let newest = self.change_of(key);
-        self.entries.seek_before(key, Trailer::BEFORE_ALL)?;
-        Ok(newest)
+        let visible = Trailer::newest_at(self.sequence);
+        self.entries.seek(&self.key, visible)?;
+        let newest = self.is_at_key().then(|| self.visible_version());
+        self.entries.seek_before(&self.key, Trailer::BEFORE_ALL)?;
+        Ok(newest.flatten())
     }
 
-    /// The change where `entries` is, if that is a version of `key`.
-    fn change_of(&self, key: &[u8]) -> Option<Change> {
-        let (found, trailer) = self.entries.entry()?;
-        if found != key {
-            return None;
-        }
-        self.entries
-            .value()
-            .map(|value| Change::from_stored(trailer.kind(), value))
+    /// Whether `entries` is at a version of `key`.
+    fn is_at_key(&self) -> bool {
+        self.entries.entry().is_some_and(|(key, _)| key == self.key)
+    }
+
+    /// The version where the valid `entries` is, unless it is too new.
+    fn visible_version(&self) -> Option<(Kind, Bytes)> {
+        let entry = self.entries.in_block();
+        let trailer = entry.trailer();
+        (trailer.sequence() <= self.sequence).then(|| (trailer.kind(), entry.value()))
     }
 }

@@ -81,7 +81,13 @@ impl EntryCursor {
     /// Goes to the first version at or after (`user_key`, `trailer`).
     pub(crate) fn seek(&mut self, user_key: &[u8], trailer: Trailer) -> Result<(), SstableError> {
         self.start();
-        self.step_deepest(|cursor| cursor.seek(user_key, trailer))?;
+        let root = &mut self.levels[0];
+        if let Err(fault) = root
+            .cursor
+            .seek_between(self.reader.fences(), user_key, trailer)
+        {
+            return self.step_deepest(|_| Err(fault));
+        }
         while self.levels.len() < self.reader.depth() && self.deepest_is_valid() {
             self.descend()?;
             self.step_deepest(|cursor| cursor.seek(user_key, trailer))?;
@@ -106,6 +112,25 @@ impl EntryCursor {
     /// Moves to the next version. An invalid cursor stays invalid.
     pub(crate) fn next(&mut self) -> Result<(), SstableError> {
         self.step(Step::Next)
+    }
+
+    /// The position in the data block. The cursor must be valid.
+    #[inline]
+    pub(super) fn in_block(&self) -> &BlockCursor {
+        &self.levels.last().expect("the cursor is valid").cursor
+    }
+
+    /// An upper bound of the user keys in the data block, from the index. The cursor must be valid.
+    pub(super) fn block_key_max(&self) -> &[u8] {
+        self.levels[self.levels.len() - 2].cursor.user_key()
+    }
+
+    /// Like [`next`](Self::next) for a valid cursor, if the next version is in the same block and
+    /// has another user key. Otherwise it stays, and returns false.
+    #[inline]
+    pub(super) fn next_if_other_key(&mut self) -> bool {
+        let data = self.levels.last_mut();
+        data.is_some_and(|data| data.cursor.next_if_other_key())
     }
 
     /// Moves to the previous version. An invalid cursor stays invalid.

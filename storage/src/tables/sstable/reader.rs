@@ -344,6 +344,11 @@ impl SstableReader {
         (self.index.clone(), self.index_offset)
     }
 
+    /// The fences of the root index block.
+    pub(super) fn fences(&self) -> &Fences {
+        &self.fences
+    }
+
     /// Decodes and bounds-checks the handle `value` from the index block at `offset`.
     pub(super) fn handle(&self, value: &[u8], offset: u64) -> Result<Handle, SstableError> {
         let fault = BlockFault("an index entry is out of bounds");

@@ -1,19 +1,22 @@
 //! Scans over a version: one cursor per table of level 0 and one per deeper level.
 
-use std::ops::{Bound, Range};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::{LEVELS, Version};
 use crate::base::direction::Direction;
-use crate::entries::batch::Change;
 use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::sstable::{SstableCursor, SstableError};
 use crate::tables::table::Table;
 
-/// An owned scan over disjoint tables that yields the newest visible version of each key.
+/// A scan over more tables of one level does not check at its start which of them delete a range.
+const CHECKED_TABLES_MAX: usize = 4;
+
+/// An owned scan over disjoint tables that stops at the newest visible version of each key. Every
+/// call gets the bounds of the scan.
 pub(crate) struct VersionCursor {
     version: Arc<Version>,
     level: usize,
@@ -22,8 +25,9 @@ pub(crate) struct VersionCursor {
     /// The first of them, which is the only one in level 0.
     first: usize,
     sequence: SequenceNumber,
-    bounds: Bounds,
     direction: Direction,
+    /// Whether the tables may delete a range within the bounds.
+    has_ranges: bool,
     open: Option<SstableCursor>,
     is_cached_only: bool,
 }
@@ -36,14 +40,14 @@ impl Version {
         sequence: SequenceNumber,
         bounds: &Bounds,
         direction: Direction,
-    ) -> Vec<VersionCursor> {
-        let cursor = |level, left: Range<usize>| VersionCursor {
+    ) -> impl Iterator<Item = VersionCursor> {
+        let cursor = move |level, left: Range<usize>| VersionCursor {
+            has_ranges: self.has_ranges() && may_cover(&self.level(level)[left.clone()], bounds),
             version: Arc::clone(self),
             level,
             first: left.start,
             left,
             sequence,
-            bounds: bounds.clone(),
             direction,
             open: None,
             is_cached_only: false,
@@ -52,12 +56,12 @@ impl Version {
         let newest = newest
             .filter(|(_, table)| is_after_start(&table.meta().largest, &bounds.0))
             .filter(|(_, table)| is_before_end(&table.meta().smallest, &bounds.1))
-            .map(|(place, _)| cursor(0, place..place + 1));
+            .map(move |(place, _)| cursor(0, place..place + 1));
         let deeper = (1..LEVELS)
             .map(|level| (level, within(self.level(level), bounds)))
             .filter(|(_, left)| !left.is_empty())
-            .map(|(level, left)| cursor(level, left));
-        newest.chain(deeper).collect()
+            .map(move |(level, left)| cursor(level, left));
+        newest.chain(deeper)
     }
 }
 
@@ -68,8 +72,16 @@ impl VersionCursor {
         self
     }
 
+    /// Whether it may hide keys of older sources.
+    pub(crate) fn has_ranges(&self) -> bool {
+        self.has_ranges
+    }
+
     /// The range tombstone of these tables that covers `key`.
     pub(crate) fn covering_tombstone(&self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
+        if !self.has_ranges {
+            return None;
+        }
         let tables = self.version.level(self.level);
         let table = match self.level {
             0 => &tables[self.first],
@@ -78,32 +90,34 @@ impl VersionCursor {
         table.deleted().covering(key)
     }
 
-    /// Skips ahead to `bound`, which the scan must not have passed yet.
-    pub(crate) fn skip_to(&mut self, bound: Bound<Bytes>) {
-        match self.direction {
-            Direction::Forward => self.bounds.0 = bound,
-            Direction::Reverse => self.bounds.1 = bound,
-        }
+    /// Goes before the first key within `bounds`, a part of the scan that is still ahead.
+    pub(crate) fn restart(&mut self, bounds: &Bounds) {
         self.open = None;
         self.left = match self.level {
             0 => self.first..self.first + 1,
-            _ => within(self.version.level(self.level), &self.bounds),
+            _ => within(self.version.level(self.level), bounds),
         };
     }
 
-    /// Returns the next item. Tombstones are included, as they hide keys in older sources. May read
-    /// the disk. An error ends the scan and every later call repeats it.
-    pub(crate) fn next(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
+    /// Moves to the next key, as [`SstableCursor::advance`] does.
+    #[inline]
+    pub(crate) fn advance(&mut self, bounds: &Bounds) -> Result<bool, SstableError> {
         loop {
             if let Some(cursor) = &mut self.open
-                && let Some(stop) = cursor.next()?
+                && cursor.advance(bounds)?
             {
-                return Ok(Some(stop));
+                return Ok(true);
             }
             if !self.open_next() {
-                return Ok(None);
+                return Ok(false);
             }
         }
+    }
+
+    /// The cursor that is at the current key, after a successful `advance`.
+    #[inline]
+    pub(crate) fn current(&self) -> &SstableCursor {
+        self.open.as_ref().expect("the cursor is at a key")
     }
 
     /// Opens the next table. Returns false if there is none.
@@ -116,15 +130,16 @@ impl VersionCursor {
             return false;
         };
         let table = &self.version.level(self.level)[place];
-        let cursor = SstableCursor::new(
-            Arc::clone(table.reader()),
-            self.sequence,
-            self.bounds.clone(),
-            self.direction,
-        );
+        let cursor = SstableCursor::new(Arc::clone(table.reader()), self.sequence, self.direction);
         self.open = Some(cursor.cached_only(self.is_cached_only));
         true
     }
+}
+
+/// Whether `tables` may delete a range within `bounds`.
+fn may_cover(tables: &[Arc<Table>], bounds: &Bounds) -> bool {
+    let covers = |table: &Arc<Table>| table.deleted().may_cover(bounds);
+    tables.len() > CHECKED_TABLES_MAX || tables.iter().any(covers)
 }
 
 /// The tables of a deeper level that may hold a key within `bounds`.

@@ -68,7 +68,8 @@ fn scan(version: &Arc<Version>, bounds: &Bounds, direction: Direction) -> Model 
     let mut found = Model::new();
     for mut cursor in version.cursors(SequenceNumber::MAX, bounds, direction) {
         let mut before: Option<Bytes> = None;
-        while let Some((key, change)) = cursor.next().unwrap() {
+        while cursor.advance(bounds).unwrap() {
+            let (key, change) = cursor.current().entry();
             let in_order = before.is_none_or(|before| match direction {
                 Direction::Forward => before < key,
                 Direction::Reverse => before > key,
@@ -77,7 +78,7 @@ fn scan(version: &Arc<Version>, bounds: &Bounds, direction: Direction) -> Model 
             before = Some(key.clone());
             found.entry(key).or_insert(change);
         }
-        assert_eq!(cursor.next().unwrap(), None);
+        assert!(!cursor.advance(bounds).unwrap());
     }
     found
 }
@@ -141,13 +142,14 @@ fn a_scan_opens_tables_only_as_it_comes_to_them() {
     fixture.disk.flip(&path, 0);
     let everything = (Bound::Unbounded, Bound::Unbounded);
     for (direction, stops) in [(Direction::Forward, 50), (Direction::Reverse, 49)] {
-        let mut cursors = version.cursors(SequenceNumber::MAX, &everything, direction);
+        let cursors = version.cursors(SequenceNumber::MAX, &everything, direction);
+        let mut cursors: Vec<_> = cursors.collect();
         assert_eq!(cursors.len(), 1, "one cursor for the level");
         for _ in 0..stops {
-            assert!(cursors[0].next().unwrap().is_some());
+            assert!(cursors[0].advance(&everything).unwrap());
         }
         for _ in 0..2 {
-            assert!(cursors[0].next().is_err(), "the error stays");
+            assert!(cursors[0].advance(&everything).is_err(), "the error stays");
         }
     }
 }

@@ -2,8 +2,11 @@
 
 use bytes::Bytes;
 
-use super::{Block, BlockFault, SHARES_TOO_MUCH};
+use super::{Block, BlockFault, EntryMatch, Fences, RESTART_ENTRIES, SHARES_TOO_MUCH};
 use crate::entries::internal_key::Trailer;
+
+/// The first capacity for keys. Most fit, so the buffer rarely grows.
+const KEY_CAPACITY: usize = 64;
 
 /// A position in a block: at an entry, or invalid.
 #[derive(Clone, Debug)]
@@ -16,6 +19,16 @@ pub(in super::super) struct BlockCursor {
     user_key: Vec<u8>,
     trailer: Trailer,
     value_start: usize,
+    /// The entries from a restart point up to the one that `prev` went to last.
+    passed: Vec<Passed>,
+}
+
+/// What a step back needs of an entry to restore a later key.
+#[derive(Clone, Copy, Debug)]
+struct Passed {
+    offset: usize,
+    shared: usize,
+    suffix_start: usize,
 }
 
 impl BlockCursor {
@@ -26,9 +39,10 @@ impl BlockCursor {
             block,
             offset: end,
             next: end,
-            user_key: Vec::new(),
+            user_key: Vec::with_capacity(KEY_CAPACITY),
             trailer: Trailer::AFTER_ALL,
             value_start: end,
+            passed: Vec::new(),
         }
     }
 
@@ -71,7 +85,25 @@ impl BlockCursor {
         user_key: &[u8],
         trailer: Trailer,
     ) -> Result<(), BlockFault> {
-        let Some(found) = self.block.find(user_key, trailer)? else {
+        self.go_to(self.block.find(user_key, trailer)?, user_key)
+    }
+
+    /// Like `seek`, but narrows the search with this block's fences.
+    pub(in super::super) fn seek_between(
+        &mut self,
+        fences: &Fences,
+        user_key: &[u8],
+        trailer: Trailer,
+    ) -> Result<(), BlockFault> {
+        self.go_to(
+            self.block.find_between(fences, user_key, trailer)?,
+            user_key,
+        )
+    }
+
+    /// Goes to what a search for `user_key` has found.
+    fn go_to(&mut self, found: Option<EntryMatch>, user_key: &[u8]) -> Result<(), BlockFault> {
+        let Some(found) = found else {
             self.next = self.block.entries_end;
             return self.next();
         };
@@ -91,9 +123,15 @@ impl BlockCursor {
 
     #[inline]
     pub(in super::super) fn next(&mut self) -> Result<(), BlockFault> {
+        self.step().map(drop)
+    }
+
+    /// Like `next`; returns how many bytes the key shares with the one before.
+    #[inline]
+    fn step(&mut self) -> Result<usize, BlockFault> {
         self.offset = self.next;
         if !self.is_valid() {
-            return Ok(());
+            return Ok(0);
         }
         let entry = self.block.entry(self.offset)?;
         if entry.shared > self.user_key.len() {
@@ -103,7 +141,26 @@ impl BlockCursor {
         self.user_key.extend_from_slice(entry.suffix);
         self.trailer = entry.trailer;
         (self.value_start, self.next) = entry.value;
-        Ok(())
+        Ok(entry.shared)
+    }
+
+    /// Goes from an entry to the next if that is intact and has another user key. Otherwise it
+    /// stays, and returns false.
+    #[inline]
+    pub(in super::super) fn next_if_other_key(&mut self) -> bool {
+        let Some(entry) = self.block.try_entry(self.next) else {
+            return false;
+        };
+        // Except at restart points, the first bytes differ.
+        let differs = |old: &[u8]| old.first() != entry.suffix.first() || old != entry.suffix;
+        if !self.user_key.get(entry.shared..).is_some_and(differs) {
+            return false;
+        }
+        self.user_key.truncate(entry.shared);
+        self.user_key.extend_from_slice(entry.suffix);
+        (self.offset, self.trailer) = (self.next, entry.trailer);
+        (self.value_start, self.next) = entry.value;
+        true
     }
 
     /// Goes to the entry before this one; from no entry to the last one.
@@ -113,6 +170,12 @@ impl BlockCursor {
             self.offset = self.block.entries_end;
             self.next = self.offset;
             return Ok(());
+        }
+        if let [.., before, current] = *self.passed
+            && current.offset == target
+        {
+            self.passed.pop();
+            return self.return_to(before.offset, current.shared);
         }
         let (mut low, mut high) = (0, self.block.restart_count);
         while high - low > 1 {
@@ -124,14 +187,42 @@ impl BlockCursor {
             }
         }
         self.jump(low)?;
+        self.passed.clear();
+        self.passed.reserve(RESTART_ENTRIES);
         loop {
-            self.next()?;
-            if self.next == target {
-                return Ok(());
-            }
+            let shared = self.step()?;
             if self.next > target || !self.is_valid() {
                 return Err(BlockFault("a restart point is not at an entry"));
             }
+            self.passed.push(Passed {
+                offset: self.offset,
+                shared,
+                suffix_start: self.value_start - (self.user_key.len() - shared),
+            });
+            if self.next == target {
+                return Ok(());
+            }
         }
+    }
+
+    /// Goes to the last passed entry, at `offset`, whose key has the first `kept` bytes of this one.
+    fn return_to(&mut self, offset: usize, kept: usize) -> Result<(), BlockFault> {
+        let entry = self.block.entry(offset)?;
+        let mut end = entry.shared + entry.suffix.len();
+        self.user_key.resize(end, 0);
+        // Each byte is in the suffix of the nearest entry that does not share it.
+        for passed in self.passed.iter().rev() {
+            if end <= kept {
+                break;
+            }
+            if passed.shared < end {
+                let suffix = &self.block.bytes[passed.suffix_start..][..end - passed.shared];
+                self.user_key[passed.shared..end].copy_from_slice(suffix);
+                end = passed.shared;
+            }
+        }
+        (self.offset, self.trailer) = (offset, entry.trailer);
+        (self.value_start, self.next) = entry.value;
+        Ok(())
     }
 }

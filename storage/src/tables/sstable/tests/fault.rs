@@ -91,18 +91,18 @@ fn a_failed_scan_says_so_until_it_is_dropped() {
         let reader = open(&faults, &summary).unwrap();
         faults.add(failing(FaultOperation::Read, 2, EIO));
         let bounds = (Bound::Unbounded, Bound::Unbounded);
-        let mut cursor = SstableCursor::new(reader, SequenceNumber::MAX, bounds, direction);
+        let mut cursor = SstableCursor::new(reader, SequenceNumber::MAX, direction);
         let mut stops = 0;
         let error = loop {
-            match cursor.next() {
-                Ok(stop) => assert!(stop.is_some(), "the scan ended early"),
+            match cursor.advance(&bounds) {
+                Ok(has_key) => assert!(has_key, "the scan ended early"),
                 Err(error) => break error,
             }
             stops += 1;
         };
         assert!(stops > 0);
         check_is_eio(&error);
-        check_is_eio(&cursor.peek().err().unwrap());
-        check_is_eio(&cursor.next().err().unwrap());
+        check_is_eio(&cursor.advance(&bounds).err().unwrap());
+        check_is_eio(&cursor.advance(&bounds).err().unwrap());
     }
 }

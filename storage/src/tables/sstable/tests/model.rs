@@ -128,13 +128,15 @@ proptest! {
         for direction in [Direction::Forward, Direction::Reverse] {
             let bounds = (bounds.0.clone().map(Bytes::from), bounds.1.clone().map(Bytes::from));
             let sequence = SequenceNumber::new(sequence);
-            let mut cursor = SstableCursor::new(reader.clone(), sequence, bounds, direction);
+            let mut cursor = SstableCursor::new(reader.clone(), sequence, direction);
             for stop in &expected {
-                prop_assert_eq!(cursor.peek().unwrap(), Some(&stop.0));
-                prop_assert_eq!(cursor.next().unwrap(), Some(stop.clone()));
+                prop_assert!(cursor.advance(&bounds).unwrap());
+                prop_assert_eq!(&cursor.entry(), stop);
+                prop_assert_eq!(cursor.value_slice(), &*cursor.value());
             }
-            prop_assert_eq!(cursor.peek().unwrap(), None);
-            prop_assert_eq!(cursor.next().unwrap(), None);
+            for _ in 0..2 {
+                prop_assert!(!cursor.advance(&bounds).unwrap());
+            }
             expected.reverse();
         }
     }

@@ -1,0 +1,134 @@
+//! One interface for scans of memtables, tables and trees.
+
+use bytes::Bytes;
+
+use super::key_buffer::KeyBuffer;
+use crate::base::direction::Direction;
+use crate::base::error::StorageError;
+use crate::entries::internal_key::Kind;
+use crate::entries::key_merge::KeySource;
+use crate::entries::key_range::Bounds;
+use crate::entries::memtable::MemtableCursor;
+use crate::tables::stores::StoreCursor;
+use crate::tables::version::VersionCursor;
+
+/// A scan of one source. Memory cannot fail, so errors are those of a file.
+pub(super) enum Cursor {
+    Memtable(MemtableCursor),
+    Tables(VersionCursor),
+    Tree(TreeScan),
+}
+
+/// The cursor of a tree, with the entry that it returned last.
+pub(super) struct TreeScan {
+    cursor: Box<dyn StoreCursor>,
+    direction: Direction,
+    key: Bytes,
+    kind: Kind,
+    value: Bytes,
+}
+
+impl Cursor {
+    /// The scan of a tree, whose `cursor` has the bounds and walks in `direction`.
+    pub(super) fn tree(cursor: Box<dyn StoreCursor>, direction: Direction) -> Self {
+        Self::Tree(TreeScan {
+            cursor,
+            direction,
+            key: Bytes::new(),
+            kind: Kind::Delete,
+            value: Bytes::new(),
+        })
+    }
+
+    /// Whether it may have deleted a range within the bounds of the scan.
+    pub(super) fn has_ranges(&self) -> bool {
+        match self {
+            Self::Memtable(cursor) => cursor.has_ranges(),
+            Self::Tables(cursor) => cursor.has_ranges(),
+            Self::Tree(_) => false,
+        }
+    }
+
+    /// This source's range tombstone that covers `key`. Keys must come in the order of the scan.
+    pub(super) fn covering_tombstone(&mut self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
+        match self {
+            Self::Memtable(cursor) => cursor.covering_tombstone(key),
+            Self::Tables(cursor) => cursor.covering_tombstone(key),
+            Self::Tree(_) => None,
+        }
+    }
+
+    /// The kind of the current version.
+    #[inline]
+    pub(super) fn kind(&self) -> Kind {
+        match self {
+            Self::Memtable(cursor) => cursor.kind(),
+            Self::Tables(cursor) => cursor.current().kind(),
+            Self::Tree(scan) => scan.kind,
+        }
+    }
+
+    /// The stored value of the current version.
+    #[inline]
+    pub(super) fn value_slice(&self) -> &[u8] {
+        match self {
+            Self::Memtable(cursor) => cursor.value(),
+            Self::Tables(cursor) => cursor.current().value_slice(),
+            Self::Tree(scan) => &scan.value,
+        }
+    }
+
+    /// The current key, which may be cut from `keys`, and the stored value.
+    #[inline]
+    pub(super) fn owned_entry(&self, keys: &mut KeyBuffer) -> (Bytes, Bytes) {
+        match self {
+            Self::Memtable(cursor) => (keys.copy(cursor.key()), cursor.value().clone()),
+            Self::Tables(cursor) => (keys.copy(cursor.current().key()), cursor.current().value()),
+            Self::Tree(scan) => (scan.key.clone(), scan.value.clone()),
+        }
+    }
+}
+
+impl KeySource for Cursor {
+    type Error = StorageError;
+
+    #[inline]
+    fn advance(&mut self, bounds: &Bounds) -> Result<bool, StorageError> {
+        match self {
+            Self::Memtable(cursor) => Ok(cursor.advance(bounds)),
+            Self::Tables(cursor) => Ok(cursor.advance(bounds)?),
+            Self::Tree(scan) => scan.advance(),
+        }
+    }
+
+    #[inline]
+    fn key(&self) -> &[u8] {
+        match self {
+            Self::Memtable(cursor) => cursor.key(),
+            Self::Tables(cursor) => cursor.current().key(),
+            Self::Tree(scan) => &scan.key,
+        }
+    }
+
+    fn restart(&mut self, bounds: &Bounds) {
+        match self {
+            Self::Memtable(cursor) => cursor.restart(bounds),
+            Self::Tables(cursor) => cursor.restart(bounds),
+            Self::Tree(scan) => scan.cursor.skip_to(match scan.direction {
+                Direction::Forward => bounds.0.clone(),
+                Direction::Reverse => bounds.1.clone(),
+            }),
+        }
+    }
+}
+
+impl TreeScan {
+    fn advance(&mut self) -> Result<bool, StorageError> {
+        let Some((key, change)) = self.cursor.next()? else {
+            return Ok(false);
+        };
+        self.key = key;
+        (self.kind, self.value) = change.into_stored();
+        Ok(true)
+    }
+}
