@@ -28,6 +28,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use kelp_seams::{Clock, Executor, JobHandle};
+use kelp_state::internal::collection_prefix_bytes;
 use kelp_state::{
     ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, StateError,
 };
@@ -135,6 +136,7 @@ pub(crate) struct Applier {
 impl Applier {
     /// Spawns the job, which resumes after the last entry applied to `keyspace`.
     pub(crate) fn spawn(executor: &dyn Executor, parts: ApplierParts) -> Result<Self, StateError> {
+        parts.keyspace.group_keys_by(collection_prefix_bytes);
         let entries = EntryApplier::load(&parts.keyspace.view())?;
         parts.changes.restart(entries.last_revision());
         let start = job::progress_of(&entries);

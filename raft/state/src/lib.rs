@@ -60,6 +60,8 @@ pub mod internal {
         BLANK, CodecError, MEMBERSHIP_V1, MEMBERSHIP_V2, MembershipPayload, STRING_BYTES_MAX,
         is_entry, is_membership,
     };
-    pub use crate::state::{Fetcher, Misses};
-    pub use crate::state::{cluster_ranges, encode_newest_node, encode_revision_base};
+    pub use crate::state::{
+        Fetcher, Misses, cluster_ranges, collection_prefix_bytes, encode_newest_node,
+        encode_revision_base,
+    };
 }

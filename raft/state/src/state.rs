@@ -29,7 +29,7 @@ use crate::model::DecodeError;
 
 pub use cached_request::{CachedRequest, NotCached};
 pub use fetch::{Fetcher, Misses};
-pub use key::{MetaKey, StateKey, cluster_ranges};
+pub use key::{MetaKey, StateKey, cluster_ranges, collection_prefix_bytes};
 pub(crate) use key::{expiry_start, put_expiry_key, put_record_key};
 pub use meta::{
     AppliedRecord, ChainRecord, HashPass, Limits, MembershipRecord, encode_newest_node,

@@ -114,13 +114,14 @@ fn hash(task: &RangeTask) -> Result<RangeHash, StorageError> {
     let bounds = (Bound::Included(range.from.clone()), Bound::Unbounded);
     let mut hasher = Xxh3::new();
     let (mut bytes, mut next) = (0, None);
-    for entry in view.range(bounds, Direction::Forward) {
+    let mut entries = view.range(bounds, Direction::Forward);
+    while let Some(entry) = entries.next_borrowed() {
         let (key, value) = entry?;
         if bytes >= u64::from(range.bytes_max) {
-            next = Some(key);
+            next = Some(key.to_vec().into());
             break;
         }
-        for part in [&key, &value] {
+        for part in [key, value] {
             let length = u32::try_from(part.len()).expect("keys and values are far below 4 GiB");
             hasher.update(&length.to_be_bytes());
             hasher.update(part);

@@ -92,6 +92,19 @@ pub fn cluster_ranges() -> [(Bytes, Bytes); 4] {
     ]
 }
 
+/// The length of the prefix that `key` shares with all rows of its collection, if it is such a row.
+/// The engine [groups keys](kelp_storage::Keyspace::group_keys_by) by it.
+pub fn collection_prefix_bytes(key: &[u8]) -> Option<usize> {
+    /// Ends the user key, in which a zero is followed by 0xFF. The collection's id follows.
+    const NAME_END: [u8; 2] = [0, 1];
+    let [ELEMENT, _database, rest @ ..] = key else {
+        return None;
+    };
+    let name_bytes = rest.windows(2).position(|pair| pair == NAME_END)?;
+    let after = rest.get(name_bytes + NAME_END.len() + size_of::<u64>()..)?;
+    Some(key.len() - after.len())
+}
+
 /// One key of the `state` keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use kelp_redis::Kind;
 use kelp_storage::{Direction, RangeIterator, StorageError};
 
@@ -106,9 +106,9 @@ impl Scan {
         self.kind
     }
 
-    /// Decodes an engine entry into user key and record; `None` if it has expired.
-    fn read(&mut self, key: &Bytes, value: &Bytes) -> Result<Option<(Bytes, Record)>, StateError> {
-        let (kind, record) = Record::decode_at(key, value.clone())?;
+    /// Decodes the record of an engine entry; `None` if it has expired.
+    fn read(&mut self, key: &[u8], value: Bytes) -> Result<Option<Record>, StateError> {
+        let (kind, record) = Record::decode_at(key, value)?;
         if kind != Kind::String && !self.has_collections {
             return Ok(None);
         }
@@ -119,10 +119,7 @@ impl Scan {
                 DecodeError::malformed("record key"),
             ));
         }
-        Ok(self
-            .view
-            .is_live(&record)?
-            .then(|| (key.slice(2..), record)))
+        Ok(self.view.is_live(&record)?.then_some(record))
     }
 }
 
@@ -134,9 +131,9 @@ impl Iterator for Scan {
             let read = match self.entries.as_mut()?.next() {
                 None => Ok(None),
                 Some(Err(error)) => Err(error.into()),
-                Some(Ok((key, value))) => match self.read(&key, &value) {
+                Some(Ok((key, value))) => match self.read(&key, value) {
                     Ok(None) => continue,
-                    found => found,
+                    found => found.map(|record| Some((user_key(key), record?))),
                 },
             };
             if !matches!(read, Ok(Some(_))) {
@@ -192,19 +189,19 @@ impl Iterator for ScanSteps {
             let read = match self.scan.entries.as_mut()?.next() {
                 None => Ok(None),
                 Some(Err(StorageError::ManyDeleted { through })) => {
-                    return Some(Ok(ScanStep::Passed(self.passed_max, user_key(&through))));
+                    return Some(Ok(ScanStep::Passed(self.passed_max, user_key(through))));
                 }
                 Some(Err(error)) => Err(error.into()),
-                Some(Ok((key, value))) => match self.scan.read(&key, &value) {
+                Some(Ok((key, value))) => match self.scan.read(&key, value) {
                     Ok(None) => {
                         self.expired += 1;
                         if self.expired < self.passed_max {
                             continue;
                         }
                         let passed = std::mem::take(&mut self.expired);
-                        return Some(Ok(ScanStep::Passed(passed, user_key(&key))));
+                        return Some(Ok(ScanStep::Passed(passed, user_key(key))));
                     }
-                    found => found,
+                    found => found.map(|record| Some((user_key(key), record?))),
                 },
             };
             if !matches!(read, Ok(Some(_))) {
@@ -218,8 +215,9 @@ impl Iterator for ScanSteps {
 }
 
 /// Strips the prefix from an engine key. A deleted key may be shorter than the prefix.
-fn user_key(key: &Bytes) -> Bytes {
-    key.slice(2.min(key.len())..)
+fn user_key(mut key: Bytes) -> Bytes {
+    key.advance(2.min(key.len()));
+    key
 }
 
 /// How much a page may hold.
