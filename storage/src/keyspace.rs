@@ -10,14 +10,15 @@
 //!                                 at its limit, or asked to       ^-- compaction, install
 //! ```
 //!
-//! The source list is replaced atomically: by a freeze under the `writer` lock, and by flush,
-//! compaction and install under the catalog's edit lock.
+//! The source list is replaced atomically: by a freeze or a rebuild under the `writer` lock, and by
+//! flush, compaction and install under the catalog's edit lock.
 
 mod calls;
 mod check;
 mod clear;
 pub(crate) mod flush_control;
 pub(crate) mod followed;
+mod full_memtable;
 mod handle;
 pub(crate) mod install_request;
 pub(crate) mod iter;

@@ -50,6 +50,8 @@ pub struct StorageMetrics {
     pub memtables: usize,
     /// Memtables that wait to be flushed.
     pub frozen_memtables: usize,
+    /// Full memtables that were rebuilt from their newest versions instead of flushed.
+    pub memtable_rebuilds: u64,
     /// Flushes that were installed.
     pub flushes: u64,
     /// Bytes of the tables that they wrote.

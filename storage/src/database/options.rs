@@ -29,6 +29,9 @@ pub struct DatabaseOptions {
     pub hot_tail_bytes: usize,
     /// The size at which a memtable is flushed. Small ones cause more flushes and compactions;
     /// large ones need more memory and longer replay after a crash. Default 32 MiB.
+    ///
+    /// If an unlogged keyspace mostly overwrites its keys, its memtable drops the old versions
+    /// instead, up to 32 times this size. It may then take the memory of half of `memtables_max`.
     pub memtable_bytes: usize,
     /// The number of memtables per keyspace, including the active one, before writes stall. More
     /// tolerate a slower disk but use more memory. Writes also stall while large batches take the

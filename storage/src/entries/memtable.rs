@@ -1,4 +1,5 @@
-//! Sorted in-memory writes: every version of every key since the memtable was created.
+//! Sorted in-memory writes: every version of every key since the memtable was created or
+//! [rebuilt](rebuild).
 //!
 //! A memtable only grows: an overwrite or delete adds a version with a higher sequence number, and
 //! a reader picks the newest version at or below its own. There is one writer at a time. A batch
@@ -13,6 +14,7 @@ mod hash_index;
 mod key;
 mod merge;
 mod order;
+mod rebuild;
 mod reclaimer;
 mod sort;
 mod sorted_keys;
@@ -38,6 +40,7 @@ use key::UserKey;
 pub(crate) use merge::MemtableMerge;
 pub(crate) use order::GroupOf;
 use order::Order;
+pub(crate) use rebuild::Contents;
 pub(crate) use reclaimer::Reclaimer;
 use values::Values;
 use versions::{Pushed, Versions};
@@ -53,13 +56,19 @@ const GROUP_BYTES: usize = 160;
 ///
 /// Invariants:
 /// - (user key, sequence number) is unique.
-/// - `published` never goes back, and everything above `start` up to it is in `versions`.
+/// - `published` never goes back. Everything above `start` up to it is in `versions`, except what
+///   was already overwritten or deleted at a rebuild.
 pub(crate) struct Memtable {
     versions: Versions,
     order: Order,
     start: SequenceNumber,
     published: AtomicU64,
     bytes: AtomicUsize,
+    /// The part of `bytes` in versions that have a newer one.
+    old_bytes: AtomicUsize,
+    /// What rebuilds have dropped of the writes since `start`.
+    dropped_bytes: usize,
+    weight: AtomicUsize,
     entries: AtomicUsize,
     tombstones: AtomicU64,
     /// The log position of the first write, or [`NOT_LOGGED`].
@@ -82,6 +91,9 @@ impl Memtable {
             start,
             published: AtomicU64::new(start.get()),
             bytes: AtomicUsize::new(0),
+            old_bytes: AtomicUsize::new(0),
+            dropped_bytes: 0,
+            weight: AtomicUsize::new(1),
             entries: AtomicUsize::new(0),
             tombstones: AtomicU64::new(0),
             logged_from: AtomicU64::new(NOT_LOGGED),
@@ -176,12 +188,20 @@ impl Memtable {
 
     /// Adds a version and returns the memory that it takes.
     fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> usize {
-        let bytes = key.as_slice().len() + value.len() + ENTRY_OVERHEAD_BYTES;
+        let bytes_without_value = key.as_slice().len() + ENTRY_OVERHEAD_BYTES;
+        let bytes = bytes_without_value + value.len();
         match self.versions.push(key, trailer, value) {
             Pushed::First(position) if self.order.add(&self.versions, position) => {
                 bytes + GROUP_BYTES
             }
-            Pushed::First(_) | Pushed::Overwrite => bytes,
+            Pushed::First(_) => bytes,
+            Pushed::Overwrite(older) => {
+                // There is one writer, so no atomic addition is needed.
+                let old_bytes = self.old_bytes.load(Ordering::Relaxed);
+                let old_bytes = old_bytes + bytes_without_value + older.value.len();
+                self.old_bytes.store(old_bytes, Ordering::Relaxed);
+                bytes
+            }
         }
     }
 
@@ -214,6 +234,16 @@ impl Memtable {
     /// Memory taken by all entries, estimated from the lengths of keys and values.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The number of memtables whose memory it may take, and for which it counts once it is frozen.
+    pub(crate) fn weight(&self) -> usize {
+        self.weight.load(Ordering::Relaxed)
+    }
+
+    /// The caller is the only writer, and the memtable is not frozen.
+    pub(crate) fn set_weight(&self, weight: usize) {
+        self.weight.store(weight, Ordering::Relaxed);
     }
 
     /// The count of distinct keys that were put or deleted.

@@ -72,6 +72,7 @@ pub(crate) struct Counters {
     bytes: AtomicU64,
     failures: AtomicU64,
     stalls: AtomicU64,
+    rebuilds: AtomicU64,
 }
 
 impl FlushControl {
@@ -246,6 +247,7 @@ impl Counters {
         metrics.flushes = read(&self.flushes);
         metrics.flush_bytes = read(&self.bytes);
         metrics.flush_failures = read(&self.failures);
+        metrics.memtable_rebuilds = read(&self.rebuilds);
         metrics.stalls = read(&self.stalls);
         metrics.stall_time_memtables = time(&self.stall_nanos_memtables);
         metrics.stall_time_tables = time(&self.stall_nanos_tables);
@@ -255,6 +257,10 @@ impl Counters {
     pub(crate) fn count_flush(&self, bytes: u64) {
         self.flushes.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_rebuild(&self) {
+        self.rebuilds.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn count_failure(&self) {

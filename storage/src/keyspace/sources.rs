@@ -124,6 +124,11 @@ impl Sources {
         self.frozen.len()
     }
 
+    /// For how many memtables the frozen ones count.
+    pub(super) fn frozen_weight(&self) -> usize {
+        self.frozen.iter().map(|memtable| memtable.weight()).sum()
+    }
+
     /// At most `count` of the oldest frozen memtables, newest first.
     pub(crate) fn oldest_frozen(&self, count: usize) -> Vec<Arc<Memtable>> {
         let newer = self.frozen.len().saturating_sub(count);
@@ -143,7 +148,7 @@ impl Sources {
     /// One batch can be many times the size of a memtable, so the count alone does not bound memory.
     fn memtables_fit(&self, limits: &Limits) -> bool {
         let bytes_max = limits.memtable_bytes.saturating_mul(limits.memtables_max);
-        self.frozen.len() < limits.memtables_max
+        self.frozen_weight() < limits.memtables_max
             && self.frozen_bytes < bytes_max.max(STALL_BYTES_MIN)
     }
 
@@ -168,7 +173,7 @@ impl Sources {
 
     /// How full the memtables are.
     pub(super) fn pressure(&self, limits: &Limits) -> Pressure {
-        long(self.frozen.len()) * STOPPED_FROM / long(limits.memtables_max)
+        long(self.frozen_weight()) * STOPPED_FROM / long(limits.memtables_max)
     }
 
     /// How full L0 is.
@@ -208,6 +213,14 @@ impl Sources {
             deleted_runs: Arc::clone(&self.deleted_runs),
             rows: self.rows.clone(),
             ..Self::new(Arc::clone(&self.version), start, reclaimer)
+        }
+    }
+
+    /// The same sources with a rebuilt active memtable.
+    pub(super) fn with_active(&self, active: Arc<Memtable>) -> Self {
+        Self {
+            active,
+            ..self.with_version(&self.version, &[])
         }
     }
 

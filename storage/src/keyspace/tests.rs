@@ -10,6 +10,7 @@ mod large_batches;
 mod logged;
 mod model;
 mod pace;
+mod rebuilds;
 mod threads;
 
 use std::ops::Bound;

@@ -36,14 +36,15 @@ struct WriteGuard<'a> {
 }
 
 impl<'a> WriteGuard<'a> {
-    /// Takes the writer lock, and freezes the memtable if the non-empty `batch` does not fit.
+    /// Takes the writer lock, and makes space for the non-empty `batch` if it does not fit.
     fn lock(keyspace: &'a Keyspace, batch: &WriteBatch) -> Result<Self, StorageError> {
         let writer = keyspace.shared.lock_writer();
         let mut sources = keyspace.sources();
         sources.check_exists()?;
         let bytes = Memtable::bytes_of(batch);
-        if sources.active().bytes().saturating_add(bytes) > keyspace.shared.limits.memtable_bytes {
-            keyspace.freeze(&writer);
+        if sources.active().bytes().saturating_add(bytes) > keyspace.bytes_max_of(sources.active())
+        {
+            keyspace.relieve_active(&writer, bytes);
             sources = keyspace.sources();
         }
         let published = sources.active().published();
@@ -80,8 +81,8 @@ impl<'a> WriteGuard<'a> {
         deleted_runs.note(batch.operations(), self.first);
         active.insert(self.first, batch.into_operations());
         active.publish(self.last);
-        if active.bytes() >= self.keyspace.shared.limits.memtable_bytes {
-            self.keyspace.freeze(&self.writer);
+        if active.bytes() >= self.keyspace.bytes_max_of(active) {
+            self.keyspace.relieve_active(&self.writer, 1);
         } else if was_empty {
             // Start the flush interval.
             self.keyspace.memtables_changed();

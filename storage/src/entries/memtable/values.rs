@@ -35,12 +35,26 @@ impl Values {
         if value.is_empty() || value.len() > COPIED_BYTES_MAX || !value.is_unique() {
             return value;
         }
+        self.copy(&value)
+    }
+
+    /// Takes over bytes from another memtable, without keeping any other memory of that one alive.
+    pub(super) fn adopt(&self, bytes: &Bytes) -> Bytes {
+        match bytes.len() {
+            0 => Bytes::new(),
+            1..=COPIED_BYTES_MAX => self.copy(bytes),
+            _ if bytes.is_unique() => bytes.clone(),
+            _ => Bytes::copy_from_slice(bytes),
+        }
+    }
+
+    fn copy(&self, value: &[u8]) -> Bytes {
         let mut buffer = lock(&self.buffer);
         if buffer.free.capacity() < value.len() {
             buffer.bytes = (buffer.bytes * 2).clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX);
             buffer.free = BytesMut::with_capacity(buffer.bytes);
         }
-        buffer.free.extend_from_slice(&value);
+        buffer.free.extend_from_slice(value);
         buffer.free.split().freeze()
     }
 }

@@ -57,10 +57,11 @@ pub(super) enum Chain {
 }
 
 /// What a new version was for its key.
-pub(super) enum Pushed {
+pub(super) enum Pushed<'a> {
     /// The first one, at this position.
     First(u32),
-    Overwrite,
+    /// The successor of this version.
+    Overwrite(&'a Version),
 }
 
 /// Invariants:
@@ -74,7 +75,7 @@ pub(super) struct Versions {
 
 impl Versions {
     /// Adds the newest version of `key`. The caller is the only writer.
-    pub(super) fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> Pushed {
+    pub(super) fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> Pushed<'_> {
         let hashed = HashedKey::new(key.as_slice());
         let matching = |position| Some((position, self.of_key(position, hashed)?));
         let (slot, older) = self.index.entry(hashed.hash, matching);
@@ -97,12 +98,12 @@ impl Versions {
         });
         let position = u32::try_from(position).expect("2^32 versions would take 400 GiB");
         slot.set(position);
-        let Some(first) = first else {
+        let Some((first, (_, older))) = first.zip(older) else {
             return Pushed::First(position);
         };
         let (newest, _) = self.at(first).first_links();
         newest.store(position, Ordering::Release);
-        Pushed::Overwrite
+        Pushed::Overwrite(older)
     }
 
     /// The newest version of `key` at or below `sequence`.

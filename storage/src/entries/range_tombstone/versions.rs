@@ -142,6 +142,26 @@ impl RangeVersions {
         cursor
     }
 
+    pub(crate) fn part_count(&self) -> usize {
+        self.read().len()
+    }
+
+    /// A copy with only the newest delete of each part, and the bytes that it uses.
+    pub(crate) fn newest_only(&self) -> (Self, usize) {
+        let (mut parts, mut bytes) = (self.read().clone(), 0);
+        for (start, part) in &mut parts {
+            part.deleted_by = part.deleted_by.last().copied().into_iter().collect();
+            bytes += start.len() + part.end.len() + PART_BYTES;
+        }
+        let copy = |word: &AtomicU64| AtomicU64::new(word.load(Ordering::Acquire));
+        let newest = Self {
+            first_bytes: copy(&self.first_bytes),
+            last: copy(&self.last),
+            parts: RwLock::new(parts),
+        };
+        (newest, bytes)
+    }
+
     pub(crate) fn to_set(&self) -> RangeSet {
         if self.is_empty() {
             return RangeSet::default();

@@ -71,6 +71,27 @@ fn readers_never_see_part_of_a_batch() {
 }
 
 #[test]
+fn readers_see_whole_batches_while_memtables_are_rebuilt() {
+    let options = DatabaseOptions {
+        memtable_bytes: 64 << 10,
+        ..DatabaseOptions::default()
+    };
+    let keyspace = Fixture::with(options, KeyspaceOptions::unlogged());
+    keyspace.write(batch_of(0)).unwrap();
+    let last = Bytes::copy_from_slice(&BATCHES.to_be_bytes());
+    thread::scope(|scope| {
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let (keyspace, last) = (&keyspace, &last);
+            scope.spawn(move || while uniform_value(&keyspace.view(), direction) != last {});
+        }
+        for value in 1..=BATCHES {
+            keyspace.write(batch_of(value)).unwrap();
+        }
+    });
+    assert!(keyspace.metrics().memtable_rebuilds > 30);
+}
+
+#[test]
 fn a_view_and_its_iterators_stay_as_they_are_while_writers_go_on() {
     let keyspace = usual();
     for key in 0..1_000_u64 {

@@ -21,6 +21,8 @@ enum Step {
     DeleteRange(Bytes, Bytes, Vec<(Bytes, Option<u8>)>),
     /// Puts one key of each first byte, so that scans enter many buckets.
     Fill(u8),
+    /// Overwrites a key until the memtable is mostly old versions.
+    Overwrite(Bytes, u8),
     Freeze,
     /// Asks for a flush.
     Flush,
@@ -123,6 +125,11 @@ impl Comparison {
             Step::Fill(value) => {
                 let puts = (0..=255).map(|byte| (Bytes::from(vec![byte]), Some(value)));
                 self.write(WriteBatch::new(), puts.collect());
+            }
+            Step::Overwrite(key, count) => {
+                for value in 0..count {
+                    self.write(WriteBatch::new(), vec![(key.clone(), Some(value)); 3]);
+                }
             }
             Step::Freeze => self.keyspace.freeze_active(),
             Step::Flush => flush_all(&self.keyspace),
@@ -279,6 +286,11 @@ fn step_with_tables() -> impl Strategy<Value = Step> {
     ]
 }
 
+fn step_with_overwrites() -> impl Strategy<Value = Step> {
+    let overwrite = (key(), 1..30_u8).prop_map(|(key, count)| Step::Overwrite(key, count));
+    prop_oneof![4 => step_with_tables(), 1 => overwrite]
+}
+
 fn compare(options: DatabaseOptions, steps: Vec<Step>) {
     let mut comparison = Comparison::new(options);
     for step in steps {
@@ -293,6 +305,21 @@ proptest! {
     #[test]
     fn every_view_reads_like_a_list_of_operations(steps in vec(step(), 1..60)) {
         compare(DatabaseOptions::default(), steps);
+    }
+
+    #[test]
+    fn every_view_reads_the_same_while_memtables_are_rebuilt(
+        steps in vec(step_with_overwrites(), 1..60),
+    ) {
+        let options = DatabaseOptions { memtables_max: 6, ..DatabaseOptions::for_tests() };
+        let mut comparison = Comparison::new(options);
+        comparison.run(Step::Overwrite(Bytes::new(), 20));
+        prop_assert_eq!(comparison.keyspace.metrics().memtable_rebuilds, 1);
+        for step in steps {
+            comparison.run(step);
+            comparison.keyspace.self_check().unwrap();
+        }
+        comparison.run(Step::AdvanceIterators(300));
     }
 
     #[test]

@@ -11,9 +11,11 @@ use crate::crash_driver::{CrashDriver, Crashes, scaled_count, with_seed};
 /// Operations of each entry: the applied record, one put and one delete.
 const OPERATIONS: u64 = 3;
 
-/// The key that entry `index` puts, and the one it deletes.
+/// The key that entry `index` puts, and the one it deletes. In turns, entries write many keys,
+/// which fill memtables, and so few that memtables are rebuilt.
 fn keys(index: u64) -> (Bytes, Bytes) {
-    let key = |number: u64| Bytes::from(format!("key {:03}", number % 97));
+    let key_count = if index % 80 < 30 { 97 } else { 3 };
+    let key = |number: u64| Bytes::from(format!("key {:03}", number % key_count));
     (key(index * 31), key(index * 17 + 5))
 }
 
@@ -81,8 +83,8 @@ fn check(image: &Image, rng: &dyn Rng) {
     assert_eq!(again, shown, "what was shown is durable");
 }
 
-/// Runs one seed and returns the number of images checked.
-fn run(seed: u64) -> usize {
+/// Runs one seed and returns the numbers of images checked and of memtables rebuilt.
+fn run(seed: u64) -> (usize, u64) {
     let rng = SeededRng::new(seed);
     let fixture = Fixture::new();
     let driver = CrashDriver::<(), Entries>::new(());
@@ -94,7 +96,7 @@ fn run(seed: u64) -> usize {
     }));
     let log = fixture.database.log_of(0);
     let mut index = 0;
-    for _ in 0..250 {
+    for _ in 0..330 {
         match rng.next_u64() % 16 {
             0..8 => {
                 log.append_one(index, vec![1; 60]);
@@ -124,13 +126,16 @@ fn run(seed: u64) -> usize {
     }
     // Closing the database writes the queued records.
     fixture.faults.clear();
-    driver.taken_count()
+    (driver.taken_count(), fixture.metrics().memtable_rebuilds)
 }
 
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_that_the_log_holds() {
     let seeds = scaled_count(6);
-    let checked: usize = (0..seeds).map(|seed| with_seed(seed, run)).sum();
+    let runs: Vec<_> = (0..seeds).map(|seed| with_seed(seed, run)).collect();
+    let rebuilds: u64 = runs.iter().map(|(_, rebuilds)| rebuilds).sum();
+    assert!(rebuilds >= seeds, "only {rebuilds} memtables were rebuilt");
+    let checked: usize = runs.iter().map(|(checked, _)| checked).sum();
     assert!(
         checked as u64 > 84 * seeds,
         "only {checked} crashes were tried"
