@@ -132,6 +132,8 @@ families! {
         "Versions of keys in all memtables.";
     MEMTABLES = Gauge "kelp_storage_memtables" ["state"]
         "Memtables that hold something: active ones take writes, frozen ones wait for a flush.";
+    MEMTABLE_REBUILDS = Counter "kelp_storage_memtable_rebuilds_total" []
+        "Full memtables that were rebuilt from their newest versions instead of flushed.";
     FLUSHES = Counter "kelp_storage_flushes_total" []
         "Flushes of memtables to tables.";
     FLUSH_BYTES = Counter "kelp_storage_flush_bytes_total" []

@@ -68,7 +68,7 @@ fn sync_duration(metrics: &StorageMetrics) -> Samples {
     samples
 }
 
-fn memtables(metrics: &StorageMetrics) -> [Samples; 7] {
+fn memtables(metrics: &StorageMetrics) -> [Samples; 8] {
     let single = Samples::single;
     let frozen = metrics.frozen_memtables;
     let mut memtables = Samples::new(metrics::MEMTABLES);
@@ -79,6 +79,10 @@ fn memtables(metrics: &StorageMetrics) -> [Samples; 7] {
         single(metrics::MEMTABLE_BYTES, count(metrics.memtable_bytes)),
         single(metrics::MEMTABLE_ENTRIES, count(metrics.memtable_entries)),
         memtables,
+        single(
+            metrics::MEMTABLE_REBUILDS,
+            number(metrics.memtable_rebuilds),
+        ),
         single(metrics::FLUSHES, number(metrics.flushes)),
         single(metrics::FLUSH_BYTES, number(metrics.flush_bytes)),
         single(metrics::FLUSH_FAILURES, number(metrics.flush_failures)),
