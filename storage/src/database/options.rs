@@ -40,8 +40,8 @@ pub struct DatabaseOptions {
     /// How long a write may stay unflushed. A shorter interval keeps logs shorter but creates more
     /// small tables. Default 60 s.
     pub flush_interval: Duration,
-    /// The size of the caches of table data. Rows that lookups have read take up to five eighths,
-    /// blocks the rest. Default 64 MiB.
+    /// The size of the caches of table data. Rows take up to five eighths, and so do values above
+    /// 256 KiB; other blocks have the rest, and at least an eighth. Default 64 MiB.
     pub block_cache_bytes: u64,
     /// The limit on open table files. Many systems allow a process 1,024 descriptors, sockets
     /// included. With a limit below the working set, reads must reopen files. Default 512.

@@ -103,6 +103,13 @@ pub trait VfsFile: Send + Sync {
     /// Reads at most `out.len()` bytes from `offset`; fewer only at the end of the file.
     fn read_at(&self, out: &mut [u8], offset: u64) -> io::Result<usize>;
 
+    /// Fills `out` from `offset` if the system has these bytes in memory, and returns whether it did.
+    /// Never waits for the disk. After `false`, [`read_at`](Self::read_at) reads or reports the error.
+    fn read_cached(&self, out: &mut [u8], offset: u64) -> bool {
+        let _ = (out, offset);
+        false
+    }
+
     /// Writes all of `data` at `offset`, extending the file. After an error any part of it may
     /// have been written.
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()>;

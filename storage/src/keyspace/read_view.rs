@@ -117,7 +117,7 @@ impl ReadView {
         Ok(newest.and_then(|change| change.into_value(self.time)))
     }
 
-    /// Looks `key` up in memory only.
+    /// Looks `key` up in memory only, which on Linux includes the page cache.
     pub fn get_cached(&self, key: &[u8]) -> Cached {
         let hashed = HashedKey::new(key);
         if let Some(change) = self.newest_above_tables(hashed) {

@@ -7,8 +7,10 @@
 //! The cache is below the memtables, so writes do not touch it. A flush updates the rows of its keys
 //! before it replaces its memtables. A reader that missed the memtables may therefore use any row
 //! that is not newer than its view: a write between the two is either in the view's memtables, or
-//! its flush has updated the row.
+//! its flush has updated the row. The exception is a deleted range: the flush only records it, and
+//! the next reader of each older row checks the row against it.
 
+mod deleted;
 mod shard;
 #[cfg(test)]
 mod tests;
@@ -20,17 +22,26 @@ use kelp_seams::mutant;
 
 use crate::base::codec::{index, long};
 use crate::base::sync::atomic::{AtomicU64, Ordering};
-use crate::base::sync::{Mutex, MutexGuard, lock};
+use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock, lock};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
+use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
+use deleted::DeletedRanges;
 use shard::{RowKey, Shard};
 
 /// A smaller cache has one shard, so that its evictions do not depend on the hash seed.
 const SHARDED_BYTES_MIN: u64 = 4 << 20;
 
 /// Enough that a reader rarely waits for the flush, whose thread may have a low priority.
-const SHARD_COUNT: u64 = 64;
+const SHARD_COUNT_MIN: u64 = 64;
+
+/// A large cache has shards of at most this size. The readers of a shard wait while its hash table
+/// grows, which takes time in proportion to its rows.
+const SHARD_BYTES_MAX: u64 = 4 << 20;
+
+/// Enough for 64 GiB. Empty shards take memory too.
+const SHARD_COUNT_MAX: u64 = 1 << 14;
 
 /// Rows up to a total size.
 pub(crate) struct RowCache {
@@ -47,7 +58,8 @@ impl RowCache {
         let count = if bytes < SHARDED_BYTES_MIN {
             1
         } else {
-            SHARD_COUNT
+            let count = bytes.div_ceil(SHARD_BYTES_MAX).next_power_of_two();
+            count.clamp(SHARD_COUNT_MIN, SHARD_COUNT_MAX)
         };
         let shard = |_| Mutex::new(Shard::new(index(bytes / count)));
         Self {
@@ -83,8 +95,10 @@ pub(crate) struct Rows {
     owner: u64,
     /// The last sequence number of the newest flush that has begun.
     flushing_through: AtomicU64,
-    /// Older rows are invalid, because a range was deleted.
-    valid_from: AtomicU64,
+    /// The last sequence number of the newest flush in `deleted`. Newer rows need no check.
+    deleted_through: AtomicU64,
+    /// Read under the lock of a shard, and written without one.
+    deleted: RwLock<DeletedRanges>,
 }
 
 impl Rows {
@@ -93,15 +107,28 @@ impl Rows {
             owner: cache.owner_count.fetch_add(1, Ordering::Relaxed),
             cache: Arc::clone(cache),
             flushing_through: AtomicU64::new(0),
-            valid_from: AtomicU64::new(0),
+            deleted_through: AtomicU64::new(0),
+            deleted: RwLock::default(),
         }
     }
 
     /// The value of `key` for a view at `sequence` whose memtables do not have the key.
     pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Bytes> {
-        let usable = self.valid_from.load(Ordering::Acquire)..=sequence.get();
+        let deleted_through = self.deleted_through.load(Ordering::Acquire);
         let (mut shard, key) = self.lock(key);
-        shard.get(key, usable).map(Bytes::copy_from_slice)
+        let is_usable = |since: &mut u64| {
+            if *since < deleted_through {
+                let deleted = self.deleted.read().unwrap_or_else(PoisonError::into_inner);
+                if deleted.may_cover(key.bytes, *since) {
+                    return false;
+                }
+                // Spares later readers the check. A view from before that flush reads its tables.
+                let was = std::mem::replace(since, deleted_through);
+                return was <= sequence.get();
+            }
+            *since <= sequence.get()
+        };
+        shard.get(key, is_usable).map(Bytes::copy_from_slice)
     }
 
     /// Offers the value that such a view found in its tables.
@@ -115,24 +142,24 @@ impl Rows {
         }
     }
 
-    /// Announces a flush of the writes up to `last`, before the first call of `flushed`.
-    pub(crate) fn begin_flush(&self, last: SequenceNumber, deletes_ranges: bool) {
-        self.flushing_through
-            .fetch_max(last.get(), Ordering::AcqRel);
-        if deletes_ranges {
-            self.valid_from.fetch_max(last.get(), Ordering::AcqRel);
+    /// Announces a flush of the writes up to `last`, which have deleted the ranges `deleted`.
+    pub(crate) fn begin_flush(
+        self: &Arc<Self>,
+        last: SequenceNumber,
+        deleted: &RangeSet,
+    ) -> RowUpdates {
+        let last = last.get();
+        self.flushing_through.fetch_max(last, Ordering::AcqRel);
+        if !deleted.is_empty() {
+            let mut known = self.deleted.write().unwrap_or_else(PoisonError::into_inner);
+            known.add(last, deleted);
+            self.deleted_through.fetch_max(last, Ordering::AcqRel);
         }
-    }
-
-    /// Updates the row of `key`, if there is one, to the newest version in the flush.
-    pub(crate) fn flushed(&self, key: &[u8], trailer: Trailer, value: &[u8]) {
-        if mutant!("keep_flushed_row") {
-            return;
+        RowUpdates {
+            rows: Arc::clone(self),
+            last,
+            adds_rows: false,
         }
-        let (mut shard, key) = self.lock(HashedKey::new(key));
-        let value = (trailer.kind() == Kind::Put).then_some(value);
-        shard.update(key, trailer.sequence().get(), value);
-        self.cache.count_growth(&mut shard);
     }
 
     fn lock<'k>(&self, key: HashedKey<'k>) -> (MutexGuard<'_, Shard>, RowKey<'k>) {
@@ -144,5 +171,37 @@ impl Rows {
         let shard = &shards[index(id >> 32) & (shards.len() - 1)];
         let bytes = key.bytes;
         (lock(shard), RowKey { id, bytes })
+    }
+}
+
+/// Brings the rows of a keyspace up to date with one flush.
+#[derive(Clone)]
+pub(crate) struct RowUpdates {
+    rows: Arc<Rows>,
+    /// The last sequence number of the flush.
+    last: u64,
+    /// Whether keys without a row get one while the cache has much unused memory.
+    pub(crate) adds_rows: bool,
+}
+
+impl RowUpdates {
+    /// Sets the row of `key` to the newest version in the flush.
+    pub(crate) fn flushed(&self, key: &[u8], trailer: Trailer, value: &[u8]) {
+        if mutant!("keep_flushed_row") {
+            return;
+        }
+        let (mut shard, key) = self.rows.lock(HashedKey::new(key));
+        // A step of an abandoned flush may still run on another thread, and must not undo the
+        // updates of a later flush.
+        if self.last < self.rows.flushing_through.load(Ordering::Acquire) {
+            return;
+        }
+        let since = trailer.sequence().get();
+        let value = (trailer.kind() == Kind::Put).then_some(value);
+        let had_row = shard.update(key, since, value);
+        if let Some(value) = value.filter(|_| self.adds_rows && !had_row) {
+            shard.offer_unread(key, since, value);
+        }
+        self.rows.cache.count_growth(&mut shard);
     }
 }

@@ -18,6 +18,7 @@
 
 mod block;
 mod cache;
+mod counters;
 mod cursor;
 mod entry_cursor;
 mod error;

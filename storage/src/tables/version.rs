@@ -147,7 +147,7 @@ impl Version {
         Ok(None)
     }
 
-    /// Like `get`, but never reads a file.
+    /// Like `get`, but never waits for the disk.
     pub(crate) fn get_cached(&self, key: &[u8], sequence: SequenceNumber) -> CachedLookup {
         match self.store.as_ref().map(|store| store.get_cached(key)) {
             Some(CachedValue::Known(Some(change))) => {

@@ -53,6 +53,11 @@ pub trait Hook: Send + Sync + 'static {
         file.read_at(out, offset)
     }
 
+    /// Replaces [`VfsFile::read_cached`]. By default nothing is cached, so the hook sees every read.
+    fn read_cached(&self, _file: &dyn VfsFile, _out: &mut [u8], _offset: u64) -> bool {
+        false
+    }
+
     /// Replaces [`VfsFile::write_at`].
     fn write_at(&self, file: &dyn VfsFile, data: &[u8], offset: u64) -> io::Result<()> {
         file.write_at(data, offset)
@@ -185,6 +190,10 @@ impl<H: Hook> HookedFile<H> {
 impl<H: Hook> VfsFile for HookedFile<H> {
     fn read_at(&self, out: &mut [u8], offset: u64) -> io::Result<usize> {
         self.hook.read_at(self.after_hook(Call::Read), out, offset)
+    }
+
+    fn read_cached(&self, out: &mut [u8], offset: u64) -> bool {
+        self.hook.read_cached(&*self.inner, out, offset)
     }
 
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()> {

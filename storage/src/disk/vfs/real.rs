@@ -6,6 +6,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use kelp_mapped::MappedFile;
@@ -148,6 +149,8 @@ struct RealFile {
     /// Dropped before the file is closed.
     mapped: RwLock<Option<MappedFile>>,
     file: File,
+    /// Cleared by the first refusal: not every kernel and file system can read without waiting.
+    can_read_cached: AtomicBool,
 }
 
 impl RealFile {
@@ -156,6 +159,7 @@ impl RealFile {
         Arc::new(Self {
             mapped: RwLock::default(),
             file,
+            can_read_cached: AtomicBool::new(true),
         })
     }
 
@@ -171,6 +175,21 @@ impl VfsFile for RealFile {
             match self.file.read_at(out, offset) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 other => return other,
+            }
+        }
+    }
+
+    fn read_cached(&self, out: &mut [u8], offset: u64) -> bool {
+        if !self.can_read_cached.load(Ordering::Relaxed) {
+            return false;
+        }
+        match read_without_waiting(&self.file, out, offset) {
+            Ok(count) => count == out.len(),
+            Err(Errno::AGAIN | Errno::INTR) => false,
+            Err(error) => {
+                tracing::debug!(%error, "a file cannot be read without waiting");
+                self.can_read_cached.store(false, Ordering::Relaxed);
+                false
             }
         }
     }
@@ -238,6 +257,22 @@ impl VfsFile for RealFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
+}
+
+/// Reads as much as the page cache has from `offset` on.
+#[cfg(target_os = "linux")]
+pub(super) fn read_without_waiting(
+    file: &File,
+    out: &mut [u8],
+    offset: u64,
+) -> Result<usize, Errno> {
+    let flags = rustix::io::ReadWriteFlags::NOWAIT;
+    rustix::io::preadv2(file, &mut [io::IoSliceMut::new(out)], offset, flags)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn read_without_waiting(_: &File, _: &mut [u8], _: u64) -> Result<usize, Errno> {
+    Err(Errno::NOSYS)
 }
 
 /// Reserves disk space by extending `file` to `length` with zeros.

@@ -142,3 +142,15 @@ fn preparing_for_syncs_keeps_the_data_and_the_length() {
     file.read_at(&mut read, 4_092).unwrap();
     assert_eq!((&read, file.len().unwrap()), (b"data\0", 10_000));
 }
+
+#[test]
+fn a_real_file_is_read_from_the_page_cache_where_the_system_can() {
+    let named = tempfile::NamedTempFile::new().unwrap();
+    let file = RealFs.open(named.path()).unwrap();
+    file.write_at(b"hello", 0).unwrap();
+    let mut out = [0; 3];
+    let is_supported = real::read_without_waiting(named.as_file(), &mut out, 0).is_ok();
+    assert!(!file.read_cached(&mut out, 3), "the file ends before");
+    assert_eq!(file.read_cached(&mut out, 1), is_supported);
+    assert!(!is_supported || out == *b"ell");
+}

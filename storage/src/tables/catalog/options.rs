@@ -58,7 +58,7 @@ type Tables = (u32, bool, u8);
 /// Whether the keyspace is logged, and whether it is size-tiered.
 type Kind = (bool, bool);
 
-/// Larger blocks would not be kept in the cache.
+/// Larger blocks would take the part of the cache that is meant for large values.
 const BLOCK_BYTES_MAX: usize = 256 * 1024;
 /// More bits do not help.
 const FILTER_BITS_MAX: u8 = 20;

@@ -1,7 +1,6 @@
 //! One shard of the row cache: a hash table with a size limit and CLOCK eviction.
 
 use std::collections::{HashMap, VecDeque};
-use std::ops::RangeInclusive;
 
 use crate::entries::key_hash::KeyHashing;
 
@@ -54,14 +53,18 @@ impl Shard {
         }
     }
 
-    /// The value of `key`, if its sequence number is `usable`.
-    pub(super) fn get(&mut self, key: RowKey<'_>, usable: RangeInclusive<u64>) -> Option<&[u8]> {
-        let row = self
-            .rows
-            .get_mut(&key.id)
-            .filter(|row| usable.contains(&row.since))?;
+    /// The value of `key`, if `is_usable` accepts the row's sequence number, which it may raise.
+    pub(super) fn get(
+        &mut self,
+        key: RowKey<'_>,
+        is_usable: impl FnOnce(&mut u64) -> bool,
+    ) -> Option<&[u8]> {
+        let row = self.rows.get_mut(&key.id)?;
+        let (own, value) = row.data.as_ref()?.split_at(row.key_bytes as usize);
+        if own != key.bytes || !is_usable(&mut row.since) {
+            return None;
+        }
         row.was_read = true;
-        let value = row.value_of(key.bytes)?;
         self.hit_count += 1;
         Some(value)
     }
@@ -78,13 +81,21 @@ impl Shard {
         }
     }
 
-    /// Replaces the value of an existing row; `None` invalidates it.
-    pub(super) fn update(&mut self, key: RowKey<'_>, since: u64, value: Option<&[u8]>) {
+    /// Adds a row that no lookup has asked for. It leaves a quarter of the shard to the others.
+    pub(super) fn offer_unread(&mut self, key: RowKey<'_>, since: u64, value: &[u8]) {
+        let bytes = key.bytes.len() + value.len();
+        if bytes <= ROW_BYTES_MAX && self.bytes + bytes <= self.bytes_max / 4 * 3 {
+            self.put(key, since, Some(value));
+        }
+    }
+
+    /// Replaces the value of an existing row; `None` invalidates it. Returns whether there was one.
+    pub(super) fn update(&mut self, key: RowKey<'_>, since: u64, value: Option<&[u8]>) -> bool {
         let Some(row) = self.rows.get_mut(&key.id) else {
-            return;
+            return false;
         };
         match (row.value_of(key.bytes), value) {
-            (None, _) => {}
+            (None, _) => return false,
             (Some(old), Some(new)) if old.len() == new.len() => {
                 old.copy_from_slice(new);
                 row.since = since;
@@ -94,6 +105,7 @@ impl Shard {
                 self.put(key, since, value.filter(fits));
             }
         }
+        true
     }
 
     /// By how much it is larger than at any earlier call.

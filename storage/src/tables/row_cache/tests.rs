@@ -1,7 +1,21 @@
 use super::*;
 
-fn rows(bytes: u64) -> Rows {
-    Rows::new(&Arc::new(RowCache::new(bytes)))
+fn rows(bytes: u64) -> Arc<Rows> {
+    Arc::new(Rows::new(&Arc::new(RowCache::new(bytes))))
+}
+
+fn begin_flush(rows: &Arc<Rows>, last: u64) -> RowUpdates {
+    rows.begin_flush(SequenceNumber::new(last), &RangeSet::default())
+}
+
+fn delete_range(rows: &Arc<Rows>, last: u64, start: &'static str, end: &'static str) {
+    let deleted = RangeSet::new([(start.into(), end.into())]);
+    rows.begin_flush(SequenceNumber::new(last), &deleted);
+}
+
+fn put(updates: &RowUpdates, key: &str, sequence: u64, value: &str) {
+    let trailer = Trailer::new(SequenceNumber::new(sequence), Kind::Put);
+    updates.flushed(key.as_bytes(), trailer, value.as_bytes());
 }
 
 fn fill(rows: &Rows, key: &str, sequence: u64, value: &str) {
@@ -14,10 +28,9 @@ fn get(rows: &Rows, key: &str, sequence: u64) -> Option<Bytes> {
     rows.get(key, SequenceNumber::new(sequence))
 }
 
-fn flush(rows: &Rows, sequence: u64, kind: Kind, value: &str) {
-    let sequence = SequenceNumber::new(sequence);
-    rows.begin_flush(sequence, false);
-    rows.flushed(b"key", Trailer::new(sequence, kind), value.as_bytes());
+fn flush(rows: &Arc<Rows>, sequence: u64, kind: Kind, value: &str) {
+    let trailer = Trailer::new(SequenceNumber::new(sequence), kind);
+    begin_flush(rows, sequence).flushed(b"key", trailer, value.as_bytes());
 }
 
 #[test]
@@ -54,9 +67,63 @@ fn a_range_delete_invalidates_the_rows_of_its_keyspace_only() {
     let other = Rows::new(&one.cache);
     fill(&one, "key", 1, "one");
     fill(&other, "key", 1, "other");
-    one.begin_flush(SequenceNumber::new(2), true);
+    delete_range(&one, 2, "a", "z");
     assert_eq!(get(&one, "key", 2), None);
     assert_eq!(get(&other, "key", 2).unwrap(), "other");
+}
+
+#[test]
+fn a_range_delete_invalidates_only_the_older_rows_of_its_range() {
+    let rows = rows(1 << 20);
+    for key in ["a", "b", "c", "d"] {
+        fill(&rows, key, 1, "old");
+    }
+    delete_range(&rows, 2, "b", "d");
+    let kept = ["a", "b", "c", "d"].map(|key| get(&rows, key, 2).is_some());
+    assert_eq!(kept, [true, false, false, true]);
+    fill(&rows, "b", 3, "new");
+    delete_range(&rows, 4, "d", "e");
+    let kept = ["a", "b", "c", "d"].map(|key| get(&rows, key, 4).is_some());
+    assert_eq!(kept, [true, true, false, false]);
+}
+
+#[test]
+fn a_deleted_row_stays_invalid_after_many_more_range_deletes() {
+    let rows = rows(1 << 20);
+    fill(&rows, "a", 1, "kept");
+    fill(&rows, "b", 1, "deleted");
+    delete_range(&rows, 2, "b", "c");
+    for last in 3..100 {
+        delete_range(&rows, last, "x", "y");
+    }
+    assert_eq!(get(&rows, "a", 100).unwrap(), "kept");
+    assert_eq!(get(&rows, "b", 100), None);
+}
+
+#[test]
+fn a_late_step_of_an_abandoned_flush_changes_no_row() {
+    let rows = rows(1 << 20);
+    fill(&rows, "key", 1, "old");
+    let abandoned = begin_flush(&rows, 2);
+    flush(&rows, 3, Kind::Put, "new");
+    put(&abandoned, "key", 2, "mid");
+    assert_eq!(get(&rows, "key", 3).unwrap(), "new");
+}
+
+#[test]
+fn a_flush_adds_rows_only_on_request_and_evicts_none_for_them() {
+    let (rows, value) = (rows(100_000), "v".repeat(1_000));
+    fill(&rows, "read", 1, &value);
+    let mut updates = begin_flush(&rows, 2);
+    put(&updates, "unwanted", 2, &value);
+    assert_eq!(get(&rows, "unwanted", 2), None);
+    updates.adds_rows = true;
+    for number in 0..1_000 {
+        put(&updates, &number.to_string(), 2, &value);
+    }
+    assert_eq!(get(&rows, "0", 1), None);
+    assert!(get(&rows, "0", 2).is_some() && get(&rows, "read", 2).is_some());
+    assert!((70_000..76_000).contains(&rows.cache.peak_bytes()));
 }
 
 #[test]

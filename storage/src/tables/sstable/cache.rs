@@ -1,4 +1,7 @@
 //! The block cache, the row cache and the open files that all tables share.
+//!
+//! Rows, large blocks and ordinary blocks share one size. Rows take their part first, then large
+//! blocks, each as much as it has ever used; ordinary blocks have the rest.
 
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
@@ -8,20 +11,23 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
 use super::block::Block;
+use super::counters::ReadCounters;
 use super::properties::Birth;
 use super::reader::open_files::OpenFiles;
-use crate::base::metrics::StorageMetrics;
+use crate::base::codec::long;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
+use crate::base::sync::{Mutex, lock};
 use crate::tables::row_cache::RowCache;
 
-/// Larger blocks are not cached: they evict too much, and their size dominates the read cost.
-const CACHED_BLOCK_BYTES_MAX: usize = 256 * 1024;
+/// A larger block has one large value. It may not fit into a shard, so such blocks have a cache of
+/// their own. Larger pages of stores are not cached.
+pub(super) const ORDINARY_BLOCK_BYTES_MAX: usize = 256 * 1024;
 
-/// The minimum shard size, so that a shard can hold many of the largest blocks.
+/// The minimum shard size, so that a shard can hold many of the largest ordinary blocks.
 const SHARD_BYTES_MIN: u64 = 4 << 20;
 
 /// More shards than threads that read do not help.
-const SHARDS_MAX: u64 = 16;
+const SHARDS_MAX: u64 = 64;
 
 /// The memory per entry for the key, the handle and the cache's list.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -32,24 +38,37 @@ const USUAL_BLOCK_BYTES: u64 = 4096;
 /// The share of the memory that rows may take. Scans and index partitions need the rest.
 const ROW_EIGHTHS_MAX: u64 = 5;
 
+/// The share that large blocks may take, if the rows leave it. A value of 16 MiB fits into the
+/// cache of the smallest node.
+const LARGE_EIGHTHS_MAX: u64 = 5;
+
+/// The share that ordinary blocks always keep.
+const ORDINARY_EIGHTHS_MIN: u64 = 1;
+
 /// The blocks cede this multiple of the rows' memory in advance: about the rows in one block. If they
 /// filled the cache first, the allocator could not reuse the scattered evicted blocks for rows.
 const CEDING_FACTOR: u64 = 32;
 
 /// A bounded cache of checked data: decompressed blocks of tables, and pages of stores.
 pub(crate) struct BlockCache {
-    blocks: Cache<BlockKey, Item, BlockWeighter, BuildHasherDefault<BlockHasher>>,
+    blocks: Blocks,
+    /// The blocks above [`ORDINARY_BLOCK_BYTES_MAX`], in one shard.
+    large: Blocks,
     rows: Arc<RowCache>,
     /// The limit for blocks and rows together.
     bytes_max: u64,
-    /// The part of it that the blocks have left to the rows.
-    ceded_bytes: AtomicU64,
+    /// The size that the rows may reach before the memory is divided again.
+    planned_row_bytes: AtomicU64,
+    /// The same for the large blocks. Locked while the memory is divided.
+    planned_large_bytes: Mutex<u64>,
     counters: ReadCounters,
-    /// The point lookups that needed a block since the last flush began.
-    demand: AtomicU64,
+    /// The lookups that earlier flushes have not used up; see [`BlockCache::take_demand`].
+    demand_left: AtomicU64,
     /// None when each table keeps its file open.
     files: Option<OpenFiles>,
 }
+
+type Blocks = Cache<BlockKey, Item, BlockWeighter, BuildHasherDefault<BlockHasher>>;
 
 #[derive(Clone)]
 enum Item {
@@ -57,35 +76,13 @@ enum Item {
     Page(Bytes),
 }
 
-/// Table lookup statistics. A memory-only lookup that is retried on disk counts twice.
-#[derive(Debug, Default)]
-pub(crate) struct ReadCounters {
-    hits: AtomicU64,
-    misses: AtomicU64,
-    filter_useful: AtomicU64,
-    filter_false_positives: AtomicU64,
-}
-
-impl ReadCounters {
-    pub(super) fn missed(&self) {
-        self.misses.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(super) fn filtered(&self) {
-        self.filter_useful.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(super) fn false_positive(&self) {
-        self.filter_false_positives.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Adds these counts to a snapshot of the engine's.
-    pub(crate) fn fill(&self, metrics: &mut StorageMetrics) {
-        metrics.block_cache_hits = self.hits.load(Ordering::Relaxed);
-        metrics.block_cache_misses = self.misses.load(Ordering::Relaxed);
-        metrics.filter_useful = self.filter_useful.load(Ordering::Relaxed);
-        metrics.filter_false_positives = self.filter_false_positives.load(Ordering::Relaxed);
-    }
+/// What a flush should put into the caches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Demand {
+    /// Tables are being read now.
+    pub(crate) for_blocks: bool,
+    /// Tables were read recently. Rows pay off for longer, because they outlast compactions.
+    pub(crate) for_rows: bool,
 }
 
 /// A globally unique block ID. It does not depend on inodes.
@@ -121,23 +118,15 @@ impl BlockCache {
     /// A cache of at most `bytes` of memory for blocks and rows; 0 keeps nothing.
     pub(crate) fn new(bytes: u64) -> Self {
         let shards = (bytes / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX);
-        let options = OptionsBuilder::new()
-            .shards(usize::try_from(shards).expect("shards are few"))
-            .estimated_items_capacity(usize::try_from(bytes / USUAL_BLOCK_BYTES).unwrap_or(0))
-            .weight_capacity(bytes)
-            .build()
-            .expect("both capacities are given");
+        let large_bytes = bytes / 8 * LARGE_EIGHTHS_MAX;
         Self {
-            blocks: Cache::with_options(
-                options,
-                BlockWeighter,
-                BuildHasherDefault::default(),
-                DefaultLifecycle::default(),
-            ),
+            blocks: blocks(bytes, shards, USUAL_BLOCK_BYTES),
+            large: blocks(large_bytes, 1, long(ORDINARY_BLOCK_BYTES_MAX)),
             rows: Arc::new(RowCache::new(bytes / 8 * ROW_EIGHTHS_MAX)),
             bytes_max: bytes,
-            ceded_bytes: AtomicU64::new(0),
-            demand: AtomicU64::new(0),
+            planned_row_bytes: AtomicU64::new(0),
+            planned_large_bytes: Mutex::new(0),
+            demand_left: AtomicU64::new(0),
             counters: ReadCounters::default(),
             files: None,
         }
@@ -157,19 +146,49 @@ impl BlockCache {
 
     /// Records that a point lookup needs a block, and frees memory for the rows of such lookups.
     pub(crate) fn note_demand(&self) {
-        let ceded =
-            (self.rows.peak_bytes() * CEDING_FACTOR).min(self.bytes_max / 8 * ROW_EIGHTHS_MAX);
-        if ceded > self.ceded_bytes.load(Ordering::Relaxed) {
-            self.ceded_bytes.store(ceded, Ordering::Relaxed);
-            self.blocks.set_capacity(self.bytes_max - ceded);
-        }
-        self.demand.fetch_add(1, Ordering::Relaxed);
+        self.follow_rows();
+        self.counters.demanded();
     }
 
-    /// Whether point lookups needed more blocks since the last call than `bytes` would fill. A few
-    /// lookups, such as those of a node's metadata, do not justify caching a whole flush.
-    pub(crate) fn take_demand(&self, bytes: u64) -> bool {
-        self.demand.swap(0, Ordering::Relaxed) > bytes / USUAL_BLOCK_BYTES
+    /// What to cache of a flush of `bytes`. That takes more point lookups in tables than the flush
+    /// has blocks: a few, such as those of a node's metadata, do not justify it. Lookups beyond
+    /// that count for the rows of later flushes, up to the size of the cache.
+    pub(crate) fn take_demand(&self, bytes: u64) -> Demand {
+        let (new, needed) = (self.counters.take_demand(), bytes / USUAL_BLOCK_BYTES);
+        let all = new + self.demand_left.load(Ordering::Relaxed);
+        let left = all.saturating_sub(needed + 1);
+        let left_max = self.bytes_max / USUAL_BLOCK_BYTES;
+        self.demand_left
+            .store(left.min(left_max), Ordering::Relaxed);
+        Demand {
+            for_blocks: new > needed,
+            for_rows: all > needed,
+        }
+    }
+
+    /// Frees memory for the rows, if they have outgrown their part.
+    pub(crate) fn follow_rows(&self) {
+        if self.rows.peak_bytes() > self.planned_row_bytes.load(Ordering::Relaxed) {
+            self.divide();
+        }
+    }
+
+    /// Lowers the sizes of the block caches to what rows and large blocks leave.
+    fn divide(&self) {
+        let mut large = lock(&self.planned_large_bytes);
+        let eighths = |count| self.bytes_max / 8 * count;
+        // Plans ahead, because a division locks all shards.
+        let ahead = |bytes: u64| bytes + bytes / 4;
+        let rows = ahead(self.rows.peak_bytes()).min(eighths(ROW_EIGHTHS_MAX));
+        self.planned_row_bytes.store(rows, Ordering::Relaxed);
+        let ordinary_min = eighths(ORDINARY_EIGHTHS_MIN);
+        let large_max = (self.bytes_max - ordinary_min - rows).min(eighths(LARGE_EIGHTHS_MAX));
+        self.large.set_capacity(large_max);
+        *large = ahead(self.large.weight()).max(*large).min(large_max);
+        let ceded = rows.saturating_mul(CEDING_FACTOR);
+        let taken = ceded.min(eighths(ROW_EIGHTHS_MAX)) + *large;
+        let ordinary = self.bytes_max.saturating_sub(taken);
+        self.blocks.set_capacity(ordinary.max(ordinary_min));
     }
 
     pub(crate) fn files(&self) -> Option<&OpenFiles> {
@@ -177,10 +196,12 @@ impl BlockCache {
     }
 
     pub(super) fn get(&self, key: BlockKey) -> Option<Block> {
-        let Item::Block(block) = self.blocks.get(&key)? else {
+        // The index has only the compressed length, which does not say where to look.
+        let found = self.blocks.get(&key).or_else(|| self.large.get(&key));
+        let Item::Block(block) = found? else {
             return None;
         };
-        self.counters.hits.fetch_add(1, Ordering::Relaxed);
+        self.counters.hit();
         Some(block)
     }
 
@@ -189,12 +210,12 @@ impl BlockCache {
             self.counters.missed();
             return None;
         };
-        self.counters.hits.fetch_add(1, Ordering::Relaxed);
+        self.counters.hit();
         Some(page)
     }
 
     pub(crate) fn insert_page(&self, table: TableId, offset: u64, page: Bytes) {
-        if page.len() <= CACHED_BLOCK_BYTES_MAX {
+        if page.len() <= ORDINARY_BLOCK_BYTES_MAX {
             let key = BlockKey { table, offset };
             self.blocks.insert(key, Item::Page(page));
         }
@@ -205,8 +226,21 @@ impl BlockCache {
     }
 
     pub(super) fn insert(&self, key: BlockKey, block: &Block) {
-        if block.bytes() <= CACHED_BLOCK_BYTES_MAX {
+        if block.bytes() <= ORDINARY_BLOCK_BYTES_MAX {
             self.blocks.insert(key, Item::Block(block.clone()));
+        } else {
+            self.large.insert(key, Item::Block(block.clone()));
+            let has_outgrown = self.large.weight() > *lock(&self.planned_large_bytes);
+            if has_outgrown {
+                self.divide();
+            }
+        }
+    }
+
+    /// Frees the large blocks of a table that is closed, so that their part need not grow.
+    pub(super) fn remove_large(&self, table: TableId) {
+        if !self.large.is_empty() {
+            self.large.retain(|key, _| key.table != table);
         }
     }
 
@@ -216,8 +250,20 @@ impl BlockCache {
 
     /// The current memory use.
     pub(crate) fn bytes(&self) -> u64 {
-        self.blocks.weight() + self.rows.peak_bytes()
+        self.blocks.weight() + self.large.weight() + self.rows.peak_bytes()
     }
+}
+
+/// A cache of `bytes` for blocks of about `block_bytes`.
+fn blocks(bytes: u64, shards: u64, block_bytes: u64) -> Blocks {
+    let options = OptionsBuilder::new()
+        .shards(usize::try_from(shards).expect("shards are few"))
+        .estimated_items_capacity(usize::try_from(bytes / block_bytes).unwrap_or(0))
+        .weight_capacity(bytes)
+        .build()
+        .expect("both capacities are given");
+    let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
+    Cache::with_options(options, BlockWeighter, hasher, lifecycle)
 }
 
 #[derive(Clone)]

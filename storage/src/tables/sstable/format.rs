@@ -140,6 +140,15 @@ pub(super) fn open_block(
     }
 }
 
+/// The length that `stored`, a block with its trailer, claims to have after [`open_block`].
+pub(super) fn opened_bytes(stored: &[u8]) -> Option<usize> {
+    let (payload, [kind, ..]) = stored.split_last_chunk::<BLOCK_TRAILER_BYTES>()?;
+    if *kind != LZ4 {
+        return Some(payload.len());
+    }
+    usize::try_from(u32::from_le_bytes(*payload.first_chunk()?)).ok()
+}
+
 fn decompress(payload: &[u8]) -> Option<Vec<u8>> {
     let (length, compressed) = payload.split_first_chunk()?;
     let length = usize::try_from(u32::from_le_bytes(*length)).ok()?;

@@ -1,6 +1,7 @@
 //! Opens a table and looks up single keys.
 
 pub(super) mod open_files;
+mod page_cache;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -72,6 +73,7 @@ impl Drop for SstableReader {
         if let Some(files) = self.cache.files() {
             files.remove(self.id);
         }
+        self.cache.remove_large(self.id);
     }
 }
 
@@ -188,9 +190,9 @@ impl SstableReader {
         }
     }
 
-    /// Like `get`, but never reads the file.
+    /// Like `get`, but never waits for the disk.
     pub(crate) fn get_cached(&self, user_key: &[u8], sequence: SequenceNumber) -> CachedLookup {
-        let load = |handle| Ok(self.cached_block(handle));
+        let load = |handle| Ok(self.block_without_waiting(handle));
         // `get` will hit the same fault and report it.
         self.search(user_key, sequence, load)
             .unwrap_or(CachedLookup::NeedsDisk)

@@ -46,10 +46,9 @@ impl TableOutput {
     }
 
     /// Puts the blocks into the cache as they are written, so that reads of keys that leave the
-    /// memtables need no disk. Does nothing while tables are rarely read.
-    pub(super) fn cache_blocks(&mut self, flushed_bytes: u64) {
-        let cache = self.catalog.cache();
-        self.cache = cache.take_demand(flushed_bytes).then(|| Arc::clone(cache));
+    /// memtables need no disk.
+    pub(super) fn cache_blocks(&mut self) {
+        self.cache = Some(Arc::clone(self.catalog.cache()));
     }
 
     /// Adds an entry. Keys must be strictly ascending.

@@ -18,7 +18,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Keyspace;
 use crate::keyspace::flush_control::FlushControl;
 use crate::tables::catalog::{Committed, TableChange};
-use crate::tables::row_cache::Rows;
+use crate::tables::row_cache::RowUpdates;
 use crate::tables::stores::{Store, StoreKind};
 use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
@@ -42,7 +42,7 @@ pub(super) struct Flush {
     merge: MemtableMerge,
     /// The ranges that were deleted in the memtables.
     deleted: RangeSet,
-    rows: Option<Arc<Rows>>,
+    rows: Option<RowUpdates>,
     output: Output,
     /// The bytes of keys and values so far.
     merged_bytes: usize,
@@ -70,10 +70,9 @@ impl Flush {
         let memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
         let last_sequence = memtables.first()?.published();
         let merge = MemtableMerge::new(&memtables);
-        let (deleted, rows) = (merge.deleted(), sources.rows().cloned());
-        if let Some(rows) = &rows {
-            rows.begin_flush(last_sequence, !deleted.is_empty());
-        }
+        let deleted = merge.deleted();
+        let rows = sources.rows();
+        let mut rows = rows.map(|rows| rows.begin_flush(last_sequence, &deleted));
         let output = if let Some(kind) = StoreKind::of(version.options().kind()) {
             let base = version.store().cloned();
             let output = StoreOutput::new(&parts.catalog, kind, base, deleted.clone());
@@ -83,7 +82,13 @@ impl Flush {
             let ranges = deleted.within(version.spans());
             let mut output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, ranges);
             let bytes = memtables.iter().map(|memtable| long(memtable.bytes()));
-            output.cache_blocks(bytes.sum());
+            let demand = parts.catalog.cache().take_demand(bytes.sum());
+            if demand.for_blocks {
+                output.cache_blocks();
+            }
+            if let Some(rows) = &mut rows {
+                rows.adds_rows = demand.for_rows;
+            }
             Output::Tables(Box::new(output), None)
         };
         Some(Self {
@@ -190,6 +195,7 @@ impl Flush {
     /// Replaces the memtables with the output. Returns the size of the tables, or of the entries
     /// given to a store; `None` if the keyspace's contents were replaced meanwhile.
     pub(super) fn commit(self, parts: &FlushParts) -> Result<Option<u64>, StorageError> {
+        parts.catalog.cache().follow_rows();
         let (keyspace, memtables) = (&self.keyspace, &self.memtables);
         let publish = |version: &Arc<_>| keyspace.publish_flushed(version, memtables);
         match self.output {

@@ -312,3 +312,30 @@ fn rows_and_blocks_share_the_size_of_the_cache() {
     let size = DatabaseOptions::for_tests().block_cache_bytes;
     assert!((size / 2..=size).contains(&used), "{used}");
 }
+
+#[test]
+fn rows_of_a_flush_outlast_a_compaction_and_a_delete_of_another_range() {
+    let options = DatabaseOptions {
+        block_cache_bytes: 1 << 20,
+        ..DatabaseOptions::for_tests()
+    };
+    let fixture = Fixture::with(options, KeyspaceOptions::unlogged());
+    fixture.put_one("a", "old");
+    fixture.put_one("z", "old");
+    fixture.settle();
+    assert!(fixture.view().get(b"a").unwrap().is_some());
+    for key in ["b", "c"] {
+        fixture.put_one(key, "new");
+    }
+    fixture.settle();
+    let mut batch = WriteBatch::new();
+    batch.delete_range("c", "d");
+    fixture.write(batch).unwrap();
+    fixture.settle();
+    assert!(fixture.metrics().compactions > 0);
+    let view = fixture.view();
+    assert_eq!(view.get_cached(b"a"), Cached::Hit(Some("old".into())));
+    assert_eq!(view.get_cached(b"b"), Cached::Hit(Some("new".into())));
+    assert_eq!(view.get_cached(b"z"), Cached::NeedsDisk, "it has no row");
+    assert_eq!(view.get(b"c").unwrap(), None);
+}

@@ -41,6 +41,11 @@ impl OpenFiles {
         Ok(file)
     }
 
+    /// Returns a table's file if it is open. Opening may wait for the disk.
+    pub(crate) fn get_open(&self, table: TableId) -> Option<Arc<dyn VfsFile>> {
+        self.files.get(&table)
+    }
+
     /// Closes a dropped table's file. A deleted file uses disk space while it is open.
     pub(crate) fn remove(&self, table: TableId) {
         self.files.remove(&table);

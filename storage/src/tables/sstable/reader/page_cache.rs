@@ -1,0 +1,40 @@
+//! Reads blocks that the block cache lacks, but the operating system has in memory.
+//!
+//! Such a read takes microseconds, which is less than handing it to a thread that may wait for the
+//! disk. It reports no fault: the read on that thread meets it again.
+
+use super::SstableReader;
+use crate::tables::sstable::block::Block;
+use crate::tables::sstable::cache::ORDINARY_BLOCK_BYTES_MAX;
+use crate::tables::sstable::format::{Handle, open_block, opened_bytes};
+
+impl SstableReader {
+    /// Gets a block without waiting for the disk, and adds it to the cache. A large block is not
+    /// read: copying and checking it would hold up a caller that must not wait.
+    pub(in crate::tables::sstable) fn block_without_waiting(
+        &self,
+        handle: Handle,
+    ) -> Option<Block> {
+        self.cached_block(handle)
+            .or_else(|| self.block_in_page_cache(handle))
+    }
+
+    fn block_in_page_cache(&self, handle: Handle) -> Option<Block> {
+        if handle.stored_bytes() > ORDINARY_BLOCK_BYTES_MAX {
+            return None;
+        }
+        let shared = || self.cache.files()?.get_open(self.id);
+        let file = self.file.clone().or_else(shared)?;
+        let mut stored = vec![0; handle.stored_bytes()];
+        if !file.read_cached(&mut stored, handle.offset)
+            || opened_bytes(&stored)? > ORDINARY_BLOCK_BYTES_MAX
+        {
+            return None;
+        }
+        let bytes = open_block(stored, handle.offset, self.salt).ok()?;
+        let block = Block::decode(bytes.into()).ok()?;
+        self.cache.counters().missed();
+        self.cache.insert(self.key(handle), &block);
+        Some(block)
+    }
+}
