@@ -3,6 +3,7 @@
 pub(crate) mod compaction;
 pub(crate) mod flush;
 pub(crate) mod ingest;
+pub(crate) mod parts;
 mod rotation;
 pub(crate) mod scrub;
 pub(crate) mod staging;

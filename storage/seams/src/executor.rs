@@ -78,6 +78,11 @@ pub trait Executor: Send + Sync + 'static {
         self.spawn(name, job)
     }
 
+    /// How many jobs can compute at the same time. The engine divides large tasks by it.
+    fn core_count(&self) -> usize {
+        1
+    }
+
     /// Runs `work` where it may block, then its completion. Only the completion may publish the
     /// result, because the simulator inserts disk latency between the two.
     fn run_blocking(&self, work: BlockingWork);

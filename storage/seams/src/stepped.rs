@@ -13,6 +13,7 @@ use crate::{BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Monotonic
 pub struct SteppedExecutor {
     clock: Arc<dyn Clock>,
     shared: Arc<Mutex<Shared>>,
+    core_count: usize,
 }
 
 #[derive(Default)]
@@ -37,7 +38,15 @@ impl SteppedExecutor {
         Self {
             clock,
             shared: Arc::default(),
+            core_count: 1,
         }
+    }
+
+    /// Reports `count` cores, so that the engine starts the jobs of such a machine.
+    #[must_use]
+    pub fn with_cores(mut self, count: usize) -> Self {
+        self.core_count = count;
+        self
     }
 
     /// Runs one blocking task or one step of a ready job, with its completions. Returns false if
@@ -149,6 +158,10 @@ impl Executor for SteppedExecutor {
             index,
             shared: Arc::downgrade(&self.shared),
         }))
+    }
+
+    fn core_count(&self) -> usize {
+        self.core_count
     }
 
     fn run_blocking(&self, work: BlockingWork) {

@@ -69,6 +69,10 @@ impl Executor for ThreadExecutor {
         JobHandle::new(self.control(name, job))
     }
 
+    fn core_count(&self) -> usize {
+        thread::available_parallelism().map_or(1, usize::from)
+    }
+
     /// # Panics
     /// When the system cannot start a thread, and there is none yet.
     fn run_blocking(&self, work: BlockingWork) {

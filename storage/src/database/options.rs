@@ -58,7 +58,7 @@ pub struct DatabaseOptions {
     /// raised to at least the compaction trigger times the tables per flush. Default 36.
     pub level_0_stop_tables: usize,
     /// The compaction rate limit. A low limit leaves more disk bandwidth for other work, but stalls
-    /// writes if compaction falls behind. Default `None` (unlimited).
+    /// writes if compaction falls behind. With a limit, one thread compacts. Default `None` (unlimited).
     pub compaction_bytes_per_second: Option<u64>,
     /// The format of new tables, until [`write_sstables`](crate::Database::write_sstables) changes
     /// it. Default: the newest.
@@ -104,7 +104,20 @@ const FITTED_BYTES: u64 = 4 << 30;
 /// The lower bound for scaled sizes, however small the volume is.
 const FITTED_BYTES_MIN: u64 = 256 << 10;
 
+/// Beyond this many threads, one merge waits for the disk or for its own start and commit.
+const MERGE_THREADS_MAX: usize = 8;
+
 impl DatabaseOptions {
+    /// The threads that write one flush or compaction: half of the cores, so that requests keep the
+    /// rest. A thread needs up to about a table's size in memory for its index, filter and input
+    /// blocks, and together they get no more than the memtables and a quarter of the caches.
+    pub(crate) fn merge_thread_count(&self, core_count: usize) -> usize {
+        let memtables = long(self.memtable_bytes).saturating_mul(long(self.memtables_max));
+        let memory = memtables.saturating_add(self.block_cache_bytes / 4);
+        let affordable = index(memory / self.table_bytes.max(1));
+        (core_count / 2).min(affordable).clamp(1, MERGE_THREADS_MAX)
+    }
+
     /// The level 0 table count that stalls writes. It is high enough that writes never stall before
     /// a compaction is due, or because one flush wrote many small tables.
     pub(crate) fn level_0_tables_max(&self) -> usize {

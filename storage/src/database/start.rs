@@ -28,7 +28,8 @@ use crate::log::wal::recover::Recovery;
 use crate::log::{LogNumber, LogShared, LogState, ReplayLogs};
 use crate::tables::catalog::Catalog;
 use crate::upkeep::compaction::{CompactionCounters, CompactionOptions, Compactor};
-use crate::upkeep::flush::{FlushJob, FlushParts};
+use crate::upkeep::flush::{FLUSH_MEMTABLES_MAX, FlushJob, FlushParts};
+use crate::upkeep::parts::Helpers;
 use crate::upkeep::scrub::{ScrubCounters, ScrubFiles, ScrubFilesParts, ScrubJob, ScrubParts};
 
 /// The state that an open has read from a directory, besides the catalog.
@@ -105,6 +106,7 @@ pub(super) fn start(
         interval: options.flush_interval,
         wal_bytes_max: options.wal_bytes_max,
         table_bytes: options.table_bytes,
+        helpers: flush_helpers(&options, &seams),
     };
     let (limits, reclaimer) = (Limits::from(&options), Arc::clone(replayed.reclaimer()));
     let flush = FlushControl::new(&catalog, &commits, notices, &limits, reclaimer, tables);
@@ -172,6 +174,13 @@ fn start_compaction(
         let subject = |keyspace| Arc::new(keyspace) as Arc<dyn Subject>;
         changes.tables.take().into_iter().map(subject).collect()
     };
+    // Only the job itself keeps a rate limit.
+    let thread_count = match options.compaction_bytes_per_second {
+        Some(_) => 1,
+        None => options.merge_thread_count(seams.executor.core_count()),
+    };
+    let helpers = Helpers::spawn(&*seams.executor, "compaction", thread_count);
+    let board = helpers.board();
     let job = Compactor::new(
         Arc::clone(catalog),
         Box::new(subjects),
@@ -179,16 +188,30 @@ fn start_compaction(
         Arc::clone(&seams.clock),
         Arc::clone(&counters),
         Arc::clone(tables),
+        helpers,
     );
     let job = seams.executor.spawn_idle("compaction", Box::new(job));
+    board.attach(job.clone());
     notices.attach_compactor(job.clone());
     Compaction { job, counters }
 }
 
+fn flush_helpers(options: &DatabaseOptions, seams: &Seams) -> Helpers {
+    let thread_count = options.merge_thread_count(seams.executor.core_count());
+    Helpers::spawn(
+        &*seams.executor,
+        "flush",
+        thread_count.min(FLUSH_MEMTABLES_MAX),
+    )
+}
+
 fn start_flush(parts: FlushParts, seams: &Seams, control: FlushControl) -> Arc<FlushControl> {
     let (control, poison) = (Arc::new(control), Arc::clone(&parts.wal.poison));
+    let board = parts.helpers.board();
     let job = FlushJob::new(parts, Arc::clone(&control));
-    control.attach(seams.executor.spawn_idle("flush", Box::new(job)));
+    let job = seams.executor.spawn_idle("flush", Box::new(job));
+    board.attach(job.clone());
+    control.attach(job);
     let flush = Arc::downgrade(&control);
     // Stalled writers would otherwise wait forever.
     poison.on_poisoned(Box::new(move |_| {

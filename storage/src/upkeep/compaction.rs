@@ -4,8 +4,9 @@
 //! the overlapping ones of a lower level. The bottom level holds nearly all data. A keyspace may
 //! use size-tiered runs instead. [`shape`] computes targets and scores, [`pick`] and [`tiered`]
 //! choose inputs, [`merge`] orders them, and [`retention`] decides what is kept; only [`output`]
-//! and [`run`] do I/O. The job runs one compaction at a time in small steps. It waits for no other
-//! thread, and only stalled writers wait for it.
+//! and [`run`] do I/O. The job runs one compaction at a time in small steps. With enough cores,
+//! [`split`] divides it into key ranges that are merged side by side. Only stalled writers wait
+//! for the job.
 //!
 //! ```text
 //! pick --> one table, nothing below --> commit: it changes its level
@@ -26,6 +27,8 @@ mod retention;
 mod retry;
 mod run;
 mod shape;
+mod span;
+mod split;
 mod tiered;
 
 #[cfg(test)]

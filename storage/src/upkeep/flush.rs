@@ -3,7 +3,8 @@
 //! One job serves all keyspaces, one task at a time, so flushes and installs are ordered. A flush
 //! writes the newest version of each key in the oldest frozen memtables to level 0. It commits only
 //! when the write-ahead log is durable up to its end at the time of the freeze: flushed data must
-//! never be ahead of the log it was applied from.
+//! never be ahead of the log it was applied from. When several memtables wait, helper jobs write
+//! key ranges of the flush side by side.
 //!
 //! ```text
 //!   idle --> writing, 1 MiB a step --> waiting for the log --> committed, published, listener called
@@ -21,6 +22,7 @@ mod install;
 mod job;
 mod log_wait;
 mod output;
+mod part;
 mod rewrite;
 mod run;
 mod schedule;
@@ -30,3 +32,4 @@ mod tests;
 
 pub(crate) use job::{FlushJob, FlushParts};
 pub(crate) use output::TableOutput;
+pub(crate) use run::FLUSH_MEMTABLES_MAX;

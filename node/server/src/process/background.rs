@@ -29,6 +29,10 @@ impl Executor for PriorityExecutor {
         self.0.spawn(name, Box::new(Background { job, is_lowered }))
     }
 
+    fn core_count(&self) -> usize {
+        self.0.core_count()
+    }
+
     fn run_blocking(&self, work: BlockingWork) {
         self.0.run_blocking(work);
     }

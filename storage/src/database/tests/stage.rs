@@ -25,8 +25,13 @@ pub(crate) struct Stage {
 
 impl Stage {
     pub(crate) fn new(vfs: Arc<dyn Vfs>) -> Self {
+        Self::with_cores(vfs, 1)
+    }
+
+    fn with_cores(vfs: Arc<dyn Vfs>, core_count: usize) -> Self {
         let clock = Arc::new(ManualClock::new());
-        let executor = Arc::new(SteppedExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>));
+        let executor = SteppedExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>);
+        let executor = Arc::new(executor.with_cores(core_count));
         let seams = Seams {
             vfs,
             clock: Arc::clone(&clock) as Arc<dyn Clock>,
@@ -139,8 +144,17 @@ impl Site {
 
     /// A new database gets its identity from `seed`.
     pub(crate) fn seeded(disk: MemFs, options: DatabaseOptions, seed: u64) -> Self {
+        Self::open(disk, options, seed, 1)
+    }
+
+    /// With the jobs of a machine that has `core_count` cores.
+    pub(crate) fn with_cores(disk: MemFs, options: DatabaseOptions, core_count: usize) -> Self {
+        Self::open(disk, options, 1, core_count)
+    }
+
+    fn open(disk: MemFs, options: DatabaseOptions, seed: u64, core_count: usize) -> Self {
         let faults = FaultFs::over(disk.clone());
-        let mut stage = Stage::new(Arc::new(faults.clone()));
+        let mut stage = Stage::with_cores(Arc::new(faults.clone()), core_count);
         stage.seams.rng = Arc::new(SeededRng::new(seed));
         Self {
             database: stage.open_with(options.clone()).unwrap(),

@@ -3,6 +3,8 @@
 use std::hint::black_box;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::Memtable;
 use super::sort::sorted;
 use super::versions::Version;
@@ -46,6 +48,22 @@ impl MemtableMerge {
             .iter()
             .map(|memtable| memtable.ranges.to_set());
         sets.fold(RangeSet::default(), |all, set| all.union(&set))
+    }
+
+    /// Splits off the first of `count` similar key ranges, and returns it with its last key.
+    pub(crate) fn split_off_first(&mut self, count: usize) -> Option<(Self, Bytes)> {
+        let key = |id: &VersionId| version_at(&self.memtables, *id).key.as_slice();
+        let rest = self.rest.as_slice();
+        let last = key(rest.get((rest.len() / count).checked_sub(1)?)?);
+        let length = rest.partition_point(|id| key(id) <= last);
+        let last = Bytes::copy_from_slice(last);
+        let ids: Vec<_> = self.rest.by_ref().take(length).collect();
+        let first = Self {
+            memtables: self.memtables.clone(),
+            rest: ids.into_iter(),
+            prefetch_at: usize::MAX,
+        };
+        Some((first, last))
     }
 
     /// The next key, with the trailer and the value of its newest version.

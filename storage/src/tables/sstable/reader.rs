@@ -2,6 +2,7 @@
 
 pub(super) mod open_files;
 mod page_cache;
+mod samples;
 
 use std::io;
 use std::path::{Path, PathBuf};

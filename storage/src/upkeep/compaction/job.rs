@@ -12,23 +12,21 @@ use super::candidates::{Candidates, Picked};
 use super::full::FullCompactions;
 use super::pick::{Compaction, pick_from_l0};
 use super::retry::Retry;
-use super::run::{Failure, Progress, Run};
+use super::run::Failure;
 use super::shape::shape;
+use super::split::{RunPart, SplitRun, part_count};
 use super::{CompactionCounters, CompactionOptions};
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::event::Event;
 use crate::base::ids::KeyspaceId;
-use crate::disk::file_number::FileNumber;
 use crate::keyspace::pace::{L0Forecast, Throughput, time_at_rate};
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{Catalog, Committed, CompactionStyle, TableChange};
 use crate::tables::sstable::SstableError;
-use crate::tables::table::{Table, TableMeta};
+use crate::tables::table::Table;
 use crate::tables::version::Version;
-
-/// How much input one step merges: some milliseconds of work.
-const STEP_BYTES: usize = 1 << 20;
+use crate::upkeep::parts::{Helpers, Outcome};
 
 /// A deep merge is suspended when L0 reaches 1/N of the stall limit, where throttling begins.
 const URGENT_DIVISOR: usize = 3;
@@ -72,6 +70,8 @@ pub(crate) struct Compactor {
     retry: Retry,
     /// Callbacks to run after the step, with no locks held.
     completions: Vec<Completion>,
+    /// Dropped after the work, so that they have nothing left to do when they are stopped.
+    helpers: Helpers,
 }
 
 /// A running compaction.
@@ -79,7 +79,7 @@ struct Work {
     subject: Arc<dyn Subject>,
     id: KeyspaceId,
     compaction: Compaction<Table>,
-    run: Run,
+    run: SplitRun,
     begun: Monotonic,
     /// It cannot be suspended again before it has read this many bytes.
     suspend_after: u64,
@@ -115,6 +115,7 @@ impl Compactor {
         clock: Arc<dyn Clock>,
         counters: Arc<CompactionCounters>,
         l0_forecast: Arc<L0Forecast>,
+        helpers: Helpers,
     ) -> Self {
         Self {
             catalog,
@@ -134,6 +135,7 @@ impl Compactor {
             resume: None,
             retry: Retry::default(),
             completions: Vec::new(),
+            helpers,
         }
     }
 
@@ -163,7 +165,7 @@ impl Compactor {
             return self.wait_for_expiry();
         };
         self.last_drained.get_or_insert(now);
-        self.start(&subject, &version, compaction)
+        self.start(&subject, &version, compaction, &options)
     }
 
     /// Takes the notices, and ends the work on tables that are gone, which keeps them on disk.
@@ -172,11 +174,8 @@ impl Compactor {
             self.requested.accept(&subject);
             self.candidates.note(subject);
         }
-        let suspended = self.suspended.take_if(|held| held.work.is_obsolete());
-        let running = self.work.take_if(|work| work.is_obsolete());
-        for work in running.into_iter().chain(suspended.map(|held| held.work)) {
-            self.catalog.discard(work.run.numbers());
-        }
+        self.suspended.take_if(|held| held.work.is_obsolete());
+        self.work.take_if(|work| work.is_obsolete());
     }
 
     /// Starts a compaction. A trivial move is committed immediately.
@@ -185,15 +184,18 @@ impl Compactor {
         subject: &Arc<dyn Subject>,
         version: &Arc<Version>,
         compaction: Compaction<Table>,
+        fitted: &CompactionOptions,
     ) -> Next {
         if compaction.trivial_move {
-            let moved = compaction.upper.iter().map(|table| table.meta().clone());
-            let moved = moved.collect();
-            return self.commit(&**subject, version.id(), &compaction, moved, &[]);
+            return self.commit(&**subject, version.id(), &compaction, Vec::new());
         }
-        let table_bytes = self.options.table_bytes;
-        let time = subject.expired_by();
-        match Run::start(&self.catalog, version, &compaction, table_bytes, time) {
+        let (bytes, time) = (fitted.table_bytes, subject.expired_by());
+        let count = part_count(
+            compaction.input_bytes(),
+            fitted,
+            self.helpers.thread_count(),
+        );
+        match SplitRun::start(&self.catalog, version, &compaction, bytes, time, count) {
             Ok(run) => {
                 let work = Work {
                     subject: Arc::clone(subject),
@@ -203,11 +205,9 @@ impl Compactor {
                     begun: self.clock.monotonic(),
                     suspend_after: 0,
                 };
-                self.forecast(&work);
-                self.work = Some(work);
-                Next::Again
+                self.continue_with(work)
             }
-            Err(failure) => self.fail(&**subject, version.id(), &failure, &[]),
+            Err(failure) => self.fail(&**subject, version.id(), &failure),
         }
     }
 
@@ -250,31 +250,37 @@ impl Compactor {
         let pause = self.clock.monotonic().saturating_duration_since(since);
         work.begun = work.begun + pause;
         work.suspend_after = work.run.bytes_read().saturating_add(bytes);
+        self.continue_with(work)
+    }
+
+    fn continue_with(&mut self, work: Work) -> Next {
+        work.run.share_with(&self.helpers);
         self.forecast(&work);
         self.work = Some(work);
         Next::Again
     }
 
-    fn advance_work(&mut self, mut work: Work) -> Next {
+    fn advance_work(&mut self, work: Work) -> Next {
         let (begun, before) = (self.clock.monotonic(), work.run.bytes_read());
-        let progress = work.run.step(STEP_BYTES);
+        let progress = work.run.step();
         let merged = work.run.bytes_read() - before;
         let rate = self.options.bytes_per_second;
         // The rate limit delays the next step, even that of another compaction.
         self.resume = rate.map(|rate| begun + time_at_rate(merged, rate));
         match progress {
-            Ok(Progress::More) => {
+            Ok(outcome @ (Outcome::More | Outcome::Waiting)) => {
                 if !self.has_space_for(&work) {
                     let error = StorageError::DiskFull { is_visible: false };
-                    return self.retry_later(work.subject.name(), &error, work.run.numbers());
+                    return self.retry_later(work.subject.name(), &error);
                 }
                 self.forecast(&work);
                 self.work = Some(work);
-                self.resume.map_or(Next::Again, Next::At)
+                match outcome {
+                    Outcome::Waiting => Next::Idle,
+                    _ => self.resume.map_or(Next::Again, Next::At),
+                }
             }
-            Ok(Progress::Done) => {
-                let tables = work.run.tables().iter().map(TableMeta::new).collect();
-                let numbers = work.run.numbers();
+            Ok(Outcome::Done(parts)) => {
                 let now = self.clock.monotonic();
                 let elapsed = now.saturating_duration_since(work.begun);
                 self.speed.measured(work.compaction.input_bytes(), elapsed);
@@ -289,9 +295,9 @@ impl Compactor {
                     let pause = resume.saturating_duration_since(now);
                     self.l0_forecast.expect_in(pause);
                 }
-                self.commit(&*work.subject, work.id, &work.compaction, tables, numbers)
+                self.commit(&*work.subject, work.id, &work.compaction, parts)
             }
-            Err(failure) => self.fail(&*work.subject, work.id, &failure, work.run.numbers()),
+            Err(failure) => self.fail(&*work.subject, work.id, &failure),
         }
     }
 
@@ -333,15 +339,20 @@ impl Compactor {
         self.l0_forecast.expect_in(self.speed.time_for(left));
     }
 
-    /// Commits `tables` in place of the inputs. The new `files` are discarded if that fails.
+    /// Commits the outputs of `parts` in place of the inputs, or a trivial move, in one edit.
     fn commit(
         &mut self,
         subject: &dyn Subject,
         id: KeyspaceId,
         compaction: &Compaction<Table>,
-        tables: Vec<TableMeta>,
-        files: &[FileNumber],
+        parts: Vec<RunPart>,
     ) -> Next {
+        let tables: Vec<_> = if compaction.trivial_move {
+            let moved = compaction.upper.iter();
+            moved.map(|table| table.meta().clone()).collect()
+        } else {
+            parts.iter().flat_map(RunPart::tables).collect()
+        };
         let output_level = compaction.output_level;
         let written: u64 = tables.iter().map(|table| table.bytes).sum();
         let (count, moved) = (tables.len(), compaction.trivial_move);
@@ -360,6 +371,7 @@ impl Compactor {
         let publish = |version: &Arc<Version>| subject.publish(version);
         match self.catalog.commit(id, change, publish) {
             Ok(Committed::Published(_)) => {
+                parts.into_iter().for_each(RunPart::keep);
                 let read = compaction.input_bytes();
                 if !moved {
                     self.counters.done(read, written);
@@ -391,24 +403,14 @@ impl Compactor {
                 );
                 Next::Again
             }
-            Ok(Committed::Declined) => {
-                self.catalog.discard(files);
-                Next::Again
-            }
-            Err(error) => self.retry_later(subject.name(), &error, files),
+            Ok(Committed::Declined) => Next::Again,
+            Err(error) => self.retry_later(subject.name(), &error),
         }
     }
 
-    fn fail(
-        &mut self,
-        subject: &dyn Subject,
-        id: KeyspaceId,
-        failure: &Failure,
-        files: &[FileNumber],
-    ) -> Next {
+    fn fail(&mut self, subject: &dyn Subject, id: KeyspaceId, failure: &Failure) -> Next {
         match failure {
             Failure::Input(error @ (SstableError::Corruption(_) | SstableError::Newer { .. })) => {
-                self.catalog.discard(files);
                 self.candidates
                     .halt(subject.handle_id(), id, error.clone().into());
                 self.counters.failed();
@@ -417,14 +419,13 @@ impl Compactor {
                 Next::Again
             }
             Failure::Input(error) | Failure::Output(error) => {
-                self.retry_later(subject.name(), &error.clone().into(), files)
+                self.retry_later(subject.name(), &error.clone().into())
             }
         }
     }
 
-    /// Discards `files` and schedules a retry.
-    fn retry_later(&mut self, keyspace: &str, error: &StorageError, files: &[FileNumber]) -> Next {
-        self.catalog.discard(files);
+    /// Schedules a retry.
+    fn retry_later(&mut self, keyspace: &str, error: &StorageError) -> Next {
         self.counters.failed();
         let space = self.catalog.space();
         space.note_merged(0);
@@ -466,7 +467,8 @@ impl Job for Compactor {
                         since: now,
                         bytes: compaction.input_bytes(),
                     });
-                    self.start(&subject, &version, compaction)
+                    let options = self.options.within(self.catalog.space(), 0);
+                    self.start(&subject, &version, compaction, &options)
                 }
             },
             (Some(work), suspended) => {
@@ -477,15 +479,6 @@ impl Job for Compactor {
         Step {
             next,
             completions: std::mem::take(&mut self.completions),
-        }
-    }
-}
-
-impl Drop for Compactor {
-    fn drop(&mut self) {
-        let suspended = self.suspended.as_ref().map(|suspended| &suspended.work);
-        for work in self.work.iter().chain(suspended) {
-            self.catalog.discard(work.run.numbers());
         }
     }
 }

@@ -41,6 +41,10 @@ impl<S: Source> Merge<S> {
         source.entry().is_some().then_some(source)
     }
 
+    pub(super) fn sources(&self) -> &[S] {
+        &self.sources
+    }
+
     pub(super) fn advance(&mut self) -> Result<(), S::Error> {
         let Some(winner) = self.tree.winner() else {
             return Ok(());

@@ -17,7 +17,7 @@ use crate::tables::sstable::{SstableError, SstableOptions, SstableSummary, Sstab
 /// A table is cut once it overlaps more than this many table sizes in the next level.
 const OVERLAP_TABLES_MAX: u64 = 10;
 
-/// The output tables of one compaction.
+/// The output tables of one merge. Dropping it discards their files, unless `keep` was called.
 pub(super) struct Outputs {
     catalog: Arc<Catalog>,
     sstable: SstableOptions,
@@ -97,9 +97,9 @@ impl Outputs {
         Ok(())
     }
 
-    /// All created files. They must be discarded unless they are committed.
-    pub(super) fn numbers(&self) -> &[FileNumber] {
-        &self.numbers
+    /// Keeps the files, once they are committed.
+    pub(super) fn keep(mut self) {
+        self.numbers.clear();
     }
 
     /// The length of all that was written so far.
@@ -118,6 +118,15 @@ impl Outputs {
             self.finished.push(writer.finish(deleted)?);
         }
         Ok(())
+    }
+}
+
+impl Drop for Outputs {
+    fn drop(&mut self) {
+        self.current = None;
+        if !self.numbers.is_empty() {
+            self.catalog.discard(&self.numbers);
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! One compaction from its first input byte to tables that are ready to be committed.
+//! One key range of a compaction, from its first input byte to tables that are ready to be committed.
 
 use std::sync::Arc;
 use std::vec;
@@ -11,16 +11,17 @@ use super::output::{Cutter, Outputs};
 use super::pick::Compaction;
 use super::retention::{Decision, OlderTables, OutOfOrder, Retention};
 use super::shape::shape;
+use super::span::Span;
 use crate::base::codec::long;
-use crate::disk::file_number::FileNumber;
 use crate::entries::expiring::has_expired;
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::Catalog;
-use crate::tables::sstable::{EntryCursor, SstableError, SstableReader, SstableSummary};
+use crate::tables::sstable::{EntryCursor, SstableError, SstableSummary};
 use crate::tables::table::Table;
 use crate::tables::version::Version;
+use crate::upkeep::parts::Progress;
 
 /// Why a compaction failed.
 #[derive(Clone, Debug)]
@@ -31,18 +32,10 @@ pub(super) enum Failure {
     Output(SstableError),
 }
 
-/// How far a compaction has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
-    /// There is more to merge.
-    More,
-    /// All outputs are durable under their names.
-    Done,
-}
-
-/// A running merge. It keeps its inputs open even if their version is replaced.
+/// A running merge. It keeps its inputs open even if their version is replaced. Dropping it discards
+/// its outputs.
 ///
-/// Invariant: every input entry is counted exactly once, as written or as dropped.
+/// Invariant: every input entry of its span is counted exactly once, as written or as dropped.
 pub(super) struct Run {
     merge: Merge<TableRun>,
     retention: Retention<Table>,
@@ -50,20 +43,21 @@ pub(super) struct Run {
     /// Values that have expired by this time are dropped.
     time: WallMillis,
     bytes_read: u64,
-    entries_expected: u64,
+    entries_of_all_spans: u64,
     entries_read: u64,
     entries_written: u64,
     entries_dropped: u64,
 }
 
 impl Run {
-    /// Positions the merge at the start of the inputs.
+    /// Positions the merge at the first inputs within `span`.
     pub(super) fn start(
         catalog: &Arc<Catalog>,
         version: &Version,
         compaction: &Compaction<Table>,
         table_bytes: u64,
         time: WallMillis,
+        span: &Span,
     ) -> Result<Self, Failure> {
         let mut runs: Vec<Vec<_>> = if compaction.upper_level == 0 {
             let tables = compaction.upper.iter();
@@ -74,27 +68,28 @@ impl Run {
         runs.extend(compaction.between.iter().map(|(_, run)| run.clone()));
         runs.push(compaction.lower.clone());
         let (mut sources, mut deleted) = (Vec::new(), RangeSet::default());
-        let mut entries_expected = 0;
+        let mut entries_of_all_spans = 0;
         for mut run in runs {
             // Skip tables that a newer range tombstone covers completely.
             run.retain(|table| !deleted.covers_all(&table.meta().smallest, &table.meta().largest));
-            entries_expected += run.iter().map(|table| table.meta().entries).sum::<u64>();
+            entries_of_all_spans += run.iter().map(|table| table.meta().entries).sum::<u64>();
             let own = run.iter().map(|table| table.deleted());
             let next = own.fold(deleted.clone(), |all, own| all.union(own));
-            sources.push(TableRun::start(run, deleted)?);
+            run.retain(|table| span.overlaps(table.meta()));
+            sources.push(TableRun::start(run, deleted, span.clone())?);
             deleted = next;
         }
         let cutter = Cutter::new(table_bytes, &compaction.grandparents);
         let older = OlderTables::new(&shape(version), compaction);
         let sstable = catalog.table_options(version, compaction.output_level);
         let catalog = Arc::clone(catalog);
-        let deleted = deleted.within(older.spans());
+        let deleted = span.clip(deleted).within(older.spans());
         Ok(Self {
             merge: Merge::new(sources),
             retention: Retention::new(older),
             outputs: Outputs::new(catalog, sstable, cutter, deleted),
             time,
-            entries_expected,
+            entries_of_all_spans,
             bytes_read: 0,
             entries_read: 0,
             entries_written: 0,
@@ -153,11 +148,19 @@ impl Run {
         self.outputs.bytes()
     }
 
-    /// The part of `input_bytes` that is still to be merged.
-    pub(super) fn remaining_bytes(&self, input_bytes: u64) -> u64 {
-        let left = u128::from(self.entries_expected.saturating_sub(self.entries_read));
-        let bytes = left * u128::from(input_bytes) / u128::from(self.entries_expected.max(1));
-        u64::try_from(bytes).unwrap_or(input_bytes)
+    pub(super) fn entries_read(&self) -> u64 {
+        self.entries_read
+    }
+
+    /// The entries that the merges of all spans must read together.
+    pub(super) fn entries_of_all_spans(&self) -> u64 {
+        self.entries_of_all_spans
+    }
+
+    /// The inputs that reach into other spans, with the count of their entries in this one.
+    pub(super) fn shared_tables(&self) -> impl Iterator<Item = &(Arc<Table>, u64)> {
+        let sources = self.merge.sources().iter();
+        sources.flat_map(|source| &source.shared)
     }
 
     /// The tables to commit, once the run is done.
@@ -165,18 +168,14 @@ impl Run {
         self.outputs.finished()
     }
 
-    /// The files that were made so far.
-    pub(super) fn numbers(&self) -> &[FileNumber] {
-        self.outputs.numbers()
+    /// Keeps the files, once they are committed.
+    pub(super) fn keep(self) {
+        self.outputs.keep();
     }
 
     fn finish(&mut self) -> Result<(), Failure> {
         self.outputs.finish().map_err(Failure::Output)?;
         let written = self.entries_written;
-        assert_eq!(
-            self.entries_read, self.entries_expected,
-            "each table was found to give as many versions as it should"
-        );
         assert_eq!(
             self.entries_read,
             written + self.entries_dropped,
@@ -186,48 +185,78 @@ impl Run {
     }
 }
 
-/// Iterates over a sorted run of tables.
+/// Reports corruption unless `table` has given as many versions as it should.
+pub(super) fn check_count(table: &Table, count: u64) -> Result<(), Failure> {
+    let expected = table.meta().entries;
+    if count == expected {
+        return Ok(());
+    }
+    let fault = format!("{count} versions were found instead of {expected}");
+    Err(Failure::Input(table.reader().corruption(fault)))
+}
+
+/// Iterates over one span of a sorted run of tables.
 struct TableRun {
     left: vec::IntoIter<Arc<Table>>,
+    span: Span,
     /// The current table and its cursor.
-    current: Option<(Arc<SstableReader>, EntryCursor)>,
+    current: Option<(Arc<Table>, EntryCursor)>,
     /// The range tombstones of newer inputs.
     deleted: RangeSet,
-    entries_expected: u64,
+    /// Of the current table.
     entries_read: u64,
+    /// See [`Run::shared_tables`].
+    shared: Vec<(Arc<Table>, u64)>,
 }
 
 impl TableRun {
-    /// Starts at the first version of the sorted `tables`. `deleted` comes from newer inputs.
-    fn start(tables: Vec<Arc<Table>>, deleted: RangeSet) -> Result<Self, Failure> {
+    /// Starts at the first version of the sorted `tables` in `span`. `deleted` comes from newer
+    /// inputs.
+    fn start(tables: Vec<Arc<Table>>, deleted: RangeSet, span: Span) -> Result<Self, Failure> {
         let mut run = Self {
             left: tables.into_iter(),
+            span,
             current: None,
             deleted,
-            entries_expected: 0,
             entries_read: 0,
+            shared: Vec::new(),
         };
         run.enter_next()?;
         Ok(run)
     }
 
-    /// Goes to the first version of the next table, if there is one.
+    /// Leaves the current table, and goes to the first version in the following ones, if any.
     fn enter_next(&mut self) -> Result<(), Failure> {
-        self.current = None;
-        let Some(table) = self.left.next() else {
-            return Ok(());
-        };
-        let reader = Arc::clone(table.reader());
-        let mut cursor = EntryCursor::once(Arc::clone(&reader));
-        cursor.seek_first().map_err(Failure::Input)?;
-        let empty = cursor.entry().is_none();
-        self.entries_expected = table.meta().entries;
-        self.entries_read = 1;
-        self.current = Some((reader, cursor));
-        if empty {
-            return Err(self.corrupt("the table has no versions".to_owned()));
+        loop {
+            match (self.current.take(), std::mem::take(&mut self.entries_read)) {
+                (Some((table, _)), count) if self.span.contains(table.meta()) => {
+                    check_count(&table, count)?;
+                }
+                (Some((table, _)), count) => self.shared.push((table, count)),
+                (None, _) => {}
+            }
+            let Some(table) = self.left.next() else {
+                return Ok(());
+            };
+            let mut cursor = EntryCursor::once(Arc::clone(table.reader()));
+            let sought = match &self.span.after {
+                Some(after) => cursor.seek(after, Trailer::AFTER_ALL),
+                None => cursor.seek_first(),
+            };
+            sought.map_err(Failure::Input)?;
+            self.current = Some((table, cursor));
+            if self.count_entry() {
+                return Ok(());
+            }
         }
-        Ok(())
+    }
+
+    /// Counts the entry at the cursor. Returns false if there is none within the span.
+    fn count_entry(&mut self) -> bool {
+        let entry = self.entry();
+        let is_within = entry.is_some_and(|(key, _)| !self.span.ends_before(key));
+        self.entries_read += u64::from(is_within);
+        is_within
     }
 
     /// Whether a newer input has deleted `key` with a range.
@@ -237,8 +266,8 @@ impl TableRun {
 
     /// Reports corruption in the current table.
     fn corrupt(&self, fault: String) -> Failure {
-        let (reader, _) = self.current.as_ref().expect("it stands in a table");
-        Failure::Input(reader.corruption(fault))
+        let (table, _) = self.current.as_ref().expect("it stands in a table");
+        Failure::Input(table.reader().corruption(fault))
     }
 }
 
@@ -258,13 +287,8 @@ impl Source for TableRun {
             return Ok(());
         };
         cursor.next().map_err(Failure::Input)?;
-        if cursor.entry().is_some() {
-            self.entries_read += 1;
+        if self.count_entry() {
             return Ok(());
-        }
-        if self.entries_read != self.entries_expected {
-            let (read, expected) = (self.entries_read, self.entries_expected);
-            return Err(self.corrupt(format!("{read} versions were found instead of {expected}")));
         }
         self.enter_next()
     }

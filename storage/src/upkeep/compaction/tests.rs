@@ -10,6 +10,7 @@ mod picking;
 mod rate;
 mod restart;
 mod shapes;
+mod side_by_side;
 mod stage;
 mod suspended;
 mod threads;

@@ -17,6 +17,7 @@ use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::notices::HandleId;
 use crate::log::wal::Wal;
 use crate::tables::catalog::Catalog;
+use crate::upkeep::parts::Helpers;
 
 /// The first retry delay, long enough for a transient failure to pass.
 const BACK_OFF_MIN: Duration = Duration::from_millis(100);
@@ -40,6 +41,7 @@ pub(crate) struct FlushParts {
     pub(crate) wal_bytes_max: u64,
     /// The target size of a table.
     pub(crate) table_bytes: u64,
+    pub(crate) helpers: Helpers,
 }
 
 /// Flushes and installs, and frees memtables.
@@ -205,9 +207,9 @@ impl FlushJob {
         }
         if !flush.is_written() {
             return match flush.write_some() {
-                Ok(()) => {
+                Ok(next) => {
                     self.work = Work::Flush(flush);
-                    Next::Again
+                    next
                 }
                 Err(error) => self.pause(flush.keyspace(), &error),
             };

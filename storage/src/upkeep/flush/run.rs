@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use kelp_seams::Monotonic;
+use kelp_seams::{Monotonic, Next};
 
 use super::FlushParts;
 use super::log_wait::LogWait;
-use super::output::TableOutput;
+use super::part::FlushPart;
 use super::store_output::StoreOutput;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
-use crate::entries::internal_key::Kind;
+use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::memtable::{Memtable, MemtableMerge};
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
@@ -20,11 +20,11 @@ use crate::keyspace::flush_control::FlushControl;
 use crate::tables::catalog::{Committed, TableChange};
 use crate::tables::row_cache::RowUpdates;
 use crate::tables::stores::{Store, StoreKind};
-use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
+use crate::upkeep::parts::{Outcome, Parts};
 
 /// Memtables per flush. Merging writes a hot key only once, but more would prolong a write stall.
-pub(super) const FLUSH_MEMTABLES_MAX: usize = 4;
+pub(crate) const FLUSH_MEMTABLES_MAX: usize = 4;
 
 /// Key and value bytes per step: a few milliseconds of work.
 pub(super) const STEP_BYTES: usize = 1 << 20;
@@ -34,18 +34,10 @@ pub(super) struct Flush {
     keyspace: Keyspace,
     /// The keyspace's ID at the start. An install changes it.
     id: KeyspaceId,
-    /// The tables at the start. Later versions have no other keys, as only a flush adds keys.
-    version: Arc<Version>,
     /// The memtables being flushed, newest first.
     memtables: Vec<Arc<Memtable>>,
     last_sequence: SequenceNumber,
-    merge: MemtableMerge,
-    /// The ranges that were deleted in the memtables.
-    deleted: RangeSet,
-    rows: Option<RowUpdates>,
     output: Output,
-    /// The bytes of keys and values so far.
-    merged_bytes: usize,
     /// Whether the merge has ended.
     is_merged: bool,
     log: LogWait,
@@ -54,8 +46,44 @@ pub(super) struct Flush {
 
 /// What a flush writes, with the result once all of it is durable.
 enum Output {
-    Tables(Box<TableOutput>, Option<Vec<TableMeta>>),
-    Store(Box<StoreOutput>, Option<Store>),
+    Tables(Parts<FlushPart>, Option<Vec<FlushPart>>),
+    Store(Box<(Entries, StoreOutput)>, Option<Store>),
+}
+
+/// The entries that a flush, or a key range of it, has yet to write.
+pub(super) struct Entries {
+    pub(super) merge: MemtableMerge,
+    /// The tables at the start. Later versions have no other keys, as only a flush adds keys.
+    pub(super) version: Arc<Version>,
+    /// The ranges that were deleted in the memtables.
+    pub(super) deleted: RangeSet,
+    pub(super) rows: Option<RowUpdates>,
+    /// The bytes of keys and values so far.
+    pub(super) merged_bytes: usize,
+}
+
+impl Entries {
+    /// Updates the row of the next entry, and passes it to `write` unless it has no effect. Returns
+    /// false at the end.
+    pub(super) fn take(
+        &mut self,
+        write: impl FnOnce(&[u8], Trailer, &[u8]) -> Result<(), StorageError>,
+    ) -> Result<bool, StorageError> {
+        let Some((key, trailer, value)) = self.merge.next() else {
+            return Ok(false);
+        };
+        if let Some(rows) = &self.rows {
+            rows.flushed(key, trailer, value);
+        }
+        // Drop a tombstone if no table may have its key, or if a range covers it.
+        let is_dropped = trailer.kind() == Kind::Delete
+            && (!self.version.may_hold(key) || self.deleted.covering(key).is_some());
+        if !is_dropped {
+            write(key, trailer, value)?;
+        }
+        self.merged_bytes += key.len() + value.len();
+        Ok(true)
+    }
 }
 
 impl Flush {
@@ -66,44 +94,34 @@ impl Flush {
         control: &Arc<FlushControl>,
     ) -> Option<Self> {
         let sources = keyspace.sources();
-        let version = Arc::clone(sources.version());
+        let version = sources.version();
         let memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
         let last_sequence = memtables.first()?.published();
         let merge = MemtableMerge::new(&memtables);
         let deleted = merge.deleted();
         let rows = sources.rows();
-        let mut rows = rows.map(|rows| rows.begin_flush(last_sequence, &deleted));
+        let entries = Entries {
+            rows: rows.map(|rows| rows.begin_flush(last_sequence, &deleted)),
+            merge,
+            version: Arc::clone(version),
+            deleted,
+            merged_bytes: 0,
+        };
         let output = if let Some(kind) = StoreKind::of(version.options().kind()) {
             let base = version.store().cloned();
-            let output = StoreOutput::new(&parts.catalog, kind, base, deleted.clone());
-            Output::Store(Box::new(output), None)
+            let output = StoreOutput::new(&parts.catalog, kind, base, entries.deleted.clone());
+            Output::Store(Box::new((entries, output)), None)
         } else {
-            // No older memtable remains, so ranges matter only where they overlap tables.
-            let ranges = deleted.within(version.spans());
-            let mut output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, ranges);
-            let bytes = memtables.iter().map(|memtable| long(memtable.bytes()));
-            let demand = parts.catalog.cache().take_demand(bytes.sum());
-            if demand.for_blocks {
-                output.cache_blocks();
-            }
-            if let Some(rows) = &mut rows {
-                rows.adds_rows = demand.for_rows;
-            }
-            Output::Tables(Box::new(output), None)
+            Output::Tables(FlushPart::divide(entries, &memtables, parts), None)
         };
         Some(Self {
             keyspace: keyspace.clone(),
             id: version.id(),
             last_sequence,
-            merge,
-            deleted,
-            rows,
             output,
-            merged_bytes: 0,
             is_merged: false,
             // The memtables are already frozen, so this covers all submissions before the freeze.
             log: LogWait::start(&parts.wal, control),
-            version,
             memtables,
             begun: parts.clock.monotonic(),
         })
@@ -137,39 +155,29 @@ impl Flush {
         )
     }
 
-    /// Writes the next piece.
-    pub(super) fn write_some(&mut self) -> Result<(), StorageError> {
-        let end = self.merged_bytes + STEP_BYTES;
-        while self.merged_bytes < end {
-            if let Output::Store(output, written) = &mut self.output
-                && output.is_part_full()
-                && self.version.options().is_logged
-            {
-                *written = Some(output.finish()?);
-                return Ok(());
-            }
-            let Some((key, trailer, value)) = self.merge.next() else {
-                self.is_merged = true;
-                match &mut self.output {
-                    Output::Tables(output, written) => *written = Some(output.finish()?),
-                    Output::Store(output, written) => *written = Some(output.finish()?),
+    /// Writes the next piece. Returns `Idle` while only helpers can, which then notify the job.
+    pub(super) fn write_some(&mut self) -> Result<Next, StorageError> {
+        match &mut self.output {
+            Output::Tables(parts, written) => match parts.step()? {
+                Outcome::More => {}
+                Outcome::Waiting => return Ok(Next::Idle),
+                Outcome::Done(parts) => (*written, self.is_merged) = (Some(parts), true),
+            },
+            Output::Store(writing, written) => {
+                let (entries, output) = &mut **writing;
+                let end = entries.merged_bytes + STEP_BYTES;
+                while entries.merged_bytes < end && written.is_none() {
+                    if output.is_part_full() && entries.version.options().is_logged {
+                        *written = Some(output.finish()?);
+                    } else if !entries
+                        .take(|key, last, value| output.add(key, last.kind(), value))?
+                    {
+                        (*written, self.is_merged) = (Some(output.finish()?), true);
+                    }
                 }
-                return Ok(());
-            };
-            if let Some(rows) = &self.rows {
-                rows.flushed(key, trailer, value);
             }
-            // Drop a tombstone if no table may have its key, or if a range covers it.
-            let is_dropped = trailer.kind() == Kind::Delete
-                && (!self.version.may_hold(key) || self.deleted.covering(key).is_some());
-            match &mut self.output {
-                _ if is_dropped => {}
-                Output::Tables(output, _) => output.add(key, trailer, value)?,
-                Output::Store(output, _) => output.add(key, trailer.kind(), value)?,
-            }
-            self.merged_bytes += key.len() + value.len();
         }
-        Ok(())
+        Ok(Next::Again)
     }
 
     /// Whether the written output has only a part of the memtables.
@@ -180,13 +188,14 @@ impl Flush {
     /// Commits that part and keeps the memtables, which hide it from readers. The last sequence
     /// number stays, so after a crash the write-ahead log hides it in the same way.
     pub(super) fn commit_part(&mut self) -> Result<(), StorageError> {
-        if let Output::Store(output, written) = &mut self.output
+        if let Output::Store(writing, written) = &mut self.output
             && let Some(store) = written.take()
         {
+            let (entries, output) = &mut **writing;
             let publish = |version: &Arc<_>| self.keyspace.publish_flushed(version, &[]);
-            let last = self.version.last_sequence();
+            let last = entries.version.last_sequence();
             if let Some(version) = output.commit(self.id, store, last, publish)? {
-                self.version = version;
+                entries.version = version;
             }
         }
         Ok(())
@@ -195,16 +204,16 @@ impl Flush {
     /// Replaces the memtables with the output. Returns the size of the tables, or of the entries
     /// given to a store; `None` if the keyspace's contents were replaced meanwhile.
     pub(super) fn commit(self, parts: &FlushParts) -> Result<Option<u64>, StorageError> {
-        parts.catalog.cache().follow_rows();
         let (keyspace, memtables) = (&self.keyspace, &self.memtables);
         let publish = |version: &Arc<_>| keyspace.publish_flushed(version, memtables);
         match self.output {
-            Output::Tables(output, tables) => {
-                let tables = tables.unwrap_or_default();
-                let bytes = tables.iter().map(|table| table.bytes).sum();
+            Output::Tables(_, written) => {
+                let written = written.expect("a flush is written before it commits");
+                let tables = || written.iter().flat_map(FlushPart::tables);
+                let bytes = tables().map(|table| table.bytes).sum();
                 let change = TableChange {
                     to_deepest: false,
-                    added: tables.into_iter().map(|table| (0, table)).collect(),
+                    added: tables().map(|table| (0, table.clone())).collect(),
                     removed: Vec::new(),
                     last_sequence: Some(self.last_sequence),
                 };
@@ -213,13 +222,14 @@ impl Flush {
                 }
                 // Only after the edit: on every other path, dropping the output discards its
                 // tables.
-                output.keep();
+                written.into_iter().for_each(FlushPart::keep);
                 Ok(Some(bytes))
             }
-            Output::Store(mut output, store) => {
+            Output::Store(writing, store) => {
+                let (entries, mut output) = *writing;
                 let store = store.expect("a flush is written before it commits");
                 let version = output.commit(self.id, store, self.last_sequence, publish)?;
-                Ok(version.map(|_| long(self.merged_bytes)))
+                Ok(version.map(|_| long(entries.merged_bytes)))
             }
         }
     }

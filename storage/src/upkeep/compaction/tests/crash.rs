@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kelp_seams::{Rng, SeededRng};
 
-use super::database::{Model, Subject, check_all, open};
+use super::database::{MANY_CORES, Model, Subject, check_all, open};
 use crate::crash_driver::{CrashDriver, Crashes, scaled_count, stop_watching, with_seed};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Fault, FaultOperation, FaultRule};
@@ -82,8 +82,8 @@ fn check_files(subject: &Subject) {
     assert_eq!(manifests.len(), 1);
 }
 
-fn run(seed: u64) {
-    let mut subject = Subject::new(seed, 300);
+fn run(seed: u64, core_count: usize) {
+    let mut subject = Subject::with_cores(seed, 300, core_count);
     let (disk, faults) = (subject.disk.clone(), subject.faults.clone());
     subject.settle();
     let mut history = History::from([(0, Model::new())]);
@@ -136,6 +136,13 @@ fn run(seed: u64) {
 #[test]
 fn a_power_cut_or_kill_of_a_disk_that_fails_loses_nothing_that_was_flushed() {
     for seed in 0..scaled_count(2) {
-        with_seed(seed, run);
+        with_seed(seed, |seed| run(seed, 1));
+    }
+}
+
+#[test]
+fn the_same_holds_while_key_ranges_are_merged_side_by_side() {
+    for seed in 0..scaled_count(2) {
+        with_seed(seed, |seed| run(seed, MANY_CORES));
     }
 }

@@ -46,8 +46,16 @@ pub(super) fn options() -> DatabaseOptions {
     }
 }
 
+/// Enough that flushes and compactions are divided into the most key ranges.
+pub(super) const MANY_CORES: usize = 16;
+
 pub(super) fn open(disk: MemFs) -> Fixture {
-    Site::with(disk, options()).with_keyspace("state", KeyspaceOptions::unlogged())
+    open_with_cores(disk, 1)
+}
+
+fn open_with_cores(disk: MemFs, core_count: usize) -> Fixture {
+    let site = Site::with_cores(disk, options(), core_count);
+    site.with_keyspace("state", KeyspaceOptions::unlogged())
 }
 
 /// Writes a key, and steps the jobs until a write stall has ended.
@@ -60,8 +68,12 @@ pub(super) fn put_and_wait(fixture: &Fixture, key: &[u8], value: &[u8]) {
 
 impl Subject {
     pub(super) fn new(seed: u64, key_count: u64) -> Self {
+        Self::with_cores(seed, key_count, 1)
+    }
+
+    pub(super) fn with_cores(seed: u64, key_count: u64, core_count: usize) -> Self {
         Self {
-            fixture: open(MemFs::new()),
+            fixture: open_with_cores(MemFs::new(), core_count),
             model: Model::new(),
             rng: SeededRng::new(seed),
             key_count,
@@ -184,8 +196,8 @@ fn copy((key, value): (&Bytes, &Bytes)) -> (Bytes, Bytes) {
     (key.clone(), value.clone())
 }
 
-fn run(seed: u64, actions: usize) -> usize {
-    let mut subject = Subject::new(seed, 2_500);
+fn run(seed: u64, actions: usize, core_count: usize) -> usize {
+    let mut subject = Subject::with_cores(seed, 2_500, core_count);
     let mut views: Vec<(ReadView, Model)> = Vec::new();
     let mut levels = 0;
     for _ in 0..actions {
@@ -231,7 +243,15 @@ fn run(seed: u64, actions: usize) -> usize {
 #[test]
 fn random_operations_match_the_model_across_compactions() {
     for seed in 0..scaled_count(4) {
-        let levels = with_seed(seed, |seed| run(seed, 1_500));
+        let levels = with_seed(seed, |seed| run(seed, 1_500, 1));
+        assert!(levels >= 3, "seed {seed} has {levels} levels below L0");
+    }
+}
+
+#[test]
+fn random_operations_match_the_model_while_key_ranges_are_merged_side_by_side() {
+    for seed in 0..scaled_count(8) {
+        let levels = with_seed(seed, |seed| run(seed, 1_500, MANY_CORES));
         assert!(levels >= 3, "seed {seed} has {levels} levels below L0");
     }
 }
@@ -317,8 +337,9 @@ fn a_database_at_rest_works_no_more() {
 
 #[test]
 fn sorted_runs_read_as_a_map_says_and_stay_few() {
-    for seed in 0..scaled_count(3) {
-        let mut subject = Subject::new(seed, 2_000);
+    let seeds = (0..scaled_count(3)).map(|seed| (seed, 1));
+    for (seed, core_count) in seeds.chain([(0, MANY_CORES)]) {
+        let mut subject = Subject::with_cores(seed, 2_000, core_count);
         let tiered = KeyspaceOptions::unlogged().with_style(CompactionStyle::SizeTiered);
         subject.fixture.keyspace = subject.database.keyspace_with("runs", tiered).unwrap();
         let mut runs_max = 0;

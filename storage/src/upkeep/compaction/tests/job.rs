@@ -7,6 +7,7 @@ use kelp_seams::{Clock, Rng, SeededRng};
 use super::super::pick::{RoundRobin, pick};
 use super::super::run::{Failure, Run};
 use super::super::shape::shape;
+use super::super::span::Span;
 use super::stage::{JobFixture, job_options};
 use super::*;
 use crate::database::tests::shorthand::{EIO, ENOMEM, ENOSPC};
@@ -114,7 +115,8 @@ fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
 
     let (options, now) = (job_options(), WallMillis::default());
     let (_, compaction) = pick(&shape(&version), &options, &RoundRobin::default(), now).unwrap();
-    let mut run = Run::start(&fixture.catalog, &version, &compaction, 2048, now).unwrap();
+    let all = Span::default();
+    let mut run = Run::start(&fixture.catalog, &version, &compaction, 2048, now, &all).unwrap();
     let failure = loop {
         if let Err(failure) = run.step(512) {
             break failure;
@@ -126,7 +128,7 @@ fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
     assert_eq!(corruption.path, path, "the error names the file");
     let damage = fixture.damage.damage().unwrap();
     assert_eq!(**damage, corruption.into(), "the database hears of it");
-    fixture.catalog.discard(run.numbers());
+    drop(run);
 
     fixture.compact();
     assert_eq!(
@@ -186,10 +188,11 @@ fn a_failure_anywhere_changes_nothing_that_is_read_and_is_tried_again() {
         (FaultOperation::Write, "MANIFEST*"),
         (FaultOperation::Sync, "MANIFEST*"),
     ];
-    for (operation, name) in operations {
+    let cases = operations.into_iter();
+    for ((operation, name), thread_count) in cases.flat_map(|case| [(case, 1), (case, 3)]) {
         let mut failed = 0;
         for skip in 0..200 {
-            let fixture = JobFixture::new();
+            let fixture = JobFixture::with_threads(thread_count);
             fixture.flush_wide(4, 20, 400);
             let errno = match operation {
                 FaultOperation::Read => ENOMEM,

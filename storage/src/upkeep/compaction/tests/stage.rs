@@ -23,6 +23,7 @@ use crate::tables::catalog::{
 };
 use crate::tables::sstable::{BlockCache, KeyVersion, SstableFormat, SstableWriter};
 use crate::tables::version::Version;
+use crate::upkeep::parts::Helpers;
 
 pub(super) struct JobFixture {
     pub(super) disk: MemFs,
@@ -70,6 +71,10 @@ impl Subject for FakeKeyspace {
 
 impl JobFixture {
     pub(super) fn new() -> Self {
+        Self::with_threads(1)
+    }
+
+    pub(super) fn with_threads(thread_count: usize) -> Self {
         let disk = MemFs::new();
         disk.create_dir_all(directory()).unwrap();
         let faults = FaultFs::over(disk.clone());
@@ -96,6 +101,8 @@ impl JobFixture {
         let keyspace = Arc::new(FakeKeyspace(Mutex::new(version)));
         let counters = Arc::new(CompactionCounters::default());
         let subject = Arc::clone(&keyspace);
+        let helpers = Helpers::spawn(&executor, "compaction", thread_count);
+        let board = helpers.board();
         let compactor = Compactor::new(
             Arc::clone(&catalog),
             Box::new(move || vec![Arc::clone(&subject) as Arc<dyn Subject>]),
@@ -103,8 +110,10 @@ impl JobFixture {
             Arc::clone(&clock) as Arc<dyn Clock>,
             Arc::clone(&counters),
             Arc::default(),
+            helpers,
         );
         let job = kelp_seams::Executor::spawn(&executor, "compaction", Box::new(compactor));
+        board.attach(job.clone());
         executor.run_until_idle();
         Self {
             disk,

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
-use kelp_seams::{Rng, SeededRng, blocking};
+use kelp_seams::{BlockingWork, Executor, Job, JobHandle, Rng, SeededRng, blocking};
 
-use super::database::options;
+use super::database::{MANY_CORES, options};
 use crate::base::direction::Direction;
 use crate::database::Database;
 use crate::database::tests::stage::real_seams;
@@ -73,10 +73,37 @@ fn audit(keyspace: &Keyspace, stop: &AtomicBool) -> u64 {
     audits
 }
 
+/// Real threads, and the given count of cores on any machine.
+struct WithCores(Arc<dyn Executor>, usize);
+
+impl Executor for WithCores {
+    fn spawn(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
+        self.0.spawn(name, job)
+    }
+
+    fn core_count(&self) -> usize {
+        self.1
+    }
+
+    fn run_blocking(&self, work: BlockingWork) {
+        self.0.run_blocking(work);
+    }
+}
+
 #[test]
 fn scans_see_whole_batches_while_tables_are_flushed_and_compacted() {
+    transfer_and_audit(1);
+}
+
+#[test]
+fn scans_see_whole_batches_while_key_ranges_are_merged_side_by_side() {
+    transfer_and_audit(MANY_CORES);
+}
+
+fn transfer_and_audit(core_count: usize) {
     let directory = tempfile::tempdir().unwrap();
-    let seams = real_seams();
+    let mut seams = real_seams();
+    seams.executor = Arc::new(WithCores(seams.executor, core_count));
     let executor = Arc::clone(&seams.executor);
     let database = Database::open(directory.path(), options(), seams).unwrap();
     let keyspace = database.unlogged_keyspace("bank").unwrap();
