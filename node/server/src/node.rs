@@ -129,8 +129,8 @@ pub struct NodeExtras {
     pub is_auth_required: bool,
     /// Hosts by which browsers reach the HTTP port, beside loopback and the member addresses.
     pub http_names: Vec<String>,
-    /// The memory ceiling of the process in bytes. Below 1 GiB it also scales down
-    /// [`NodeOptions::database`]. With `None`, only [`NodeLimits`] apply.
+    /// The memory ceiling of the process in bytes. It also scales [`NodeOptions::database`], whose
+    /// sizes are those for 1 GiB. With `None`, only [`NodeLimits`] apply.
     pub memory_bytes: Option<u64>,
     /// For tests: replaces the 10 s in which a client must complete a frame or a login.
     #[doc(hidden)]
@@ -142,7 +142,7 @@ pub struct NodeExtras {
 
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
 /// than the default: nodes may share a machine, and the log determines when they are flushed.
-/// The caches are sized for a process of 250 MB; the page cache has what they evict.
+/// The sizes are those for a memory ceiling of 1 GiB, and follow [`NodeExtras::memory_bytes`].
 pub fn database_options() -> DatabaseOptions {
     DatabaseOptions {
         memtable_bytes: 16 << 20,

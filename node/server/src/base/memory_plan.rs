@@ -5,10 +5,13 @@
 //! free    = 45% clients (replies, input, subscribers, tracking) + 30% long reads + 25% unassigned
 //! ```
 //!
+//! Above 1 GiB, the clients leave two thirds of their further memory to caches and memtables.
+//!
 //! The unassigned part is for what no limit of a node may decide, which is apply, and for what the
 //! allocator has not returned yet.
 
 use kelp_redis::{REPLY_BYTES_MAX, WORK_MAX};
+use kelp_storage::DatabaseOptions;
 use kelp_wire::RespLimits;
 
 const MIB: usize = 1 << 20;
@@ -24,14 +27,24 @@ const CLIENT_COUNT_INCLUDED: usize = 10_000;
 /// An idle connection with TLS.
 const CLIENT_BYTES: usize = 16 << 10;
 
-/// Caches, memtables, the end of the log and the changes for watches, at their full sizes.
+/// Caches, memtables, the end of the log and the changes for watches, at [`STORAGE_FULL_FROM`].
 const STORAGE_BYTES: usize = 208 * MIB;
 
-/// Below this ceiling the storage sizes shrink in proportion. They do not grow above it: the page
-/// cache makes better use of more memory.
+/// Below this ceiling the storage sizes shrink in proportion. Above it, caches and memtables grow.
 const STORAGE_FULL_FROM: usize = 1_024 * MIB;
 
-/// They shrink no further below this ceiling, or a node would do little but flush.
+/// They take this percentage of the further free memory. With more, a node of 2 GiB could not
+/// receive the longest request.
+const GROWTH_PERCENT: usize = 30;
+
+/// A memtable has at least this fraction of the ceiling. The caches come first: they serve every
+/// read, while a larger memtable only saves flushes, and takes longer to sort.
+const MEMTABLE_DIVISOR: usize = 512;
+
+/// A larger memtable would rarely fill, because 64 MiB of the log cause a flush.
+const MEMTABLE_BYTES_MAX: usize = 64 * MIB;
+
+/// The sizes shrink no further below this ceiling, or a node would do little but flush.
 const STORAGE_SMALLEST_AT: usize = 256 * MIB;
 
 /// However low the ceiling is, the largest value can be written and read.
@@ -60,6 +73,8 @@ pub(crate) struct MemoryPlan {
     pub(crate) tracking: usize,
     /// Long reads and scripts while they run on a view.
     pub(crate) long_reads: usize,
+    /// What caches and memtables have beyond their configured sizes.
+    pub(crate) storage_growth: usize,
 }
 
 impl Default for MemoryPlan {
@@ -73,6 +88,7 @@ impl Default for MemoryPlan {
             subscribers: SUBSCRIBERS_BYTES_MAX,
             tracking: TRACKING_BYTES_MAX,
             long_reads: usize::MAX,
+            storage_growth: 0,
         }
     }
 }
@@ -86,7 +102,9 @@ impl MemoryPlan {
             .saturating_sub(PROCESS_BYTES + scaled(STORAGE_BYTES, ceiling))
             .saturating_sub(more_clients)
             .max(FREE_BYTES_MIN);
-        let clients = free / 100 * 45;
+        let further = free.saturating_sub(STORAGE_FULL_FROM - PROCESS_BYTES - STORAGE_BYTES);
+        let storage_growth = further / 100 * GROWTH_PERCENT;
+        let clients = free / 100 * 45 - storage_growth;
         let replies = REPLIES_BYTES_MAX.min(clients / 2);
         let subscribers = SUBSCRIBERS_BYTES_MAX.min(clients / 8);
         let tracking = TRACKING_BYTES_MAX.min(clients / 16);
@@ -98,6 +116,7 @@ impl MemoryPlan {
             subscribers,
             tracking,
             long_reads: free / 100 * 30,
+            storage_growth,
         }
     }
 
@@ -106,9 +125,27 @@ impl MemoryPlan {
         self.ceiling >= Some(self.ceiling_min)
     }
 
-    /// The size of a cache or buffer of the storage engine that has `bytes` on a large machine.
+    /// The size of a cache or buffer of the storage engine that has `bytes` with 1 GiB.
     pub(crate) fn storage(&self, bytes: usize) -> usize {
         self.ceiling.map_or(bytes, |ceiling| scaled(bytes, ceiling))
+    }
+
+    /// Sets the sizes of the storage engine to their shares. They are given as for 1 GiB.
+    pub(crate) fn fit(&self, database: &mut DatabaseOptions) {
+        let scaled =
+            |bytes: u64| usize::try_from(bytes).map_or(bytes, |it| self.storage(it) as u64);
+        // The active memtable, and the frozen ones.
+        let memtable_count = database.memtables_max.saturating_add(1);
+        let wanted = (self.ceiling.unwrap_or(0) / MEMTABLE_DIVISOR).min(MEMTABLE_BYTES_MAX);
+        let memtable_growth = wanted.saturating_sub(database.memtable_bytes);
+        let memtable_growth = memtable_growth.min(self.storage_growth / memtable_count);
+        let cache_growth = self.storage_growth - memtable_growth * memtable_count;
+        database.memtable_bytes = self.storage(database.memtable_bytes) + memtable_growth;
+        database.block_cache_bytes =
+            scaled(database.block_cache_bytes).saturating_add(cache_growth as u64);
+        database.hot_tail_bytes = self.storage(database.hot_tail_bytes);
+        // The current file may be mapped.
+        database.wal_file_bytes = scaled(database.wal_file_bytes);
     }
 
     /// How many long reads have memory at once.
@@ -171,10 +208,33 @@ mod tests {
         for mebibytes in (512..40_000).step_by(37) {
             let plan = plan(mebibytes);
             let clients = plan.replies + plan.input + plan.subscribers + plan.tracking;
-            let sum = PROCESS_BYTES + plan.storage(STORAGE_BYTES) + clients + plan.long_reads;
+            let storage = plan.storage(STORAGE_BYTES) + plan.storage_growth;
+            let sum = PROCESS_BYTES + storage + clients + plan.long_reads;
             assert!(plan.is_sufficient());
             assert!(sum <= plan.ceiling.unwrap() / 8 * 7, "{plan:?}");
         }
+    }
+
+    #[test]
+    fn caches_and_memtables_follow_the_ceiling_in_both_directions() {
+        let sizes = |mebibytes| {
+            let mut database = crate::node::database_options();
+            plan(mebibytes).fit(&mut database);
+            (
+                database.block_cache_bytes >> 20,
+                database.memtable_bytes / MIB,
+            )
+        };
+        let ceilings = [512, 1_024, 2_048, 8_192, 16_384, 65_536];
+        let expected = [
+            (28, 8),
+            (56, 16),
+            (363, 16),
+            (2_206, 16),
+            (4_551, 32),
+            (19_073, 64),
+        ];
+        assert_eq!(ceilings.map(sizes), expected);
     }
 
     #[test]
@@ -187,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_large_ceiling_leaves_the_limits_of_the_protocols() {
-        for plan in [plan(2_000), MemoryPlan::default()] {
+        for plan in [plan(1_843), plan(2_000), MemoryPlan::default()] {
             assert_eq!(plan.storage(16 * MIB), 16 * MIB);
             assert_eq!(plan.read_work_max(), WORK_MAX);
             assert_eq!(plan.reply_bytes_max(), REPLY_BYTES_MAX);

@@ -10,7 +10,7 @@ use crate::node::vital::VitalTasks;
 use crate::observe::MemoryMetrics;
 use crate::ports::connections::{self, PortContext};
 
-/// Divides `ceiling` into shares, and lowers the sizes of the storage engine to theirs.
+/// Divides `ceiling` into shares, and sets the sizes of the storage engine to theirs.
 pub(crate) fn plan(options: &mut NodeOptions, ceiling: Option<u64>) -> Arc<MemoryMetrics> {
     let Some(ceiling) = ceiling else {
         return Arc::default();
@@ -26,13 +26,7 @@ pub(crate) fn plan(options: &mut NodeOptions, ceiling: Option<u64>) -> Arc<Memor
              option memory"
         );
     }
-    let scaled = |bytes: u64| usize::try_from(bytes).map_or(bytes, |it| plan.storage(it) as u64);
-    let database = &mut options.database;
-    database.memtable_bytes = plan.storage(database.memtable_bytes);
-    database.hot_tail_bytes = plan.storage(database.hot_tail_bytes);
-    database.block_cache_bytes = scaled(database.block_cache_bytes);
-    // The current file may be mapped.
-    database.wal_file_bytes = scaled(database.wal_file_bytes);
+    plan.fit(&mut options.database);
     Arc::new(MemoryMetrics::new(plan))
 }
 
