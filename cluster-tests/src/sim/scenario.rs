@@ -93,6 +93,7 @@ pub fn all() -> &'static [Scenario] {
         old_disks::ROLLED_BACK,
         old_disks::LAST_ENTRY,
         upgrades::ROLLING,
+        upgrades::CONVERSION,
     ]
 }
 

@@ -4,13 +4,18 @@
 //! element is a row below a prefix with the user key and an id. It becomes inline again only after
 //! it was empty. The id is the revision at which it moved to rows, so rows that a blind SET left
 //! behind never belong to a later collection.
+//!
+//! The rows of a hash, set or sorted set may be *pages*, which hold many elements each (`paging`).
 
 pub(crate) mod copy;
 pub(crate) mod cursor;
 pub(crate) mod inline;
+pub(crate) mod maintenance;
 pub(crate) mod members;
+pub(crate) mod paging;
 pub(crate) mod pop;
 pub(crate) mod sample;
+pub(crate) mod tree;
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -20,6 +25,7 @@ use crate::layout::{
 };
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Row, Span, Value};
 use inline::Inline;
+use paging::Paging;
 
 /// A collection that was read from its record. Changes take effect with [`Collection::save`].
 #[derive(Clone, Debug)]
@@ -35,6 +41,8 @@ pub(crate) struct Collection {
     pub(crate) header: Bytes,
     /// Name and value of each element; empty when it is in rows.
     pub(crate) inline: Inline,
+    /// Only for a collection in rows.
+    paging: Option<Paging>,
     /// 0 while it is inline.
     id: u64,
     prefix: Bytes,
@@ -96,16 +104,19 @@ impl Collection {
         let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
         let flags = body.try_get_u8()?;
         let header = take_sized(&mut body)?;
-        let inline = Inline::decode(body)?;
-        if inline.count() as u64 != if id == 0 { count } else { 0 } {
-            return Err(Error::Corrupt("collection"));
+        let (mut inline, mut prefix, mut paging) = (Inline::default(), Bytes::new(), None);
+        if id == 0 {
+            inline = Inline::decode(body)?;
+            if inline.count() as u64 != count {
+                return Err(Error::Corrupt("collection"));
+            }
+        } else {
+            prefix = element_prefix(context.database, key, id);
+            if !body.is_empty() {
+                paging = Some(Paging::decode(prefix.clone(), body)?);
+            }
         }
         context.charge(16 * inline.count() as u64)?;
-        let prefix = if id == 0 {
-            Bytes::new()
-        } else {
-            element_prefix(context.database, key, id)
-        };
         let (kind, deadline) = (value.kind, value.deadline);
         Ok(Self {
             key: key.clone(),
@@ -115,6 +126,7 @@ impl Collection {
             count,
             header,
             inline,
+            paging,
             id,
             prefix,
             old: Some(value),
@@ -154,9 +166,9 @@ impl Collection {
             .is_overfull(context.environment.inline_count_max)
     }
 
-    /// Switches to rows, and returns the inline elements for the caller to write.
+    /// Switches to the rows of a new id, and returns the inline elements for the caller to write.
     pub(crate) fn move_to_rows(&mut self, context: &Context<'_>) -> Vec<Row> {
-        self.id = context.environment.revision;
+        (self.id, self.paging) = (context.environment.revision, None);
         self.prefix = element_prefix(context.database, &self.key, self.id);
         std::mem::take(&mut self.inline).rows().collect()
     }
@@ -167,9 +179,21 @@ impl Collection {
         join(&[&self.prefix, &[table], rest])
     }
 
-    /// The least work of scanning one of its rows.
+    /// The least work of reading one of its elements in a scan.
     pub(crate) fn row_work_min(&self) -> u64 {
-        ROW_WORK + self.prefix.len() as u64
+        match self.paging {
+            Some(_) => ROW_WORK,
+            None => ROW_WORK + self.prefix.len() as u64,
+        }
+    }
+
+    /// Deletes all its rows with one range delete, unless they are few.
+    pub(crate) fn clear(&mut self, context: &mut Context<'_>) -> Result<()> {
+        if !self.is_inline() {
+            context.delete_span(self.row_key(0, &[])..self.row_key(u8::MAX, &[]), self.count)?;
+        }
+        (self.count, self.paging) = (0, None);
+        Ok(())
     }
 
     /// What follows the table in the key of a row.
@@ -191,7 +215,11 @@ impl Collection {
     ) -> Result<()> {
         let is_empty = self.count == 0 && self.kind != Kind::Stream;
         let old = self.old.take();
+        if is_empty && self.has_detached() {
+            self.clear(context)?;
+        }
         if !is_empty {
+            self.convert_with_write(context)?;
             let (kind, deadline, body) = (self.kind, self.deadline, self.encode());
             context.write_record(&self.key, old.as_ref(), kind, &body, deadline)?;
             self.old = Some(Value {
@@ -231,6 +259,7 @@ impl Collection {
             count: 0,
             header: Bytes::new(),
             inline: Inline::default(),
+            paging: None,
             id: 0,
             prefix: Bytes::new(),
             old: None,
@@ -251,6 +280,9 @@ impl Collection {
         out.put_u8(self.flags);
         put_sized(&mut out, &self.header);
         out.put_slice(inline);
+        if let Some(paging) = &self.paging {
+            paging.encode_into(&mut out);
+        }
         out.into()
     }
 }

@@ -2,6 +2,7 @@
 
 mod effects;
 mod held;
+mod pages;
 mod records;
 mod rows;
 
@@ -63,7 +64,8 @@ pub struct Environment {
     pub value_bytes_max: usize,
     /// The replicated settings.
     pub settings: Settings,
-    /// The most elements within a record. Only tests change this constant of the format.
+    /// The most elements within a record. Only tests change this constant of the format, from
+    /// which the limits of pages follow.
     pub inline_count_max: usize,
 }
 

@@ -10,9 +10,10 @@ use crate::collection::Collection;
 use crate::command::{Command, Group};
 use crate::context::caught;
 use crate::layout::StackKey;
+use crate::number::parse_float;
 use crate::route::Route;
 use crate::table::Keys;
-use crate::types::list;
+use crate::types::{list, sorted_set};
 use crate::{Context, Kind, Outcome, Reply, Request, Result, Value};
 
 impl Context<'_> {
@@ -74,6 +75,14 @@ fn fetch_elements(
     arguments: &[Bytes],
 ) -> Result<()> {
     match (collection.kind, command.route) {
+        (Kind::SortedSet, _) if matches!(command.name, "zadd" | "zincrby" | "zrem") => {
+            let (names, step) = named_members(command.name, arguments);
+            let first = arguments.len() - names.len();
+            (first..arguments.len()).step_by(step).try_for_each(|at| {
+                let new = parse_float(&arguments[at - 1]).filter(|_| command.name == "zadd");
+                sorted_set::fetch_pages(context, &collection, &arguments[at], new)
+            })
+        }
         (Kind::Hash | Kind::Set | Kind::SortedSet, _) => {
             let (names, step) = named_members(command.name, arguments);
             let mut names = names.iter().step_by(step);

@@ -9,6 +9,7 @@ pub(crate) mod transfer;
 
 use bytes::Bytes;
 
+use crate::collection::maintenance;
 use crate::opcode::{KeyOpcode, TimeForm};
 use crate::route::Opcode::Key;
 use crate::route::{DirectCommand, Opcode};
@@ -28,6 +29,7 @@ commands! {
         "Sets a deadline in Unix seconds.";
     "expiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::UnixSeconds), "7.0.0"
         "Returns the deadline in Unix seconds.";
+    "kelp.maintain" -2 [Write Internal] NoKey, Log => maintenance::maintain, "7.2.0" "Converts collections and deletes their removed members.";
     "kelp.reclaim" -2 [Write Internal] NoKey, Log => staging::reclaim, "7.2.0" "Deletes rows that no record names.";
     "kelp.stage" -3 [Write DenyOom Internal; WrapsCommand] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
     "keys" 2 [ReadOnly Dangerous; PassesValues] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"

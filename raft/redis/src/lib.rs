@@ -63,7 +63,7 @@ pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;
 pub use keys::listing::{STORED_CURSOR_BITS, stored_cursor};
-pub use keys::staging::find_orphans;
+pub use keys::staging::{Findings, find_orphans, inspect_collections};
 pub use layout::{Deadline, Kind, Value};
 pub use overlay::{Overlay, Write};
 pub use reply::Reply;

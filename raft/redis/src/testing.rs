@@ -58,14 +58,26 @@ impl Server {
         server
     }
 
-    /// A server after one `command`, with `words` for each number below `count` in the place of `#`.
+    /// A server that writes a row for each element, as it does below the feature version of pages.
+    pub(crate) fn without_pages() -> Self {
+        Self {
+            features: RELEASE_0_3_FEATURES,
+            ..Self::new()
+        }
+    }
+
+    /// A new server after `fill`.
     pub(crate) fn filled(command: &str, words: &str, count: usize) -> Self {
-        let mut server = Self::new();
-        server.outcome(&format!(
+        Self::new().fill(command, words, count)
+    }
+
+    /// Runs one `command`, with `words` for each number below `count` in the place of `#`.
+    pub(crate) fn fill(mut self, command: &str, words: &str, count: usize) -> Self {
+        self.outcome(&format!(
             "{command} {}",
             numbered(words, 0..count).join(" ")
         ));
-        server
+        self
     }
 
     /// Runs a command line with the quoting of redis-cli. Line ends in the RESP reply become spaces.
@@ -301,14 +313,15 @@ pub(crate) fn transaction(commands: Vec<Vec<Bytes>>) -> Request {
     }
 }
 
-/// Asserts that the replies to `lines` equal those of redis-server, in both protocols and both
+/// Asserts that the replies to `lines` equal those of redis-server, in both protocols and all
 /// layouts. `normalize` receives each line and removes from its reply what Redis leaves unspecified.
 pub(crate) fn assert_as_recorded(
     name: &str,
     lines: &[String],
     normalize: impl Fn(&str, &mut Reply),
 ) {
-    assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, normalize);
+    assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, &normalize);
+    assert_as_recorded_at(PAGES_FEATURES, name, lines, &normalize);
 }
 
 /// Like `assert_as_recorded`, at a feature version.

@@ -4,6 +4,7 @@ mod allocations;
 mod bad_input;
 mod budget;
 mod encodings;
+mod pages;
 mod release_0_3;
 mod work;
 
@@ -24,7 +25,11 @@ fn examples() -> impl Iterator<Item = Vec<Bytes>> {
 }
 
 fn fixture(inline_count_max: usize) -> Server {
-    let mut server = Server::with_inline_count_max(inline_count_max);
+    fixture_in(Server::new(), inline_count_max)
+}
+
+fn fixture_in(mut server: Server, inline_count_max: usize) -> Server {
+    server.environment.inline_count_max = inline_count_max;
     server.environment.work_max = WORK_MAX;
     for line in include_str!("../testdata/fixture.txt").lines() {
         server.run_each(line, 0..if line.contains('#') { 3 } else { 1 });

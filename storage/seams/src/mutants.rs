@@ -20,6 +20,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "apply_without_rights",
     "ask_no_seeds",
     "backup_without_asking",
+    "conversion_skips_a_member",
     "deliver_resent_messages",
     "drop_tombstone_early",
     "drop_unsent_messages",

@@ -59,6 +59,13 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "the scenario `backup-of-a-straggler`",
     },
     Mutant {
+        name: "conversion_skips_a_member",
+        place: "raft/redis/src/collection/paging.rs",
+        bug: "A step that moves rows into pages ends one member behind the last that it has moved.",
+        needs: Scenario("conversion-to-pages"),
+        finder: "a hash or a set lacks a member of the sorted set",
+    },
+    Mutant {
         name: "deliver_resent_messages",
         place: "node/server/src/ports/redis_port/publish.rs",
         bug: "A node delivers published messages again when their sender repeats the batch.",

@@ -5,6 +5,7 @@
 
 mod call;
 mod lists;
+mod pages;
 mod pubsub;
 mod queues;
 mod scripts;
@@ -31,6 +32,7 @@ pub(in crate::sim) fn all() -> Vec<Arc<dyn Workload>> {
         Arc::new(Runner::<queues::Queues>::default()),
         Arc::new(Runner::<scripts::Scripts>::default()),
         Arc::new(Runner::<pubsub::PubSub>::default()),
+        Arc::new(Runner::<pages::Pages>::default()),
     ]
 }
 

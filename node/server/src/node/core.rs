@@ -233,7 +233,8 @@ impl Core {
             Arc::clone(&executor),
             Arc::clone(&self.redis.usage),
         );
-        let reclaim = reclaim::run(replica(), Arc::clone(&executor));
+        let disk_space = Arc::clone(&self.disk.disk_space);
+        let reclaim = reclaim::run(replica(), Arc::clone(&executor), disk_space);
         let subscribers = self.redis.count_subscribers(SubscriberParts {
             node,
             replica: replica(),

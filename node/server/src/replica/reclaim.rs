@@ -1,14 +1,16 @@
-//! Deletes the rows of collections that no record names, such as one that SET has replaced.
+//! Deletes the rows of collections that no record names, such as one that SET has replaced, and logs
+//! the maintenance of the others: their conversion to pages, and the rest of a large removal.
 //!
-//! The leader walks slowly from collection to collection, and proposes only when it finds orphans.
+//! The leader walks slowly from collection to collection, and proposes only when it finds work.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_redis::find_orphans;
+use kelp_redis::{PAGES_FEATURES, Reply, inspect_collections};
 use kelp_seams::Executor;
 
+use super::disk_space::DiskSpace;
 use super::{Replica, maintenance};
 
 /// The pause between walks. Without collections a walk is one seek.
@@ -17,37 +19,70 @@ const WALK_PAUSE: Duration = Duration::from_secs(5);
 const STEP_PAUSE: Duration = Duration::from_millis(100);
 /// The collections of a step. Their prefixes fit one command.
 const STEP_COUNT: usize = 64;
+/// The pause between steps of maintenance, each of which holds up other writes for about 5 ms.
+const MAINTENANCE_PAUSE: Duration = Duration::from_millis(10);
 
 /// Runs until the node stops.
-pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
+pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, disk: Arc<DiskSpace>) {
     loop {
         tokio::time::sleep(WALK_PAUSE).await;
         let mut from = Bytes::new();
         while replica.leads()
             && replica.raft.redis_settings().is_some()
-            && let Some(next) = step(&replica, &*executor, from).await
+            && let Some(next) = step(&replica, &*executor, &disk, from).await
         {
             from = next;
         }
     }
 }
 
-/// Returns where the walk continues. It does not pause while it deletes orphans.
-async fn step(replica: &Replica, executor: &dyn Executor, from: Bytes) -> Option<Bytes> {
+/// Returns where the walk continues. It pauses only if it has done nothing.
+async fn step(
+    replica: &Replica,
+    executor: &dyn Executor,
+    disk: &DiskSpace,
+    from: Bytes,
+) -> Option<Bytes> {
     let view = replica.raft.state().view();
     let find = move || {
         let clock = view.clock()?.get();
         view.redis(0)?
-            .read(|store| find_orphans(store, from, clock, STEP_COUNT))
+            .read(|store| inspect_collections(store, from, clock, STEP_COUNT))
     };
-    let (orphans, next) = maintenance::read(executor, find).await?;
-    let has_orphans = !orphans.is_empty();
-    let command = [Bytes::from("kelp.reclaim")]
-        .into_iter()
-        .chain(orphans)
-        .collect();
-    if !has_orphans || maintenance::propose(replica, command).await.is_none() {
+    let found = maintenance::read(executor, find).await?;
+    let has_reclaimed = !found.orphans.is_empty()
+        && maintenance::propose(replica, command("kelp.reclaim", &found.orphans))
+            .await
+            .is_some();
+    let has_deleted = maintain(replica, &found.detached, None).await;
+    // A conversion takes more space until compaction has dropped the old rows.
+    let has_converted = maintain(replica, &found.unconverted, Some(disk)).await;
+    if !has_reclaimed && !has_deleted && !has_converted {
         tokio::time::sleep(STEP_PAUSE).await;
     }
-    next
+    found.next
+}
+
+/// Logs steps until the collections need none, or `disk` is full. The next walk finds the rest.
+/// Returns whether it has done any.
+async fn maintain(replica: &Replica, mut prefixes: &[Bytes], disk: Option<&DiskSpace>) -> bool {
+    let mut has_stepped = false;
+    while !prefixes.is_empty()
+        && replica.leads()
+        && replica.raft.features() >= PAGES_FEATURES
+        && disk.is_none_or(|disk| disk.refusal().is_none())
+        && let Some(Reply::Integer(finished)) =
+            maintenance::propose(replica, command("kelp.maintain", prefixes)).await
+    {
+        let rest = usize::try_from(finished)
+            .ok()
+            .and_then(|count| prefixes.get(count..));
+        (prefixes, has_stepped) = (rest.unwrap_or_default(), true);
+        tokio::time::sleep(MAINTENANCE_PAUSE).await;
+    }
+    has_stepped
+}
+
+fn command(name: &'static str, prefixes: &[Bytes]) -> Vec<Bytes> {
+    [&[Bytes::from(name)], prefixes].concat()
 }

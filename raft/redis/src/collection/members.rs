@@ -1,6 +1,6 @@
 //! Elements that are found by name: hash fields, and the members of sets and sorted sets.
 //!
-//! Their rows are ordered by a 48-bit hash of the name. A hash is therefore a scan cursor that needs
+//! Their rows and entries are ordered by a 48-bit hash of the name. A hash is therefore a scan cursor that needs
 //! no state and fits a double, and a random hash leads to a random member.
 
 use std::borrow::Cow;
@@ -11,10 +11,11 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Collection;
+use super::paging::{IN_ROW, entries_of, needs_row};
 use crate::context::ROW_WORK;
-use crate::layout::{put_sized, take_sized};
+use crate::layout::{StackKey, put_sized, take_sized};
 use crate::types::hash;
-use crate::{Context, Direction, Error, Kind, Result, Row, Rows};
+use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Result, Row, Rows};
 
 /// The table of the rows.
 pub(crate) const MEMBERS: u8 = 1;
@@ -24,6 +25,9 @@ pub(crate) const HASH_END: u64 = 1 << (8 * HASH_BYTES);
 
 /// A longer name is shortened in keys, and stored whole in the row's value.
 pub(crate) const NAME_BYTES_MAX: usize = 4 << 10;
+
+/// Room for this many members is reserved at once. The count comes from a record, which may be corrupt.
+const RESERVED_COUNT_MAX: u64 = 4_096;
 
 pub(super) const BAD_COUNT: Error = Error::Corrupt("member count");
 
@@ -35,15 +39,31 @@ impl Collection {
             let found = self.inline.find(name);
             return Ok(found.map(|(_, value)| self.inline.share(value)));
         }
-        let mut found = context.get(&self.member_key(name))?;
-        if let Some(value) = found.as_mut().filter(|_| name.len() > NAME_BYTES_MAX) {
+        let key = key_of(name);
+        if let Some(tree) = self.tree().filter(|_| self.has_entry_at(&key)) {
+            match tree.get(context, &key)? {
+                Some(value) if value == IN_ROW => {}
+                found => return Ok(found),
+            }
+        }
+        match self.member_row(context, &key)? {
+            Some(score) if self.is_detached(context, name, &score)? => Ok(None),
+            found => Ok(found),
+        }
+    }
+
+    /// The value in the row of the member with this key.
+    pub(super) fn member_row(&self, context: &Context<'_>, key: &[u8]) -> Result<Option<Bytes>> {
+        let mut found = context.get(&StackKey::join(&[&self.prefix, &[MEMBERS], key]))?;
+        let is_long = key.len() > HASH_BYTES + NAME_BYTES_MAX;
+        if let Some(value) = found.as_mut().filter(|_| is_long) {
             take_sized(value)?;
         }
         Ok(found)
     }
 
     /// Writes the row of a member. The collection is in rows; the caller updates the count.
-    pub(crate) fn put_member(
+    pub(crate) fn put_member_row(
         &self,
         context: &mut Context<'_>,
         name: &[u8],
@@ -63,6 +83,9 @@ impl Collection {
         self.count += u64::from(is_new);
         if !self.is_inline() {
             self.put_member(context, name, value)?;
+            if is_new {
+                self.shed_entries(context)?;
+            }
             return Ok(Vec::new());
         }
         context.charge(self.count + value.len() as u64)?;
@@ -75,8 +98,19 @@ impl Collection {
             return Ok(Vec::new());
         }
         let moved = self.move_to_rows(context);
-        for (name, value) in &moved {
-            self.put_member(context, name, value.clone())?;
+        if context.has_features(PAGES_FEATURES) && self.count <= context.paged_count_max() {
+            let entry = |(name, value): &Row| {
+                let key = Bytes::copy_from_slice(&key_of(name));
+                let value = self.entry_value(context, &key, name, value.clone())?;
+                Ok((key, value))
+            };
+            let mut entries = moved.iter().map(entry).collect::<Result<Vec<_>>>()?;
+            entries.sort_unstable();
+            self.tree_mut().put(context, &entries_of(&entries))?;
+        } else {
+            for (name, value) in &moved {
+                self.put_member_row(context, name, value.clone())?;
+            }
         }
         Ok(moved)
     }
@@ -90,12 +124,24 @@ impl Collection {
             }
             return context.charge(self.count);
         }
-        context.delete(self.member_key(name))
+        self.delete_member(context, &key_of(name))
     }
 
-    /// Whether a member is visible: a lookup may leave expired fields in a hash.
-    pub(crate) fn is_live(&self, context: &Context<'_>, (_, value): &Row) -> Result<bool> {
-        Ok(self.kind != Kind::Hash || !hash::has_expired(context, value)?)
+    /// Deletes the entry and the row of the member with this key. The caller updates the count.
+    pub(crate) fn delete_member(&mut self, context: &mut Context<'_>, key: &[u8]) -> Result<()> {
+        if self.has_entry_at(key) && self.tree_mut().remove(context, key)? != IN_ROW {
+            return Ok(());
+        }
+        context.delete(self.row_key(MEMBERS, key))
+    }
+
+    /// Whether a member that a scan has found is visible. A lookup may leave expired fields in a hash,
+    /// and a large removal leaves rows in a sorted set.
+    pub(crate) fn is_live(&self, context: &Context<'_>, (name, value): &Row) -> Result<bool> {
+        Ok(match self.kind {
+            Kind::Hash => !hash::has_expired(context, value)?,
+            _ => !self.is_detached(context, name, value)?,
+        })
     }
 
     /// Collects the live `members`. A collection far over the budget fails before it is read.
@@ -104,10 +150,16 @@ impl Collection {
         if !self.is_inline() {
             context.require(self.count, self.row_work_min())?;
         }
-        let mut rows = Vec::new();
+        // Only a hash with a header has deadlines, and a tree has no entry for a removed member.
+        let are_live = match self.kind {
+            Kind::Hash => self.header.is_empty(),
+            _ => true,
+        };
+        let mut rows =
+            Vec::with_capacity(self.count.min(RESERVED_COUNT_MAX).try_into().unwrap_or(0));
         for row in self.members(context) {
             let row = row?;
-            if self.is_live(context, &row)? {
+            if are_live || self.is_live(context, &row)? {
                 rows.push(row);
             }
         }
@@ -116,29 +168,99 @@ impl Collection {
 
     /// The key of a member's row.
     pub(crate) fn member_key(&self, name: &[u8]) -> Bytes {
-        let rest = [&hash_bytes(hash_of(name))[..], &short_name(name)].concat();
-        self.row_key(MEMBERS, &rest)
+        self.row_key(MEMBERS, &key_of(name))
     }
 
-    /// Names and values of all members.
-    pub(crate) fn members<'a>(&'a self, context: &'a Context<'_>) -> Rows<'a> {
-        self.members_within(context, 0..HASH_END)
+    /// Names and values of all members. They may be expired fields, but were not removed.
+    pub(crate) fn members<'a>(&'a self, context: &'a Context<'a>) -> Rows<'a> {
+        match self
+            .whole_tree()
+            .map(|tree| tree.cursor(context, &[], Direction::Forward))
+        {
+            Some(Ok(cursor)) => Box::new(self.paged_members(context, cursor, None)),
+            Some(Err(error)) => Box::new(std::iter::once(Err(error))),
+            None => self.members_within(context, 0..HASH_END),
+        }
     }
 
-    /// The members whose hash is in `hashes`; all, if they are inline.
+    /// The members whose hash is in `hashes`; all, if they are inline. Not all need be live.
     pub(crate) fn members_within<'a>(
         &'a self,
-        context: &'a Context<'_>,
+        context: &'a Context<'a>,
         hashes: Range<u64>,
     ) -> Rows<'a> {
         if self.is_inline() {
             return Box::new(self.inline.rows().map(Ok));
         }
+        let paging = self
+            .paging
+            .as_ref()
+            .filter(|_| self.kind != Kind::SortedSet);
+        let Some(paging) = paging.filter(|_| hashes.start < HASH_END) else {
+            return self.member_rows(context, hashes, &[]);
+        };
+        let end = (hashes.end < HASH_END).then(|| hash_bytes(hashes.end));
+        let paged = match paging
+            .tree
+            .cursor(context, &hash_bytes(hashes.start), Direction::Forward)
+        {
+            Ok(cursor) => self.paged_members(context, cursor, end),
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+        match &paging.rows_from {
+            Some(from) => Box::new(paged.chain(self.member_rows(context, hashes, from))),
+            None => Box::new(paged),
+        }
+    }
+
+    /// Whether the member of a hash or set with this key belongs in the tree.
+    fn has_entry_at(&self, key: &[u8]) -> bool {
+        self.kind != Kind::SortedSet
+            && (self.paging.as_ref()).is_some_and(|paging| paging.covers(key))
+    }
+
+    /// Writes a member of a hash or set in rows. The caller updates the count.
+    fn put_member(&mut self, context: &mut Context<'_>, name: &[u8], value: Bytes) -> Result<()> {
+        let key = key_of(name);
+        if !self.has_entry_at(&key) {
+            return context.put(self.row_key(MEMBERS, &key), with_long_name(name, value));
+        }
+        let value = self.entry_value(context, &key, name, value)?;
+        let old = self.tree_mut().replace(context, (&key, &value))?;
+        if old.is_some_and(|old| old == IN_ROW) && value != IN_ROW {
+            context.delete(self.row_key(MEMBERS, &key))?;
+        }
+        Ok(())
+    }
+
+    /// The value of a member's entry. If it needs a row too, that is written.
+    fn entry_value(
+        &self,
+        context: &mut Context<'_>,
+        key: &[u8],
+        name: &[u8],
+        value: Bytes,
+    ) -> Result<Bytes> {
+        if !needs_row(key, &value) {
+            return Ok(value);
+        }
+        self.put_member_row(context, name, value)?;
+        Ok(Bytes::from_static(IN_ROW))
+    }
+
+    /// The members in rows whose hash is in `hashes`, and whose key is at least `from`.
+    fn member_rows<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        hashes: Range<u64>,
+        from: &[u8],
+    ) -> Rows<'a> {
         let bound = |hash| match hash {
             HASH_END.. => self.span(MEMBERS).end,
             _ => self.row_key(MEMBERS, &hash_bytes(hash)),
         };
-        let rows = context.scan(bound(hashes.start)..bound(hashes.end), Direction::Forward);
+        let start = bound(hashes.start).max(self.row_key(MEMBERS, from));
+        let rows = context.scan(start..bound(hashes.end), Direction::Forward);
         Box::new(rows.map(|row| {
             let (key, value) = row?;
             let rest = self.rest_of(&key);
@@ -148,6 +270,12 @@ impl Collection {
             whole_name(rest.slice(HASH_BYTES..), value)
         }))
     }
+}
+
+/// What follows the table in the key of a member's row. It is also the key of its entry.
+#[inline]
+fn key_of(name: &[u8]) -> StackKey {
+    StackKey::join(&[&hash_bytes(hash_of(name)), &short_name(name)])
 }
 
 /// The 48 bits by which members are ordered.

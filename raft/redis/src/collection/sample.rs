@@ -1,6 +1,6 @@
 //! Random members, for SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER.
 //!
-//! Taking the member after a random hash would favour those behind large gaps. A draw therefore
+//! A tree that has all members gives the one with a random rank. Among rows, taking the member after a random hash would favour those behind large gaps. A draw therefore
 //! chooses a window of hashes and a slot in it, and is repeated if that slot is empty. Each member
 //! lies in equally many windows. The window also bounds the tombstones that a draw passes.
 
@@ -12,7 +12,7 @@ use super::Collection;
 use super::members::{BAD_COUNT, HASH_END};
 use crate::arguments::{is, negatable};
 use crate::context::{ROW_WORK, SEEK_WORK};
-use crate::{Context, Error, Kind, Reply, Result, Row, Rows};
+use crate::{Context, Direction, Error, Kind, Reply, Result, Row, Rows};
 
 /// The mean number of members in a window.
 const WINDOW_MEMBERS: u64 = 8;
@@ -130,6 +130,19 @@ fn prefers_draws(collection: &Collection, count: u64) -> bool {
 }
 
 fn draw(context: &Context<'_>, collection: &Collection) -> Result<Row> {
+    if let Some(tree) = collection.whole_tree() {
+        let rank = context
+            .random()
+            .checked_rem(tree.count())
+            .ok_or(BAD_COUNT)?;
+        let mut cursor = tree.cursor_at(context, rank, Direction::Forward)?;
+        let (name, value) = collection.member_of(context, &cursor.pass_existing()?)?;
+        // Each draw would otherwise keep a page in memory.
+        return Ok((
+            Bytes::copy_from_slice(&name),
+            Bytes::copy_from_slice(&value),
+        ));
+    }
     let width = (HASH_END * WINDOW_MEMBERS).div_ceil(collection.count);
     for _ in 0..TRIES_MAX {
         let end = context.random() % (HASH_END + width);

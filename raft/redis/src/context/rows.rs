@@ -15,7 +15,7 @@ pub(crate) const WRITE_WORK: u64 = 1_024;
 /// The work of starting a scan or deleting a range.
 pub(crate) const SEEK_WORK: u64 = 1_024;
 /// A byte that enlarges the pending writes is also flushed and compacted.
-const NEW_BYTE_WORK: u64 = 3;
+pub(super) const NEW_BYTE_WORK: u64 = 3;
 /// Up to this many rows are deleted one by one, so that range tombstones stay few.
 pub(crate) const POINT_DELETES_MAX: u64 = 64;
 /// The most bytes that are read to find those rows, so that large elements can always be deleted.

@@ -7,7 +7,7 @@ use crate::collection::Collection;
 use crate::layout::{HEAD_BYTES, prefix_span, record_key};
 use crate::number::parse_integer;
 use crate::types::{hash, list, set, sorted_set, stream};
-use crate::{Context, Direction, Error, Kind, Reply, Result};
+use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Value};
 
 /// The longest string that Redis calls `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
@@ -68,7 +68,9 @@ pub(super) fn usage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         return Ok(Reply::Null);
     };
     let mut bytes = 0;
-    if let Some((prefix, count)) = Collection::rows_of(context.database, key, &value)? {
+    if let Some(sampled) = sample_pages(context, key, &value, samples)? {
+        bytes = sampled;
+    } else if let Some((prefix, count)) = Collection::rows_of(context.database, key, &value)? {
         let row_count = if value.kind == Kind::SortedSet {
             2 * count
         } else {
@@ -85,4 +87,33 @@ pub(super) fn usage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     }
     let record_bytes = record_key(context.database, key).len() + HEAD_BYTES + value.body.len();
     Ok(Reply::count(bytes.saturating_add(record_bytes as u64)))
+}
+
+/// Estimates the rows of a collection with pages from its first members. A page says little about the
+/// others, because it may hold one member or a hundred.
+fn sample_pages(
+    context: &Context<'_>,
+    key: &Bytes,
+    value: &Value,
+    samples: u64,
+) -> Result<Option<u64>> {
+    /// What an entry has besides name and value: its end, the length of its key, and a hash.
+    const ENTRY_BYTES: usize = 10;
+    if samples == 0 || value.kind == Kind::String || !context.has_features(PAGES_FEATURES) {
+        return Ok(None);
+    }
+    let collection = Collection::decode(context, key, value.clone())?;
+    if collection.tree().is_none() {
+        return Ok(None);
+    }
+    let (mut bytes, mut seen) = (0, 0);
+    for (_, row) in (0..samples).zip(collection.members(context)) {
+        let (name, stored) = row?;
+        bytes += (ENTRY_BYTES + name.len() + stored.len()) as u64;
+        if value.kind == Kind::SortedSet {
+            bytes += (collection.member_key(&name).len() + stored.len()) as u64;
+        }
+        seen += 1;
+    }
+    Ok(bytes.saturating_mul(collection.count).checked_div(seen))
 }

@@ -14,10 +14,11 @@ use bytes::{Buf, Bytes};
 use super::transfer::Transfer;
 use crate::collection::Collection;
 use crate::collection::copy::{publish, read_rows, write_rows};
+use crate::collection::maintenance::{self, Due};
 use crate::command::Command;
 use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
 use crate::types::stream::groups_unchanged_since;
-use crate::{Context, Direction, Error, Kind, Reply, Result, Store, Value};
+use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Store, Value};
 pub(crate) use store::ResultSource;
 use store::StagedStore;
 
@@ -45,6 +46,10 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         return Ok(Reply::Null);
     };
     let transfer = Transfer::parse(context, arguments, verb)?;
+    // Maintenance changes rows, so it would interrupt the copy.
+    if state.is_empty() && maintenance::step_if_due(context, transfer.source)? {
+        return Ok(Reply::Push(vec![Reply::bulk("")]));
+    }
     let found = context.lookup(transfer.source)?;
     let id = id_of(context, state)?;
     let rows = found.as_ref().map_or(Ok(None), |value| {
@@ -129,21 +134,78 @@ pub fn find_orphans(
     clock: u64,
     count_max: usize,
 ) -> Result<(Vec<Bytes>, Option<Bytes>)> {
+    let (prefixes, next) = element_prefixes(store, from, count_max)?;
+    Ok((orphans_among(store, &prefixes, clock)?, next))
+}
+
+/// What one step of the leader's walk over the collections has found.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Findings {
+    /// The prefixes for `kelp.reclaim`.
+    pub orphans: Vec<Bytes>,
+    /// The prefixes for which `kelp.maintain` deletes removed members, and so frees space.
+    pub detached: Vec<Bytes>,
+    /// The prefixes that `kelp.maintain` converts to pages.
+    pub unconverted: Vec<Bytes>,
+    /// Where the walk continues, unless it is complete.
+    pub next: Option<Bytes>,
+}
+
+/// Like [`find_orphans`], but it also finds the collections that need maintenance.
+#[doc(hidden)]
+pub fn inspect_collections(
+    store: &dyn Store,
+    from: Bytes,
+    clock: u64,
+    count_max: usize,
+) -> Result<Findings> {
+    let (prefixes, next) = element_prefixes(store, from, count_max)?;
+    let mut findings = Findings {
+        orphans: orphans_among(store, &prefixes, clock)?,
+        detached: Vec::new(),
+        unconverted: Vec::new(),
+        next,
+    };
+    for prefix in prefixes {
+        match maintenance::due_for(store, &prefix)? {
+            Some(Due::Deletion) => findings.detached.push(prefix),
+            Some(Due::Conversion) => findings.unconverted.push(prefix),
+            None => {}
+        }
+    }
+    Ok(findings)
+}
+
+/// Up to `count_max` prefixes that have rows, and the next `from` unless there are no more.
+fn element_prefixes(
+    store: &dyn Store,
+    from: Bytes,
+    count_max: usize,
+) -> Result<(Vec<Bytes>, Option<Bytes>)> {
     let mut rest = prefix_span(Bytes::from_static(&[ELEMENT]));
     rest.start = rest.start.max(from);
-    let mut orphans = Vec::new();
+    let mut prefixes = Vec::new();
     for _ in 0..count_max {
         let first = (!rest.is_empty()).then(|| store.scan(rest.clone(), Direction::Forward).next());
         let Some((row, _)) = first.flatten().transpose()? else {
-            return Ok((orphans, None));
+            return Ok((prefixes, None));
         };
         let prefix = prefix_of(&row).ok_or(Error::Corrupt("element key"))?;
-        if is_orphan(&prefix, clock, |key| store.get(key))? {
-            orphans.push(prefix.clone());
-        }
+        prefixes.push(prefix.clone());
         rest.start = prefix_span(prefix).end;
     }
-    Ok((orphans, Some(rest.start)))
+    Ok((prefixes, Some(rest.start)))
+}
+
+fn orphans_among(store: &dyn Store, prefixes: &[Bytes], clock: u64) -> Result<Vec<Bytes>> {
+    let mut orphans = Vec::new();
+    for prefix in prefixes {
+        if is_orphan(prefix, clock, |key| store.get(key))? {
+            orphans.push(prefix.clone());
+        }
+    }
+    Ok(orphans)
 }
 
 fn id_of(context: &Context<'_>, state: &[u8]) -> Result<u64> {
@@ -162,6 +224,10 @@ fn last_change(context: &mut Context<'_>, key: &Bytes, found: Option<&Value>) ->
         Some(value) if value.kind == Kind::Stream => {
             let stream = Collection::decode(context, key, value.clone())?;
             Ok(groups_unchanged_since(context, &stream)?.max(value.revision))
+        }
+        Some(value) if value.kind != Kind::String && context.has_features(PAGES_FEATURES) => {
+            let collection = Collection::decode(context, key, value.clone())?;
+            Ok(collection.maintained_at().max(value.revision))
         }
         _ => Ok(found.map_or(0, |value| value.revision)),
     }

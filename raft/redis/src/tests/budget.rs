@@ -9,8 +9,7 @@ use crate::{Reply, WORK_MAX};
 /// Enough for about 900 writes, or for reading 10,000 small rows.
 const SMALL_WORK_MAX: u64 = 1 << 20;
 
-fn sorted_set(count: u64) -> Server {
-    let mut server = Server::new();
+fn sorted_set(mut server: Server, count: u64) -> Server {
     let pairs: Vec<_> = (0..count)
         .map(|rank| format!("{rank} m{rank:05}"))
         .collect();
@@ -38,7 +37,12 @@ fn assert_refused(server: &mut Server, cases: &[(&str, usize)]) {
 
 #[test]
 fn long_range_is_removed_if_few_members_stay() {
-    let mut server = sorted_set(6_000);
+    assert_long_ranges_are_removed(Server::without_pages());
+    assert_long_ranges_are_removed(Server::new());
+}
+
+fn assert_long_ranges_are_removed(server: Server) {
+    let mut server = sorted_set(server, 6_000);
     server.run("expire k 100");
     let full = server.store.clone();
     for (line, removed) in [
@@ -67,7 +71,7 @@ fn long_range_is_removed_if_few_members_stay() {
 
 #[test]
 fn long_range_is_removed_one_by_one_if_many_or_large_members_stay() {
-    let mut server = sorted_set(7_000);
+    let mut server = sorted_set(Server::without_pages(), 7_000);
     let full = server.store.clone();
     server.check("zremrangebyrank k 10 4209", ":4200");
     server.check("zrange k 9 10", "*2 $6 m00009 $6 m04210");
@@ -116,17 +120,17 @@ fn sets_and_sorted_sets_refuse_what_cannot_fit() {
         &mut Server::filled("sadd k", "#", 5_000),
         &[("spop k 4000", 1), ("sort k store l", 1)],
     );
-    assert_refused(
-        &mut sorted_set(15_000),
-        &[
-            ("zpopmin k 2000", 1),
-            ("zpopmax k 20000", 1),
-            ("zrange k 0 -1", 1),
-            ("zrandmember k 15000", 1),
-            ("zremrangebyscore k 0 8000", 5_500),
-            ("zremrangebyscore k 0 13000", 5_500),
-        ],
-    );
+    let reads = [
+        ("zpopmin k 2000", 1),
+        ("zpopmax k 20000", 1),
+        ("zrange k 0 -1", 1),
+        ("zrandmember k 15000", 1),
+    ];
+    assert_refused(&mut sorted_set(Server::new(), 15_000), &reads);
+    let mut in_rows = sorted_set(Server::without_pages(), 15_000);
+    assert_refused(&mut in_rows, &reads);
+    let removals = ["zremrangebyscore k 0 8000", "zremrangebyscore k 0 13000"];
+    assert_refused(&mut in_rows, &removals.map(|line| (line, 5_500)));
 }
 
 #[test]
@@ -162,12 +166,15 @@ fn reply_keeps_the_blocks_of_only_a_few_small_values() {
 /// needs a new feature version.
 #[test]
 fn large_removals_have_their_golden_work_and_rows() {
-    let set = || Server::filled("sadd k", "#", 1_024);
+    let (old, new) = (Server::without_pages, Server::new);
     let results = [
-        (sorted_set(6_144), "zremrangebyrank k 0 4095"),
-        (sorted_set(6_145), "zremrangebyrank k 0 4095"),
-        (set(), "spop k 1024"),
+        (sorted_set(old(), 6_144), "zremrangebyrank k 0 4095"),
+        (sorted_set(old(), 6_145), "zremrangebyrank k 0 4095"),
+        (old().fill("sadd k", "#", 1_024), "spop k 1024"),
         (stream(10_001), "xtrim k minid 9000"),
+        (sorted_set(new(), 6_144), "zremrangebyrank k 0 4095"),
+        (sorted_set(new(), 8_193), "zremrangebyrank k 0 4095"),
+        (new().fill("sadd k", "#", 1_024), "spop k 1024"),
     ]
     .map(|(mut server, line)| {
         let work = server.outcome(line).work;
@@ -182,6 +189,9 @@ fn large_removals_have_their_golden_work_and_rows() {
         (5_409_891, 4_270_741_079_931_489_831),
         (158_217, 0),
         (201_582, 7_036_592_637_208_175_103),
+        (3_215_834, 17_985_882_384_480_594_566),
+        (0, 0),
+        (171_909, 0),
     ];
     assert_eq!(results, golden);
 }

@@ -1,7 +1,7 @@
 //! Sorted sets: their commands, and what other types need of them.
 //!
-//! The commands work on a [`SortedSet`], which hides the two layouts. A set in rows has an
-//! `Index` for order and rank.
+//! The commands work on a [`SortedSet`], which hides the layouts. A set that is not inline has a
+//! row for each name, and an `Order` for ranges and ranks.
 
 mod add;
 mod bounds;
@@ -9,6 +9,7 @@ mod combine;
 mod index;
 mod layout;
 mod lookup;
+mod order;
 mod part;
 mod position;
 mod range;
@@ -32,6 +33,7 @@ pub(super) use add::AddOptions;
 pub(crate) use combine::combined_part;
 pub(super) use layout::SortedSet;
 pub(crate) use layout::{encoding, extend, fill};
+pub(crate) use order::{convert, fetch_pages};
 pub(super) use position::before_score;
 pub(crate) use range::range_part;
 
@@ -87,6 +89,9 @@ commands! {
     "zunionstore" -4 [Write DenyOom; CollectsReads] StoreCounted: Write Read, Staged => combine::command(Union, Output::Store("zunionstore")), "2.0.0"
         "Stores the result of ZUNION." { staged_result: ResultSource::SortedSets(Union) };
 }
+
+/// A run of this many members is counted before it is removed, and is cut off a tree as whole pages.
+const LONG_RUN_COUNT: u64 = 4_096;
 
 /// A member and its score, which is never NaN.
 pub(crate) type Item = (Bytes, f64);

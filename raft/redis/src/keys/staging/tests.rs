@@ -1,4 +1,5 @@
 use super::*;
+use crate::collection::tree::PAGES;
 use crate::layout::encode_record;
 use crate::testing::{Random, Server, split};
 
@@ -161,7 +162,8 @@ fn costs_are_bounded_for_any_size() {
         ("get a", (1, 0)),
     ];
     for (stored, count, costs) in [(100, 100, small), (STEP_ROWS_MAX + 100, 10_000_000, large)] {
-        let mut server = Server::filled("sadd a", "m#", stored);
+        let mut server = Server::without_pages().fill("sadd a", "m#", stored);
+        server.features = PAGES_FEATURES;
         server.prepare(|context| {
             let mut set = Collection::open_or_new(context, &"a".into(), Kind::Set)?;
             set.count = count;
@@ -214,8 +216,7 @@ fn every_change_of_rows_changes_the_revision() {
 
 /// Overlapping sets `a` and `b`, sorted sets `y` and `z`, and an inline set `i`. The returned
 /// destination is so long that a part has at most 450 members.
-fn server_with_inputs() -> (Server, String) {
-    let mut server = Server::new();
+fn server_with_inputs(mut server: Server) -> (Server, String) {
     for (command, numbers) in [
         ("sadd a", 0..600),
         ("sadd b", 50..700),
@@ -236,7 +237,8 @@ fn server_with_inputs() -> (Server, String) {
     (server, key)
 }
 
-/// Type, TTL, encoding and elements of a key, and its rows without their id.
+/// Type, TTL, encoding and elements of a key, and its rows without their id. Pages are left
+/// out: how they are split depends on the order of the writes.
 fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
     let record = server.store.rows.get(&record_key(0, key.as_bytes()));
     let value = record.map(|record| Value::decode(record.clone()).unwrap());
@@ -246,6 +248,7 @@ fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
         .map(|(prefix, _)| {
             let rows = server.store.rows.range(prefix_span(prefix.clone()));
             rows.map(|(key, value)| (key.slice(prefix.len()..), value.clone()))
+                .filter(|(rest, _)| rest.first() != Some(&PAGES))
                 .collect::<Vec<_>>()
         });
     let lines = ["type D", "pttl D", "object encoding D", "zrank D m300"];
@@ -255,7 +258,13 @@ fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
 
 #[test]
 fn staged_result_equals_the_direct_one() {
-    let (inputs, key) = server_with_inputs();
+    assert_staged_equals_direct(Server::without_pages());
+    assert_staged_equals_direct(Server::new());
+}
+
+fn assert_staged_equals_direct(server: Server) {
+    let has_pages = server.features >= PAGES_FEATURES;
+    let (inputs, key) = server_with_inputs(server);
     let are_equal = |one: &mut Server, other: &mut Server| stored(one, &key) == stored(other, &key);
     for template in [
         "sunionstore D a i absent b",
@@ -278,8 +287,9 @@ fn staged_result_equals_the_direct_one() {
         assert_eq!(reply, Some(direct.outcome(&line).reply), "{template}");
         assert_try_again(step(&mut staged, &mut state, &line), "a repeated step");
         assert!(are_equal(&mut staged, &mut direct), "{template}");
+        staged.assert_no_orphans();
         let [own, expected] = [staged, direct].map(|server| server.store.rows.len());
-        assert_eq!(own, expected, "{template}");
+        assert!(has_pages || own == expected, "{template}");
     }
 }
 
@@ -293,7 +303,7 @@ fn change_of_any_input_drops_the_staged_result() {
         "rename a absent",
         "flushdb",
     ] {
-        let ((mut server, key), mut state) = (server_with_inputs(), Bytes::new());
+        let ((mut server, key), mut state) = (server_with_inputs(Server::new()), Bytes::new());
         let line = format!("sunionstore {key} a b absent");
         assert_eq!(step(&mut server, &mut state, &line), None);
         server.run(conflict);

@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 
 use super::fields::{Field, Hash, has_passed};
 use crate::collection::Collection;
-use crate::collection::members::{HASH_BYTES, MEMBERS, hash_bytes, hash_of, short_name};
+use crate::collection::members::{HASH_BYTES, hash_bytes, hash_of, short_name};
 use crate::context::WRITE_WORK;
 use crate::layout::{prefix_span, put_varint, take_varint};
 use crate::{
@@ -183,7 +183,7 @@ fn purge_rows(context: &mut Context<'_>, hash: &mut Hash, count_max: Option<usiz
         summary.first = position_of(&rest)?;
         summary.remove(rest.try_get_u64()?)?;
         collection.count = collection.count.checked_sub(1).ok_or(CORRUPT)?;
-        context.delete(collection.row_key(MEMBERS, &rest))?;
+        collection.delete_member(context, &rest)?;
         context.delete(key)?;
     }
     Ok(())

@@ -93,7 +93,11 @@ fn tick(server: &mut Server) {
 }
 
 fn expiring(count: usize) -> Server {
-    Server::filled(&format!("hsetex h px 1 fields {count}"), "# v", count)
+    expiring_in(Server::new(), count)
+}
+
+fn expiring_in(server: Server, count: usize) -> Server {
+    server.fill(&format!("hsetex h px 1 fields {count}"), "# v", count)
 }
 
 #[test]
@@ -137,13 +141,18 @@ fn fields_expire_as_in_a_model() {
 
 #[test]
 fn a_sweep_is_bounded_and_continues() {
-    let mut server = expiring(2_500);
-    server.run("hset h kept v");
-    for writes in [2_002, 2_002, 1_001] {
-        tick(&mut server);
-        assert_eq!(server.cost.1, writes);
+    for (server, steps, row_count) in [
+        (Server::without_pages(), [2_002, 2_002, 1_001], 2),
+        (Server::new(), [1_032, 0, 0], 1),
+    ] {
+        let mut server = expiring_in(server, 2_500);
+        server.run("hset h kept v");
+        let writes = steps.map(|_| {
+            tick(&mut server);
+            server.cost.1
+        });
+        assert_eq!((writes, server.store.rows.len()), (steps, row_count));
     }
-    assert_eq!(server.store.rows.len(), 2);
 }
 
 #[test]
@@ -171,8 +180,8 @@ fn a_read_view_hides_expired_fields_and_keeps_the_revision() {
 }
 
 /// A hash with the field `kept`, and with more expired ones than a request can remove.
-fn with_backlog() -> Server {
-    let mut server = expiring(2_500);
+fn with_backlog(server: Server) -> Server {
+    let mut server = expiring_in(server, 2_500);
     server.run("hsetex h px 1000 fields 1 kept v");
     server.pass_millis(1);
     server.environment.work_max = 2 << 20;
@@ -184,7 +193,7 @@ fn many_expired_fields_are_hidden_and_do_not_block_the_others() {
     let script = "eval \"for n = 1, 500 do redis.call('hget', 'h', n) end return 1\" 0";
     let scan = "eval \"local at, n = 0, 0 repeat local page = redis.call('hscan', 'h', at, 'count', 900) \
         at, n = page[1], n + #page[2] until at == '0' return n\" 0";
-    let backlog = with_backlog();
+    let backlog = with_backlog(Server::new());
     for (lines, expected) in [
         ("hmget h kept 7", "*2 $1 v $-1"),
         ("hlen h", ":1"),
@@ -214,7 +223,7 @@ fn many_expired_fields_are_hidden_and_do_not_block_the_others() {
 
 #[test]
 fn a_field_that_replaces_an_expired_one_outlives_the_sweep() {
-    let mut server = with_backlog();
+    let mut server = with_backlog(Server::new());
     server.run("hset h 7 new");
     server.environment.work_max = crate::WORK_MAX;
     for _ in 0..3 {
@@ -226,7 +235,7 @@ fn a_field_that_replaces_an_expired_one_outlives_the_sweep() {
 
 #[test]
 fn below_version_9_a_lookup_removes_all_expired_fields() {
-    let mut server = with_backlog();
+    let mut server = with_backlog(Server::without_pages());
     server.features = crate::RELEASE_0_3_FEATURES - 1;
     assert!(server.outcome("hget h kept").is_over_budget);
     server.environment.work_max = crate::WORK_MAX;
@@ -238,9 +247,10 @@ fn below_version_9_a_lookup_removes_all_expired_fields() {
 #[test]
 fn point_commands_of_hashes_and_sets_have_constant_costs() {
     for (rows, count, cost) in [(100, 100, 1), (200, 10_000_000, 2)] {
-        let mut server = Server::new();
+        let mut server = Server::without_pages();
         server.run_each("hset h # 1", 0..rows);
         server.run_each("sadd s #", 0..rows);
+        server.features = crate::PAGES_FEATURES;
         server.prepare(|context| {
             for (key, kind) in [("h", Kind::Hash), ("s", Kind::Set)] {
                 let mut collection = Collection::open_or_new(context, &key.into(), kind)?;

@@ -8,7 +8,7 @@ use crate::collection::{Collection, sample};
 use crate::context::WRITE_WORK;
 use crate::layout::{put_varint, take_varint};
 use crate::number::parse_integer;
-use crate::{Context, Result};
+use crate::{Context, PAGES_FEATURES, Result};
 
 /// The values of a set's flags. They only grow.
 pub(super) const INTSET: u8 = 0;
@@ -114,8 +114,12 @@ pub(super) fn pop(
     }
     let rows = sample::distinct(context, set, count)?;
     if count >= set.count && set.count >= REWRITE_REMOVALS_MIN {
-        context.delete_span(set.span(MEMBERS), set.count)?;
-        set.count = 0;
+        if set.tree().is_some() {
+            set.clear(context)?;
+        } else {
+            context.delete_span(set.span(MEMBERS), set.count)?;
+            set.count = 0;
+        }
     } else {
         for (name, _) in &rows {
             set.remove_member(context, name)?;
@@ -124,7 +128,7 @@ pub(super) fn pop(
     Ok(rows.into_iter().map(|(name, _)| name).collect())
 }
 
-/// Saves a set that lost `removed` members, if any. Its header counts the removals.
+/// Saves a set that lost `removed` members, if any. Without pages, its header counts the removals.
 pub(super) fn save_after_removal(
     context: &mut Context<'_>,
     set: &mut Collection,
@@ -134,7 +138,9 @@ pub(super) fn save_after_removal(
     if removed == 0 {
         return Ok(());
     }
-    if !set.is_inline() && set.count > 0 {
+    if context.has_features(PAGES_FEATURES) {
+        set.header = Bytes::new();
+    } else if !set.is_inline() && set.count > 0 {
         if !set.header.is_empty() {
             removed = removed.saturating_add(take_varint(&mut set.header)?);
         }
@@ -167,5 +173,5 @@ fn rewrite(context: &mut Context<'_>, set: &mut Collection) -> Result<()> {
     set.move_to_rows(context);
     names
         .iter()
-        .try_for_each(|name| set.put_member(context, name, Bytes::new()))
+        .try_for_each(|name| set.put_member_row(context, name, Bytes::new()))
 }

@@ -82,22 +82,28 @@ fn random_members_are_uniform() {
 
 #[test]
 fn draining_returns_each_member_once_at_linear_cost() {
-    let mut server = numbers(5_000);
+    assert_eq!(drain(Server::without_pages(), 3), 1);
+    assert_eq!(drain(Server::new(), 8), 0);
+}
+
+/// Returns the number of pops with more than `writes_max` writes, which rewrite the set.
+fn drain(server: Server, writes_max: usize) -> usize {
+    let mut server = server.fill("sadd s", "#", 5_000);
     let (mut popped, mut reads, mut rewrites) = (BTreeSet::new(), 0, 0);
     for _ in 0..2_500 {
         popped.extend(numbers_in(&mut server, "spop s 2"));
         reads += server.cost.0;
-        rewrites += usize::from(server.cost.1 > 3);
+        rewrites += usize::from(server.cost.1 > writes_max);
     }
     assert!(popped.into_iter().eq(0..5_000));
     assert!(reads < 5_000 * 15, "{reads}");
-    assert_eq!(rewrites, 1);
     assert!(server.store.rows.is_empty());
+    rewrites
 }
 
 #[test]
 fn members_left_by_a_removing_scan_can_be_popped() {
-    let mut server = numbers(4_000);
+    let mut server = Server::without_pages().fill("sadd s", "#", 4_000);
     let (mut seen, mut cursor) = (BTreeSet::new(), 0);
     for _ in 0..79 {
         let page = numbers_in(&mut server, &format!("sscan s {cursor} count 50"));

@@ -14,7 +14,7 @@ use crate::collection::members::{HASH_END, hash_of};
 use crate::context::ROW_WORK;
 use crate::number::parse_float;
 use crate::types::set::Operation;
-use crate::{Context, Direction, Error, Kind, Reply, Result};
+use crate::{Context, Direction, Error, Kind, Reply, Result, Row};
 
 /// The part of a stored union, intersection or difference that starts at the hash `from`.
 /// `kind` is the type of the result, and decides the syntax of the command.
@@ -274,9 +274,13 @@ impl Input {
     ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
         if let Some((set, hashes)) = self.collection().zip(hashes) {
             let rows = set.members_within(context, hashes.clone());
-            let rows = rows.filter(
-                move |row| !matches!(row, Ok((name, _)) if !hashes.contains(&hash_of(name))),
-            );
+            let rows = rows.filter_map(move |row| {
+                let wanted = |row: Row| {
+                    let is_within = hashes.contains(&hash_of(&row.0));
+                    Ok((is_within && set.is_live(context, &row)?).then_some(row))
+                };
+                row.and_then(wanted).transpose()
+            });
             return Box::new(rows.map(|row| match (row?, set.kind) {
                 ((name, _), Kind::Set) => Ok((name, 1.0)),
                 ((name, score), _) => Ok((name, score_of(&score)?)),

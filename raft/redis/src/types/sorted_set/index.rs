@@ -1,4 +1,4 @@
-//! Order and rank of a sorted set in rows.
+//! Order and rank of a sorted set as feature versions below 11 write them.
 //!
 //! Each member has an order row at its position. About one position in 256 also has a *rank counter*
 //! of level 0, and one in 65,536 has one of both levels. A counter holds the number of members from
@@ -69,27 +69,27 @@ impl Index {
         })
     }
 
-    pub(super) fn decode(set: &Collection) -> Result<Self> {
-        if set.count == 0 {
+    pub(super) fn decode(header: &Bytes, count: u64) -> Result<Self> {
+        if count == 0 {
             return Err(BAD_COUNT);
         }
-        let header = &mut set.header.clone();
+        let header = &mut header.clone();
         Ok(Self {
-            count: set.count,
+            count,
             leading: [take_varint(header)?, take_varint(header)?],
             lowest: position::checked(take_sized(header)?)?,
             highest: position::checked(take_sized(header)?)?,
         })
     }
 
-    pub(super) fn encode_into(&self, set: &mut Collection) {
+    pub(super) fn encode(&self) -> Bytes {
         let mut header = Vec::with_capacity(12 + self.lowest.len() + self.highest.len());
         for count in self.leading {
             put_varint(&mut header, count);
         }
         put_sized(&mut header, &self.lowest);
         put_sized(&mut header, &self.highest);
-        (set.header, set.count) = (header.into(), self.count);
+        header.into()
     }
 
     /// Positions and values of the order rows in `span`. A first row that is an end of the set comes

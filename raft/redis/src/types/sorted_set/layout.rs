@@ -7,12 +7,11 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::index::{Index, ORDER};
-use super::position::{self, SCORE_BYTES, before_score, score_of};
-use super::{Item, charge_sort};
+use super::order::{Batch, Items, Order, read_ranks};
+use super::position::{self, SCORE_BYTES, score_of};
+use super::{Item, LONG_RUN_COUNT, charge_sort};
 use crate::collection::Collection;
 use crate::collection::inline::{Element, Inline};
-use crate::collection::members::{short_name, whole_name, with_long_name};
 use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::join;
 use crate::{Context, Direction, Error, Kind, Result, Span};
@@ -31,7 +30,7 @@ const NAME_BYTES_PER_REMOVAL: u64 = 128;
 pub(crate) struct SortedSet {
     pub(super) collection: Collection,
     /// `None` while it is inline.
-    index: Option<Index>,
+    order: Option<Order>,
 }
 
 /// A member's score before and after a command; `None` if it is absent.
@@ -47,10 +46,10 @@ impl SortedSet {
     }
 
     pub(super) fn new(collection: Collection) -> Result<Self> {
-        let index = (!collection.is_inline())
-            .then(|| Index::decode(&collection))
+        let order = (!collection.is_inline())
+            .then(|| Order::decode(&collection))
             .transpose()?;
-        Ok(Self { collection, index })
+        Ok(Self { collection, order })
     }
 
     pub(crate) fn count(&self) -> u64 {
@@ -65,11 +64,11 @@ impl SortedSet {
     /// The members whose positions are in `span`. The caller must stop at the first error.
     pub(crate) fn items<'a>(
         &'a self,
-        context: &'a Context<'_>,
+        context: &'a Context<'a>,
         span: Span,
         direction: Direction,
-    ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
-        let Some(index) = &self.index else {
+    ) -> Items<'a> {
+        let Some(order) = &self.order else {
             let inline = &self.collection.inline;
             let elements: Vec<_> = inline.range(self.inline_range(&span)).collect();
             return direction.order(elements.into_iter().map(move |(name, score)| {
@@ -77,12 +76,21 @@ impl SortedSet {
                 Ok((inline.share(name), score_of(score)?))
             }));
         };
-        let rows = index.rows(context, &self.collection, span, direction);
-        Box::new(rows.map(|row| {
-            let (position, value) = row?;
-            let (name, _) = whole_name(position.slice(SCORE_BYTES..), value)?;
-            Ok((name, score_of(&position)?))
-        }))
+        order.items(context, &self.collection, span, direction)
+    }
+
+    /// The members with `ranks`, counted in `direction`, if the set is all in pages.
+    pub(super) fn read_ranks_if_paged(
+        &self,
+        context: &Context<'_>,
+        ranks: Range<u64>,
+        direction: Direction,
+    ) -> Result<Option<Vec<Item>>> {
+        let Some(tree) = self.collection.whole_tree() else {
+            return Ok(None);
+        };
+        self.require_reads(context, ranks.end - ranks.start)?;
+        read_ranks(context, &self.collection, tree, ranks, direction).map(Some)
     }
 
     /// The first `limit` of `items`.
@@ -99,16 +107,16 @@ impl SortedSet {
 
     /// The number of members below `position`.
     pub(super) fn rank(&self, context: &Context<'_>, position: &Bytes) -> Result<u64> {
-        match &self.index {
-            Some(index) => index.rank(context, &self.collection, position),
+        match &self.order {
+            Some(order) => order.rank(context, &self.collection, position),
             None => Ok(self.inline_rank(position) as u64),
         }
     }
 
     /// The position of the member with this rank, or one above all members.
     pub(super) fn position_at(&self, context: &Context<'_>, rank: u64) -> Result<Bytes> {
-        if let Some(index) = self.index.as_ref().filter(|index| rank < index.count) {
-            return index.position_at(context, &self.collection, rank);
+        if let Some(order) = self.order.as_ref().filter(|_| rank < self.count()) {
+            return order.position_at(context, &self.collection, rank);
         }
         let row = usize::try_from(rank)
             .ok()
@@ -127,26 +135,24 @@ impl SortedSet {
     ) -> Result<()> {
         charge_sort(context, changes.len())?;
         let set = &mut self.collection;
-        let Some(index) = &mut self.index else {
+        let Some(order) = &mut self.order else {
             change_inline(context, set, changes)?;
             return self.save(context, event);
         };
-        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        let mut batch = Batch::default();
         for (name, change) in changes
             .iter()
             .filter(|(_, change)| change.old != change.new)
         {
-            removed.extend(change.old.map(|score| position::of(name, score)));
+            if let Some(score) = change.old {
+                order.vacate(set, &mut batch, position::of(name, score));
+            }
             match change.new {
-                Some(score) => added.push(put_rows(context, set, name, before_score(score))?),
+                Some(score) => order.add(context, set, &mut batch, name, score)?,
                 None => context.delete(set.member_key(name))?,
             }
         }
-        added.sort_unstable();
-        removed.sort_unstable();
-        index.insert(context, set, &added)?;
-        index.remove(context, set, &removed, false)?;
-        index.encode_into(set);
+        order.apply(context, set, batch)?;
         set.flags |= flags_for(set.count, changes.keys().map(|name| &name[..]));
         self.save(context, event)
     }
@@ -171,12 +177,8 @@ impl SortedSet {
         if positions.first() > positions.last() {
             positions.reverse();
         }
-        if let Some(index) = &mut self.index {
-            for (name, _) in items {
-                context.delete(self.collection.member_key(name))?;
-            }
-            index.remove(context, &self.collection, &positions, true)?;
-            index.encode_into(&mut self.collection);
+        if let Some(order) = &mut self.order {
+            order.remove_run(context, &mut self.collection, items, &positions)?;
         } else {
             let start = self.inline_rank(&positions[0]);
             if start + items.len() > self.collection.inline.count() {
@@ -190,6 +192,26 @@ impl SortedSet {
         self.save(context, event)
     }
 
+    /// Whether `detach` should remove this many members. Few that stay are rather written again.
+    pub(super) fn should_detach(&self, count: u64) -> bool {
+        self.is_paged()
+            && count >= LONG_RUN_COUNT
+            && self.count().saturating_sub(count) > LONG_RUN_COUNT
+    }
+
+    /// Removes the members with `ranks` without reading them.
+    pub(super) fn detach(
+        mut self,
+        context: &mut Context<'_>,
+        ranks: Range<u64>,
+        event: &'static str,
+    ) -> Result<()> {
+        let order = self.order.as_ref().filter(|order| order.is_paged());
+        let order = order.expect("the caller has asked `should_detach`");
+        order.detach(context, &mut self.collection, ranks)?;
+        self.save(context, event)
+    }
+
     /// Fails if reading `count` members, or all if there are fewer, would exceed the budget.
     pub(super) fn require_reads(&self, context: &Context<'_>, count: u64) -> Result<()> {
         // The first one may come from the header.
@@ -199,7 +221,7 @@ impl SortedSet {
 
     /// Fails if `read` and `remove_run` of `count` members, but not all, would exceed the budget.
     pub(super) fn require_removals(&self, context: &Context<'_>, count: u64) -> Result<()> {
-        if self.collection.is_inline() {
+        if self.collection.is_inline() || (self.is_paged() && count >= LONG_RUN_COUNT) {
             return Ok(());
         }
         context.require(count, WRITE_WORK + self.collection.row_work_min())
@@ -241,23 +263,19 @@ impl SortedSet {
         event: &'static str,
     ) -> Result<()> {
         let set = &mut self.collection;
-        if !set.is_inline() {
-            context.delete_span(set.row_key(0, &[])..set.row_key(u8::MAX, &[]), set.count)?;
-        }
-        set.count = 0;
+        set.clear(context)?;
         if !items.is_empty() {
             let scores = encoded_scores(items);
             let elements: Vec<_> = elements_of(items, &scores).collect();
-            move_into_rows(context, set, &elements)?;
+            Order::create(context, set, &elements)?;
         }
         self.save(context, event)
     }
 
     /// Whether `span` holds all members, and they are enough to justify `clear`.
     pub(super) fn is_cleared_by(&self, span: &Span) -> bool {
-        let is_within =
-            |index: &Index| span.contains(&index.lowest) && span.contains(&index.highest);
-        self.is_large() && self.index.as_ref().is_some_and(is_within)
+        let is_within = |order: &Order| order.is_known_within(&self.collection, span);
+        self.is_large() && self.order.as_ref().is_some_and(is_within)
     }
 
     /// Removes all members with one range delete.
@@ -267,6 +285,10 @@ impl SortedSet {
 
     fn save(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
         self.collection.save(context, Some(event))
+    }
+
+    fn is_paged(&self) -> bool {
+        self.order.as_ref().is_some_and(Order::is_paged)
     }
 
     fn is_large(&self) -> bool {
@@ -320,14 +342,11 @@ pub(crate) fn extend(
     if set.is_inline() {
         return extend_inline(context, set, &|_| true, &items);
     }
-    let mut index = Index::decode(set)?;
-    let mut added = Vec::with_capacity(items.len());
+    let (mut order, mut batch) = (Order::decode(set)?, Batch::default());
     for (name, score) in &items {
-        added.push(put_rows(context, set, name, before_score(*score))?);
+        order.add(context, set, &mut batch, name, *score)?;
     }
-    added.sort_unstable();
-    index.insert(context, set, &added)?;
-    index.encode_into(set);
+    order.apply(context, set, batch)?;
     set.flags |= flags_for(set.count, items.iter().map(|(name, _)| &name[..]));
     Ok(())
 }
@@ -373,7 +392,7 @@ fn extend_inline(
     set.count = elements.len() as u64;
     set.flags |= flags_for(set.count, elements.iter().map(|(name, _)| *name));
     if Inline::would_be_overfull(&elements, context.environment.inline_count_max) {
-        return move_into_rows(context, set, &elements);
+        return Order::create(context, set, &elements);
     }
     elements.sort_by_key(|(name, score)| (*score, *name));
     set.inline = Inline::of(&elements);
@@ -400,37 +419,6 @@ fn elements_of<'a>(
     scores: &'a [[u8; SCORE_BYTES]],
 ) -> impl Iterator<Item = Element<'a>> {
     (items.iter().zip(scores)).map(|((name, _), score)| (&name[..], &score[..]))
-}
-
-/// Writes the elements, of which there is at least one, as the only rows of a new id.
-fn move_into_rows(
-    context: &mut Context<'_>,
-    set: &mut Collection,
-    elements: &[Element<'_>],
-) -> Result<()> {
-    context.require(elements.len() as u64, 2 * WRITE_WORK)?;
-    set.move_to_rows(context);
-    let mut positions = elements
-        .iter()
-        .map(|(name, score)| put_rows(context, set, name, Bytes::copy_from_slice(score)))
-        .collect::<Result<Vec<_>>>()?;
-    positions.sort_unstable();
-    Index::build(context, set, &positions)?.encode_into(set);
-    Ok(())
-}
-
-/// Writes a member row and an order row, and returns the position.
-fn put_rows(
-    context: &mut Context<'_>,
-    set: &Collection,
-    name: &[u8],
-    score: Bytes,
-) -> Result<Bytes> {
-    let position = join(&[&score, &short_name(name)]);
-    set.put_member(context, name, score)?;
-    let value = with_long_name(name, Bytes::new());
-    context.put(set.row_key(ORDER, &position), value)?;
-    Ok(position)
 }
 
 fn flags_for<'a>(count: u64, mut names: impl Iterator<Item = &'a [u8]>) -> u8 {

@@ -7,7 +7,7 @@ use super::index::WALK_COUNT_MAX;
 use super::part::{PART_COST_MAX, Part, cost_of};
 use super::{Item, SortedSet, items_reply, store};
 use crate::Direction::{self, Forward, Reverse};
-use crate::arguments::{integer, keyword, next};
+use crate::arguments::{index_range, integer, keyword, next};
 use crate::{Context, Error, Reply, Result};
 
 pub(super) fn zrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -131,6 +131,12 @@ impl Query {
 
     fn run(self, context: &mut Context<'_>, key: &Bytes) -> Result<Vec<Item>> {
         let set = SortedSet::open(context, key)?;
+        if let Bounds::Ranks(start, stop) = self.bounds
+            && let ranks = index_range(start, stop, set.count())
+            && let Some(items) = set.read_ranks_if_paged(context, ranks, self.direction)?
+        {
+            return Ok(items);
+        }
         let is_count_exact = matches!(self.bounds, Bounds::Ranks(..));
         let (span, count) = self.bounds.locate(context, &set, self.direction)?;
         if is_count_exact {

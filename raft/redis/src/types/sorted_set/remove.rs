@@ -8,14 +8,11 @@ use kelp_wire::RespVersion;
 use super::bounds::{Bounds, By};
 use super::layout::Change;
 use super::position::ALL;
-use super::{Item, SortedSet, items_reply, pair};
+use super::{Item, LONG_RUN_COUNT, SortedSet, items_reply, pair};
 use crate::Direction::{self, Forward, Reverse};
 use crate::arguments::{count, is, timeout};
 use crate::collection::pop::{Pop, wait};
 use crate::{Context, Error, Kind, Reply, Result};
-
-/// A range of this many members is counted before it is removed. The two ranks then add little work.
-const LONG_RANGE_COUNT: u64 = 4_096;
 
 pub(super) fn zrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let set = SortedSet::open(context, &arguments[1])?;
@@ -60,11 +57,15 @@ pub(super) fn remove_range(
         set.clear(context, event)?;
         return Ok(Reply::count(count));
     }
-    let mut items = set.read(context, span.clone(), Forward, limit.min(LONG_RANGE_COUNT))?;
-    if items.len() as u64 == LONG_RANGE_COUNT {
+    let mut items = set.read(context, span.clone(), Forward, limit.min(LONG_RUN_COUNT))?;
+    if items.len() as u64 == LONG_RUN_COUNT {
         let start = set.rank(context, &span.start)?;
         let end = set.rank(context, &span.end)?;
         let removed = end.saturating_sub(start).min(limit);
+        if set.should_detach(removed) {
+            set.detach(context, start..start + removed, event)?;
+            return Ok(Reply::count(removed));
+        }
         if let Some(kept) = set.few_outside(context, start..start + removed)? {
             set.replace(context, &kept, event)?;
             return Ok(Reply::count(removed));

@@ -253,7 +253,8 @@ fn fill_sorts_members_and_refuses_duplicates_and_nan() {
 
 #[test]
 fn stored_rows_match_the_golden_file() {
-    let mut server = Server::with_inline_count_max(2);
+    let mut server = Server::without_pages();
+    server.environment.inline_count_max = 2;
     server.run("zadd inline 1 a -1 b");
     server.run("zadd apart -inf a 23827 23827 1e9 c");
     let rows = server.store.rows.iter();

@@ -43,7 +43,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
     for spec in table::all()
         .iter()
         .filter(|spec| matches!(spec.handler, Handler::Data(_)) && !spec.describes_table())
-        .filter(|spec| !spec.is_new_in_0_3())
+        .filter(|spec| !spec.is_new_in_0_3() && spec.name != "kelp.maintain")
     {
         let flags = [Flag::Write, Flag::DenyOom, Flag::NoScript, Flag::Internal];
         let flags: Vec<_> = flags.into_iter().filter(|flag| spec.has(*flag)).collect();
@@ -109,6 +109,7 @@ fn logged_examples() -> impl Iterator<Item = Operation> {
         "flush",
         "swapdb",
         "kelp.subscribers",
+        "kelp.maintain",
     ];
     EXAMPLES
         .lines()

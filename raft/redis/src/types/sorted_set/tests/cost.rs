@@ -23,7 +23,7 @@ fn write_large(context: &mut Context<'_>) -> Result<()> {
         .chain(COUNT - 400..COUNT)
     {
         let name = format!("m{rank}");
-        set.put_member(context, name.as_bytes(), before_score(rank.into()))?;
+        set.put_member_row(context, name.as_bytes(), before_score(rank.into()))?;
         context.put(set.row_key(ORDER, &at(rank)), Bytes::new())?;
     }
     for (table, spacing) in COUNTERS.into_iter().zip([256_u32, 65_536]) {
@@ -44,7 +44,7 @@ fn write_large(context: &mut Context<'_>) -> Result<()> {
         lowest: at(0),
         highest: at(COUNT - 1),
     };
-    index.encode_into(&mut set);
+    (set.header, set.count) = (index.encode(), index.count);
     set.save(context, None)
 }
 
@@ -74,8 +74,8 @@ fn hundred_members_cost_one_record() {
 }
 
 #[test]
-fn ten_million_members_cost_few_rows() {
-    let mut server = Server::new();
+fn ten_million_members_cost_few_rows_without_pages() {
+    let mut server = Server::without_pages();
     server.prepare(write_large);
     check(
         &mut server,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::collection::tree::PAGES;
 use crate::layout::element_prefix;
 use crate::testing::{Random, Server};
 use crate::types::sorted_set::index::has_counter;
@@ -17,7 +18,7 @@ fn name(score: u32) -> Bytes {
     score.to_string().into()
 }
 
-/// The rows of a key without their prefix.
+/// The rows of a key without their prefix, except pages, which depend on the order of the writes.
 fn rows(server: &Server, key: &[u8]) -> Vec<Row> {
     let prefix = element_prefix(0, key, 0);
     let rows = server
@@ -26,6 +27,7 @@ fn rows(server: &Server, key: &[u8]) -> Vec<Row> {
         .iter()
         .filter(|(key, _)| key.starts_with(&prefix[..prefix.len() - 8]));
     rows.map(|(key, value)| (key.slice(prefix.len()..), value.clone()))
+        .filter(|(rest, _)| rest[0] != PAGES)
         .collect()
 }
 
@@ -69,6 +71,15 @@ fn change(server: &mut Server, model: &mut Vec<u32>, random: &mut Random, pool: 
 
 #[test]
 fn ranks_agree_with_a_model_while_counters_are_added_and_removed() {
+    assert_ranks_agree(Server::without_pages());
+}
+
+#[test]
+fn ranks_agree_with_a_model_while_pages_are_split_and_merged() {
+    assert_ranks_agree(Server::new());
+}
+
+fn assert_ranks_agree(mut server: Server) {
     let has_counter =
         |score: u32, level| has_counter(&position::of(&name(score), score.into()), level);
     assert!(HIGH_COUNTERS.iter().all(|score| has_counter(*score, 1)));
@@ -77,7 +88,7 @@ fn ranks_agree_with_a_model_while_counters_are_added_and_removed() {
         .filter(|score| score % 16 == 0 || has_counter(*score, 0))
         .chain(0..20)
         .collect();
-    let (mut server, mut model, mut random) = (Server::new(), Vec::new(), Random::new(1));
+    let (mut model, mut random) = (Vec::new(), Random::new(1));
     server.environment.inline_count_max = 0;
     let mut count_max = 0;
     for step in 0..400 {

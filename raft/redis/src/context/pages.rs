@@ -1,0 +1,73 @@
+//! Reads and writes of the pages of a collection, each charged to the budget.
+//!
+//! A command passes several pages for one element and keeps none of them, so their bytes cost less
+//! than those of other rows.
+
+use bytes::Bytes;
+
+use super::Context;
+use super::rows::{NEW_BYTE_WORK, WRITE_WORK};
+use crate::Result;
+use crate::overlay::Key;
+
+/// The work of searching or copying a page, besides its bytes.
+const PAGE_WORK: u64 = 128;
+/// So many bytes of a page are one unit of work.
+const BYTES_PER_WORK: u64 = 8;
+
+/// The limits of pages are multiples of the most inline elements, so that a test shrinks them all.
+const PAGE_BYTES_PER_INLINE_ELEMENT: usize = 8;
+const PAGED_ELEMENTS_PER_INLINE_ELEMENT: u64 = 512;
+/// A few short entries.
+const PAGE_BYTES_MIN: usize = 64;
+
+impl Context<'_> {
+    /// The size above which a page is split: 1 KiB.
+    pub(crate) fn page_bytes_max(&self) -> usize {
+        let bytes =
+            (self.environment.inline_count_max).saturating_mul(PAGE_BYTES_PER_INLINE_ELEMENT);
+        bytes.clamp(PAGE_BYTES_MIN, 1 << 10)
+    }
+
+    /// The most fields of a hash or members of a set in pages: 65,536. Beyond that, few writes would
+    /// share a page between two flushes, and each would be flushed as a whole page.
+    pub(crate) fn paged_count_max(&self) -> u64 {
+        (self.environment.inline_count_max as u64).saturating_mul(PAGED_ELEMENTS_PER_INLINE_ELEMENT)
+    }
+
+    /// A page, which may share a larger buffer of the store.
+    pub(crate) fn get_page(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        let page = self.overlay.get(self.store, key)?;
+        self.charge_page(key.len() + page.as_ref().map_or(0, Bytes::len))?;
+        Ok(page)
+    }
+
+    /// Only the first write of a page in a sub-batch reaches the store.
+    pub(crate) fn put_page(&mut self, key: &[u8], page: Bytes) -> Result<()> {
+        let (key_bytes, page_bytes) = (key.len(), page.len());
+        self.effects.has_written = true;
+        let added = match self.overlay.set_key(Key::Borrowed(key), Some(page)) {
+            0 => WRITE_WORK + NEW_BYTE_WORK * (key_bytes + page_bytes) as u64,
+            replaced => NEW_BYTE_WORK * page_bytes.saturating_sub(replaced) as u64,
+        };
+        self.charge(added)?;
+        self.charge_page(key_bytes + page_bytes)?;
+        self.check_held()
+    }
+
+    /// Charges a search or a copy of a page.
+    pub(crate) fn charge_page(&self, bytes: usize) -> Result<()> {
+        self.charge(PAGE_WORK + bytes as u64 / BYTES_PER_WORK)
+    }
+
+    /// Counts a page that parts of the reply may keep in memory.
+    pub(crate) fn hold_page(&self, bytes: usize) -> Result<()> {
+        self.held.add_read(bytes)
+    }
+
+    /// Makes the writes so far final, and reports none of them as a change of a key. They must have
+    /// changed only how values are stored.
+    pub(crate) fn settle_silently(&mut self) {
+        self.overlay.begin();
+    }
+}
