@@ -28,6 +28,8 @@ mod context;
 mod error;
 mod event;
 pub mod eviction;
+#[doc(hidden)]
+pub mod expiry_index;
 mod fetch;
 mod glob;
 mod keys;

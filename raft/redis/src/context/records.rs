@@ -4,10 +4,11 @@ use bytes::Bytes;
 
 use super::Context;
 use crate::collection::Collection;
+use crate::expiry_index::{filing_time, row_value};
 use crate::layout::{StackKey, encode_record, expiry_key, prefix_span};
 use crate::overlay::Key;
 use crate::types::hash::{self, Purge};
-use crate::{Class, Deadline, Error, Kind, Result, Value};
+use crate::{Class, Deadline, Error, Kind, PAGES_FEATURES, Result, Value};
 
 impl Context<'_> {
     /// The record of a key. In apply, an expired one is removed. A hash loses expired fields,
@@ -110,8 +111,8 @@ impl Context<'_> {
             if self.has_passed(deadline) {
                 return self.remove(key, &Value::decode(record)?);
             }
-            if old.and_then(|old| old.deadline) != Some(deadline) {
-                self.schedule_sweep(key, deadline)?;
+            if !self.is_filed(old.and_then(|old| old.deadline), deadline) {
+                self.file_deadline(key, kind, deadline)?;
             }
         }
         if old.is_none() {
@@ -120,9 +121,34 @@ impl Context<'_> {
         self.set_record(key, Some(record))
     }
 
-    /// Adds a future deadline to the expiry index.
-    pub(crate) fn schedule_sweep(&mut self, key: &[u8], deadline: Deadline) -> Result<()> {
-        self.put(expiry_key(deadline, self.database, key), Bytes::new())
+    /// Whether the row of `old` in the expiry index also serves `new`.
+    pub(crate) fn is_filed(&self, old: Option<Deadline>, new: Deadline) -> bool {
+        match (old, new) {
+            _ if !self.has_features(PAGES_FEATURES) => old == Some(new),
+            (Some(Deadline::Clock(old)), Deadline::Clock(new))
+            | (Some(Deadline::Date(old)), Deadline::Date(new)) => old <= new,
+            _ => false,
+        }
+    }
+
+    /// Adds a future deadline of a key of this kind, or of one of its fields, to the expiry index.
+    pub(crate) fn file_deadline(&mut self, key: &[u8], kind: Kind, at: Deadline) -> Result<()> {
+        if !self.has_features(PAGES_FEATURES) {
+            return self.put(expiry_key(at, self.database, key), Bytes::new());
+        }
+        let clock = self.environment.clock;
+        let (time, value) = match at {
+            Deadline::Clock(deadline) => {
+                let time = filing_time(clock, deadline, key);
+                (Deadline::Clock(time), row_value(time, deadline, false))
+            }
+            Deadline::Date(date) => {
+                let time = filing_time(self.unix_of(Deadline::Clock(clock)), date, key);
+                let value = row_value(time, date, kind == Kind::Hash);
+                (Deadline::Date(time), value)
+            }
+        };
+        self.put(expiry_key(time, self.database, key), value)
     }
 
     /// Removes a key with its rows, without a notification.

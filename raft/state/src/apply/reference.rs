@@ -1,7 +1,7 @@
 //! The reference model of apply: a second implementation on plain maps, for tests.
 //!
 //! The property tests of apply and the history checker of the simulator both compare with it. It
-//! shares only the log decoders with the product. Of the work of an entry it counts only that of
+//! shares only the log decoders and `filing_time` with the product. Of the work of an entry it counts only that of
 //! appends. It omits the limits on the size of replies and on the number of sessions. It does not
 //! execute Redis requests, so it does not describe a database that they write to. For rights it uses
 //! the product's table and check.
@@ -25,8 +25,10 @@ use crate::model::{
 pub struct ReferenceModel {
     /// May include expired records.
     records: BTreeMap<(u8, Bytes), Record>,
-    /// Every deadline that was set and not yet swept.
+    /// Every TTL that was set and has not ended.
     deadlines: BTreeSet<(Deadline, u8, Bytes)>,
+    /// When the sweep visits a key, and the later time to which it then moves the visit.
+    visits: BTreeMap<(Deadline, u8, Bytes), Deadline>,
     /// The changes of the current command.
     changes: Vec<KeyChange>,
     clock: u64,
@@ -36,6 +38,8 @@ pub struct ReferenceModel {
     has_dates: bool,
     /// Whether a command without budget defers those of its node behind it.
     has_deferrals: bool,
+    /// The feature version; 0 before the first raise.
+    features: u32,
     /// The bytes that the appends of the current entry have copied.
     work: usize,
     nodes: BTreeMap<NodeId, Progress>,
@@ -95,13 +99,15 @@ impl ReferenceModel {
         };
         let before = self.clock;
         self.clock = before.max(clock);
-        let due = self.deadlines.range(after(before)..after(self.clock));
+        let due = self
+            .deadlines
+            .extract_if(after(before)..after(self.clock), |_| true);
         let expired = due.filter(|(at, database, key)| {
             let record = self.records.get(&(*database, key.clone()));
             record.is_some_and(|record| record.deadline == Some(*at))
         });
         expired
-            .map(|(_, database, key)| (*database, key.clone(), None))
+            .map(|(_, database, key)| (database, key, None))
             .collect()
     }
 
@@ -287,6 +293,7 @@ impl ReferenceModel {
             OperationRef::RaiseFeatures { version } => {
                 self.has_dates |= version >= 5;
                 self.has_deferrals |= version >= 9;
+                self.features = self.features.max(version);
                 CommandReply::done(revision)
             }
             OperationRef::SetUnixOffset { millis } => {

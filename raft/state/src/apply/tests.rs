@@ -15,6 +15,7 @@ mod operations;
 mod quick;
 mod redis;
 mod redis_log;
+mod renewals;
 mod replica;
 mod sessions;
 mod tombstones;
@@ -24,7 +25,7 @@ use bytes::Bytes;
 use kelp_storage::Direction;
 
 use super::*;
-use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{ACCESS_FEATURES, PAGES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::*;
 use crate::state::StateKey;
 use crate::testing::operations::{

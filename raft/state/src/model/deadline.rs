@@ -25,6 +25,11 @@ impl Deadline {
         }
     }
 
+    /// Whether both are times on the replicated clock, or both are dates.
+    pub(crate) fn has_scale_of(self, other: Self) -> bool {
+        self.with_millis(0) == other.with_millis(0)
+    }
+
     /// A deadline of `millis` on the same scale.
     #[must_use]
     pub const fn with_millis(self, millis: u64) -> Self {

@@ -246,7 +246,7 @@ impl StateView {
         self.read(&key, |value| decode_machine(value))
     }
 
-    /// The first indexed deadline at or after `from`, on the same scale. It may be stale.
+    /// The first indexed deadline at or after `from`, on the same scale. It may be stale or early.
     pub fn first_deadline(&self, from: Deadline) -> Result<Option<Deadline>, StateError> {
         let end = expiry_start(from.with_millis(u64::MAX));
         let bounds = (Bound::Included(expiry_start(from)), Bound::Excluded(end));

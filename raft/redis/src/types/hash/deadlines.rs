@@ -1,7 +1,7 @@
 //! Finds and removes the expired fields of a hash.
 //!
 //! The header has the earliest deadline, so a lookup reads no more than the record unless a field
-//! is due. The expiry index of keys has an entry for that deadline, which starts the sweep.
+//! is due. The expiry index of keys has an entry at or before that deadline, which starts the sweep.
 //!
 //! A lookup removes only a few of many expired fields, so commands must skip the others. A hash that
 //! a lookup returns has at least one live field.
@@ -14,7 +14,8 @@ use crate::collection::members::{HASH_BYTES, hash_bytes, hash_of, short_name};
 use crate::context::WRITE_WORK;
 use crate::layout::{prefix_span, put_varint, take_varint};
 use crate::{
-    Context, Deadline, Direction, Error, RELEASE_0_3_FEATURES, Result, Settings, Span, Value,
+    Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Result,
+    Settings, Span, Value,
 };
 
 /// The table that orders fields by deadline. The rest of a member's key follows the deadline.
@@ -47,6 +48,12 @@ pub(crate) fn purge(
 ) -> Result<Option<Value>> {
     let summary = Summary::decode(Collection::header_of(&value)?)?;
     if !has_passed(context, summary.earliest()) {
+        if extent == Purge::Sweep
+            && context.has_features(PAGES_FEATURES)
+            && let Some(date) = summary.earliest()
+        {
+            context.file_deadline(key, Kind::Hash, Deadline::Date(date))?;
+        }
         return Ok(Some(value));
     }
     let key = Bytes::copy_from_slice(key);
@@ -98,7 +105,7 @@ pub(crate) fn schedule_expiry(context: &mut Context<'_>, collection: &Collection
         }
         Some(date) => Deadline::Date(date),
     };
-    context.schedule_sweep(&collection.key, deadline)
+    context.file_deadline(&collection.key, Kind::Hash, deadline)
 }
 
 /// The number of fields that have not expired. It reads the expired or the other deadlines,

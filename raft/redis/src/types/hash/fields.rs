@@ -131,7 +131,10 @@ impl Hash {
         let scheduled = Summary::decode(self.collection.header.clone())?.earliest();
         self.summary.refresh(context, &self.collection)?;
         self.collection.header = self.summary.encode();
-        if self.summary.earliest() != scheduled || has_passed(context, scheduled) {
+        let earliest = self.summary.earliest().map(Deadline::Date);
+        let is_filed =
+            earliest.is_none_or(|at| context.is_filed(scheduled.map(Deadline::Date), at));
+        if !is_filed || has_passed(context, scheduled) {
             schedule_expiry(context, &self.collection)?;
         }
         Ok(())

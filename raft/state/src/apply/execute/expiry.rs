@@ -2,18 +2,20 @@
 //!
 //! Each record with a deadline has an entry in the expiry index, ordered by deadline. The index
 //! entry is not updated when the deadline changes or is cleared. The sweep compares it with the
-//! record, which is authoritative.
+//! record, which is authoritative. From feature version 11, an entry can be earlier than its
+//! deadline, and the sweep then files the key again; see [`kelp_redis::expiry_index`].
 //!
 //! Invariant: index entries are written only with future deadlines, so none appears below the time
 //! that a sweep has reached. For dates, this holds until the wall clocks are set back.
 
 use bytes::{BufMut, Bytes};
+use kelp_redis::expiry_index::{filing_time, row_value};
 use kelp_redis::{Class, Kind};
 use kelp_seams::mutant;
 
 use super::Execution;
 use super::live_keys::LiveKeys;
-use crate::features::DATES;
+use crate::features::{DATES, PAGES_FEATURES};
 use crate::model::{
     CommandReply, DELETE_RANGE_BYTES_MAX, Deadline, DecodeError, Expiry, ReplyStatus,
     SWEEP_KEYS_MAX,
@@ -39,8 +41,8 @@ impl Execution<'_> {
         CommandReply::done(self.revision)
     }
 
-    /// Writes the record of the engine's `key`, and indexes its deadline unless it equals
-    /// `indexed`. A record that has already expired deletes the key instead.
+    /// Writes the record of the engine's `key`, and indexes its deadline unless the entry for
+    /// `indexed` serves it. A record that has already expired deletes the key instead.
     pub(super) fn write(
         &mut self,
         key: Bytes,
@@ -53,14 +55,31 @@ impl Execution<'_> {
                 self.remove(key);
                 return;
             }
-            if indexed != expire_at {
-                // Skip the kind byte; the database and the user key follow.
-                put_expiry_key(at, &key[1..], &mut self.arena);
-                let entry = self.split_arena();
-                self.batch.put(entry, Bytes::new());
+            if self.features < PAGES_FEATURES {
+                if indexed != expire_at {
+                    self.put_index_entry(at, &key, Bytes::new());
+                }
+            } else if !indexed.is_some_and(|old| old.has_scale_of(at) && old <= at) {
+                self.file_deadline(at, &key, record[0] == Kind::Hash as u8);
             }
         }
         self.store(key, record);
+    }
+
+    /// Indexes a future deadline of the engine's `key`, at a time that its renewals share.
+    fn file_deadline(&mut self, at: Deadline, key: &[u8], is_hash: bool) {
+        let now = self.now().on_scale_of(at).millis();
+        let time = filing_time(now, at.millis(), &key[2..]);
+        let is_date_of_hash = is_hash && matches!(at, Deadline::Date(_));
+        let value = row_value(time, at.millis(), is_date_of_hash);
+        self.put_index_entry(at.with_millis(time), key, value);
+    }
+
+    fn put_index_entry(&mut self, at: Deadline, key: &[u8], value: Bytes) {
+        // Skip the kind byte; the database and the user key follow.
+        put_expiry_key(at, &key[1..], &mut self.arena);
+        let entry = self.split_arena();
+        self.batch.put(entry, value);
     }
 
     /// Sets or clears the deadline of a key that exists.
@@ -111,7 +130,7 @@ impl Execution<'_> {
         let mut entries = LiveKeys::new(self.batch, &engine, span);
         let (mut removed, mut seen, mut bytes) = (0_u32, 0, 0);
         let mut resume_at = after_now;
-        while let Some((entry, _)) = entries.next()? {
+        while let Some((entry, value)) = entries.next()? {
             let corrupt = |source| StateError::corrupt(&entry, source);
             let StateKey::Expiry { at, database, key } =
                 StateKey::decode(&entry).map_err(corrupt)?
@@ -126,7 +145,13 @@ impl Execution<'_> {
             }
             seen += 1;
             bytes += entry.len();
-            removed += u32::from(self.sweep_key(at, database, &key)?);
+            let named = value.first_chunk().copied().map(u64::from_be_bytes);
+            if let Some(deadline) = named.filter(|deadline| *deadline > now) {
+                let key = self.record_key(database, &key);
+                self.put_index_entry(at.with_millis(deadline), &key, Bytes::new());
+            } else {
+                removed += u32::from(self.sweep_key(at, database, &key)?);
+            }
             self.batch.delete(entry);
         }
         self.arena.put_u32(removed);
@@ -137,8 +162,8 @@ impl Execution<'_> {
         })
     }
 
-    /// Removes a key if `at` is still its deadline, and returns whether it did. For a hash, `at` may
-    /// be the deadline of a field.
+    /// Removes a key if the entry at `at` is for its deadline and that has passed, and returns whether
+    /// it did. For a hash, the entry may be for a field.
     fn sweep_key(
         &mut self,
         at: Deadline,
@@ -146,21 +171,27 @@ impl Execution<'_> {
         user_key: &[u8],
     ) -> Result<bool, StateError> {
         let key = self.record_key(database, user_key);
-        match self.read_stored(&key)? {
-            Some((kind, record))
-                if record.expire_at == Some(at) || mutant!("sweep_without_looking") =>
-            {
-                self.remove_typed(key, kind, record)?;
-                let events = &mut self.redis.effects.events;
-                self.redis
-                    .settings
-                    .notify(Class::Expired, "expired", database, user_key, events);
-                return Ok(true);
-            }
-            Some((Kind::Hash, _)) => {
-                self.run_redis_step(database, |context| context.sweep(user_key))?;
-            }
-            _ => {}
+        let Some((kind, record)) = self.read_stored(&key)? else {
+            return Ok(false);
+        };
+        let served = record.expire_at.filter(|deadline| {
+            *deadline == at || (self.features >= PAGES_FEATURES && deadline.has_scale_of(at))
+        });
+        let is_due = served.is_some_and(|deadline| self.now().has_reached(deadline));
+        if is_due || mutant!("sweep_without_looking") {
+            self.remove_typed(key, kind, record)?;
+            let events = &mut self.redis.effects.events;
+            self.redis
+                .settings
+                .notify(Class::Expired, "expired", database, user_key, events);
+            return Ok(true);
+        }
+        let is_hash = kind == Kind::Hash;
+        if let Some(deadline) = served {
+            self.file_deadline(deadline, &key, is_hash);
+        }
+        if is_hash {
+            self.run_redis_step(database, |context| context.sweep(user_key))?;
         }
         Ok(false)
     }

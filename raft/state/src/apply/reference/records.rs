@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use kelp_redis::expiry_index::filing_time;
 
 use super::{Record, ReferenceModel};
 use crate::model::{
@@ -42,14 +43,32 @@ impl ReferenceModel {
         self.clock.saturating_add_signed(self.unix_offset)
     }
 
-    fn write(&mut self, database: u8, key: &[u8], record: Record) {
+    /// Plans a visit of the sweep for a deadline.
+    fn file(&mut self, deadline: Deadline, database: u8, key: Bytes) {
+        let now = match deadline {
+            _ if self.features < 11 => deadline.millis(),
+            Deadline::Clock(_) => self.clock,
+            Deadline::Date(_) => self.date(),
+        };
+        let time = deadline.with_millis(filing_time(now, deadline.millis(), &key));
+        self.visits.insert((time, database, key), deadline);
+    }
+
+    /// `known` is the old deadline, if the command has read it.
+    fn write(&mut self, database: u8, key: &[u8], record: Record, known: Option<Deadline>) {
         if !self.is_live(&record) {
             self.remove(database, key);
             return;
         }
         let key = Bytes::copy_from_slice(key);
         if let Some(deadline) = record.deadline {
-            self.deadlines.insert((deadline, database, key.clone()));
+            if !is_date(deadline) {
+                self.deadlines.insert((deadline, database, key.clone()));
+            }
+            let is_later = |old| is_date(old) == is_date(deadline) && old <= deadline;
+            if self.features < 11 || !known.is_some_and(is_later) {
+                self.file(deadline, database, key.clone());
+            }
         }
         self.changes
             .push((database, key.clone(), Some(record.value.clone())));
@@ -84,12 +103,12 @@ impl ReferenceModel {
         count_max: u32,
         revision: Revision,
     ) -> CommandReply {
-        let is_date = |deadline| matches!(deadline, Deadline::Date(_));
         let due =
             |(at, _, _): &(Deadline, u8, Bytes)| is_date(*at) == is_date(from) && self.is_due(*at);
         let mut due: VecDeque<_> = self
-            .deadlines
+            .visits
             .range((from, 0, Bytes::new())..)
+            .map(|(visit, _)| visit)
             .take_while(|it| due(it))
             .cloned()
             .collect();
@@ -98,16 +117,21 @@ impl ReferenceModel {
             let Some(entry) = due.pop_front() else {
                 break;
             };
-            self.deadlines.remove(&entry);
+            let planned = self.visits.remove(&entry).expect("it was listed");
             let (at, database, key) = entry;
-            let is_dead = |record: &Record| record.deadline == Some(at);
-            if self
-                .records
-                .get(&(database, key.clone()))
-                .is_some_and(is_dead)
-            {
-                self.records.remove(&(database, key));
-                removed += 1;
+            let record = self.records.get(&(database, key.clone()));
+            match record.and_then(|record| record.deadline) {
+                _ if !self.is_due(planned) => {
+                    self.visits.insert((planned, database, key), planned);
+                }
+                Some(deadline) if deadline != at && self.features < 11 => {}
+                Some(deadline) if is_date(deadline) != is_date(at) => {}
+                Some(deadline) if self.is_due(deadline) => {
+                    self.records.remove(&(database, key));
+                    removed += 1;
+                }
+                Some(deadline) => self.file(deadline, database, key),
+                None => {}
             }
         }
         let now = if is_date(from) {
@@ -134,14 +158,14 @@ impl ReferenceModel {
         // Only a range can fail midway. A copy for every transaction would be slow on long logs.
         let is_range = |step| matches!(step, OperationRef::DeleteRange { .. });
         let has_range = transaction.operations(holds).any(is_range);
-        let before = has_range.then(|| (self.records.clone(), self.deadlines.clone()));
+        let before = has_range.then(|| (self.records.clone(), self.visits.clone()));
         let mut value = vec![u8::from(holds)];
         for operation in transaction.operations(holds) {
             let reply = match operation {
                 OperationRef::DeleteRange { first, end, .. } => {
                     let reply = self.delete_range(database, 1_000, first, end, revision);
                     if reply.value.len() > 4 {
-                        (self.records, self.deadlines) = before.expect("it has a range");
+                        (self.records, self.visits) = before.expect("it has a range");
                         self.changes.clear();
                         return CommandReply::of(ReplyStatus::TransactionTooLarge);
                     }
@@ -189,7 +213,8 @@ impl ReferenceModel {
                     value: Bytes::copy_from_slice(value),
                     deadline: self.deadline(expiry, kept),
                 };
-                self.write(database, key, record);
+                let known = kept.filter(|_| expiry == Expiry::Keep);
+                self.write(database, key, record, known);
                 done
             }
             OperationRef::Delete { key } => {
@@ -236,12 +261,13 @@ impl ReferenceModel {
                 if deadline == found.deadline {
                     return CommandReply::done(found.revision);
                 }
+                let known = found.deadline;
                 let record = Record {
                     revision,
                     deadline,
                     ..found
                 };
-                self.write(database, key, record);
+                self.write(database, key, record, known);
                 done
             }
             OperationRef::Append { key, value } => self.append(database, key, value, revision),
@@ -277,7 +303,7 @@ impl ReferenceModel {
             value,
             deadline,
         };
-        self.write(database, key, record);
+        self.write(database, key, record, deadline);
         CommandReply {
             value: length,
             ..CommandReply::done(revision)
@@ -304,6 +330,7 @@ impl ReferenceModel {
             return CommandReply::of(ReplyStatus::OutOfRange);
         };
         let value = Bytes::from(sum.to_string());
+        let known = found.as_ref().and_then(|found| found.deadline);
         let record = Record {
             revision,
             value: value.clone(),
@@ -312,7 +339,7 @@ impl ReferenceModel {
                 None => self.deadline(expiry, None),
             },
         };
-        self.write(database, key, record);
+        self.write(database, key, record, known);
         CommandReply {
             value,
             ..CommandReply::done(revision)
@@ -350,4 +377,8 @@ impl ReferenceModel {
             ..CommandReply::done(revision)
         }
     }
+}
+
+fn is_date(deadline: Deadline) -> bool {
+    matches!(deadline, Deadline::Date(_))
 }

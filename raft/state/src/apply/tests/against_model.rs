@@ -153,7 +153,7 @@ proptest! {
 
     #[test]
     fn outcomes_and_states_equal_the_model_after_each_sub_batch(
-        version in prop_oneof![Just(1_u32), Just(5)],
+        version in prop_oneof![Just(1_u32), Just(5), Just(PAGES_FEATURES)],
         entries in entries(),
     ) {
         let mut replica = Replica::new();
