@@ -63,8 +63,8 @@ pub use kelp_state::{
     SWEEP_KEYS_MAX, Scan, ScanRange, ScanStep, ScanSteps, SessionId, SessionRecord, StampMillis,
     StateError, StateKey, StateReader, StateView, SubBatch, SubBatchBuilder, SubBatchId,
     SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
-    TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, access,
-    decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
+    TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, WholeChanges,
+    access, decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
 };
 pub use kelp_state::{CachedRequest, NotCached};
 pub use log::sync_mode::{SyncMode, SyncModeError};

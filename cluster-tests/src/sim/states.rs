@@ -49,7 +49,11 @@ pub(super) fn compare(cluster: &Cluster) -> Result<(), String> {
 pub(super) fn records(view: &StateView) -> Result<Vec<Held>, StateError> {
     let databases = u8::MIN..=u8::MAX;
     let scans = databases.flat_map(|database| {
-        let records = view.scan(ScanRange::all(database)).with_collections();
+        // Segments are compared as rows.
+        let records = view
+            .scan(ScanRange::all(database))
+            .with_collections()
+            .keys_only();
         records.map(move |read| read.map(|(key, record)| Held::Record(database, key, record)))
     });
     let span = Bytes::from_static(&[ELEMENT])..Bytes::from_static(&[u8::MAX]);

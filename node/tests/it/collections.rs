@@ -216,3 +216,34 @@ async fn scans_and_watches_show_collections_only_to_clients_that_ask() -> Result
     assert!(gone.eq([true, true, false, true]));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn strings_in_segments_are_plain_values_up_to_the_limit() -> Result<(), ClientError> {
+    let cluster = TestCluster::start(1);
+    let client = cluster.client(0);
+    let start = client.put("a", "v").await?.revision;
+    run(&client, "SETRANGE b 99999 x; SETBIT c 4294967295 1").await;
+    run(&client, "APPEND b y; SET d v").await;
+    let value = |tail: &str| Bytes::from([&vec![0; 99_999][..], tail.as_bytes()].concat());
+
+    assert!(client.get("b").await?.unwrap().value == value("xy"));
+    let refusal = client.get("c").await.unwrap_err().to_string();
+    assert!(
+        refusal.starts_with("too_large") && refusal.contains("536870912 bytes"),
+        "{refusal}"
+    );
+    for (keys_only, expected) in [(false, &[1, 100_001, 1][..]), (true, &[0; 4])] {
+        let mut scan = client.scan(ScanOptions {
+            keys_only,
+            ..ScanOptions::default()
+        });
+        let records = scan.next_page().await?.unwrap().records;
+        let lengths: Vec<_> = records.iter().map(|record| record.value.len()).collect();
+        assert_eq!(lengths, expected);
+    }
+    let mut watch = client.watch(WatchOptions::prefix("").after(start));
+    let changes = watch.next().await?.changes.into_iter();
+    let expected = [Some(value("x")), None, Some(value("xy")), Some("v".into())];
+    assert!(changes.map(|change| change.value).eq(expected));
+    Ok(())
+}

@@ -23,6 +23,7 @@ use crate::context::ROW_WORK;
 use crate::layout::{
     element_prefix, join, prefix_span, put_sized, put_varint, take_sized, take_varint,
 };
+use crate::stored::Stored;
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Row, Span, Value};
 use inline::Inline;
 use paging::Paging;
@@ -73,10 +74,9 @@ impl Collection {
 
     /// Deletes the rows of the key's present value, which saving this new collection replaces.
     pub(crate) fn displace(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.old = context.lookup(&self.key)?;
-        self.old
-            .as_ref()
-            .map_or(Ok(()), |old| context.discard_elements(&self.key, old))
+        let old = context.lookup_stored(&self.key)?;
+        self.old = old.as_ref().map(Stored::head);
+        old.map_or(Ok(()), |old| context.discard_rows(&self.key, &old))
     }
 
     /// Reads the result of `encode` for a collection that has no record yet.

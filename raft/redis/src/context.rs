@@ -411,7 +411,7 @@ impl<'a> Context<'a> {
         self.is_nested = request.is_transaction;
         self.is_full |= request.is_disk_full;
         for watch in &request.watches {
-            let found = self.in_database(watch.database, |context| context.lookup(&watch.key))?;
+            let found = self.in_database(watch.database, |context| context.head(&watch.key))?;
             if mutant!("watch_only_existence") && found.is_some() && watch.revision > 0 {
                 continue;
             }

@@ -13,7 +13,7 @@ pub enum Event {
         database: u8,
         /// The user key.
         key: Bytes,
-        /// The new record.
+        /// The new record. The body of a string in segments is left empty.
         value: Option<Value>,
     },
     /// A pub/sub message, from a script, a transaction or a keyspace notification.

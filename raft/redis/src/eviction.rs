@@ -8,11 +8,11 @@ mod candidates;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::collection::Collection;
 use crate::layout::{ELEMENT, GLOBAL, RECORD, prefix_span, record_key};
+use crate::stored::Stored;
 use crate::table::commands;
 use crate::{
-    Class, Context, Deadline, Direction, Error, Event, Reply, Result, Rows, Settings, Span, Value,
+    Class, Context, Deadline, Direction, Error, Event, Reply, Result, Rows, Settings, Span,
     arguments,
 };
 
@@ -92,8 +92,8 @@ impl Walk {
                 if let Some(collection) = &mut self.collection {
                     collection.bytes += bytes;
                 } else if let [RECORD, database, ..] = row[..] {
-                    let (key, value) = (row.slice(2..), Value::decode(value)?);
-                    elements = Collection::rows_of(database, &key, &value)?;
+                    let (key, value) = (row.slice(2..), Stored::decode(value)?);
+                    elements = value.rows(database, &key)?;
                     let sized = SizedKey {
                         database,
                         key,
@@ -211,7 +211,7 @@ fn evict(context: &mut Context<'_>, command: &[Bytes]) -> Result<Reply> {
     let mut count = 0;
     for (database, key, revision) in chosen {
         let record = context.get(&record_key(database, key))?;
-        if let Some(value) = record.map(Value::decode).transpose()?
+        if let Some(value) = record.map(Stored::decode).transpose()?
             && [value.revision, ANY_REVISION].contains(&revision)
             && context.environment.settings.may_evict(value.deadline)
             && !context.has_expired(value.deadline)

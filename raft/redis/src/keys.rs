@@ -13,8 +13,9 @@ use crate::collection::maintenance;
 use crate::opcode::{KeyOpcode, TimeForm};
 use crate::route::Opcode::Key;
 use crate::route::{DirectCommand, Opcode};
+use crate::stored::Stored;
 use crate::table::{self, commands};
-use crate::{Class, Context, Reply, Result, Value};
+use crate::{Class, Context, Reply, Result};
 use transfer::Verb;
 
 commands! {
@@ -72,7 +73,7 @@ commands! {
 pub(crate) fn del(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut count = 0;
     for key in &arguments[1..] {
-        if let Some(value) = context.lookup(key)? {
+        if let Some(value) = context.lookup_stored(key)? {
             delete(context, key, &value)?;
             count += 1;
         }
@@ -81,7 +82,7 @@ pub(crate) fn del(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Repl
 }
 
 /// Removes a key, with a notification.
-pub(crate) fn delete(context: &mut Context<'_>, key: &[u8], value: &Value) -> Result<()> {
+pub(crate) fn delete(context: &mut Context<'_>, key: &[u8], value: &Stored) -> Result<()> {
     context.remove(key, value)?;
     context.notify(Class::Generic, "del", key);
     Ok(())
@@ -90,12 +91,12 @@ pub(crate) fn delete(context: &mut Context<'_>, key: &[u8], value: &Value) -> Re
 fn exists(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let counts = arguments[1..]
         .iter()
-        .map(|key| Ok(i64::from(context.lookup(key)?.is_some())));
+        .map(|key| Ok(i64::from(context.lookup_stored(key)?.is_some())));
     counts.sum::<Result<_>>().map(Reply::Integer)
 }
 
 fn kind(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let found = context.lookup(&arguments[1])?;
+    let found = context.lookup_stored(&arguments[1])?;
     Ok(Reply::simple(
         found.map_or("none", |value| value.kind.name()),
     ))

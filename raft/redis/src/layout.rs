@@ -86,7 +86,7 @@ pub struct Value {
 }
 
 impl Value {
-    /// Reads a record.
+    /// Reads a record. That of a string in segments is an error; `Context::lookup` reads those too.
     pub fn decode(mut bytes: Bytes) -> Result<Self> {
         let Some(head) = bytes.first_chunk::<HEAD_BYTES>() else {
             return Err(Error::Corrupt("record"));

@@ -46,10 +46,13 @@ mod request;
 pub mod route;
 mod scan_cache;
 mod script;
+#[doc(hidden)]
+pub mod segments;
 mod server;
 pub mod settings;
 mod sort;
 mod store;
+mod stored;
 pub mod subscribers;
 pub mod table;
 #[cfg(test)]

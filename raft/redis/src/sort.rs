@@ -27,9 +27,12 @@ commands! {
 
 fn sort(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let options = Options::parse(arguments)?;
-    let elements = match context.lookup(&arguments[1])? {
+    let elements = match context
+        .lookup_stored(&arguments[1])?
+        .map(|found| found.whole())
+    {
         None => Vec::new(),
-        Some(value) if matches!(value.kind, Kind::List | Kind::Set | Kind::SortedSet) => {
+        Some(Some(value)) if matches!(value.kind, Kind::List | Kind::Set | Kind::SortedSet) => {
             let collection = Collection::decode(context, &arguments[1], value)?;
             options.select(context, &collection)?
         }

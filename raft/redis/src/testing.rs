@@ -17,11 +17,11 @@ use bytes::Bytes;
 use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::collection::Collection;
 use crate::layout::{owner_of, record_key};
+use crate::stored::Stored;
 use crate::{
     Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay, PAGES_FEATURES,
-    RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store, Value,
+    RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store,
 };
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
@@ -187,7 +187,7 @@ impl Server {
         self.environment.asked_at += millis;
     }
 
-    /// Asserts that each row belongs to a collection that exists.
+    /// Asserts that each row belongs to a key that exists.
     pub(crate) fn assert_no_orphans(&self) {
         for row in self.store.rows.keys() {
             let Some((database, key, _)) = owner_of(row) else {
@@ -195,7 +195,9 @@ impl Server {
             };
             let record = self.store.rows.get(&record_key(database, &key));
             let rows = record.and_then(|record| {
-                Collection::rows_of(database, &key, &Value::decode(record.clone()).unwrap())
+                Stored::decode(record.clone())
+                    .unwrap()
+                    .rows(database, &key)
                     .unwrap()
             });
             assert!(

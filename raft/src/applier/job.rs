@@ -369,9 +369,7 @@ fn publish_changes(changes: &Changes, done: &mut [Done], through: Revision) {
     for done in done {
         let first = typed.len();
         typed.extend(done.applied.changes.drain(..).map(|change| (change, None)));
-        for (at, kind) in &done.effects.collections {
-            typed[first + at].1 = Some(*kind);
-        }
+        done.effects.add_types(&mut typed[first..]);
     }
     changes.push(typed, through);
 }

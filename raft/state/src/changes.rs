@@ -10,6 +10,8 @@
 //!       '-- older watchers get Trimmed       '-- watchers here wait for a matching key
 //! ```
 
+pub(crate) mod in_segments;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -31,11 +33,12 @@ pub struct Change {
     pub database: u8,
     /// The user's key.
     pub key: Bytes,
-    /// The new value; `None` if the key was removed or holds a collection.
+    /// The new value; `None` if the key was removed, or holds a collection or a string in segments.
     pub value: Option<Bytes>,
 }
 
-/// A change, with the type of its key if that now holds a collection.
+/// A change, with the type of its key if that now holds a collection or a string in segments.
+/// [`Changes::read_whole`] gets the values of such strings.
 pub type TypedChange = (Change, Option<Kind>);
 
 /// The keys covered by a watch.
@@ -85,6 +88,7 @@ pub struct Changes {
 
 #[derive(Default)]
 struct State {
+    /// The value of a string in segments is its length here, and never leaves this module.
     kept: VecDeque<TypedChange>,
     bytes: usize,
     bytes_max: usize,
@@ -133,6 +137,19 @@ impl Changes {
     /// # Errors
     /// Some of the changes are no longer kept.
     pub fn read_typed(
+        &self,
+        watched: &Watched,
+        after: Revision,
+        bytes_max: usize,
+    ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
+        let (mut changes, through) = self.read_kept(watched, after, bytes_max)?;
+        for (change, _) in changes.iter_mut().filter(|(_, kind)| kind.is_some()) {
+            change.value = None;
+        }
+        Ok((changes, through))
+    }
+
+    fn read_kept(
         &self,
         watched: &Watched,
         after: Revision,

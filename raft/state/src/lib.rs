@@ -27,6 +27,7 @@ pub mod testing;
 
 pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
+pub use changes::in_segments::WholeChanges;
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
 pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,

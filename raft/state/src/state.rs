@@ -15,6 +15,7 @@ mod progress;
 mod record;
 mod redis;
 mod scan;
+mod segments;
 mod session;
 mod transaction;
 mod view;
@@ -41,7 +42,7 @@ pub(crate) use meta::{
 };
 pub use progress::NodeProgress;
 pub use record::Record;
-pub(crate) use record::{RECORD_HEAD_BYTES, put_record_head};
+pub(crate) use record::{Form, RECORD_HEAD_BYTES, put_record_head};
 #[cfg(test)]
 pub(crate) use redis::ENGINE_SCAN_COUNT;
 pub use redis::RedisView;
@@ -51,8 +52,8 @@ pub use session::SessionRecord;
 pub(crate) use transaction::reply_of;
 pub use view::{CachedRecord, StateReader, StateView};
 
-/// A read of the state that cannot be answered. Except for `WrongType`, the node must stop: its
-/// copy is broken.
+/// A read of the state that cannot be answered. Except for `WrongType` and `TooLarge`, the node must
+/// stop: its copy is broken.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
@@ -62,6 +63,14 @@ pub enum StateError {
     /// A plain value was asked for, and the key holds a Redis collection.
     #[error("the key holds a {}", .0.name())]
     WrongType(kelp_redis::Kind),
+    /// A whole value was asked for, and the key holds a longer string, such as a large bitmap.
+    #[error("the key holds a string of {bytes} bytes, and a value has at most {bytes_max}")]
+    TooLarge {
+        /// The length of the string.
+        bytes: usize,
+        /// The limit of a value.
+        bytes_max: usize,
+    },
     /// A key or value is malformed.
     #[error("the state is corrupt at key {key:?}")]
     Corrupt {

@@ -12,7 +12,10 @@ use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 const WORK_MAX: u64 = 1 << 20;
 
 /// A line for each data command, on the keys of [`Server::filled`].
-pub const EXAMPLES: &str = include_str!("../../../raft/redis/testdata/examples.txt");
+pub const EXAMPLES: &str = concat!(
+    include_str!("../../../raft/redis/testdata/examples.txt"),
+    include_str!("../../../raft/redis/testdata/examples_segments.txt"),
+);
 
 /// Executes requests on a store in memory.
 #[derive(Clone)]
@@ -81,6 +84,9 @@ impl Server {
             for command in commands(lines.collect::<String>().as_bytes()) {
                 server.call(command);
             }
+        }
+        for command in commands(b"setrange big 70000 text\nsetbit big 9 1\n") {
+            server.call(command);
         }
         server
     }

@@ -4,23 +4,24 @@ use bytes::Bytes;
 
 use super::Collection;
 use crate::layout::{element_prefix, join, prefix_span, put_varint, take_varint};
+use crate::stored::{Body, Stored};
 use crate::types::hash;
-use crate::{Context, Direction, Error, Kind, Result, Row, Value};
+use crate::{Context, Direction, Error, Kind, Result, Row};
 
 /// Reading and writing an element is at least this much work.
 const ELEMENT_WORK_MIN: u64 = 1_152;
 
 /// A value that belongs to no key.
 pub(crate) struct Image {
-    value: Value,
+    value: Stored,
     /// Its rows, without their prefix.
     rows: Vec<Row>,
 }
 
 impl Image {
     /// Reads a key of the current database. One that is far over the budget fails at once.
-    pub(crate) fn read(context: &Context<'_>, key: &[u8], value: Value) -> Result<Self> {
-        let rows = match Collection::rows_of(context.database, key, &value)? {
+    pub(crate) fn read(context: &Context<'_>, key: &[u8], value: Stored) -> Result<Self> {
+        let rows = match value.rows(context.database, key)? {
             Some((_, count)) if count > context.environment.work_max / ELEMENT_WORK_MIN => {
                 return Err(Error::OverBudget);
             }
@@ -35,7 +36,7 @@ impl Image {
         let id = context.environment.revision;
         let prefix = element_prefix(context.database, key, id);
         write_rows(context, &prefix, self.rows)?;
-        publish(context, key, self.value, id)
+        publish(context, key, &self.value, id)
     }
 }
 
@@ -60,9 +61,16 @@ pub(crate) fn write_rows(context: &mut Context<'_>, prefix: &[u8], rows: Vec<Row
 pub(crate) fn publish(
     context: &mut Context<'_>,
     key: &Bytes,
-    mut value: Value,
+    stored: &Stored,
     id: u64,
 ) -> Result<()> {
+    let mut value = match &stored.body {
+        Body::Whole(body) => stored.with_body(body.clone()),
+        Body::Segments(segments) => {
+            let segments = segments.copied(id, context.environment.revision);
+            return context.write_segments(key, None, segments, stored.deadline);
+        }
+    };
     let mut rest = value.body.clone();
     if value.kind != Kind::String && take_varint(&mut rest)? != 0 {
         let mut body = Vec::new();

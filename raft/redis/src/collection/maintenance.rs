@@ -7,9 +7,10 @@ use bytes::Bytes;
 
 use super::Collection;
 use crate::layout::{encode_record, owner_of, record_key};
+use crate::stored::Stored;
 use crate::types::sorted_set;
 use crate::{
-    Context, Environment, Error, Kind, Overlay, PAGES_FEATURES, Reply, Result, Store, Value, table,
+    Context, Environment, Error, Kind, Overlay, PAGES_FEATURES, Reply, Result, Store, table,
 };
 
 /// A write converts this many members, which makes it about ten times as expensive.
@@ -87,7 +88,8 @@ pub(crate) fn due_for(store: &dyn Store, prefix: &[u8]) -> Result<Option<Due>> {
 /// Reads the record as it is. A lookup could expire the key or its fields, which is a change.
 fn open_if_due(context: &Context<'_>, key: &Bytes) -> Result<Option<Collection>> {
     let record = context.get(&record_key(context.database, key))?;
-    let Some(value) = record.map(Value::decode).transpose()? else {
+    let stored = record.map(Stored::decode).transpose()?;
+    let Some(value) = stored.and_then(|stored| stored.whole()) else {
         return Ok(None);
     };
     if !matches!(value.kind, Kind::Hash | Kind::Set | Kind::SortedSet) {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::acl::Denial;
 use crate::layout::HEAD_BYTES;
+use crate::stored::{Body, Stored};
 use crate::{Error, Event, Kind, Overlay, Reply, Result, Value};
 
 /// The effects of the running request. An abort takes all of them back, together with its writes.
@@ -24,7 +25,7 @@ impl Effects {
     pub(super) fn add_changes(&mut self, overlay: &Overlay) -> Result<()> {
         for (key, record) in overlay.written_records() {
             self.events.push(Event::Changed {
-                value: record.cloned().map(Value::decode).transpose()?,
+                value: record.cloned().map(changed_value).transpose()?,
                 database: key[1],
                 key: key.slice(2..),
             });
@@ -47,6 +48,15 @@ pub(super) fn check_records(overlay: &Overlay) -> Result<()> {
         return Err(Error::Corrupt("record"));
     }
     Ok(())
+}
+
+fn changed_value(record: Bytes) -> Result<Value> {
+    let mut stored = Stored::decode(record)?;
+    let body = match &mut stored.body {
+        Body::Whole(body) => std::mem::take(body),
+        Body::Segments(_) => Bytes::new(),
+    };
+    Ok(stored.with_body(body))
 }
 
 /// The result of a request.

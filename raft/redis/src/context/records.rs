@@ -7,21 +7,46 @@ use crate::collection::Collection;
 use crate::expiry_index::{filing_time, row_value};
 use crate::layout::{StackKey, encode_record, expiry_key, prefix_span};
 use crate::overlay::Key;
+use crate::segments::{RECORD_KIND, Segments, Text};
+use crate::stored::{Body, Stored};
 use crate::types::hash::{self, Purge};
 use crate::{Class, Deadline, Error, Kind, PAGES_FEATURES, Result, Value};
 
 impl Context<'_> {
     /// The record of a key. In apply, an expired one is removed. A hash loses expired fields,
-    /// but may keep some if there are many.
+    /// but may keep some if there are many. A string in segments is read whole, and is an error
+    /// reply if it is longer than a value may be.
     pub fn lookup(&mut self, key: &[u8]) -> Result<Option<Value>> {
+        let found = self.lookup_stored(key)?;
+        found.map(|stored| self.value_of(key, stored)).transpose()
+    }
+
+    /// Like `lookup`, with an empty body.
+    pub fn head(&mut self, key: &[u8]) -> Result<Option<Value>> {
+        Ok(self.lookup_stored(key)?.map(|stored| stored.head()))
+    }
+
+    /// Like `lookup`, without reading segments. Use it to replace or remove a key of any type.
+    pub(crate) fn lookup_stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {
         self.lookup_purging(key, Purge::Lookup)
     }
 
-    fn lookup_purging(&mut self, key: &[u8], extent: Purge) -> Result<Option<Value>> {
+    fn value_of(&self, key: &[u8], stored: Stored) -> Result<Value> {
+        let head = stored.head();
+        let body = match stored.body {
+            Body::Whole(body) => body,
+            Body::Segments(segments) => {
+                Text::of(key, Some(stored))?.read(self, 0..segments.length)?
+            }
+        };
+        Ok(Value { body, ..head })
+    }
+
+    fn lookup_purging(&mut self, key: &[u8], extent: Purge) -> Result<Option<Stored>> {
         let Some(record) = self.get(&StackKey::of_record(self.database, key))? else {
             return Ok(None);
         };
-        let value = Value::decode(record)?;
+        let value = Stored::decode(record)?;
         if self.has_expired(value.deadline) {
             if self.environment.is_replicated {
                 self.housekeeping(|context| context.remove(key, &value))?;
@@ -30,7 +55,8 @@ impl Context<'_> {
             return Ok(None);
         }
         if value.kind == Kind::Hash {
-            return hash::purge(self, key, value, extent);
+            let hash = self.value_of(key, value)?;
+            return Ok(hash::purge(self, key, hash, extent)?.map(Stored::from));
         }
         Ok(Some(value))
     }
@@ -48,11 +74,19 @@ impl Context<'_> {
         }
     }
 
+    /// Like `discard_elements`, also for segments.
+    pub(crate) fn discard_rows(&mut self, key: &[u8], stored: &Stored) -> Result<()> {
+        match stored.rows(self.database, key)? {
+            Some((prefix, count)) => self.delete_span(prefix_span(prefix), count),
+            None => Ok(()),
+        }
+    }
+
     /// Like `lookup`, but another type is an error.
     pub(crate) fn lookup_as(&mut self, key: &[u8], kind: Kind) -> Result<Option<Value>> {
-        match self.lookup(key)? {
+        match self.lookup_stored(key)? {
             Some(value) if value.kind != kind => Err(Error::wrong_type()),
-            found => Ok(found),
+            found => found.map(|stored| self.value_of(key, stored)).transpose(),
         }
     }
 
@@ -60,15 +94,36 @@ impl Context<'_> {
     pub(crate) fn set_string(
         &mut self,
         key: &[u8],
-        old: Option<&Value>,
+        old: Option<&Stored>,
         text: &[u8],
         deadline: Option<Deadline>,
     ) -> Result<()> {
         self.check_string_length(text.len() as u64)?;
         if let Some(old) = old {
-            self.discard_elements(key, old)?;
+            self.discard_rows(key, old)?;
         }
-        self.write_record(key, old, Kind::String, text, deadline)
+        let old = old.map(Stored::head);
+        self.write_record(key, old.as_ref(), Kind::String, text, deadline)
+    }
+
+    /// Like `write_record`, for a string in segments.
+    pub(crate) fn write_segments(
+        &mut self,
+        key: &[u8],
+        old: Option<&Stored>,
+        segments: Segments,
+        deadline: Option<Deadline>,
+    ) -> Result<()> {
+        let (revision, old) = (self.environment.revision, old.map(Stored::head));
+        let mut record =
+            encode_record(Kind::String, revision, deadline, &segments.encode()).to_vec();
+        record[0] = RECORD_KIND;
+        self.put_record(key, old.as_ref(), Kind::String, record.into(), deadline)
+    }
+
+    /// Counts bytes that a command holds without having read them from a row.
+    pub(crate) fn count_as_read(&self, bytes: usize) -> Result<()> {
+        self.held.add_read(bytes)
     }
 
     /// Refuses a string of this length, or returns the length.
@@ -105,11 +160,22 @@ impl Context<'_> {
         body: &[u8],
         deadline: Option<Deadline>,
     ) -> Result<()> {
-        self.check_key_length(key)?;
         let record = encode_record(kind, self.environment.revision, deadline, body);
+        self.put_record(key, old, kind, record, deadline)
+    }
+
+    fn put_record(
+        &mut self,
+        key: &[u8],
+        old: Option<&Value>,
+        kind: Kind,
+        record: Bytes,
+        deadline: Option<Deadline>,
+    ) -> Result<()> {
+        self.check_key_length(key)?;
         if let Some(deadline) = deadline {
             if self.has_passed(deadline) {
-                return self.remove(key, &Value::decode(record)?);
+                return self.remove(key, &Stored::decode(record)?);
             }
             if !self.is_filed(old.and_then(|old| old.deadline), deadline) {
                 self.file_deadline(key, kind, deadline)?;
@@ -152,8 +218,8 @@ impl Context<'_> {
     }
 
     /// Removes a key with its rows, without a notification.
-    pub(crate) fn remove(&mut self, key: &[u8], value: &Value) -> Result<()> {
-        self.discard_elements(key, value)?;
+    pub(crate) fn remove(&mut self, key: &[u8], value: &Stored) -> Result<()> {
+        self.discard_rows(key, value)?;
         self.remove_record(key)
     }
 

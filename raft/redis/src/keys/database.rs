@@ -110,7 +110,7 @@ fn drain_database(context: &mut Context<'_>) -> Result<Vec<(Bytes, Image)>> {
     }
     let mut images = Vec::new();
     for key in keys {
-        if let Some(value) = context.lookup(&key)? {
+        if let Some(value) = context.lookup_stored(&key)? {
             let image = Image::read(context, &key, value.clone())?;
             context.remove(&key, &value)?;
             images.push((key, image));

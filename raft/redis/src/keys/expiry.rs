@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use super::delete;
 use crate::arguments::{integer, is, keyword, shown};
-use crate::{Class, Context, Deadline, Error, Reply, Result, Value};
+use crate::segments::{Editor, Text};
+use crate::stored::{Body, Stored};
+use crate::{Class, Context, Deadline, Error, Reply, Result};
 
 /// How an argument or a reply states a deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +79,7 @@ impl TimeForm {
 pub(crate) fn change_deadline(
     context: &mut Context<'_>,
     key: &[u8],
-    value: &Value,
+    value: &Stored,
     deadline: Option<Deadline>,
 ) -> Result<()> {
     let event = match deadline {
@@ -85,7 +87,18 @@ pub(crate) fn change_deadline(
         Some(_) => "expire",
         None => "persist",
     };
-    context.write_record(key, Some(value), value.kind, &value.body, deadline)?;
+    // The first deadline leaves a string whole: that one usually follows SET, and GET follows it.
+    let text = Text::of(key, Some(value.clone())).ok();
+    let text = text.filter(|text| value.deadline.is_some() && text.needs_segments(context, 0));
+    match (text, &value.body) {
+        (Some(text), _) => Editor::new(text).save_with(context, deadline)?,
+        (None, Body::Segments(segments)) => {
+            context.write_segments(key, Some(value), *segments, deadline)?;
+        }
+        (None, Body::Whole(body)) => {
+            context.write_record(key, Some(&value.head()), value.kind, body, deadline)?;
+        }
+    }
     context.notify(Class::Generic, event, key);
     Ok(())
 }
@@ -122,7 +135,7 @@ pub(super) fn expire(
     }
     let (command, key) = (&arguments[0], &arguments[1]);
     let deadline = form.deadline(context, command, &arguments[2], i64::MIN)?;
-    let Some(value) = context.lookup(key)? else {
+    let Some(value) = context.lookup_stored(key)? else {
         return Ok(Reply::Integer(0));
     };
     let new = context.unix_of(deadline);
@@ -137,7 +150,10 @@ pub(super) fn expire(
 }
 
 pub(super) fn ttl(context: &mut Context<'_>, arguments: &[Bytes], form: TimeForm) -> Result<Reply> {
-    let deadline = match context.lookup(&arguments[1])?.map(|value| value.deadline) {
+    let deadline = match context
+        .lookup_stored(&arguments[1])?
+        .map(|value| value.deadline)
+    {
         None => return Ok(Reply::Integer(-2)),
         Some(None) => return Ok(Reply::Integer(-1)),
         Some(Some(deadline)) => context.unix_of(deadline),
@@ -149,7 +165,7 @@ pub(super) fn ttl(context: &mut Context<'_>, arguments: &[Bytes], form: TimeForm
 
 pub(super) fn persist(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let found = context
-        .lookup(&arguments[1])?
+        .lookup_stored(&arguments[1])?
         .filter(|value| value.deadline.is_some());
     if let Some(value) = &found {
         change_deadline(context, &arguments[1], value, None)?;

@@ -10,8 +10,9 @@ use crate::acl::KeyAccess;
 use crate::arguments::{integer, is, keyword, next};
 use crate::collection::cursor::parse_cursor;
 use crate::layout::{Global, join, prefix_span, record_key};
+use crate::stored::Stored;
 use crate::{
-    Context, Direction, Error, Glob, RELEASE_0_3_FEATURES, Reply, Result, Row, Span, Store, Value,
+    Context, Direction, Error, Glob, RELEASE_0_3_FEATURES, Reply, Result, Row, Span, Store,
 };
 
 /// The default COUNT, as in Redis.
@@ -176,8 +177,8 @@ fn readable_parts(context: &Context<'_>, span: Span) -> Vec<Span> {
     parts.filter(|part| part.start < part.end).collect()
 }
 
-fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Value)>> {
-    let value = Value::decode(record)?;
+fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Stored)>> {
+    let value = Stored::decode(record)?;
     Ok((!context.has_expired(value.deadline)).then(|| (key.slice(2..), value)))
 }
 

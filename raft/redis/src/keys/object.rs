@@ -6,8 +6,9 @@ use crate::arguments::{integer, is};
 use crate::collection::Collection;
 use crate::layout::{HEAD_BYTES, prefix_span, record_key};
 use crate::number::parse_integer;
+use crate::stored::{Body, Stored};
 use crate::types::{hash, list, set, sorted_set, stream};
-use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Value};
+use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result};
 
 /// The longest string that Redis calls `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
@@ -15,8 +16,11 @@ const EMBEDDED_BYTES_MAX: usize = 44;
 const SAMPLE_COUNT: u64 = 5;
 
 pub(super) fn encoding(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let Some(value) = context.lookup(&arguments[2])? else {
+    let Some(value) = context.lookup_stored(&arguments[2])? else {
         return Ok(Reply::Null);
+    };
+    let Some(value) = value.whole() else {
+        return Ok(Reply::bulk("raw"));
     };
     let collection = || Collection::decode(context, &arguments[2], value.clone());
     Ok(Reply::bulk(match value.kind {
@@ -33,13 +37,13 @@ pub(super) fn encoding(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
 
 pub(super) fn refcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     Ok(context
-        .lookup(&arguments[2])?
+        .lookup_stored(&arguments[2])?
         .map_or(Reply::Null, |_| Reply::Integer(1)))
 }
 
 /// FREQ and IDLETIME.
 pub(super) fn access(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    if context.lookup(&arguments[2])?.is_none() {
+    if context.lookup_stored(&arguments[2])?.is_none() {
         return Ok(Reply::Null);
     }
     let is_lfu = context.environment.settings.policy().ends_with("lfu");
@@ -64,13 +68,13 @@ pub(super) fn usage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         }
         .ok_or_else(Error::syntax)?;
     }
-    let Some(value) = context.lookup(key)? else {
+    let Some(value) = context.lookup_stored(key)? else {
         return Ok(Reply::Null);
     };
     let mut bytes = 0;
     if let Some(sampled) = sample_pages(context, key, &value, samples)? {
         bytes = sampled;
-    } else if let Some((prefix, count)) = Collection::rows_of(context.database, key, &value)? {
+    } else if let Some((prefix, count)) = value.rows(context.database, key)? {
         let row_count = if value.kind == Kind::SortedSet {
             2 * count
         } else {
@@ -85,7 +89,11 @@ pub(super) fn usage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
             }
         }
     }
-    let record_bytes = record_key(context.database, key).len() + HEAD_BYTES + value.body.len();
+    let body_bytes = match &value.body {
+        Body::Whole(body) => body.len(),
+        Body::Segments(segments) => segments.encode().len(),
+    };
+    let record_bytes = record_key(context.database, key).len() + HEAD_BYTES + body_bytes;
     Ok(Reply::count(bytes.saturating_add(record_bytes as u64)))
 }
 
@@ -94,14 +102,18 @@ pub(super) fn usage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
 fn sample_pages(
     context: &Context<'_>,
     key: &Bytes,
-    value: &Value,
+    stored: &Stored,
     samples: u64,
 ) -> Result<Option<u64>> {
     /// What an entry has besides name and value: its end, the length of its key, and a hash.
     const ENTRY_BYTES: usize = 10;
-    if samples == 0 || value.kind == Kind::String || !context.has_features(PAGES_FEATURES) {
+    let is_sampled = samples > 0 && context.has_features(PAGES_FEATURES);
+    let Some(value) = stored
+        .whole()
+        .filter(|value| is_sampled && value.kind != Kind::String)
+    else {
         return Ok(None);
-    }
+    };
     let collection = Collection::decode(context, key, value.clone())?;
     if collection.tree().is_none() {
         return Ok(None);

@@ -17,8 +17,9 @@ use crate::collection::copy::{publish, read_rows, write_rows};
 use crate::collection::maintenance::{self, Due};
 use crate::command::Command;
 use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
+use crate::stored::Stored;
 use crate::types::stream::groups_unchanged_since;
-use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Store, Value};
+use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Store};
 pub(crate) use store::ResultSource;
 use store::StagedStore;
 
@@ -50,10 +51,10 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     if state.is_empty() && maintenance::step_if_due(context, transfer.source)? {
         return Ok(Reply::Push(vec![Reply::bulk("")]));
     }
-    let found = context.lookup(transfer.source)?;
+    let found = context.lookup_stored(transfer.source)?;
     let id = id_of(context, state)?;
     let rows = found.as_ref().map_or(Ok(None), |value| {
-        Collection::rows_of(context.database, transfer.source, value)
+        value.rows(context.database, transfer.source)
     })?;
     let source_revision = last_change(context, transfer.source, found.as_ref())?;
     let prefix = element_prefix(transfer.database, transfer.destination, id);
@@ -92,7 +93,7 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     }
     context.delete(prefix)?;
     transfer.finish(context, &value, |context| {
-        publish(context, transfer.destination, value.clone(), id)
+        publish(context, transfer.destination, &value, id)
     })
 }
 
@@ -219,8 +220,8 @@ fn id_of(context: &Context<'_>, state: &[u8]) -> Result<u64> {
 }
 
 /// A revision that grows whenever the record or a row of the key changes; 0 if it is absent.
-fn last_change(context: &mut Context<'_>, key: &Bytes, found: Option<&Value>) -> Result<u64> {
-    match found {
+fn last_change(context: &mut Context<'_>, key: &Bytes, found: Option<&Stored>) -> Result<u64> {
+    match found.and_then(Stored::whole) {
         Some(value) if value.kind == Kind::Stream => {
             let stream = Collection::decode(context, key, value.clone())?;
             Ok(groups_unchanged_since(context, &stream)?.max(value.revision))
@@ -270,7 +271,7 @@ fn is_orphan(
 ) -> Result<bool> {
     let (database, key, _) = owner_of(prefix).ok_or(Error::Corrupt("element key"))?;
     if let Some(record) = get(&record_key(database, &key))?
-        && let Some((named, _)) = Collection::rows_of(database, &key, &Value::decode(record)?)?
+        && let Some((named, _)) = Stored::decode(record)?.rows(database, &key)?
         && named == prefix
     {
         return Ok(false);

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use crate::arguments::{self, integer, keyword, next};
 use crate::collection::copy::Image;
-use crate::{Class, Context, Error, Reply, Result, Value};
+use crate::stored::Stored;
+use crate::{Class, Context, Error, Reply, Result};
 
 /// One of these commands, with valid arguments. The source is in the current database.
 pub(super) struct Transfer<'a> {
@@ -69,7 +70,7 @@ impl<'a> Transfer<'a> {
 
     /// Executes it within one request.
     pub(super) fn run(&self, context: &mut Context<'_>) -> Result<Reply> {
-        let value = match context.lookup(self.source)? {
+        let value = match context.lookup_stored(self.source)? {
             None if self.verb.renames() => return Err(Error::no_such_key()),
             Some(value) if self.has_effect(context)? => value,
             _ => return Ok(self.reply(false)),
@@ -87,7 +88,7 @@ impl<'a> Transfer<'a> {
         }
         context.check_key_length(self.destination)?;
         context.in_database(self.database, |context| {
-            Ok(self.replaces || context.lookup(self.destination)?.is_none())
+            Ok(self.replaces || context.lookup_stored(self.destination)?.is_none())
         })
     }
 
@@ -95,12 +96,12 @@ impl<'a> Transfer<'a> {
     pub(super) fn finish(
         &self,
         context: &mut Context<'_>,
-        source: &Value,
+        source: &Stored,
         write: impl FnOnce(&mut Context<'_>) -> Result<()>,
     ) -> Result<Reply> {
         context.in_database(self.database, |context| {
-            if let Some(old) = context.lookup(self.destination)? {
-                context.discard_elements(self.destination, &old)?;
+            if let Some(old) = context.lookup_stored(self.destination)? {
+                context.discard_rows(self.destination, &old)?;
             }
             write(context)
         })?;

@@ -66,7 +66,7 @@ pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (key, ttl, payload) = (&arguments[1], &arguments[2], &arguments[3]);
     let (replaces, form) = options(&arguments[4..])?;
-    let old = context.lookup(key)?;
+    let old = context.lookup_stored(key)?;
     if old.is_some() && !replaces {
         return Err(Error::of("BUSYKEY Target key name already exists."));
     }

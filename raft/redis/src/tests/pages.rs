@@ -161,6 +161,8 @@ fn the_leader_converts_in_steps_that_no_client_notices() {
         Reply::Error(_)
     ));
     server.features = PAGES_FEATURES;
+    // The walk also passes the segments of a string.
+    server.run("setbit bits 10000000 1");
     for finished in [0, 2, 2, 2, 3] {
         assert_eq!(server.call(command.clone()).reply, Reply::Integer(finished));
         assert!(server.cost.1 <= 2_200, "{:?}", server.cost);

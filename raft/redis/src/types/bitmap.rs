@@ -1,8 +1,9 @@
 //! The commands that treat a string as bits. Bit 0 is the highest bit of the first byte.
 //!
-//! A string is one record, so each change rewrites all of it.
+//! They read and write only the parts that they need of a string in segments.
 
 mod field;
+mod sparse;
 #[cfg(test)]
 mod tests;
 
@@ -11,27 +12,31 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::arguments::{integer, keyword};
+use crate::segments::Text;
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result, keys};
+use crate::{
+    Class, Context, Error, Kind, PAGES_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, keys,
+};
 
 commands! {
     Bitmap:
-    "bitcount" -2 [ReadOnly] OneKey: Read, View => bitcount, "2.6.0" "Counts the bits that are 1.";
+    "bitcount" -2 [ReadOnly; PassesValues] OneKey: Read, View => bitcount, "2.6.0" "Counts the bits that are 1.";
     "bitfield" -2 [Write DenyOom] OneKey: ReadWrite, Log => field::bitfield, "3.2.0"
         "Reads and changes integers of any width within a string.";
     "bitfield_ro" -2 [ReadOnly Fast] OneKey: Read, View => field::bitfield_ro, "6.0.0" "Like BITFIELD, but only reads.";
     "bitop" -4 [Write DenyOom] Range(2, -1, 1): Write Read, Log => bitop, "2.6.0"
         "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings." { has_option_of_0_3: |arguments| is_new_operation(&arguments[1]) };
-    "bitpos" -3 [ReadOnly] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
+    "bitpos" -3 [ReadOnly; PassesValues] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
     "getbit" 3 [ReadOnly Fast] OneKey: Read, View => field::getbit, "2.2.0" "Returns one bit of a string.";
     "setbit" 4 [Write DenyOom; GrowsToBitOffset] OneKey: ReadWrite, Log => field::setbit, "2.2.0"
         "Changes one bit and returns its old value.";
 }
 
 fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let Some(value) = context.lookup_as(&arguments[1], Kind::String)? else {
+    let text = Text::open(context, &arguments[1])?;
+    if !text.exists() {
         return Ok(Reply::Integer(0));
-    };
+    }
     let (start, stop) = match &arguments[2..] {
         [] => (0, -1),
         [start, stop] | [start, stop, _] => (integer(start)?, integer(stop)?),
@@ -40,9 +45,14 @@ fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     if stop < start && start < 0 {
         return Ok(Reply::Integer(0));
     }
-    let bits = bit_range(&value.body, start, stop, unit_bits(arguments.get(4))?);
-    let counts = words(&value.body, bits, true).map(|(_, word)| i64::from(word.count_ones()));
-    Ok(Reply::Integer(counts.sum()))
+    let bits = bit_range(text.length(), start, stop, unit_bits(arguments.get(4))?);
+    let mut count = 0;
+    for part in bit_parts(context, &text, bits) {
+        let (_, bytes, within) = part?;
+        let counts = words(&bytes, within, true).map(|(_, word)| i64::from(word.count_ones()));
+        count += counts.sum::<i64>();
+    }
+    Ok(Reply::Integer(count))
 }
 
 fn bitpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -50,26 +60,69 @@ fn bitpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         bit @ (0 | 1) => bit == 1,
         _ => return Err(Error::of("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(value) = context.lookup_as(&arguments[1], Kind::String)? else {
+    let text = Text::open(context, &arguments[1])?;
+    if !text.exists() {
         return Ok(Reply::Integer(-i64::from(wanted)));
-    };
+    }
     if arguments.len() > 6 {
         return Err(Error::syntax());
     }
     let bound = |at: usize| arguments.get(at).map(|bound| integer(bound)).transpose();
     let (start, unit, stop) = (bound(3)?, unit_bits(arguments.get(5))?, bound(4)?);
-    let bits = bit_range(&value.body, start.unwrap_or(0), stop.unwrap_or(-1), unit);
-    let found = words(&value.body, bits.clone(), wanted).find(|(_, word)| *word != 0);
-    Ok(match found {
-        Some((offset, word)) => Reply::count(offset + word.leading_zeros() as usize),
+    let bits = bit_range(text.length(), start.unwrap_or(0), stop.unwrap_or(-1), unit);
+    Ok(match first_bit(context, &text, bits.clone(), wanted)? {
+        Some(offset) => Reply::count(offset),
         // Without an end, the string continues with zeros.
         None if !wanted && stop.is_none() && !bits.is_empty() => Reply::count(bits.end),
         None => Reply::Integer(-1),
     })
 }
 
+fn first_bit(
+    context: &Context<'_>,
+    text: &Text<'_>,
+    bits: Range<usize>,
+    wanted: bool,
+) -> Result<Option<usize>> {
+    let mut next = bits.start;
+    for part in bit_parts(context, text, bits.clone()) {
+        let (start, bytes, within) = part?;
+        if !wanted && next < start {
+            break;
+        }
+        next = start + within.end;
+        if let Some((offset, word)) = words(&bytes, within, wanted).find(|(_, word)| *word != 0) {
+            return Ok(Some(start + offset + word.leading_zeros() as usize));
+        }
+    }
+    Ok((!wanted && next < bits.end).then_some(next))
+}
+
+/// The stored parts that have some of `bits`: the offset of the first bit, the bytes, and those bits
+/// counted from there.
+fn bit_parts<'a>(
+    context: &'a Context<'_>,
+    text: &Text<'_>,
+    bits: Range<usize>,
+) -> impl Iterator<Item = Result<(usize, Bytes, Range<usize>)>> + use<'a> {
+    let parts = text.parts(context, &(bits.start / 8..bits.end.div_ceil(8)));
+    let parts = parts.map(move |part| {
+        let (offset, bytes) = part?;
+        let start = offset * 8;
+        let end = bits.end.saturating_sub(start).min(bytes.len() * 8);
+        let within = bits.start.saturating_sub(start)..end;
+        Ok((!within.is_empty()).then_some((start, bytes, within)))
+    });
+    parts.filter_map(Result::transpose)
+}
+
 fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (key, sources) = (&arguments[2], &arguments[3..]);
+    if context.has_features(PAGES_FEATURES)
+        && let Some(reply) = sparse::bitop(context, &keyword(&arguments[1]), key, sources)?
+    {
+        return Ok(reply);
+    }
     let result = match &keyword(&arguments[1])[..] {
         name if is_new_operation(name) && !context.has_features(RELEASE_0_3_FEATURES) => {
             return Err(Error::syntax());
@@ -89,7 +142,7 @@ fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         }
         _ => return Err(Error::syntax()),
     };
-    let old = context.lookup(key)?;
+    let old = context.lookup_stored(key)?;
     if !result.is_empty() {
         context.set_string(key, old.as_ref(), &result, None)?;
         context.notify(Class::String, "set", key);
@@ -178,8 +231,8 @@ fn unit_bits(argument: Option<&Bytes>) -> Result<usize> {
 }
 
 /// The bits of the units from `start` to `stop`. A bound before the string means its first unit.
-fn bit_range(text: &[u8], start: i64, stop: i64, unit_bits: usize) -> Range<usize> {
-    let length = text.len() * 8 / unit_bits;
+fn bit_range(bytes: usize, start: i64, stop: i64, unit_bits: usize) -> Range<usize> {
+    let length = bytes * 8 / unit_bits;
     let resolve = |bound: i64| {
         let distance =
             usize::try_from(bound.unsigned_abs()).map_or(length, |units| units.min(length));

@@ -13,8 +13,9 @@ use bytes::Bytes;
 
 use crate::arguments::{keyword, shown};
 use crate::context::ROW_WORK;
+use crate::segments::Text;
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, Reply, Result, Value};
+use crate::{Class, Context, Error, Reply, Result};
 use estimate::{REGISTER_COUNT, estimate};
 use sketch::Sketch;
 
@@ -40,12 +41,12 @@ pub fn hyperloglog_registers(text: &[u8]) -> Option<Vec<u8>> {
 
 fn pfadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (old, mut sketch) = open(context, &arguments[1])?;
-    let mut has_changed = old.is_none();
+    let mut has_changed = !old.exists();
     for element in &arguments[2..] {
         has_changed |= sketch.add(context, element)?;
     }
     if has_changed {
-        save(context, &arguments[1], old.as_ref(), &sketch)?;
+        save(context, &old, &sketch)?;
         context.notify(Class::String, "pfadd", &arguments[1]);
     }
     Ok(Reply::count(has_changed))
@@ -64,21 +65,22 @@ fn pfmerge(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (old, mut sketch) = open(context, &arguments[1])?;
     let (registers, has_dense) = union(context, &sketch, &arguments[2..])?;
     sketch.replace(&registers, has_dense);
-    save(context, &arguments[1], old.as_ref(), &sketch)?;
+    save(context, &old, &sketch)?;
     context.notify(Class::String, "pfadd", &arguments[1]);
     Ok(Reply::ok())
 }
 
 fn pfdebug(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (Some(old), mut sketch) = open(context, &arguments[2])? else {
+    let (old, mut sketch) = open(context, &arguments[2])?;
+    if !old.exists() {
         return Err(Error::of("ERR The specified key does not exist"));
-    };
+    }
     let is_dense = sketch.is_dense();
     let reply = match &keyword(&arguments[1])[..] {
         b"encoding" => return Ok(Reply::simple(if is_dense { "dense" } else { "sparse" })),
         b"decode" if is_dense => return Err(Error::of("ERR HLL encoding is not sparse")),
         b"decode" => {
-            context.charge(ROW_WORK * old.body.len() as u64)?;
+            context.charge(ROW_WORK * old.length() as u64)?;
             return sparse::describe(sketch.body()).map(Reply::bulk);
         }
         b"todense" => Reply::count(!is_dense),
@@ -94,7 +96,7 @@ fn pfdebug(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         }
     };
     sketch.make_dense(context)?;
-    save(context, &arguments[2], Some(&old), &sketch)?;
+    save(context, &old, &sketch)?;
     Ok(reply)
 }
 
@@ -119,19 +121,18 @@ fn pfselftest(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// The record of a key and its sketch, which is empty for an absent key.
-fn open(context: &mut Context<'_>, key: &[u8]) -> Result<(Option<Value>, Sketch)> {
-    let old = context.lookup_as(key, Kind::String)?;
-    let sketch = old.as_ref().map(|old| Sketch::parse(&old.body));
+/// The string of a key and its sketch, which is empty for an absent key.
+fn open<'k>(context: &mut Context<'_>, key: &'k [u8]) -> Result<(Text<'k>, Sketch)> {
+    let old = Text::open(context, key)?;
+    let sketch = old.whole(context)?.map(|bytes| Sketch::parse(&bytes));
     Ok((old, sketch.transpose()?.unwrap_or_else(Sketch::empty)))
 }
 
-fn save(context: &mut Context<'_>, key: &[u8], old: Option<&Value>, sketch: &Sketch) -> Result<()> {
-    if old.is_some_and(|old| old.body == sketch.as_bytes()) {
+fn save(context: &mut Context<'_>, old: &Text<'_>, sketch: &Sketch) -> Result<()> {
+    if old.equals(context, sketch.as_bytes())? {
         return Ok(());
     }
-    let deadline = old.and_then(|old| old.deadline);
-    context.set_string(key, old, sketch.as_bytes(), deadline)
+    old.update(context, sketch.as_bytes())
 }
 
 /// The maximum of each register, and whether any of the sketches is dense.

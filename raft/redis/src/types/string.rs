@@ -11,8 +11,9 @@ use crate::number::long_double::LongDouble;
 use crate::opcode::{KeyOpcode, TimeForm};
 use crate::route::Opcode;
 use crate::route::Opcode::Key;
+use crate::segments::Text;
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, Reply, Result, Value};
+use crate::{Class, Context, Error, Kind, Reply, Result};
 
 commands! {
     String:
@@ -60,17 +61,22 @@ commands! {
 }
 
 fn get(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    context.lookup_as(&arguments[1], Kind::String).map(reply_of)
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    Ok(Reply::optional(found.map(|value| value.body)))
 }
 
 fn mget(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let string = |key: &Bytes| context.lookup(key).map(reply_of);
+    let string = |key: &Bytes| {
+        let found = context
+            .lookup(key)?
+            .filter(|value| value.kind == Kind::String);
+        Ok(Reply::optional(found.map(|value| value.body)))
+    };
     Reply::try_array(arguments[1..].iter().map(string))
 }
 
 fn strlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let found = context.lookup_as(&arguments[1], Kind::String)?;
-    Ok(Reply::count(text_of(found.as_ref()).len()))
+    Ok(Reply::count(Text::open(context, &arguments[1])?.length()))
 }
 
 fn digest(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -80,42 +86,56 @@ fn digest(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 
 fn getrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (start, stop) = (integer(&arguments[2])?, integer(&arguments[3])?);
-    let found = context.lookup_as(&arguments[1], Kind::String)?;
-    let text = text_of(found.as_ref());
+    let text = Text::open(context, &arguments[1])?;
     // Unlike in lists, a stop before the first byte means the first byte.
     let position = |index: i64| {
         let distance = usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
         if index < 0 {
-            text.len().saturating_sub(distance)
+            text.length().saturating_sub(distance)
         } else {
-            distance.min(text.len())
+            distance.min(text.length())
         }
     };
-    let range = position(start)..text.len().min(position(stop) + 1);
+    let range = position(start)..text.length().min(position(stop) + 1);
     let is_empty = range.is_empty() || (stop < start && start < 0);
-    Ok(Reply::Bulk(text.slice(if is_empty { 0..0 } else { range })))
+    text.read(context, if is_empty { 0..0 } else { range })
+        .map(Reply::Bulk)
 }
 
 fn append(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let old = context.lookup_as(&arguments[1], Kind::String)?;
-    let text = [&text_of(old.as_ref())[..], &arguments[2]].concat();
-    update(context, &arguments[1], old.as_ref(), &text, "append")?;
-    Ok(Reply::count(text.len()))
+    let (key, patch) = (&arguments[1], &arguments[2]);
+    let text = Text::open(context, key)?;
+    let length = context.check_string_length((text.length() + patch.len()) as u64)?;
+    if text.exists() && text.needs_segments(context, length as u64) {
+        text.patch(context, None, patch)?;
+    } else {
+        let old = text.whole(context)?.unwrap_or_default();
+        text.update(context, &[&old[..], patch].concat())?;
+    }
+    context.notify(Class::String, "append", key);
+    Ok(Reply::count(length))
 }
 
 fn setrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (key, patch) = (&arguments[1], &arguments[3]);
     let offset = u64::try_from(integer(&arguments[2])?)
         .map_err(|_| Error::of("ERR offset is out of range"))?;
-    let old = context.lookup_as(key, Kind::String)?;
-    let mut text = text_of(old.as_ref()).to_vec();
-    if !patch.is_empty() {
-        let end = context.check_string_length(offset + patch.len() as u64)?;
-        text.resize(text.len().max(end), 0);
-        text[end - patch.len()..end].copy_from_slice(patch);
-        update(context, key, old.as_ref(), &text, "setrange")?;
+    let (text, end) = (Text::open(context, key)?, offset + patch.len() as u64);
+    if patch.is_empty() {
+        return Ok(Reply::count(text.length()));
     }
-    Ok(Reply::count(text.len()))
+    let length = if text.needs_segments(context, end) {
+        text.patch(context, Some(offset), patch)?
+    } else {
+        let end = context.check_string_length(end)?;
+        let mut bytes = text.whole(context)?.unwrap_or_default().to_vec();
+        bytes.resize(bytes.len().max(end), 0);
+        bytes[end - patch.len()..end].copy_from_slice(patch);
+        text.update(context, &bytes)?;
+        bytes.len()
+    };
+    context.notify(Class::String, "setrange", key);
+    Ok(Reply::count(length))
 }
 
 /// Whether a command adds or subtracts.
@@ -142,46 +162,27 @@ impl Sign {
 fn add(context: &mut Context<'_>, arguments: &[Bytes], sign: Sign) -> Result<Reply> {
     let key = &arguments[1];
     let step = sign.step(arguments.get(2).map(AsRef::as_ref))?;
-    let old = context.lookup_as(key, Kind::String)?;
-    let number = old.as_ref().map_or(Ok(0), |old| integer(&old.body))?;
+    let text = Text::open(context, key)?;
+    if text.is_in_segments() {
+        return Err(Error::not_integer());
+    }
+    let number = text.whole(context)?.map_or(Ok(0), |old| integer(&old))?;
     let sum = number
         .checked_add(step)
         .ok_or(Error::of("ERR increment or decrement would overflow"))?;
-    let text = sum.to_string();
-    update(context, key, old.as_ref(), text.as_bytes(), "incrby")?;
+    text.update(context, sum.to_string().as_bytes())?;
+    context.notify(Class::String, "incrby", key);
     Ok(Reply::Integer(sum))
 }
 
 fn incrbyfloat(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let old = context.lookup_as(&arguments[1], Kind::String)?;
+    let text = Text::open(context, &arguments[1])?;
     let parse = |text: &[u8]| LongDouble::parse(context, text)?.ok_or_else(Error::not_float);
-    let number = parse(old.as_ref().map_or(b"0", |old| &old.body))?;
+    let number = parse(text.whole(context)?.as_deref().unwrap_or(b"0"))?;
     let sum = number.sum_text(context, parse(&arguments[2])?)?;
-    update(context, &arguments[1], old.as_ref(), &sum, "incrbyfloat")?;
+    text.update(context, &sum)?;
+    context.notify(Class::String, "incrbyfloat", &arguments[1]);
     Ok(Reply::Bulk(sum))
-}
-
-/// Writes a string and keeps its deadline.
-fn update(
-    context: &mut Context<'_>,
-    key: &[u8],
-    old: Option<&Value>,
-    text: &[u8],
-    event: &'static str,
-) -> Result<()> {
-    context.set_string(key, old, text, old.and_then(|old| old.deadline))?;
-    context.notify(Class::String, event, key);
-    Ok(())
-}
-
-/// The string, or null for an absent key or another type.
-fn reply_of(found: Option<Value>) -> Reply {
-    let string = found.filter(|value| value.kind == Kind::String);
-    Reply::optional(string.map(|value| value.body))
-}
-
-fn text_of(found: Option<&Value>) -> Bytes {
-    found.map(|value| value.body.clone()).unwrap_or_default()
 }
 
 fn digest_of(text: &[u8]) -> Bytes {

@@ -13,6 +13,7 @@ mod pending;
 mod range;
 pub(super) mod redis;
 pub(super) mod removals;
+mod segments;
 mod transaction;
 
 use bytes::{Bytes, BytesMut};
@@ -31,8 +32,8 @@ use crate::model::{
     SubBatchOutcome, decode_replies,
 };
 use crate::state::{
-    AppliedRecord, HashPass, Limits, MetaKey, RECORD_HEAD_BYTES, Record, StateError, StateKey,
-    decode_directory, encode_directory, encode_features, encode_machine, put_record_head,
+    AppliedRecord, Form, HashPass, Limits, MetaKey, RECORD_HEAD_BYTES, Record, StateError,
+    StateKey, decode_directory, encode_directory, encode_features, encode_machine, put_record_head,
     put_record_key,
 };
 
@@ -217,6 +218,7 @@ impl Execution<'_> {
                 value: kind.name().into(),
                 ..CommandReply::of(ReplyStatus::WrongType)
             }),
+            Err(StateError::TooLarge { .. }) => Ok(CommandReply::of(ReplyStatus::ValueTooLarge)),
             reply => reply,
         }
     }
@@ -245,11 +247,11 @@ impl Execution<'_> {
 
     fn delete(&mut self, database: u8, key: &[u8]) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let Some((kind, record)) = self.read_stored(&key)? else {
+        let Some((form, record)) = self.read_stored(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
         let dead = record.is_dead_at(self.now());
-        self.remove_typed(key, kind, record)?;
+        self.remove_typed(key, form, record)?;
         if dead {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         }
@@ -316,21 +318,29 @@ impl Execution<'_> {
 
     /// Reads the record of the engine's `key`, even if it has expired.
     #[inline]
-    fn read_stored(&self, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
+    fn read_stored(&self, key: &[u8]) -> Result<Option<(Form, Record)>, StateError> {
         let value = self.read(key)?;
         value.map(|value| Record::decode_at(key, value)).transpose()
     }
 
     /// Reads the record of the engine's `key`, unless it has expired.
-    fn read_live(&self, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
+    fn read_live(&self, key: &[u8]) -> Result<Option<(Form, Record)>, StateError> {
         let found = self.read_stored(key)?;
         Ok(found.filter(|(_, record)| !record.is_dead_at(self.now())))
     }
 
     /// Like `read_live`; a collection is `StateError::WrongType`, which `execute` turns into a reply.
-    fn read_plain(&self, key: &[u8]) -> Result<Option<Record>, StateError> {
+    fn read_string(&self, key: &[u8]) -> Result<Option<(Form, Record)>, StateError> {
         match self.read_live(key)? {
-            Some((kind, _)) if kind != Kind::String => Err(StateError::WrongType(kind)),
+            Some((Form::Collection(kind), _)) => Err(StateError::WrongType(kind)),
+            found => Ok(found),
+        }
+    }
+
+    /// Like `read_string`, with the whole value. That may be `StateError::TooLarge`.
+    fn read_plain(&mut self, key: &[u8]) -> Result<Option<Record>, StateError> {
+        match self.read_string(key)? {
+            Some((Form::Segments, record)) => self.assemble(key, &record).map(Some),
             found => Ok(found.map(|(_, record)| record)),
         }
     }

@@ -68,6 +68,8 @@ struct Record {
     revision: Revision,
     value: Bytes,
     deadline: Option<Deadline>,
+    /// It decides only the work of an append.
+    is_in_segments: bool,
 }
 
 /// The executed sub-batches of a node's newest boot.

@@ -17,6 +17,7 @@ mod redis;
 mod redis_log;
 mod renewals;
 mod replica;
+mod segments;
 mod sessions;
 mod tombstones;
 mod transactions;

@@ -2,6 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_redis::Kind;
+use kelp_redis::segments::{RECORD_KIND, Segments};
 
 use super::StateError;
 use crate::model::{Deadline, DecodeError, ReplicatedTime, Revision, SliceReader, StampMillis};
@@ -25,6 +26,26 @@ pub struct Record {
     pub value: Bytes,
 }
 
+/// What the value of a stored [`Record`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// The string itself.
+    Plain,
+    /// Not the string, but where its rows are; see [`Record::segments`].
+    Segments,
+    /// The encoded body of a collection.
+    Collection(Kind),
+}
+
+impl Form {
+    pub(crate) fn kind(self) -> Kind {
+        match self {
+            Self::Plain | Self::Segments => Kind::String,
+            Self::Collection(kind) => kind,
+        }
+    }
+}
+
 impl Record {
     /// The encoded record.
     pub fn encode(&self) -> Bytes {
@@ -34,22 +55,28 @@ impl Record {
         out.freeze()
     }
 
-    /// Reads the record of a plain value; the value shares the memory of `bytes`.
+    /// Reads the record of a plain value that is not in segments; the value shares the memory of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         match Self::decode_typed(bytes.clone())? {
-            (Kind::String, record) => Ok(record),
+            (Form::Plain, record) => Ok(record),
             _ => Err(DecodeError::malformed("record")),
         }
     }
 
     /// Reads the record of any type that the engine holds at `key`.
     #[inline]
-    pub(crate) fn decode_at(key: &[u8], bytes: Bytes) -> Result<(Kind, Self), StateError> {
+    pub(crate) fn decode_at(key: &[u8], bytes: Bytes) -> Result<(Form, Self), StateError> {
         Self::decode_typed(bytes).map_err(|source| StateError::corrupt(key, source))
     }
 
-    /// Reads a record of any type. The value of a collection is its encoded body.
-    fn decode_typed(mut bytes: Bytes) -> Result<(Kind, Self), DecodeError> {
+    /// Reads the value of a record of [`Form::Segments`] at the engine's `key`.
+    pub(crate) fn segments(&self, key: &[u8]) -> Result<Segments, StateError> {
+        Segments::decode(self.value.clone())
+            .map_err(|_| StateError::corrupt(key, DecodeError::malformed("segments")))
+    }
+
+    /// Reads a record of any type.
+    fn decode_typed(mut bytes: Bytes) -> Result<(Form, Self), DecodeError> {
         let mut reader = SliceReader::new(&bytes, "record");
         let [kind, flags] = reader.array()?;
         let revision = Revision::new(reader.u64()?);
@@ -60,14 +87,19 @@ impl Record {
             (FLAG_DATE, date) => Some(Deadline::Date(date)),
             _ => return Err(reader.malformed()),
         };
-        let kind = Kind::from_number(kind).ok_or(reader.malformed())?;
+        let form = match Kind::from_number(kind) {
+            Some(Kind::String) => Form::Plain,
+            Some(kind) => Form::Collection(kind),
+            None if kind == RECORD_KIND => Form::Segments,
+            None => return Err(reader.malformed()),
+        };
         bytes.advance(RECORD_HEAD_BYTES);
         let record = Self {
             revision,
             expire_at,
             value: bytes,
         };
-        Ok((kind, record))
+        Ok((form, record))
     }
 
     /// Whether the record has expired at `now`.

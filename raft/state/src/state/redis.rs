@@ -128,6 +128,18 @@ impl<'a> RedisView<'a> {
         key: &[u8],
     ) -> Result<Option<kelp_redis::Value>, StateError> {
         match Context::new(&self.store, &mut self.overlay, self.environment, database).lookup(key) {
+            Err(Error::OverBudget | Error::Reply(_)) => Ok(None),
+            found => found.map_err(|error| self.store.cause_of(&error)),
+        }
+    }
+
+    /// Like `lookup`, with an empty body. It finds a string of any length.
+    pub fn head(
+        &mut self,
+        database: u8,
+        key: &[u8],
+    ) -> Result<Option<kelp_redis::Value>, StateError> {
+        match Context::new(&self.store, &mut self.overlay, self.environment, database).head(key) {
             Err(Error::OverBudget) => Ok(None),
             found => found.map_err(|error| self.store.cause_of(&error)),
         }

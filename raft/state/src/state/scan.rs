@@ -8,7 +8,7 @@ use kelp_storage::{Direction, RangeIterator, StorageError};
 
 use super::StateError;
 use super::key::{RECORD, record_key};
-use super::record::Record;
+use super::record::{Form, Record};
 use super::view::StateView;
 use crate::model::DecodeError;
 
@@ -66,12 +66,14 @@ impl ScanRange {
 /// An iterator over the live records of a range, each with its user key.
 ///
 /// It reads ahead a little, may touch the disk, and ends after the first error. Collections are
-/// passed over like expired records, unless [`Scan::with_collections`] is called.
+/// passed over like expired records, unless [`Scan::with_collections`] is called. So are strings over
+/// the limit of a value, unless [`Scan::keys_only`] is called.
 pub struct Scan {
     view: StateView,
     /// `None` when there is nothing more to read.
     entries: Option<RangeIterator>,
     has_collections: bool,
+    is_keys_only: bool,
     kind: Kind,
 }
 
@@ -88,6 +90,7 @@ impl Scan {
             view,
             entries,
             has_collections: false,
+            is_keys_only: false,
             kind: Kind::String,
         }
     }
@@ -101,6 +104,15 @@ impl Scan {
         }
     }
 
+    /// For a caller that ignores values. That of a string in segments is then not read, and is empty.
+    #[must_use]
+    pub fn keys_only(self) -> Self {
+        Self {
+            is_keys_only: true,
+            ..self
+        }
+    }
+
     /// The type of the record that was returned last.
     pub fn kind(&self) -> Kind {
         self.kind
@@ -108,7 +120,8 @@ impl Scan {
 
     /// Decodes the record of an engine entry; `None` if it has expired.
     fn read(&mut self, key: &[u8], value: Bytes) -> Result<Option<Record>, StateError> {
-        let (kind, record) = Record::decode_at(key, value)?;
+        let (form, mut record) = Record::decode_at(key, value)?;
+        let kind = form.kind();
         if kind != Kind::String && !self.has_collections {
             return Ok(None);
         }
@@ -119,7 +132,18 @@ impl Scan {
                 DecodeError::malformed("record key"),
             ));
         }
-        Ok(self.view.is_live(&record)?.then_some(record))
+        if !self.view.is_live(&record)? {
+            return Ok(None);
+        }
+        if form == Form::Segments && self.is_keys_only {
+            record.value = Bytes::new();
+        } else if form == Form::Segments {
+            record = match self.view.assemble(key, record) {
+                Err(StateError::TooLarge { .. }) => return Ok(None),
+                assembled => assembled?,
+            };
+        }
+        Ok(Some(record))
     }
 }
 

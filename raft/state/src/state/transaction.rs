@@ -18,7 +18,11 @@ impl StateView {
         let mut holds = true;
         for (key, condition) in transaction.comparisons() {
             let found = match condition {
-                ConditionRef::Value(_) => self.get(database, key)?,
+                ConditionRef::Value(_) => match self.get(database, key) {
+                    // It equals no value, like an absent key.
+                    Err(StateError::TooLarge { .. }) => None,
+                    found => found?,
+                },
                 _ => self.head(database, key)?,
             };
             let found = found.as_ref();

@@ -5,7 +5,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_redis::Kind;
 use kelp_storage::{
     Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, ReadView, StorageError,
 };
@@ -17,7 +16,7 @@ use super::meta::{
     decode_features, decode_machine, decode_newest_node, decode_revision_base,
 };
 use super::progress::NodeProgress;
-use super::record::Record;
+use super::record::{Form, Record};
 use super::scan::{Page, PageLimits, Scan, ScanRange};
 use crate::apply::last_revision;
 use crate::features;
@@ -135,29 +134,32 @@ impl StateView {
     }
 
     /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
-    /// A collection is [`StateError::WrongType`].
+    /// A collection is [`StateError::WrongType`], and a string over the limit of a value is
+    /// [`StateError::TooLarge`].
     pub fn get(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
-        self.stored(database, key)?
-            .map_or(Ok(None), |(kind, record)| self.plain(kind, record))
+        let mut buffer = [0; SHORT_KEY_BYTES];
+        let key = record_key_in(&mut buffer, database, key);
+        self.stored(&key)?
+            .map_or(Ok(None), |(form, record)| self.plain(&key, form, record))
     }
 
     /// Reads the revision and the deadline of a key of any type. The value is left empty.
     pub fn head(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
-        let Some((_, mut record)) = self.stored(database, key)? else {
+        let mut buffer = [0; SHORT_KEY_BYTES];
+        let key = record_key_in(&mut buffer, database, key);
+        let Some((_, mut record)) = self.stored(&key)? else {
             return Ok(None);
         };
         record.value = Bytes::new();
         Ok(self.is_live(&record)?.then_some(record))
     }
 
-    /// The record of `key`, even if it has expired.
-    fn stored(&self, database: u8, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
-        let mut buffer = [0; SHORT_KEY_BYTES];
-        let key = record_key_in(&mut buffer, database, key);
-        let Some(value) = self.view.get(&key)? else {
+    /// The record of the engine's `key`, even if it has expired.
+    pub(super) fn stored(&self, key: &[u8]) -> Result<Option<(Form, Record)>, StateError> {
+        let Some(value) = self.view.get(key)? else {
             return Ok(None);
         };
-        Record::decode_at(&key, value).map(Some)
+        Record::decode_at(key, value).map(Some)
     }
 
     /// As [`StateView::get`], but from memory alone.
@@ -170,18 +172,19 @@ impl StateView {
         let Some(value) = value else {
             return Ok(CachedRecord::Hit(None));
         };
-        let (kind, record) = Record::decode_at(&key, value)?;
-        if record.expire_at.is_some() && !self.knows_clock() {
+        let (form, record) = Record::decode_at(&key, value)?;
+        if form == Form::Segments || (record.expire_at.is_some() && !self.knows_clock()) {
             return Ok(CachedRecord::NeedsDisk);
         }
-        self.plain(kind, record).map(CachedRecord::Hit)
+        self.plain(&key, form, record).map(CachedRecord::Hit)
     }
 
-    fn plain(&self, kind: Kind, record: Record) -> Result<Option<Record>, StateError> {
-        match kind {
+    fn plain(&self, key: &[u8], form: Form, record: Record) -> Result<Option<Record>, StateError> {
+        match form {
             _ if !self.is_live(&record)? => Ok(None),
-            Kind::String => Ok(Some(record)),
-            kind => Err(StateError::WrongType(kind)),
+            Form::Plain => Ok(Some(record)),
+            Form::Segments => self.assemble(key, record).map(Some),
+            Form::Collection(kind) => Err(StateError::WrongType(kind)),
         }
     }
 
@@ -203,7 +206,12 @@ impl StateView {
     /// The number of keys of any type in `range`, counted up to `count_max`.
     pub fn count(&self, range: ScanRange, count_max: usize) -> Result<usize, StateError> {
         let mut count = 0;
-        for record in self.scan(range).with_collections().take(count_max) {
+        for record in self
+            .scan(range)
+            .with_collections()
+            .keys_only()
+            .take(count_max)
+        {
             record?;
             count += 1;
         }

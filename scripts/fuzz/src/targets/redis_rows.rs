@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use kelp_redis::layout::owner_of;
+use kelp_redis::segments::Segments;
 use kelp_redis::{Error, Request, Value};
 use kelp_wire::RespVersion;
 
@@ -10,6 +11,7 @@ use crate::redis::{EXAMPLES, Server, commands};
 pub(super) fn run(bytes: &[u8]) {
     let _ = (
         Value::decode(Bytes::copy_from_slice(bytes)),
+        Segments::decode(Bytes::copy_from_slice(bytes)),
         owner_of(bytes),
     );
     let [flags, line, damage @ ..] = bytes else {

@@ -416,6 +416,9 @@ impl ScanJob {
         if mark.is_redis {
             scan = scan.with_collections();
         }
+        if self.keys_only {
+            scan = scan.keys_only();
+        }
         scan.steps(SKIPPED_STEP)
     }
 

@@ -331,6 +331,9 @@ impl Session {
                 &answer::wrong_type_text(kind.name()),
             );
         }
+        if let StateError::TooLarge { .. } = error {
+            return self.refuse(mark, Status::TooLarge, &error.to_string());
+        }
         let error: &(dyn Error + 'static) = error;
         tracing::error!(error, "a read failed in the storage engine");
         self.refuse(mark, Status::Unavailable, BROKEN_READ);

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{Change, ReadError, Revision, Trimmed, TypedChange, Watched};
-use kelp_wire::{CollectionType, ScanEntry, Status, Watch, WatchChange};
+use kelp_raft::{Change, ReadError, Revision, StateError, Trimmed, TypedChange, Watched};
+use kelp_redis::Kind;
+use kelp_seams::blocking;
+use kelp_wire::{CollectionType, ScanEntry, Status, VALUE_BYTES_MAX, Watch, WatchChange};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
@@ -49,6 +51,7 @@ enum WatchFailure {
     NoMajority(ReadError),
     Refused(AccessRefusal),
     NoMemory,
+    Unreadable(StateError),
     /// The connection has ended.
     Abandoned,
 }
@@ -125,6 +128,10 @@ impl WatchJob {
                 );
                 Answer::new(Status::RevisionGone, text)
             }
+            Err(WatchFailure::Unreadable(error)) => {
+                tracing::error!(%error, "a watch cannot read the state");
+                Answer::new(Status::Unavailable, "this node cannot read a changed value")
+            }
             Err(WatchFailure::NoMajority(error)) => {
                 let text = format!("no majority confirms that nothing has changed: {error}");
                 Answer::new(Status::Unavailable, text)
@@ -140,6 +147,12 @@ impl WatchJob {
         share: &mut Option<Share>,
     ) -> Result<(Vec<TypedChange>, Revision), WatchFailure> {
         let (changes, through) = self.changed().await?;
+        if let Some(after) = self.after
+            && changes.iter().any(is_in_segments)
+        {
+            drop(changes);
+            return self.whole_changes(after, share).await;
+        }
         let sizes = changes.iter().map(|(change, _)| watch_change(change));
         let bytes: usize = sizes.map(|change| change.encoded_bytes()).sum();
         let Some(after) = self.after.filter(|_| bytes > UNRESERVED_BYTES_MAX) else {
@@ -154,7 +167,40 @@ impl WatchJob {
         let reserved = self.port.budget.reserve(bytes).await;
         *share = Some(reserved.ok_or(WatchFailure::NoMemory)?);
         let changes = self.port.replica.raft.changes();
-        Ok(changes.read_typed(&self.watched, after, bytes)?)
+        let (changes, through) = changes.read_typed(&self.watched, after, bytes)?;
+        if changes.iter().any(is_in_segments) {
+            return self.whole_changes(after, share).await;
+        }
+        Ok((changes, through))
+    }
+
+    /// Like `reserved_changes`, for changes whose values must be read from the state.
+    async fn whole_changes(
+        &self,
+        after: Revision,
+        share: &mut Option<Share>,
+    ) -> Result<(Vec<TypedChange>, Revision), WatchFailure> {
+        let raft = &self.port.replica.raft;
+        let read = || {
+            let (view, changes) = (raft.state().view(), raft.changes());
+            changes.read_whole(view, &self.watched, after, self.bytes_max, VALUE_BYTES_MAX)
+        };
+        let mut reserved_bytes = 0;
+        let changes = loop {
+            let changes = read()?;
+            if changes.bytes_max() <= reserved_bytes {
+                break changes;
+            }
+            // A watch keeps neither the list nor the view while it waits. Both may grow meanwhile.
+            reserved_bytes = changes.bytes_max() + changes.bytes_max() / 8;
+            drop((changes, share.take()));
+            let reserved = self.port.budget.reserve(reserved_bytes).await;
+            *share = Some(reserved.ok_or(WatchFailure::NoMemory)?);
+        };
+        let completed = blocking(&*self.port.executor, move || changes.complete()).await;
+        completed
+            .map_err(|_| WatchFailure::Abandoned)?
+            .map_err(WatchFailure::Unreadable)
     }
 
     fn check(&self, actor: Actor) -> Result<(), WatchFailure> {
@@ -223,6 +269,10 @@ fn put_changed(out: &mut BytesMut, mark: RequestMark, changes: &[TypedChange], t
         change.encode_typed(collection.filter(|_| mark.is_redis), &mut frame);
     }
     put_frame(out, mark, &frame, Some((&[], through)));
+}
+
+fn is_in_segments((_, kind): &TypedChange) -> bool {
+    *kind == Some(Kind::String)
 }
 
 fn watch_change(change: &Change) -> WatchChange<'_> {

@@ -161,7 +161,7 @@ fn admit(
     let mut view = view.redis(seed)?;
     let (mut admitted, mut tried, mut has_written) = (Vec::new(), BTreeSet::new(), false);
     for ((database, key), waiters) in changed {
-        let mut found = view.lookup(database, &key)?;
+        let mut found = view.head(database, &key)?;
         for waiter in waiters {
             let has_type = found
                 .as_ref()
@@ -181,7 +181,7 @@ fn admit(
                 let needs_log =
                     outcome.needs_log || (has_written && matches!(outcome.reply, Reply::Error(_)));
                 admitted.push((waiter, (!needs_log).then_some(outcome.reply)));
-                found = view.lookup(database, &key)?;
+                found = view.head(database, &key)?;
             }
         }
     }

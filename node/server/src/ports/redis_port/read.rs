@@ -118,7 +118,11 @@ impl ScanJob {
         let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
         let ranges = readable(rights, database, prefix, self.after.as_deref());
         let steps = ranges.flat_map(|range| {
-            let mut steps = view.scan(range).with_collections().steps(SKIPPED_STEP);
+            let mut steps = view
+                .scan(range)
+                .with_collections()
+                .keys_only()
+                .steps(SKIPPED_STEP);
             std::iter::from_fn(move || Some((steps.next()?, steps.kind())))
         });
         for (found, kind) in steps {
@@ -217,7 +221,8 @@ pub(super) fn records(
     database: u8,
     prefix: &[u8],
 ) -> impl Iterator<Item = Result<(Bytes, Record), StateError>> {
-    readable(rights, database, prefix, None).flat_map(|range| view.scan(range).with_collections())
+    readable(rights, database, prefix, None)
+        .flat_map(|range| view.scan(range).with_collections().keys_only())
 }
 
 /// The ranges of the readable keys that have a prefix and follow `after`, in order. Some may be empty.

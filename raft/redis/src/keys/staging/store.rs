@@ -80,7 +80,7 @@ impl StagedStore<'_> {
     fn input_version(&self, context: &mut Context<'_>) -> Result<(u64, u64)> {
         let (mut revision, mut count) = (0, 0);
         for key in self.spec.keys_of(self.arguments).into_iter().skip(1) {
-            if let Some(value) = context.lookup(key)? {
+            if let Some(value) = context.head(key)? {
                 revision = value.revision.max(revision);
                 count += 1;
             }

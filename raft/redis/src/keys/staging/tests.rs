@@ -200,7 +200,7 @@ fn every_change_of_rows_changes_the_revision() {
     let revisions = |server: &mut Server| {
         ["s", "h", "z", "l"].map(|key| {
             server.work(|context| {
-                let found = context.lookup(key.as_bytes())?;
+                let found = context.lookup_stored(key.as_bytes())?;
                 last_change(context, &key.into(), found.as_ref()).map(Reply::count)
             })
         })
@@ -241,7 +241,7 @@ fn server_with_inputs(mut server: Server) -> (Server, String) {
 /// out: how they are split depends on the order of the writes.
 fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
     let record = server.store.rows.get(&record_key(0, key.as_bytes()));
-    let value = record.map(|record| Value::decode(record.clone()).unwrap());
+    let value = record.map(|record| crate::Value::decode(record.clone()).unwrap());
     let outcome = server.outcome(&format!("zunion 1 {key} withscores"));
     let rows = value
         .and_then(|value| Collection::rows_of(0, key.as_bytes(), &value).unwrap())

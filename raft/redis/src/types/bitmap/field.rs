@@ -7,7 +7,8 @@ use bytes::Bytes;
 use super::padded;
 use crate::arguments::{integer, keyword};
 use crate::number::parse_integer;
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::segments::{Editor, Text};
+use crate::{Class, Context, Error, Reply, Result};
 
 const BAD_OFFSET: &str = "ERR bit offset is not an integer or out of range";
 const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. \
@@ -76,10 +77,21 @@ fn parse(mut arguments: &[Bytes]) -> Result<Vec<(Field, Action)>> {
 
 /// Returns one reply per step. As in Redis, a write extends the string even if it overflows.
 fn execute(context: &mut Context<'_>, key: &[u8], steps: &[(Field, Action)]) -> Result<Vec<Reply>> {
-    let old = context.lookup_as(key, Kind::String)?;
-    let mut text = Cow::Borrowed(old.as_ref().map_or(&[][..], |old| &old.body));
+    let old = Text::open(context, key)?;
     let writes = steps.iter().filter(|(_, action)| *action != Action::Get);
     let needed = writes.map(|(field, _)| field.end_byte()).max().unwrap_or(0);
+    if old.needs_segments(context, needed) {
+        let mut editor = Editor::new(old);
+        editor.grow(needed)?;
+        let replies = edit(context, &mut editor, steps)?;
+        if editor.is_changed() {
+            editor.save(context)?;
+            context.notify(Class::String, "setbit", key);
+        }
+        return Ok(replies);
+    }
+    let bytes = old.whole(context)?.unwrap_or_default();
+    let mut text = Cow::Borrowed(&bytes[..]);
     if needed > text.len() as u64 {
         let length = context.check_string_length(needed)?;
         context.charge(needed)?;
@@ -92,9 +104,29 @@ fn execute(context: &mut Context<'_>, key: &[u8], steps: &[(Field, Action)]) -> 
         .map(|number| number.map_or(Reply::Null, Reply::count))
         .collect();
     if let Cow::Owned(changed) = text {
-        let deadline = old.as_ref().and_then(|old| old.deadline);
-        context.set_string(key, old.as_ref(), &changed, deadline)?;
+        old.update(context, &changed)?;
         context.notify(Class::String, "setbit", key);
+    }
+    Ok(replies)
+}
+
+/// Applies each step to the few bytes of its field.
+fn edit(
+    context: &Context<'_>,
+    editor: &mut Editor<'_>,
+    steps: &[(Field, Action)],
+) -> Result<Vec<Reply>> {
+    let mut replies = Vec::with_capacity(steps.len());
+    for (field, action) in steps {
+        let (start, offset) = (field.offset as usize / 8, field.offset % 8);
+        let end = start + (offset + field.width).div_ceil(8) as usize;
+        let old = editor.read(context, start..end)?;
+        let mut bytes = Cow::Borrowed(&old[..]);
+        let number = Field { offset, ..*field }.apply(&mut bytes, *action);
+        if let Cow::Owned(changed) = bytes {
+            editor.write(context, start, &changed)?;
+        }
+        replies.push(number.map_or(Reply::Null, Reply::count));
     }
     Ok(replies)
 }

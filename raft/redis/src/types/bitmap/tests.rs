@@ -74,11 +74,12 @@ fn replies_equal_those_of_redis() {
 fn write_beyond_the_longest_string_changes_nothing() {
     let mut server = Server::new();
     server.environment.value_bytes_max = 100;
-    for line in [
-        "setbit k 800 1",
-        "bitfield k set u8 0 1 incrby i64 4294967295 1",
+    for (line, bytes_max) in [
+        ("setbit k 800 1", 100),
+        ("bitfield k set u8 0 1 incrby i64 4294967295 1", 1 << 29),
     ] {
-        server.check(line, "-ERR string exceeds maximum allowed size (100 bytes)");
+        let error = format!("-ERR string exceeds maximum allowed size ({bytes_max} bytes)");
+        server.check(line, &error);
         assert!(server.store.rows.is_empty());
     }
     server.check("setbit k 799 1", ":0");

@@ -232,9 +232,10 @@ enum Input {
 
 impl Input {
     fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Self> {
-        let Some(value) = context.lookup(key)? else {
+        let Some(value) = context.lookup_stored(key)? else {
             return Ok(Self::Absent);
         };
+        let value = value.whole().ok_or_else(Error::wrong_type)?;
         if !matches!(value.kind, Kind::Set | Kind::SortedSet) {
             return Err(Error::wrong_type());
         }

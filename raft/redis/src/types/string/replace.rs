@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 
-use super::{digest_of, reply_of};
+use super::digest_of;
 use crate::arguments::is;
 use crate::keys::expiry::{TimeForm, change_deadline};
 use crate::keys::{del, delete};
 use crate::number::parse_integer;
 use crate::opcode::{KeyWrite, Ttl};
-use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Value};
+use crate::segments::Text;
+use crate::stored::Stored;
+use crate::{Class, Context, Deadline, Error, Kind, Reply, Result};
 
 pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let options = Options::of_set(slices(&arguments[3..]))?;
@@ -33,7 +35,7 @@ pub(super) fn getset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 
 pub(super) fn mset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     for [key, text] in pairs(context, arguments, "mset")? {
-        let old = context.lookup(key)?;
+        let old = context.lookup_stored(key)?;
         context.set_string(key, old.as_ref(), text, None)?;
         context.notify(Class::String, "set", key);
     }
@@ -42,7 +44,7 @@ pub(super) fn mset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 
 pub(super) fn msetnx(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     for [key, _] in pairs(context, arguments, "msetnx")? {
-        if context.lookup(key)?.is_some() {
+        if context.lookup_stored(key)?.is_some() {
             return Ok(Reply::Integer(0));
         }
     }
@@ -62,7 +64,7 @@ pub(super) fn msetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
     for [key, text] in pairs {
         context.check_string_length(text.len() as u64)?;
         if let Some(wanted) = must_exist
-            && context.lookup(key)?.is_some() != wanted
+            && context.lookup_stored(key)?.is_some() != wanted
         {
             return Ok(Reply::Integer(0));
         }
@@ -93,20 +95,21 @@ fn counted_pairs(arguments: &[Bytes]) -> Result<(&[[Bytes; 2]], &[Bytes])> {
 }
 
 pub(super) fn delifeq(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let found = context.lookup_as(&arguments[1], Kind::String)?;
-    let equal = found.filter(|value| value.body == arguments[2]);
-    if let Some(value) = &equal {
-        delete(context, &arguments[1], value)?;
+    let text = Text::open(context, &arguments[1])?;
+    let is_equal = text.equals(context, &arguments[2])?;
+    if let Some(value) = text.stored.filter(|_| is_equal) {
+        delete(context, &arguments[1], &value)?;
     }
-    Ok(Reply::count(equal.is_some()))
+    Ok(Reply::count(is_equal))
 }
 
 pub(super) fn getdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let found = context.lookup_as(&arguments[1], Kind::String)?;
-    if let Some(value) = &found {
+    let text = Text::open(context, &arguments[1])?;
+    let reply = Reply::optional(text.whole(context)?);
+    if let Some(value) = &text.stored {
         delete(context, &arguments[1], value)?;
     }
-    Ok(reply_of(found))
+    Ok(reply)
 }
 
 pub(super) fn getex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -114,14 +117,15 @@ pub(super) fn getex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
     if options.condition.is_some() || options.returns_old {
         return Err(Error::syntax());
     }
-    let found = context.lookup_as(&arguments[1], Kind::String)?;
-    if let Some(value) = &found {
+    let text = Text::open(context, &arguments[1])?;
+    let reply = Reply::optional(text.whole(context)?);
+    if let Some(value) = &text.stored {
         let deadline = options.deadline(context, &arguments[0])?;
         if deadline.is_some() || (options.has_ttl_word && value.deadline.is_some()) {
             change_deadline(context, &arguments[1], value, deadline)?;
         }
     }
-    Ok(reply_of(found))
+    Ok(reply)
 }
 
 pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -130,7 +134,7 @@ pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         [_, key, word, operand] => (key, word, operand),
         _ => return Err(Error::arity("delex")),
     };
-    let Some(value) = context.lookup(key)? else {
+    let Some(value) = context.lookup_stored(key)? else {
         return Ok(Reply::Integer(0));
     };
     if value.kind != Kind::String {
@@ -143,7 +147,7 @@ pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         .ok_or(Error::of(
             "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE",
         ))?;
-    let holds = condition.holds(Some(&value), operand)?;
+    let holds = condition.holds(context, key, Some(&value), operand)?;
     if holds {
         delete(context, key, &value)?;
     }
@@ -249,13 +253,14 @@ impl<'a> Options<'a> {
 
     fn store(&self, context: &mut Context<'_>, arguments: &[Bytes], text: &[u8]) -> Result<Reply> {
         let (key, deadline) = (&arguments[1], self.deadline(context, &arguments[0])?);
-        let old = if self.returns_old {
-            context.lookup_as(key, Kind::String)?
+        let old = context.lookup_stored(key)?;
+        let old_text = if self.returns_old {
+            Text::of(key, old.clone())?.whole(context)?
         } else {
-            context.lookup(key)?
+            None
         };
         let holds = self.condition.map_or(Ok(true), |(condition, operand)| {
-            condition.holds(old.as_ref(), operand)
+            condition.holds(context, key, old.as_ref(), operand)
         })?;
         if holds {
             let old_deadline = old.as_ref().and_then(|old| old.deadline);
@@ -270,7 +275,7 @@ impl<'a> Options<'a> {
             }
         }
         Ok(match (self.returns_old, holds) {
-            (true, _) => reply_of(old),
+            (true, _) => Reply::optional(old_text),
             (false, true) => Reply::ok(),
             (false, false) => Reply::Null,
         })
@@ -316,20 +321,27 @@ impl Condition {
         !matches!(self, Self::Exists(_))
     }
 
-    fn holds(self, found: Option<&Value>, operand: &[u8]) -> Result<bool> {
+    fn holds(
+        self,
+        context: &Context<'_>,
+        key: &[u8],
+        found: Option<&Stored>,
+        operand: &[u8],
+    ) -> Result<bool> {
         let (Self::Exists(wanted) | Self::Equals(wanted) | Self::DigestEquals(wanted)) = self;
         let Some(value) = found else {
             return Ok(!wanted);
         };
-        match self {
-            Self::Exists(_) => Ok(wanted),
-            _ if value.kind != Kind::String => Err(Error::wrong_type()),
-            Self::Equals(_) => Ok((value.body == operand) == wanted),
-            Self::DigestEquals(_) if operand.len() != 16 => {
+        match (self, Text::of(key, Some(value.clone()))) {
+            (Self::Exists(_), _) => Ok(wanted),
+            (_, Err(error)) => Err(error),
+            (Self::Equals(_), Ok(text)) => Ok(text.equals(context, operand)? == wanted),
+            (Self::DigestEquals(_), _) if operand.len() != 16 => {
                 Err(Error::of("ERR must be exactly 16 hexadecimal characters"))
             }
-            Self::DigestEquals(_) => {
-                Ok(digest_of(&value.body).eq_ignore_ascii_case(operand) == wanted)
+            (Self::DigestEquals(_), Ok(text)) => {
+                let digest = digest_of(&text.read(context, 0..text.length())?);
+                Ok(digest.eq_ignore_ascii_case(operand) == wanted)
             }
         }
     }

@@ -3,8 +3,9 @@
 use std::fmt::Write;
 
 use super::Execution;
+use super::segments::sizes;
 use crate::model::{CommandReply, ConditionRef, Expiry, ReplyStatus, Revision};
-use crate::state::{RECORD_HEAD_BYTES, StateError, put_record_head};
+use crate::state::{Form, RECORD_HEAD_BYTES, StateError, put_record_head};
 
 impl Execution<'_> {
     /// Writes or deletes if the condition holds; otherwise answers with the revision of the key.
@@ -17,16 +18,10 @@ impl Execution<'_> {
         expiry: Expiry,
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
-        let found = match condition {
-            ConditionRef::Value(_) => self.read_plain(&engine_key)?,
-            _ => self.read_live(&engine_key)?.map(|(_, record)| record),
-        };
-        let found = found
-            .as_ref()
-            .map(|record| (record.revision, &record.value[..]));
-        if !condition.holds(found) {
+        let (holds, revision) = self.compare(&engine_key, condition)?;
+        if !holds {
             return Ok(CommandReply {
-                revision: found.map_or(Revision::ABSENT, |(revision, _)| revision),
+                revision,
                 ..CommandReply::of(ReplyStatus::ConditionFalse)
             });
         }
@@ -34,6 +29,32 @@ impl Execution<'_> {
             return self.delete(database, key);
         };
         self.put(database, key, value, expiry)
+    }
+
+    /// Whether the condition holds for the engine's `key`, and the revision of that key.
+    pub(super) fn compare(
+        &mut self,
+        key: &[u8],
+        condition: ConditionRef<'_>,
+    ) -> Result<(bool, Revision), StateError> {
+        let found = match condition {
+            ConditionRef::Value(expected) => match self.read_string(key)? {
+                Some((Form::Segments, record)) => {
+                    let length = record.segments(key)?.length;
+                    if length != expected.len() || self.check_record(&key[2..], length).is_some() {
+                        return Ok((false, record.revision));
+                    }
+                    Some(self.assemble(key, &record)?)
+                }
+                found => found.map(|(_, record)| record),
+            },
+            _ => self.read_live(key)?.map(|(_, record)| record),
+        };
+        let found = found
+            .as_ref()
+            .map(|record| (record.revision, &record.value[..]));
+        let revision = found.map_or(Revision::ABSENT, |(revision, _)| revision);
+        Ok((condition.holds(found), revision))
     }
 
     /// Adds to a decimal integer and answers with the sum. The deadline of a key that exists stays.
@@ -45,7 +66,10 @@ impl Execution<'_> {
         expiry: Expiry,
     ) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let found = self.read_plain(&key)?;
+        let found = match self.read_string(&key)? {
+            Some((Form::Segments, _)) => return Ok(CommandReply::of(ReplyStatus::NotANumber)),
+            found => found.map(|(_, record)| record),
+        };
         let number = found
             .as_ref()
             .map_or(Some(0), |record| decimal(&record.value));
@@ -79,22 +103,33 @@ impl Execution<'_> {
         value: &[u8],
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
-        let found = self.read_plain(&engine_key)?;
-        let (before, expire_at) = found.as_ref().map_or((&[][..], None), |record| {
-            (&record.value[..], record.expire_at)
-        });
-        let bytes = before.len() + value.len();
+        let found = self.read_string(&engine_key)?;
+        let (length, copied) = match &found {
+            Some((form, record)) => sizes(&engine_key, *form, record)?,
+            None => (0, 0),
+        };
+        let bytes = length + value.len();
         if let Some(status) = self.check_record(key, bytes) {
             return Ok(CommandReply::of(status));
         }
-        if !self.try_charge(before.len()) {
+        if !self.try_charge(copied) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
-        put_record_head(self.revision, expire_at, &mut self.arena);
-        self.arena.extend_from_slice(before);
-        self.arena.extend_from_slice(value);
-        let record = self.split_arena();
-        self.store(engine_key, record);
+        if found
+            .as_ref()
+            .is_some_and(|(form, _)| self.needs_segments(*form, bytes))
+        {
+            self.append_in_segments(&engine_key, value)?;
+        } else {
+            let (before, expire_at) = found.as_ref().map_or((&[][..], None), |(_, record)| {
+                (&record.value[..], record.expire_at)
+            });
+            put_record_head(self.revision, expire_at, &mut self.arena);
+            self.arena.extend_from_slice(before);
+            self.arena.extend_from_slice(value);
+            let record = self.split_arena();
+            self.store(engine_key, record);
+        }
         write!(self.arena, "{bytes}").expect("a buffer takes all writes");
         Ok(CommandReply {
             value: self.split_arena(),

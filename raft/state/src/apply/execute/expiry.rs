@@ -21,7 +21,7 @@ use crate::model::{
     SWEEP_KEYS_MAX,
 };
 use crate::state::{
-    EntryStore, MetaKey, StateError, StateKey, expiry_start, put_expiry_key, put_record_head,
+    EntryStore, Form, MetaKey, StateError, StateKey, expiry_start, put_expiry_key, put_record_head,
 };
 
 impl Execution<'_> {
@@ -90,7 +90,7 @@ impl Execution<'_> {
         expiry: Expiry,
     ) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let Some((kind, found)) = self.read_live(&key)? else {
+        let Some((form, found)) = self.read_live(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
         let expire_at = self.deadline(expiry, found.expire_at);
@@ -101,11 +101,17 @@ impl Execution<'_> {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         if expire_at.is_some_and(|at| self.now().has_reached(at)) {
-            self.remove_typed(key, kind, found)?;
+            self.remove_typed(key, form, found)?;
+            return Ok(CommandReply::done(self.revision));
+        }
+        // The first deadline leaves a whole string as it is, as in the command.
+        let may_split = form == Form::Segments || found.expire_at.is_some();
+        if may_split && self.needs_segments(form, found.value.len()) {
+            self.expire_in_segments(&key, expire_at)?;
             return Ok(CommandReply::done(self.revision));
         }
         put_record_head(self.revision, expire_at, &mut self.arena);
-        self.arena[0] = kind as u8;
+        self.arena[0] = form.kind() as u8;
         self.arena.extend_from_slice(&found.value);
         let record = self.split_arena();
         self.write(key, record, expire_at, found.expire_at);
@@ -171,7 +177,7 @@ impl Execution<'_> {
         user_key: &[u8],
     ) -> Result<bool, StateError> {
         let key = self.record_key(database, user_key);
-        let Some((kind, record)) = self.read_stored(&key)? else {
+        let Some((form, record)) = self.read_stored(&key)? else {
             return Ok(false);
         };
         let served = record.expire_at.filter(|deadline| {
@@ -179,14 +185,14 @@ impl Execution<'_> {
         });
         let is_due = served.is_some_and(|deadline| self.now().has_reached(deadline));
         if is_due || mutant!("sweep_without_looking") {
-            self.remove_typed(key, kind, record)?;
+            self.remove_typed(key, form, record)?;
             let events = &mut self.redis.effects.events;
             self.redis
                 .settings
                 .notify(Class::Expired, "expired", database, user_key, events);
             return Ok(true);
         }
-        let is_hash = kind == Kind::Hash;
+        let is_hash = form.kind() == Kind::Hash;
         if let Some(deadline) = served {
             self.file_deadline(deadline, &key, is_hash);
         }

@@ -66,7 +66,7 @@ impl Execution<'_> {
         let (mut count, mut bytes) = (0_u32, 0);
         let mut next = None;
         while let Some((key, value)) = keys.next()? {
-            let (kind, record) = Record::decode_at(&key, value)?;
+            let (form, record) = Record::decode_at(&key, value)?;
             // Expired keys count as absent; the sweep removes them.
             if record.is_dead_at(self.now()) && self.try_charge(key.len()) {
                 continue;
@@ -80,7 +80,7 @@ impl Execution<'_> {
             }
             count += 1;
             bytes += key.len();
-            self.remove_typed(key, kind, record)?;
+            self.remove_typed(key, form, record)?;
         }
         self.arena.put_u32(count);
         // Skip the kind and database bytes.

@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Execution;
 use super::pending::{BatchPrefixes, PendingStore, SortedBatch};
 use crate::access::AuditKind;
-use crate::changes::Change;
+use crate::changes::{Change, TypedChange, in_segments};
 use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::state::{EntryStore, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
@@ -59,8 +59,11 @@ pub fn is_digest(reply: &CommandReply) -> bool {
 pub struct RedisEffects {
     /// All events except changes of keys.
     pub events: Vec<Event>,
-    /// The positions of the changes that leave a collection, whose `value` is `None`.
+    /// The positions of the changes that leave a collection or a string in segments. Their `value` is
+    /// `None`.
     pub collections: Vec<(usize, Kind)>,
+    /// The positions and lengths of those strings.
+    string_lengths: Vec<(usize, usize)>,
     /// The replies whose outcome has only a digest, with the node that sent the request.
     pub large_replies: Vec<(NodeId, Revision, Bytes)>,
     /// The work that the requests were charged.
@@ -68,6 +71,16 @@ pub struct RedisEffects {
 }
 
 impl RedisEffects {
+    /// Completes the changes of the entry for [`Changes::push`](crate::Changes::push).
+    pub fn add_types(&self, changes: &mut [TypedChange]) {
+        for (at, kind) in &self.collections {
+            changes[*at].1 = Some(*kind);
+        }
+        for (at, length) in &self.string_lengths {
+            changes[*at].0.value = Some(in_segments::encode_length(*length));
+        }
+    }
+
     pub(super) fn is_removal(&self, position: usize, change: &Change) -> bool {
         change.value.is_none()
             && self
@@ -105,6 +118,9 @@ impl RedisExecution {
         self.prefixes = BatchPrefixes::default();
         self.effects
             .collections
+            .retain(|(at, _)| *at < change_count);
+        self.effects
+            .string_lengths
             .retain(|(at, _)| *at < change_count);
     }
 }
@@ -222,15 +238,20 @@ impl Execution<'_> {
         }
     }
 
-    /// Removes the record of the engine's `key`, with the rows of a collection. Beyond the entry's
+    /// Removes the record of the engine's `key`, with its rows. Beyond the entry's
     /// work limit the rows stay, and the leader reclaims them later.
     pub(super) fn remove_typed(
         &mut self,
         key: Bytes,
-        kind: Kind,
+        form: Form,
         record: Record,
     ) -> Result<(), StateError> {
-        if kind != Kind::String && self.has_redis_budget() {
+        if form == Form::Segments && self.has_redis_budget() {
+            let segments = record.segments(&key)?;
+            self.run_redis_step(key[1], |context| segments.discard(context, &key[2..]))?;
+        } else if let Form::Collection(kind) = form
+            && self.has_redis_budget()
+        {
             let value = Value {
                 kind,
                 revision: record.revision.get(),
@@ -291,7 +312,7 @@ impl Execution<'_> {
         }
     }
 
-    fn run_redis(
+    pub(super) fn run_redis(
         &mut self,
         database: u8,
         run: impl FnOnce(Context<'_>) -> kelp_redis::Result<Outcome>,
@@ -337,23 +358,34 @@ impl Execution<'_> {
                 other => effects.events.push(other),
             }
         }
-        self.record_redis_changes();
+        self.record_redis_changes()?;
         Ok(outcome)
     }
 
     /// Adds a change for each record that the request has written.
-    fn record_redis_changes(&mut self) {
+    fn record_redis_changes(&mut self) -> Result<(), StateError> {
         let RedisExecution {
             overlay, effects, ..
         } = &mut self.redis;
         for (key, record) in overlay.written_records() {
-            let value = record.and_then(|record| match Kind::from_number(record[0]) {
-                Some(kind) if kind != Kind::String => {
-                    effects.collections.push((self.changes.len(), kind));
+            let at = self.changes.len();
+            let value = match record.map(|record| (record, Kind::from_number(record[0]))) {
+                None => None,
+                Some((record, Some(Kind::String))) => Some(record.slice(RECORD_HEAD_BYTES..)),
+                Some((_, Some(kind))) => {
+                    effects.collections.push((at, kind));
                     None
                 }
-                _ => Some(record.slice(RECORD_HEAD_BYTES..)),
-            });
+                // Any other kind than that of a string in segments is an error.
+                Some((record, None)) => {
+                    let (_, record) = Record::decode_at(key, record.clone())?;
+                    effects.collections.push((at, Kind::String));
+                    effects
+                        .string_lengths
+                        .push((at, record.segments(key)?.length));
+                    None
+                }
+            };
             self.changes.push(Change {
                 revision: self.revision,
                 database: key[1],
@@ -361,5 +393,6 @@ impl Execution<'_> {
                 value,
             });
         }
+        Ok(())
     }
 }

@@ -57,6 +57,14 @@ impl Execution<'_> {
                     let key = self.record_key(database, key);
                     reply_of(self.read_live(&key)?.map(|(_, record)| record))
                 }
+                Err(StateError::TooLarge { .. }) => {
+                    let key = self.record_key(database, key);
+                    (holds, _) = self.compare(&key, condition)?;
+                    if holds {
+                        continue;
+                    }
+                    break;
+                }
                 found => found?,
             };
             holds = match found.status {

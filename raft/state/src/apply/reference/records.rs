@@ -18,6 +18,9 @@ const RANGE_BYTES_MAX: usize = 1 << 20;
 const KEY_PREFIX_BYTES: usize = 2;
 /// No append starts once those of its entry have copied this many bytes.
 const ENTRY_WORK_MAX: usize = 64 << 20;
+/// A longer string goes into segments, and an append then copies one of those.
+const WHOLE_BYTES_MAX: usize = 64 << 10;
+const SEGMENT_BYTES: usize = 4 << 10;
 
 impl ReferenceModel {
     /// The key's record, unless it has expired.
@@ -212,6 +215,7 @@ impl ReferenceModel {
                     revision,
                     value: Bytes::copy_from_slice(value),
                     deadline: self.deadline(expiry, kept),
+                    is_in_segments: false,
                 };
                 let known = kept.filter(|_| expiry == Expiry::Keep);
                 self.write(database, key, record, known);
@@ -265,6 +269,8 @@ impl ReferenceModel {
                 let record = Record {
                     revision,
                     deadline,
+                    is_in_segments: found.is_in_segments
+                        || (known.is_some() && self.is_large(&found.value)),
                     ..found
                 };
                 self.write(database, key, record, known);
@@ -275,6 +281,10 @@ impl ReferenceModel {
         }
     }
 
+    fn is_large(&self, value: &[u8]) -> bool {
+        self.features >= 11 && value.len() > WHOLE_BYTES_MAX
+    }
+
     fn append(
         &mut self,
         database: u8,
@@ -283,6 +293,7 @@ impl ReferenceModel {
         revision: Revision,
     ) -> CommandReply {
         let found = self.live(database, key).cloned();
+        let was_in_segments = found.as_ref().map(|found| found.is_in_segments);
         let (before, deadline) =
             found.map_or((Bytes::new(), None), |found| (found.value, found.deadline));
         let value = Bytes::from([&before[..], value].concat());
@@ -296,10 +307,14 @@ impl ReferenceModel {
                 ReplyStatus::TryAgain
             });
         }
-        self.work += before.len();
+        self.work += match was_in_segments {
+            Some(true) => SEGMENT_BYTES,
+            _ => before.len(),
+        };
         let length = Bytes::from(value.len().to_string());
         let record = Record {
             revision,
+            is_in_segments: was_in_segments.is_some() && self.is_large(&value),
             value,
             deadline,
         };
@@ -338,6 +353,7 @@ impl ReferenceModel {
                 Some(found) => found.deadline,
                 None => self.deadline(expiry, None),
             },
+            is_in_segments: false,
         };
         self.write(database, key, record, known);
         CommandReply {

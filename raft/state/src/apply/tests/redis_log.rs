@@ -101,6 +101,37 @@ fn version_9_has_its_golden_replies_work_and_writes() {
     crate::testing::golden::check_text("applied_redis_9.txt", &golden);
 }
 
+#[test]
+fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes() {
+    let (mut replica, mut golden) = (Replica::new(), String::new());
+    let whole = set("whole", "0123456789".repeat(7_000));
+    replica.run_at(NOW, &[raise(PAGES_FEATURES), whole]);
+    let lines = include_str!("../../../../redis/testdata/examples_segments.txt").lines();
+    let opcodes = [
+        ("opcode append", append("whole", "x")),
+        ("opcode expire", expire("whole", Expiry::After(90_000))),
+        ("opcode put", set_expiring("small", Expiry::After(90_000))),
+        ("opcode delete", remove("big")),
+    ];
+    for (line, operation) in lines.map(|line| (line, redis(line))).chain(opcodes) {
+        let operations = [operation];
+        let (replies, batch, effects) = replica.trial(&operations);
+        writeln!(golden, "{line}").unwrap();
+        golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+        replica.run_at(NOW, &operations);
+    }
+    for stamp in (NOW..NOW + 200_000).step_by(50_000) {
+        replica.run_at(stamp, &sweeps());
+        writeln!(
+            golden,
+            "state after sweeps {:016x}",
+            hash([&replica.joined()[..]])
+        )
+        .unwrap();
+    }
+    crate::testing::golden::check_text("applied_segments_11.txt", &golden);
+}
+
 /// The examples, except those that are slow, never logged, or would leave no state to compare.
 fn logged_examples() -> impl Iterator<Item = Operation> {
     let skipped = [

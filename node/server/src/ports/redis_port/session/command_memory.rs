@@ -1,6 +1,7 @@
 //! The memory that a command takes while it is in flight.
 
 use bytes::Bytes;
+use kelp_redis::PAGES_FEATURES;
 use kelp_redis::arguments::integer;
 use kelp_redis::command::{Command, Property};
 use kelp_wire::{RespArguments, VALUE_BYTES_MAX};
@@ -26,7 +27,10 @@ pub(super) fn memory_of(
         Some(command) if command.is(Property::GrowsToBitOffset) => 8,
         _ => return bytes + listed,
     };
-    if context.port.budget.plan().has_memory_for_any_entry() {
+    // Segments of zeros are not stored, and apply limits the bytes of an entry by then.
+    if context.port.budget.plan().has_memory_for_any_entry()
+        || context.replica().raft.features() >= PAGES_FEATURES
+    {
         return bytes + listed;
     }
     let offset = arguments.get(2).and_then(|offset| integer(offset).ok());

@@ -80,7 +80,7 @@ impl WatchedKeys {
     ) -> std::result::Result<Vec<(Key, Seen)>, StateError> {
         let (read_at, mut view) = (view.revision()?, view.redis(0)?);
         let seen = keys.into_iter().map(|key| {
-            let found = view.lookup(key.0, &key.1)?;
+            let found = view.head(key.0, &key.1)?;
             let revision = found.map_or(0, |value| value.revision);
             Ok((key, Seen { revision, read_at }))
         });

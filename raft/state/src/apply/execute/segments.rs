@@ -1,0 +1,89 @@
+//! The opcodes on strings in segments, whose rows `kelp-redis` reads and writes.
+//!
+//! The callers charge this work to the entry, as they do for a whole string.
+
+use kelp_redis::segments::{self, SEGMENT_BYTES, WHOLE_BYTES_MAX};
+use kelp_redis::{Context, Reply};
+
+use super::Execution;
+use crate::features::PAGES_FEATURES;
+use crate::model::{Deadline, DecodeError};
+use crate::state::{Form, Record, StateError};
+
+impl Execution<'_> {
+    /// Whether a change that leaves `length` bytes in a key of this form uses segments.
+    pub(super) fn needs_segments(&self, form: Form, length: usize) -> bool {
+        match form {
+            Form::Plain => length > WHOLE_BYTES_MAX && self.features >= PAGES_FEATURES,
+            Form::Segments => true,
+            Form::Collection(_) => false,
+        }
+    }
+
+    /// Puts the string into the live record of [`Form::Segments`] at the engine's `key`.
+    pub(super) fn assemble(&mut self, key: &[u8], record: &Record) -> Result<Record, StateError> {
+        let bytes = record.segments(key)?.length;
+        if self.check_record(&key[2..], bytes).is_some() {
+            let bytes_max = self.limits.value_bytes_max as usize;
+            return Err(StateError::TooLarge { bytes, bytes_max });
+        }
+        let mut value = None;
+        self.run_on_string(key, |context| {
+            value = context.lookup(&key[2..])?.map(|found| found.body);
+            Ok(())
+        })?;
+        let value = value.ok_or_else(|| corrupt(key))?;
+        Ok(Record { value, ..*record })
+    }
+
+    pub(super) fn append_in_segments(
+        &mut self,
+        key: &[u8],
+        bytes: &[u8],
+    ) -> Result<(), StateError> {
+        self.run_on_string(key, |context| segments::append(context, &key[2..], bytes))
+    }
+
+    pub(super) fn expire_in_segments(
+        &mut self,
+        key: &[u8],
+        expire_at: Option<Deadline>,
+    ) -> Result<(), StateError> {
+        let deadline = expire_at.map(|at| match at {
+            Deadline::Clock(clock) => kelp_redis::Deadline::Clock(clock.get()),
+            Deadline::Date(date) => kelp_redis::Deadline::Date(date),
+        });
+        self.run_on_string(key, |context| {
+            segments::set_deadline(context, &key[2..], deadline)
+        })
+    }
+
+    /// The limits were checked, so only a damaged row can make `step` fail.
+    fn run_on_string(
+        &mut self,
+        key: &[u8],
+        step: impl FnOnce(&mut Context<'_>) -> kelp_redis::Result<()>,
+    ) -> Result<(), StateError> {
+        let work = self.redis.effects.work;
+        let outcome = self.run_redis(key[1], |context| {
+            context.run(|context| step(context).map(|()| Reply::Null))
+        })?;
+        self.redis.effects.work = work;
+        self.store_overlay();
+        (outcome.reply == Reply::Null)
+            .then_some(())
+            .ok_or_else(|| corrupt(key))
+    }
+}
+
+/// The length of the string at the engine's `key`, and how many of its bytes an append copies.
+pub(super) fn sizes(key: &[u8], form: Form, record: &Record) -> Result<(usize, usize), StateError> {
+    Ok(match form {
+        Form::Segments => (record.segments(key)?.length, SEGMENT_BYTES),
+        _ => (record.value.len(), record.value.len()),
+    })
+}
+
+fn corrupt(key: &[u8]) -> StateError {
+    StateError::corrupt(key, DecodeError::malformed("segments"))
+}
