@@ -3,6 +3,7 @@
 //! A client can store any string, so a malformed one is an error reply and never `Error::Corrupt`.
 //! PFCOUNT uses a valid cached count but writes none, so it needs no log entry.
 
+mod counts;
 mod estimate;
 mod sketch;
 mod sparse;
@@ -15,9 +16,12 @@ use crate::arguments::{keyword, shown};
 use crate::context::ROW_WORK;
 use crate::segments::Text;
 use crate::table::commands;
-use crate::{Class, Context, Error, Reply, Result};
+use crate::{Class, Context, Error, Kind, Reply, Result};
 use estimate::{REGISTER_COUNT, estimate};
 use sketch::Sketch;
+
+/// A PFCOUNT of up to this many keys is kept: a month of daily ones, twice. It holds all at once.
+const KEPT_KEYS_MAX: usize = 64;
 
 commands! {
     HyperLogLog:
@@ -53,12 +57,40 @@ fn pfadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn pfcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    if !context.environment.is_replicated && arguments.len() <= 1 + KEPT_KEYS_MAX {
+        match kept_count(context, &arguments[1..]) {
+            // The code below finds the same error as apply.
+            Err(Error::Reply(_)) => {}
+            count => return count.map(Reply::Integer),
+        }
+    }
     let (_, first) = open(context, &arguments[1])?;
     if let (Some(count), 2) = (first.cached_count(), arguments.len()) {
         return Ok(Reply::Integer(count));
     }
     let (registers, _) = union(context, &first, &arguments[2..])?;
     Ok(Reply::Integer(estimate(&registers)))
+}
+
+/// PFCOUNT on a read view.
+fn kept_count(context: &mut Context<'_>, keys: &[Bytes]) -> Result<i64> {
+    let mut strings = Vec::with_capacity(keys.len());
+    for key in keys {
+        strings.extend(context.lookup_as(key, Kind::String)?);
+    }
+    if let ([_], [string]) = (keys, &strings[..])
+        && let Some(count) = Sketch::cached_count_of(&string.body)?
+    {
+        return Ok(count);
+    }
+    context.charge(2 * REGISTER_COUNT as u64)?;
+    counts::RECENT.of(&strings, || {
+        let mut registers = vec![0; REGISTER_COUNT];
+        for string in &strings {
+            Sketch::parse(&string.body)?.merge_into(&mut registers)?;
+        }
+        Ok(estimate(&registers))
+    })
 }
 
 fn pfmerge(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

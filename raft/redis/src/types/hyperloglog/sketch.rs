@@ -25,9 +25,15 @@ impl Sketch {
     }
 
     pub(super) fn parse(text: &[u8]) -> Result<Self> {
+        Self::cached_count_of(text).map(|_| Self(text.to_vec()))
+    }
+
+    /// Like `parse` and `cached_count`, without a copy.
+    pub(super) fn cached_count_of(text: &[u8]) -> Result<Option<i64>> {
         match (text.strip_prefix(b"HYLL"), text.len()) {
             (Some([DENSE, ..]), DENSE_BYTES) | (Some([SPARSE, ..]), HEADER_BYTES..) => {
-                Ok(Self(text.to_vec()))
+                let count = text[..HEADER_BYTES].last_chunk().copied();
+                Ok(count.map(i64::from_le_bytes).filter(|count| *count >= 0))
             }
             _ => Err(Error::of(
                 "WRONGTYPE Key is not a valid HyperLogLog string value.",
@@ -48,8 +54,7 @@ impl Sketch {
     }
 
     pub(super) fn cached_count(&self) -> Option<i64> {
-        let count = i64::from_le_bytes(*self.0[..HEADER_BYTES].last_chunk()?);
-        (count >= 0).then_some(count)
+        Self::cached_count_of(&self.0).ok()?
     }
 
     /// Updates the register of an element in place. Returns whether it has changed.
