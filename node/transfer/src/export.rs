@@ -8,9 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
-use kelp_client::{
-    Client, CollectionType, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed,
-};
+use kelp_client::{Client, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed};
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, files, terminal};
@@ -23,9 +21,11 @@ use crate::record::{Format, decode, encode, escape, unescape};
 
 mod collection;
 mod deadlines;
+mod long_string;
 
 use collection::CollectionReader;
-use deadlines::with_deadlines;
+use deadlines::{expiry_of, with_deadlines};
+use long_string::{LongStrings, read_part};
 
 /// What to export, and where to.
 #[derive(Debug)]
@@ -217,10 +217,10 @@ struct Output<'a> {
 }
 
 impl Output<'_> {
-    fn omit(&mut self, key: &[u8], kind: CollectionType) {
+    fn omit(&mut self, key: &[u8], kind: &str) {
         self.buffered.omitted += 1;
         if self.buffered.omitted <= NAMED_MAX {
-            terminal::message(format!("the {} '{}' is omitted", kind.name(), escape(key)));
+            terminal::message(format!("the {kind} '{}' is omitted", escape(key)));
         }
     }
 }
@@ -257,7 +257,7 @@ impl Export<'_> {
                 ));
                 if done.omitted > 0 {
                     let text = format!(
-                        "tsv cannot hold collections: {} omitted",
+                        "tsv cannot hold collections and very long strings: {} omitted",
                         count(done.omitted)
                     );
                     return Err(
@@ -278,22 +278,75 @@ impl Export<'_> {
 
     /// Writes all pages.
     async fn pages(&self, output: &mut Output<'_>) -> Result<(), Failure> {
-        let mut scan = self.client.scan(ScanOptions {
+        let options = ScanOptions {
             range: self.range.clone(),
             page_bytes_max: Some(PAGE_BYTES),
             request: self.request,
             ..ScanOptions::default()
-        });
-        while let Some(page) = scan.next_typed_page().await? {
-            let found = if self.has_deadlines {
-                with_deadlines(self.client, &self.request, page).await?
-            } else {
-                page.into_iter().map(|record| (record, None)).collect()
-            };
-            for found in found.chunks(READERS_MAX) {
-                self.records(found, output).await?;
+        };
+        let mut long_strings = LongStrings::new(self.client, &options);
+        let (mut scan, mut is_done) = (self.client.scan(options), false);
+        while !is_done {
+            let page = scan.next_typed_page().await?;
+            let missing = long_strings.missing_from(page.as_deref()).await?;
+            is_done = page.is_none();
+            let mut rest = page.unwrap_or_default();
+            for key in missing {
+                let later = rest.split_off(rest.partition_point(|(record, _)| record.key < key));
+                self.page(std::mem::replace(&mut rest, later), output)
+                    .await?;
+                self.long_string(&key, output).await?;
+                output.buffered.last = Some(key);
             }
+            self.page(rest, output).await?;
             self.flush(output).await?;
+        }
+        Ok(())
+    }
+
+    async fn page(
+        &self,
+        page: Vec<Typed<ScanRecord>>,
+        output: &mut Output<'_>,
+    ) -> Result<(), Failure> {
+        let found = if self.has_deadlines {
+            with_deadlines(self.client, &self.request, page).await?
+        } else {
+            page.into_iter().map(|record| (record, None)).collect()
+        };
+        for found in found.chunks(READERS_MAX) {
+            self.records(found, output).await?;
+        }
+        Ok(())
+    }
+
+    async fn long_string(&self, key: &[u8], output: &mut Output<'_>) -> Result<(), Failure> {
+        if self.format != Format::Jsonl {
+            output.omit(key, "string");
+            return Ok(());
+        }
+        let Some(before) = self.client.head(key, &self.request).await? else {
+            return Ok(());
+        };
+        let expires_ms = expiry_of(&before).filter(|_| self.has_deadlines);
+        let mut offset = 0;
+        for number in 0.. {
+            let part = read_part(self.client, key, number, &mut offset).await?;
+            if output.lines.len() >= PAGE_BYTES as usize {
+                self.flush(output).await?;
+            }
+            part.encode(key, expires_ms, &mut output.lines);
+            if !part.has_more {
+                break;
+            }
+        }
+        output.buffered.records += 1;
+        let after = self.client.head(key, &self.request).await?;
+        if after.is_none_or(|after| after.revision != before.revision) {
+            terminal::message(format!(
+                "'{}' changed while it was read: its parts may be of different times",
+                escape(key)
+            ));
         }
         Ok(())
     }
@@ -309,7 +362,7 @@ impl Export<'_> {
             let ScanRecord { key, value, .. } = record;
             match kind.map(|kind| (kind, readers.next())) {
                 Some((_, Some(reader))) => self.parts(key, *expires_ms, reader, output).await?,
-                Some((kind, None)) => output.omit(key, kind),
+                Some((kind, None)) => output.omit(key, kind.name()),
                 None => {
                     encode(self.format, key, value, *expires_ms, &mut output.lines);
                     output.buffered.records += 1;

@@ -266,3 +266,27 @@ fn a_backup_restores_all_types_scripts_and_functions() {
     let reply = setup.redis(&format!("EVALSHA {sha} 0; FCALL f 0; RPUSH list z"));
     assert_eq!(reply, "*3 :7 :8 :604");
 }
+
+#[test]
+fn strings_in_segments_are_exported_and_imported_at_any_length() {
+    let setup = Setup::new();
+    setup.redis(
+        "FLUSHDB; SET a 1; SETRANGE b 99999 x; SETBIT c 7 1; SETBIT c 40000 1; \
+         SETBIT c 3000000000 1; SETBIT c 4294967295 0; EXPIRE c 9000; SET d 2; SETBIT e 200000000 1",
+    );
+    let contents =
+        "DIGEST b; STRLEN c; BITCOUNT c; BITPOS c 1 1; BITPOS c 1 9000; BITPOS e 1; DBSIZE";
+    let (before, text) = (setup.redis(contents), setup.export("--deadlines"));
+    let keys: String = text.lines().map(|line| &line[8..9]).collect();
+    assert_eq!(keys, "abcccde");
+    let last = r#"{"key":"e","type":"string","elements":[["25000000",{"b64":"gA=="}]]}"#;
+    assert_eq!(text.lines().last(), Some(last));
+    assert_has(
+        &setup.kelp("export").unwrap_err(),
+        "the string 'c' is omitted",
+    );
+    setup.redis("FLUSHDB");
+    setup.import(&text).expect("it was exported");
+    assert_eq!(setup.redis(contents), before);
+    assert_eq!(setup.redis("PERSIST c; PERSIST e"), "*2 :1 :0");
+}

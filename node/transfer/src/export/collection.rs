@@ -98,7 +98,7 @@ impl<'a> CollectionReader<'a> {
         self.fill().await?;
         self.part_count += 1;
         Ok(Some(Part {
-            kind: self.kind,
+            kind: Some(self.kind),
             number: self.part_count - 1,
             has_more: !self.elements.is_empty(),
             elements,

@@ -1,7 +1,7 @@
 //! Fetches the expiry of each exported key separately, because scan pages do not include it.
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use kelp_client::{Client, ClientError, RequestOptions, ScanRecord, Typed};
+use kelp_client::{Client, ClientError, Record, RequestOptions, ScanRecord, Typed};
 use kelp_seams::{Clock as _, SystemClock};
 
 use super::ExportedKey;
@@ -32,6 +32,7 @@ async fn with_deadline(
     let Some(mut found) = client.head(&record.key, request).await? else {
         return Ok(None);
     };
+    let mut expires = expiry_of(&found);
     if found.revision != record.revision {
         let newer = client.get_with(&record.key, request).await;
         collection = newer.as_ref().err().and_then(ClientError::wrong_type);
@@ -39,14 +40,19 @@ async fn with_deadline(
             let Some(newer) = newer? else {
                 return Ok(None);
             };
+            expires = expiry_of(&newer);
             found = newer;
         }
         record.value = found.value;
         record.revision = found.revision;
     }
-    let expires = found.time_left.map(|left| {
+    Ok(Some(((record, collection), expires)))
+}
+
+/// In Unix milliseconds by this host's clock.
+pub(super) fn expiry_of(record: &Record) -> Option<u64> {
+    record.time_left.map(|left| {
         let left = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         SystemClock::new().wall().get().saturating_add(left)
-    });
-    Ok(Some(((record, collection), expires)))
+    })
 }

@@ -12,10 +12,14 @@ use super::{Record, RecordError, escape};
 /// The strings of one element. For a stream, the first says what the others are.
 pub(crate) type Element = Vec<Bytes>;
 
-/// One line of a collection.
+/// The type of the parts of a string.
+const STRING: &str = "string";
+
+/// One line of a collection, or of a string that is longer than a value may be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
-    pub(crate) kind: CollectionType,
+    /// `None` for a string.
+    pub(crate) kind: Option<CollectionType>,
     /// Counted from 0. Part 0 replaces the key.
     pub(crate) number: u64,
     pub(crate) has_more: bool,
@@ -50,7 +54,7 @@ impl Part {
         let texts = |element: &Element| element.iter().map(|text| JsonBytes::of(text)).collect();
         let line = Line {
             key: JsonBytes::of(key),
-            r#type: self.kind.name().to_owned(),
+            r#type: self.kind.map_or(STRING, CollectionType::name).to_owned(),
             part: (self.number > 0).then_some(self.number),
             elements: self.elements.iter().map(texts).collect(),
             more: self.has_more,
@@ -65,7 +69,7 @@ impl Part {
         let mut commands = Vec::new();
         if self.number == 0 {
             commands.push(command(&[b"DEL", key]));
-            if self.kind == CollectionType::Stream {
+            if self.kind == Some(CollectionType::Stream) {
                 // The only way to create a stream without using up an id.
                 commands.push(command(&[
                     b"XGROUP",
@@ -80,7 +84,14 @@ impl Part {
         }
         let (mut add, mut later) = (Vec::new(), Vec::new());
         for element in &self.elements {
-            let (name, arguments): (&[u8], &[&Bytes]) = match (self.kind, &element[..]) {
+            let Some(kind) = self.kind else {
+                let [offset, bytes] = &element[..] else {
+                    return None;
+                };
+                later.push(command(&[b"SETRANGE", key, offset, bytes]));
+                continue;
+            };
+            let (name, arguments): (&[u8], &[&Bytes]) = match (kind, &element[..]) {
                 (CollectionType::List, [item]) => (b"RPUSH", &[item]),
                 (CollectionType::Set, [member]) => (b"SADD", &[member]),
                 (CollectionType::SortedSet, [member, score]) => (b"ZADD", &[score, member]),
@@ -169,9 +180,12 @@ pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
             .map(|text| super::bytes_of(text).map(Bytes::from))
             .collect::<Result<Element, _>>()
     };
+    let kind = CollectionType::from_name(&name);
+    if kind.is_none() && name != STRING {
+        return Err(RecordError::Json(format!("unknown type '{name}'")));
+    }
     let part = Part {
-        kind: CollectionType::from_name(&name)
-            .ok_or_else(|| RecordError::Json(format!("unknown type '{name}'")))?,
+        kind,
         number: line.part.unwrap_or(0),
         has_more: line.more,
         elements: line
