@@ -413,7 +413,7 @@ fn a_newer_format_is_refused_by_its_number() {
         refused,
         OpenError::NewerFormat {
             found: 9,
-            supported: 2,
+            supported: 3,
             ..
         }
     ));
@@ -427,4 +427,22 @@ fn a_damaged_entry_is_found_when_it_is_read() {
     let log = site.database.log_of(3);
     let read = log.read(LogIndex::new(0)..LogIndex::new(1), usize::MAX);
     assert!(matches!(read, Err(StorageError::Corruption(found)) if found.path == oldest));
+}
+
+#[test]
+fn a_large_entry_is_recovered_and_raises_the_version_of_its_file() {
+    let disk = MemFs::new();
+    let stage = Stage::on(&disk);
+    let database = stage.open().unwrap();
+    let log = database.log_of(3).with_large_entries();
+    for (index, bytes) in [(0, 1), (1, crate::log::LARGE_ENTRY_BYTES_MAX), (2, 1)] {
+        let entry = entry(index, vec![7; bytes]);
+        log.append(vec![entry], must()).unwrap();
+        stage.executor.run_until_idle();
+    }
+    let versions = wal_paths(&disk)
+        .into_iter()
+        .map(|path| disk.read_whole(&path)[4]);
+    assert_eq!(versions.collect::<Vec<_>>()[..2], [3, 1]);
+    assert!(state(&copy(&disk)).unwrap() == Snapshot::of(&log));
 }

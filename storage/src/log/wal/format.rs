@@ -24,14 +24,20 @@ pub(crate) const ALIGNMENT: usize = 8;
 pub(crate) const FRAME_BODY_BYTES_TARGET: usize = 1 << 20;
 /// Alignment of a witness frame: the largest unit that a drive writes or loses at once.
 pub(crate) const WITNESS_ALIGNMENT: u64 = 4096;
+/// The largest body in a file below [`VERSION`].
+const FRAME_BODY_BYTES_MAX: usize = 16 << 20;
 /// The largest body, and so the largest allocation that a file on the disk can ask for.
-pub(crate) const FRAME_BODY_BYTES_MAX: usize = 16 << 20;
-/// The largest record payload.
+pub(crate) const LARGE_FRAME_BODY_BYTES_MAX: usize = 40 << 20;
+/// The largest record payload, unless it is a large entry.
 pub(crate) const RECORD_BYTES_MAX: usize = FRAME_BODY_BYTES_MAX - RECORD_HEADER_BYTES;
+/// The record of the largest entry.
+pub(crate) const LARGE_RECORD_BYTES_MAX: usize = LARGE_FRAME_BODY_BYTES_MAX - RECORD_HEADER_BYTES;
 /// Above any real record count, and low enough that additions cannot overflow.
 const RECORD_SEQUENCE_MAX: u64 = 1 << 62;
-/// The newest version of the format.
-pub(crate) const VERSION: u16 = 2;
+/// The newest version of the format: that of files with a record over [`RECORD_BYTES_MAX`].
+pub(crate) const VERSION: u16 = 3;
+/// The version of other files with split batches.
+pub(crate) const SPLIT_VERSION: u16 = 2;
 /// The version of files without split batches, which older releases can read.
 pub(crate) const FIRST_VERSION: u16 = 1;
 

@@ -228,10 +228,11 @@ impl Queue {
         (start, self.end())
     }
 
-    /// Queues a batch that is too long for one record and returns its start. Raises the file's
-    /// version, so that older releases reject the file.
-    fn push_pieces(&mut self, payload: &[u8]) -> Lsn {
-        if std::mem::replace(&mut self.version, format::VERSION) != format::VERSION {
+    /// Raises the file's version before a record that needs it, so that older releases reject the
+    /// file. They would take that record for a torn tail.
+    pub(crate) fn raise_version(&mut self, version: u16) {
+        if self.version < version {
+            self.version = version;
             let header = self.header().encode(self.version);
             if self.offset == 0 {
                 self.bytes[..FILE_HEADER_BYTES].copy_from_slice(&header);
@@ -239,6 +240,11 @@ impl Queue {
                 self.new_header = Some(header);
             }
         }
+    }
+
+    /// Queues a batch that is too long for one record and returns its start.
+    fn push_pieces(&mut self, payload: &[u8]) -> Lsn {
+        self.raise_version(format::SPLIT_VERSION);
         self.bytes.reserve(payload.len() + payload.len() / 1024);
         let mut start = None;
         for (prefix, piece) in pieces(payload) {

@@ -10,8 +10,8 @@ use crate::disk::salt::Salt;
 use crate::disk::vfs::{VfsFile, read_full};
 use crate::log::wal::batch_record::Pieces;
 use crate::log::wal::format::{
-    ALIGNMENT, FILE_HEADER_BYTES, FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FileHeader,
-    FrameHeader, FrameKind, RECORD_HEADER_BYTES, padded, record_at,
+    ALIGNMENT, FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, FrameHeader, FrameKind,
+    LARGE_FRAME_BODY_BYTES_MAX, RECORD_HEADER_BYTES, padded, record_at,
 };
 
 /// How much is searched for frames at a time.
@@ -145,7 +145,7 @@ impl<'a> Scanner<'a> {
         }
         let body_offset = self.offset + long(FRAME_HEADER_BYTES);
         let body_bytes = index(u64::from(header.body_bytes));
-        if body_bytes > FRAME_BODY_BYTES_MAX {
+        if body_bytes > LARGE_FRAME_BODY_BYTES_MAX {
             return Ok(Frame::Fault("the frame is longer than a frame may be"));
         }
         let Some(frame) = self.fetch(self.offset, FRAME_HEADER_BYTES + body_bytes)? else {
