@@ -48,6 +48,8 @@ pub use applier::observer::{ApplyObserver, ChangeListener, OwnSubBatch};
 #[doc(hidden)]
 pub use applier::write_volume::WriteVolume;
 pub use base::error::{ProposeError, RaftError, ReadError, StartError};
+#[doc(hidden)]
+pub use base::task::copy_step;
 pub use base::timing::Timing;
 pub use kelp_state::{
     ACCESS_FEATURES, AppendError, AppliedEntry, AppliedRecord, AppliedSubBatch, ApplyError, Batch,
@@ -66,7 +68,10 @@ pub use kelp_state::{
     TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, WholeChanges,
     access, decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
 };
-pub use kelp_state::{CachedRequest, NotCached};
+pub use kelp_state::{
+    CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, SIZES_FEATURES, command_bytes_max,
+    value_bytes_max,
+};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

@@ -5,6 +5,7 @@
 //! heartbeat. Snapshots have their own, rate-limited connection. Appends are pipelined: the bus
 //! preserves call order, so several can be in flight.
 
+pub(crate) mod early_reply;
 pub(crate) mod failover;
 pub(crate) mod leader_contact;
 mod pipeline;

@@ -1,7 +1,7 @@
 //! Redis commands over the binary protocol.
 
 use bytes::Bytes;
-use kelp_wire::{ExtendedRequest, RedisCommands, WriteOptions};
+use kelp_wire::{ExtendedRequest, FrameLimits, RedisCommands, WriteOptions};
 
 use super::{Client, value_of};
 use crate::error::ClientError;
@@ -20,7 +20,8 @@ impl Client {
         let encoded = RedisCommands::encode(commands);
         let request = ExtendedRequest::Redis {
             database,
-            commands: RedisCommands::new(&encoded).map_err(ClientError::Invalid)?,
+            commands: RedisCommands::within(&encoded, &FrameLimits::LARGE)
+                .map_err(ClientError::Invalid)?,
             options: WriteOptions::default(),
         };
         let options = RequestOptions::default();

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kelp_wire::{
-    ExtendedRequest, FEATURE_REDIS, FEATURE_STOP_NOTICE, FrameFault, HELLO_VERSION, Hello,
-    HelloReply, Request, Status,
+    ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, FrameFault,
+    HELLO_VERSION, Hello, HelloReply, Request, Status,
 };
 use rustls::pki_types::ServerName;
 use tokio::time::{Instant, timeout_at};
@@ -85,6 +85,7 @@ async fn open_at(
             CallError::Invalid(fault) => refused((fault.status(), fault.to_string())),
         })?;
     let hello = check_hello(&reply, options).map_err(refused)?;
+    handle.shared.agree(hello.features);
     let node_info = Arc::new(NodeInfo {
         hello,
         address: address.to_owned(),
@@ -118,7 +119,7 @@ async fn exchange_hello(
 ) -> Result<Reply, CallError> {
     let login = options.login.as_ref();
     let hello = Hello {
-        features: FEATURE_REDIS | FEATURE_STOP_NOTICE,
+        features: FEATURE_REDIS | FEATURE_STOP_NOTICE | FEATURE_LARGE_VALUES,
         cluster: options.cluster,
         user: login.map_or("", |login| &login.user),
         password: login.map_or(&[], |login| login.password.as_bytes()),

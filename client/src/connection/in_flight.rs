@@ -17,7 +17,7 @@ mod tests;
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
-use kelp_wire::{Executed, Opcode, REPLY_BYTES_MAX, RequestId, Response};
+use kelp_wire::{Executed, LARGE_REPLY_BYTES_MAX, Opcode, RequestId, Response};
 use tokio::time::Instant;
 
 use super::reply::Reply;
@@ -199,7 +199,7 @@ impl InFlight {
         if response.more {
             let parts = slot.parts.get_or_insert_default();
             parts.extend_from_slice(response.value);
-            return if parts.len() > REPLY_BYTES_MAX {
+            return if parts.len() > LARGE_REPLY_BYTES_MAX {
                 Err(CloseReason::UnexpectedReply)
             } else {
                 Ok(())

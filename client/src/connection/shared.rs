@@ -7,7 +7,8 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use kelp_wire::{
-    Executed, ExtendedRequest, Request, RequestId, Response, encode_extended, encode_request,
+    Executed, ExtendedRequest, FrameLimits, Request, RequestId, Response, encode_request,
+    encode_within,
 };
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -30,6 +31,8 @@ struct State {
     /// Length of all frames ever put into `outgoing`.
     queued: u64,
     in_flight: InFlight,
+    /// What the node takes.
+    limits: FrameLimits,
     /// Wakes the driver; present while the driver sleeps and has not been woken.
     driver: Option<Waker>,
     /// No deadline in flight is earlier. May be too early, never too late.
@@ -55,6 +58,7 @@ impl Shared {
                 outgoing: BytesMut::new(),
                 queued: 0,
                 in_flight: InFlight::new(options.requests_max, options.request_bytes_max),
+                limits: FrameLimits::FULL,
                 driver: None,
                 deadline_min: None,
                 pending_since: Instant::now(),
@@ -72,6 +76,11 @@ impl Shared {
 
     pub(super) fn closed(&self) -> Option<CloseReason> {
         self.lock().closed.clone()
+    }
+
+    /// Follows the features that the hello has agreed on.
+    pub(super) fn agree(&self, features: u32) {
+        self.lock().limits = FrameLimits::of_features(features);
     }
 
     /// Encodes a request and assigns it a slot, unless the in-flight limit is reached.
@@ -93,7 +102,8 @@ impl Shared {
         }
         let id = state.in_flight.next().request_id();
         let before = state.outgoing.len();
-        encode_extended(&mut state.outgoing, id, request).map_err(CallError::Invalid)?;
+        encode_within(&mut state.outgoing, id, request, &state.limits)
+            .map_err(CallError::Invalid)?;
         let frame_bytes = state.outgoing.len() - before;
         state.queued += u64::try_from(frame_bytes).expect("a frame is at most a few MiB");
         if !state.in_flight.has_pending() {

@@ -264,7 +264,7 @@ async fn endless_reply_ends_the_connection() {
     let value = vec![0; 8 * 1024 * 1024];
     let node = async {
         let received = peer.next().await;
-        for _ in 0..5 {
+        for _ in 0..7 {
             let response = Response {
                 more: true,
                 ..received.response(Status::Ok, &value)

@@ -199,6 +199,14 @@ pub enum RequestError {
         /// How many there are.
         count: usize,
     },
+    /// A list of Redis commands that needs large values has too many arguments.
+    #[error("{count} arguments are over the limit of {count_max}")]
+    TooManyArguments {
+        /// How many there are in all commands.
+        count: usize,
+        /// The limit.
+        count_max: usize,
+    },
     /// A range ends before it begins.
     #[error("end of the range is before its start")]
     EndBeforeStart,
@@ -220,6 +228,7 @@ impl RequestError {
             Self::KeyTooLong { .. }
             | Self::ValueTooLong { .. }
             | Self::OptionsTooLong { .. }
+            | Self::TooManyArguments { .. }
             | Self::TooManyItems { .. } => Status::TooLarge,
             Self::UnsupportedOpcode { .. } => Status::Unsupported,
             Self::EmptyKey

@@ -16,6 +16,10 @@ pub const FEATURE_REDIS: u32 = 1;
 /// [`Status::Unavailable`](crate::Status::Unavailable). No request without a response was executed.
 pub const FEATURE_STOP_NOTICE: u32 = 2;
 
+/// The feature bit for values up to [`LARGE_VALUE_BYTES_MAX`](crate::LARGE_VALUE_BYTES_MAX) and
+/// requests within [`FrameLimits::LARGE`](crate::FrameLimits::LARGE).
+pub const FEATURE_LARGE_VALUES: u32 = 4;
+
 const REPLY_BYTES: usize = 1 + 4 + 16 + 2;
 
 /// The client's first request on a connection.

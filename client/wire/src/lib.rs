@@ -57,16 +57,18 @@ pub use heartbeat::{
     HEARTBEAT_BYTES_MAX, HEARTBEAT_MAC_BYTES, HEARTBEAT_VERSION, Heartbeat, HeartbeatEcho,
     HeartbeatKeyId, HeartbeatRole, HeartbeatStamp, SOFTWARE_VERSION_BYTES_MAX, SealedHeartbeat,
 };
-pub use hello::{FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, Hello, HelloReply};
+pub use hello::{
+    FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, Hello, HelloReply,
+};
 pub use ids::{
     ClusterId, NodeId, ParseClusterIdError, RequestId, Revision, SessionId, SessionToken,
 };
 pub use limits::{
     CURSOR_BYTES_MAX, ERROR_TEXT_BYTES_MAX, EXPIRY_MILLIS_MAX, EXTRA_BYTES_MAX, FRAME_BYTES_MAX,
     FRAME_BYTES_MAX_BEFORE_HELLO, FrameLimits, ITEM_COUNT_MAX, KEY_BYTES_MAX,
-    LEADER_ADDRESS_BYTES_MAX, REDIS_COMMANDS_BYTES_MAX, REPLY_BYTES_MAX, RESPONSE_VALUE_BYTES_MAX,
-    SCAN_PAGE_BYTES_DEFAULT, SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX,
-    VALUE_BYTES_MAX,
+    LARGE_REPLY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, LEADER_ADDRESS_BYTES_MAX,
+    REDIS_COMMANDS_BYTES_MAX, REPLY_BYTES_MAX, RESPONSE_VALUE_BYTES_MAX, SCAN_PAGE_BYTES_DEFAULT,
+    SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, VALUE_BYTES_MAX,
 };
 pub use opcode::Opcode;
 pub use operation::{Operation, Operations};
@@ -74,10 +76,11 @@ pub use options::{Consistency, ReadOptions, Session, WriteOptions};
 pub use redis_commands::RedisCommands;
 pub use request::{
     Decode, ExtendedRequest, Request, Scan, ScanBound, SessionAction, Watch, decode_extended,
-    decode_request, encode_extended, encode_request,
+    decode_request, encode_extended, encode_request, encode_within,
 };
 pub use resp::{
-    RespArguments, RespEncoder, RespError, RespLimits, RespParser, RespStep, RespVersion,
+    RespArguments, RespEncoder, RespError, RespLimits, RespParser, RespSkipper, RespStep,
+    RespVersion,
 };
 pub use response::{DecodeResponse, Response, decode_response, encode_error, encode_response};
 pub use scan::{SCAN_ENTRY_HEADER_BYTES, ScanEntries, ScanEntry, key_after_prefix};

@@ -6,8 +6,16 @@
 /// The longest user key. Longer keys would not fit an engine key once escaped inside a collection.
 pub const KEY_BYTES_MAX: usize = 32 * 1024;
 
-/// The longest value. A command must fit a log entry of its own (9 MiB) with key and header.
+/// The longest value that every client and node takes. A command must fit a log entry of its own
+/// (9 MiB) with key and header.
 pub const VALUE_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The longest value with [`FEATURE_LARGE_VALUES`](crate::FEATURE_LARGE_VALUES). A node with
+/// 512 MiB holds the copies that a write of two such values needs.
+pub const LARGE_VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The longest reply with that feature: the changes of the largest write, behind a full page.
+pub const LARGE_REPLY_BYTES_MAX: usize = 48 * 1024 * 1024;
 
 /// The most operations of a batch, and of each list of a transaction: all of them are executed at once,
 /// on every node, while others wait.
@@ -97,11 +105,34 @@ impl FrameLimits {
         value_bytes_max: VALUE_BYTES_MAX,
     };
 
+    /// The limits of requests with [`FEATURE_LARGE_VALUES`](crate::FEATURE_LARGE_VALUES). A batch
+    /// holds two of the longest values with their keys.
+    pub const LARGE: Self = Self {
+        frame_bytes_max: 2 * LARGE_VALUE_BYTES_MAX + 1024 * 1024,
+        value_bytes_max: 2 * LARGE_VALUE_BYTES_MAX + 256 * 1024,
+        ..Self::FULL
+    };
+
     /// The limits of a connection that has not yet said hello.
     pub const BEFORE_HELLO: Self = Self {
         frame_bytes_max: FRAME_BYTES_MAX_BEFORE_HELLO,
         ..Self::FULL
     };
+
+    /// The limits of requests after a hello that has agreed on `features`.
+    pub const fn of_features(features: u32) -> Self {
+        if features & crate::FEATURE_LARGE_VALUES == 0 {
+            Self::FULL
+        } else {
+            Self::LARGE
+        }
+    }
+
+    /// The longest list of Redis commands.
+    pub(crate) const fn redis_commands_bytes_max(&self) -> usize {
+        let margin = REDIS_COMMANDS_BYTES_MAX - VALUE_BYTES_MAX;
+        self.value_bytes_max.saturating_add(margin)
+    }
 }
 
 impl Default for FrameLimits {

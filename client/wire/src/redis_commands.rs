@@ -7,7 +7,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::{Opcode, REDIS_COMMANDS_BYTES_MAX, RequestError};
+use crate::{FrameLimits, Opcode, REDIS_COMMANDS_BYTES_MAX, RequestError, RespLimits};
 
 /// Encoded Redis commands. Invariant: all of it decodes, and no list in it is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,21 +21,37 @@ impl<'a> RedisCommands<'a> {
     /// # Errors
     /// The list is empty, too long or malformed.
     pub fn new(bytes: &'a [u8]) -> Result<Self, RequestError> {
+        Self::within(bytes, &FrameLimits::FULL)
+    }
+
+    /// As [`RedisCommands::new`], for a connection with other limits.
+    ///
+    /// # Errors
+    /// The list is empty, too long or malformed.
+    pub fn within(bytes: &'a [u8], limits: &FrameLimits) -> Result<Self, RequestError> {
         let opcode = Opcode::Txn;
         if bytes.is_empty() {
             return Err(RequestError::NoOperation { opcode });
         }
-        if bytes.len() > REDIS_COMMANDS_BYTES_MAX {
-            return Err(RequestError::ValueTooLong {
-                bytes: bytes.len(),
-                bytes_max: REDIS_COMMANDS_BYTES_MAX,
-            });
-        }
-        let mut rest = bytes;
+        Self { bytes }.check_length(limits)?;
+        let (mut rest, mut count) = (bytes, 0);
         while !rest.is_empty() {
-            take_command(&mut rest, |_| ()).ok_or(RequestError::BadValue { opcode })?;
+            take_command(&mut rest, |_| count += 1).ok_or(RequestError::BadValue { opcode })?;
+        }
+        // Every replica lists the arguments, which takes far more memory than short ones have.
+        let count_max = RespLimits::LARGE.argument_count_max;
+        if count > count_max && bytes.len() > REDIS_COMMANDS_BYTES_MAX {
+            return Err(RequestError::TooManyArguments { count, count_max });
         }
         Ok(Self { bytes })
+    }
+
+    pub(crate) fn check_length(&self, limits: &FrameLimits) -> Result<(), RequestError> {
+        let (bytes, bytes_max) = (self.bytes.len(), limits.redis_commands_bytes_max());
+        if bytes > bytes_max {
+            return Err(RequestError::ValueTooLong { bytes, bytes_max });
+        }
+        Ok(())
     }
 
     /// Encodes commands, each with its name first. [`RedisCommands::new`] checks the limits.

@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub use decode::{Decode, decode_extended, decode_request};
-pub use encode::{encode_extended, encode_request};
+pub use encode::{encode_extended, encode_request, encode_within};
 pub use extended::ExtendedRequest;
 
 /// The byte after the condition of a cas: put (the value follows) or delete.

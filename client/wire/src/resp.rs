@@ -17,10 +17,12 @@ mod encoder;
 mod error;
 mod inline;
 mod parser;
+mod skipper;
 
 pub use encoder::{RespEncoder, RespVersion};
 pub use error::RespError;
 pub use parser::{RespArguments, RespLimits, RespParser, RespStep};
+pub use skipper::RespSkipper;
 
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,8 @@
 //! The sequence of entries in the value of a scan response.
 //!
 //! Entry: key length u16, value length u32, revision u64, key, value. A keys-only scan has value
-//! length 0. The list has no count: it ends with the value. The first byte of the value length is 0
-//! or the type of a collection.
+//! length 0. The list has no count: it ends with the value. The first byte of the value length is
+//! the type of a collection, if it is 2 or more.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -49,7 +49,7 @@ impl ScanEntry<'_> {
     /// # Panics
     /// When the key or value is longer than the data model allows.
     pub fn encode_typed(&self, collection: Option<CollectionType>, out: &mut BytesMut) {
-        let value_bytes = u32::try_from(self.value.len()).expect("values are at most 8 MiB");
+        let value_bytes = u32::try_from(self.value.len()).expect("values are at most 16 MiB");
         out.put_u16(u16::try_from(self.key.len()).expect("keys are at most 32 KiB"));
         out.put_u32(collection.map_or(0, |collection| (collection as u32) << 24) | value_bytes);
         out.put_u64(self.revision.get());
@@ -99,13 +99,15 @@ impl<'a> ScanEntries<'a> {
     fn split(&mut self) -> Option<Typed<ScanEntry<'a>>> {
         let (key_bytes, rest) = self.rest.split_first_chunk()?;
         let (&[kind, high, middle, low], rest) = rest.split_first_chunk()?;
-        let collection = match kind {
-            0 => None,
-            kind => Some(CollectionType::from_byte(kind)?),
+        let (collection, highest) = match kind {
+            // A value of exactly 16 MiB.
+            1 if [high, middle, low] == [0; 3] => (None, 1),
+            0 => (None, 0),
+            kind => (Some(CollectionType::from_byte(kind)?), 0),
         };
         let (revision, rest) = rest.split_first_chunk()?;
         let key_bytes = usize::from(u16::from_be_bytes(*key_bytes));
-        let value_bytes = usize::try_from(u32::from_be_bytes([0, high, middle, low])).ok()?;
+        let value_bytes = usize::try_from(u32::from_be_bytes([highest, high, middle, low])).ok()?;
         let (key, rest) = rest.split_at_checked(key_bytes)?;
         let (value, rest) = rest.split_at_checked(value_bytes)?;
         self.rest = rest;

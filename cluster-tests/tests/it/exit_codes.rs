@@ -372,7 +372,7 @@ fn inspects_read_only_files(fixture: &Fixture) {
 
 fn refuses_bad_requests(fixture: &Fixture, reach: &str) {
     let long_key = "k".repeat(32 * 1024 + 1);
-    let value_bytes = 8 * 1024 * 1024;
+    let value_bytes = 16 * 1024 * 1024;
     fixture.check(&format!("get absent {reach}"), 1, "no key 'absent'");
     fixture.check(&format!("del absent {reach}"), 1, "no key 'absent'");
     fixture.check(&format!("put '' value {reach}"), 5, "key is empty");

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use kelp_command::{Exit, Failure};
 use kelp_server::config::quantity::{parse_bytes, parse_duration};
 use kelp_transfer::bench::{self, Load, Setup, Span};
-use kelp_wire::VALUE_BYTES_MAX;
+use kelp_wire::LARGE_VALUE_BYTES_MAX;
 
 use super::base::output::print;
 use super::base::{ClientArgs, Context};
@@ -124,8 +124,8 @@ pub(super) fn run(args: &BenchArgs, context: Context<'_>) -> Result<Exit, Failur
     let target = args.client.clone().resolve(context)?;
     let value_bytes = usize::try_from(args.value_bytes)
         .ok()
-        .filter(|bytes| *bytes <= VALUE_BYTES_MAX);
-    let mebibytes = VALUE_BYTES_MAX >> 20;
+        .filter(|bytes| *bytes <= LARGE_VALUE_BYTES_MAX);
+    let mebibytes = LARGE_VALUE_BYTES_MAX >> 20;
     let value_bytes = value_bytes
         .ok_or_else(|| Failure::usage(format!("--value-bytes: at most {mebibytes} MiB")))?;
     if args.reads + args.txns > 100 {

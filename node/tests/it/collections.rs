@@ -121,9 +121,9 @@ async fn a_reply_may_exceed_a_frame_but_not_the_reply_limit() {
     run(&client, &format!("SET k {}", "x".repeat(VALUE_BYTES_MAX))).await;
     let send = async |text| client.redis(0, &commands(text)).await;
     assert!(send("MGET k k").await.unwrap().len() > 2 * VALUE_BYTES_MAX);
-    let read = send("MGET k k k k").await;
+    let read = send("MGET k k k k k k").await;
     assert_refused(read, Status::TooLarge, "");
-    let written = send("MGET k k k k; DEL k").await;
+    let written = send("MGET k k k k k k; DEL k").await;
     assert!(matches!(written, Err(ClientError::AnswerLost { .. })));
     assert_eq!(run(&client, "EXISTS k").await, "*1 :0");
 }

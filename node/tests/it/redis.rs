@@ -24,6 +24,7 @@ mod pops;
 mod pubsub;
 mod replicated;
 mod scan;
+mod sizes;
 mod stuck;
 mod subscriber_counts;
 mod sync_modes;

@@ -19,8 +19,8 @@ use crate::command::Command;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, Overlay, PAGES_FEATURES, RELEASE_0_3_FEATURES, Reply, Request,
-    Result, Settings, Store,
+    Class, Deadline, Error, Event, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result,
+    SIZES_FEATURES, Settings, Store,
 };
 
 use effects::{ChangeEvents, Effects, check_records};
@@ -60,7 +60,7 @@ pub struct Environment {
     pub work_max: u64,
     /// The longest key that may be written.
     pub key_bytes_max: usize,
-    /// The longest string that may be written.
+    /// The longest string that may be written. The default doubles at [`SIZES_FEATURES`].
     pub value_bytes_max: usize,
     /// The replicated settings.
     pub settings: Settings,
@@ -131,7 +131,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: PAGES_FEATURES,
+            features: SIZES_FEATURES,
             database,
             version: RespVersion::V2,
             is_nested: false,

@@ -88,3 +88,6 @@ pub const RELEASE_0_3_FEATURES: u32 = 9;
 
 /// The feature version from which collections are written in pages, and large strings in segments.
 pub const PAGES_FEATURES: u32 = 11;
+
+/// The feature version that adds values of 16 MiB, requests of 32 MiB and a larger budget for time.
+pub const SIZES_FEATURES: u32 = 12;

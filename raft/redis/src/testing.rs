@@ -20,8 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::layout::{owner_of, record_key};
 use crate::stored::Stored;
 use crate::{
-    Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay, PAGES_FEATURES,
-    RELEASE_0_3_FEATURES, Reply, Request, Result, Rows, Settings, Span, Store,
+    Context, Direction, Environment, Event, MemoryStore, Outcome, Overlay, RELEASE_0_3_FEATURES,
+    Reply, Request, Result, Rows, SIZES_FEATURES, Settings, Span, Store,
 };
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
@@ -46,7 +46,7 @@ impl Server {
             environment,
             version: RespVersion::V2,
             database: 0,
-            features: PAGES_FEATURES,
+            features: SIZES_FEATURES,
             cost: (0, 0),
         }
     }

@@ -37,6 +37,9 @@ use crate::log::vote_record;
 /// Bytes of entries read at once, for replication and for apply. One larger entry is read alone.
 pub(crate) const READ_BYTES_MAX: usize = 2 << 20;
 
+const _: () =
+    assert!(kelp_state::LARGE_ENTRY_BYTES_MAX <= kelp_storage::raft::LARGE_ENTRY_BYTES_MAX);
+
 /// The log of one replica, as openraft sees it; also its own reader.
 #[derive(Clone)]
 pub(crate) struct LogStore {
@@ -54,6 +57,7 @@ pub(crate) struct LogStore {
 impl LogStore {
     /// `directory` is that of the log's database.
     pub(crate) fn new(log: Log, seams: &Seams, directory: &Path) -> Self {
+        let log = log.with_large_entries();
         let sync = LogSync::new(log.clone(), seams.clone(), directory.to_owned());
         Self {
             sync: Arc::new(sync),

@@ -86,6 +86,8 @@ pub(crate) struct LogSync {
     directory: PathBuf,
     /// Locked during an append, so that a sync after a change covers all appends of the old mode.
     mode: Lock<SyncMode>,
+    /// Has a further clone for each append with a large entry that is not yet durable.
+    large_appends: Arc<()>,
 }
 
 impl LogSync {
@@ -96,6 +98,7 @@ impl LogSync {
             seams,
             directory,
             mode: Lock::default(),
+            large_appends: Arc::default(),
         }
     }
 
@@ -103,8 +106,27 @@ impl LogSync {
         *self.mode.lock()
     }
 
+    /// Whether the disk is busy with an entry that needs feature version 12 for its size.
+    pub(crate) fn is_syncing_large_entry(&self) -> bool {
+        Arc::strong_count(&self.large_appends) > 1
+    }
+
     /// Appends `entries`, and runs `done` when they may be acknowledged.
-    pub(crate) fn append(&self, entries: Vec<LogEntry>, done: Durable) -> Result<(), StorageError> {
+    pub(crate) fn append(
+        &self,
+        entries: Vec<LogEntry>,
+        mut done: Durable,
+    ) -> Result<(), StorageError> {
+        if entries
+            .iter()
+            .any(|entry| entry.payload.len() > kelp_state::ENTRY_BYTES_MAX)
+        {
+            let pending = Arc::clone(&self.large_appends);
+            done = Box::new(move |result| {
+                done(result);
+                drop(pending);
+            });
+        }
         let mode = self.mode.lock();
         let is_bound = |entry: &LogEntry| entry.index.get().is_multiple_of(SYNCED_EVERY);
         if *mode == SyncMode::Always || entries.iter().any(is_bound) {

@@ -20,6 +20,7 @@ use crate::base::type_config::{TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
+use crate::network::early_reply::{self, EarlyReplies};
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::reads::read_index::ReadIndex;
@@ -42,6 +43,7 @@ pub(crate) struct Server {
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) submitted_vote: Arc<SubmittedVote>,
     pub(crate) failover: Arc<Failover>,
+    pub(crate) early_replies: Arc<EarlyReplies>,
     pub(crate) known: KnownFeatures,
 }
 
@@ -107,6 +109,12 @@ impl Server {
             request.entries.clear();
         }
         let committed = request.leader_commit.map(index_of);
+        let (vote, last) = (
+            request.vote,
+            request.entries.last().map(|entry| entry.log_id),
+        );
+        let early_replies = Arc::clone(&self.early_replies);
+        let is_early = last.is_none() && early_replies.allows(vote, previous);
         let raft = self.raft.clone();
         let contact = Arc::clone(&self.contact);
         let clock = Arc::clone(&self.clock);
@@ -114,8 +122,17 @@ impl Server {
             // Appends must enter the core in arrival order, so the first poll must not yield to
             // tokio's cooperative budget. Otherwise a later append could overtake this one, and its
             // conflict would follow this one's acknowledgement, as if the log had shrunk.
-            let reply = tokio::task::unconstrained(raft.append_entries(request)).await;
+            let reply = tokio::task::unconstrained(raft.append_entries(request));
+            let reply = if is_early {
+                let reply = tokio::time::timeout(early_reply::WAIT_MAX, reply).await;
+                reply.unwrap_or(Ok(AppendEntriesResponse::Success))
+            } else {
+                reply.await
+            };
             let reply = reply.map_err(stopped)?;
+            if matches!(reply, AppendEntriesResponse::Success) {
+                early_replies.note_success(vote, last.or(previous));
+            }
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
                 contact.note_committed(committed);
                 contact.note(from, clock.monotonic());

@@ -48,7 +48,8 @@ impl Raft {
     /// Like [`propose`](Self::propose), for sub-batches that were built or decoded on this node:
     /// the builder keeps the limits of an entry, so its bytes are not decoded again.
     pub async fn propose_built(&self, mut entry: EntryBuilder) -> Result<Proposal, ProposeError> {
-        self.enqueue(entry.finish(self.now_stamp())).await
+        let entry = crate::copy_step(entry.bytes(), || entry.finish(self.now_stamp()));
+        self.enqueue(entry).await
     }
 
     async fn enqueue(&self, entry: Bytes) -> Result<Proposal, ProposeError> {

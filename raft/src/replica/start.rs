@@ -24,6 +24,7 @@ use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::store::LogStore;
 use crate::network::Network;
+use crate::network::early_reply::EarlyReplies;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::network::server::Server;
@@ -122,6 +123,7 @@ impl Raft {
             contact: Arc::clone(&contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
             failover: Failover::spawn(&raft, &links, &contact, &store, &clock),
+            early_replies: EarlyReplies::new(&store),
             known: options.features,
         });
         let status_changes = watch_status(&raft);

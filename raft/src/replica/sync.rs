@@ -10,6 +10,12 @@ impl Raft {
         self.inner.sync.mode()
     }
 
+    /// Whether the log waits for an entry over [`ENTRY_BYTES_MAX`](crate::ENTRY_BYTES_MAX), which
+    /// takes long also on a healthy disk.
+    pub fn is_syncing_large_entry(&self) -> bool {
+        self.inner.sync.is_syncing_large_entry()
+    }
+
     /// Sets the sync mode until the replica stops. A change syncs the log. While it is relaxed, no member
     /// can be added. Not cancel-safe.
     pub async fn set_sync_mode(&self, mode: SyncMode) -> Result<(), SyncModeError> {

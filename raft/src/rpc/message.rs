@@ -15,6 +15,7 @@ use kelp_state::internal::CONFIRM_LEADER;
 use kelp_state::{GroupId, NodeId};
 
 use crate::base::codec::{Codec, CodecError, Reader};
+use crate::base::task::copy_step;
 use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 
 pub use read::ReadPoint;
@@ -151,8 +152,9 @@ impl PeerReply {
 
 /// Encodes a request of Raft, envelope included.
 pub(crate) fn encode_request(kind: RaftKind, group: GroupId, body: &impl Codec) -> Bytes {
-    let mut out = request_header(kind as u8, group, body.capacity());
-    body.put(&mut out);
+    let bytes = body.capacity();
+    let mut out = request_header(kind as u8, group, bytes);
+    copy_step(bytes, || body.put(&mut out));
     out.freeze()
 }
 

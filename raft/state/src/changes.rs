@@ -9,17 +9,20 @@
 //! gone  | kept: trimmed < revision <= through | to come
 //!       '-- older watchers get Trimmed       '-- watchers here wait for a matching key
 //! ```
+//!
+//! One *large revision*, whose values exceed [`VALUE_BYTES_MAX`], could push out everything else.
+//! So the values of the newest one are kept beside the limit, and those of older ones are dropped
+//! before any change is. Only the watchers that need these values get [`Trimmed`].
 
 pub(crate) mod in_segments;
-
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use kelp_redis::Kind;
 use tokio::sync::oneshot;
 
-use crate::model::Revision;
+use crate::model::{LARGE_COMMAND_BYTES_MAX, Revision, VALUE_BYTES_MAX};
 
 /// Memory of a change besides its key and value.
 const CHANGE_OVERHEAD_BYTES: usize = 96;
@@ -90,8 +93,14 @@ pub struct Changes {
 struct State {
     /// The value of a string in segments is its length here, and never leaves this module.
     kept: VecDeque<TypedChange>,
+    /// The memory of `kept`, without the values of `large`.
     bytes: usize,
     bytes_max: usize,
+    /// The large revisions that have their values, with the bytes of those; the oldest is first.
+    large: VecDeque<(Revision, usize)>,
+    /// The large revisions without them. A large value is `None` with [`Kind::String`] there, and any
+    /// other value is empty.
+    stripped: BTreeSet<Revision>,
     /// Changes up to this revision were dropped.
     trimmed: Revision,
     /// Changes up to this revision were published.
@@ -117,7 +126,7 @@ impl Changes {
     }
 
     /// Returns about `bytes_max` bytes of changes to the watched keys with revisions above `after`,
-    /// but at least one complete revision if there is one.
+    /// but at least one complete revision if there is one. A value over [`VALUE_BYTES_MAX`] is `None`.
     ///
     /// # Errors
     /// Some of the changes are no longer kept.
@@ -142,7 +151,30 @@ impl Changes {
         after: Revision,
         bytes_max: usize,
     ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
-        let (mut changes, through) = self.read_kept(watched, after, bytes_max)?;
+        self.read_for(watched, after, bytes_max, false)
+    }
+
+    /// Like [`Changes::read_typed`], with the values over [`VALUE_BYTES_MAX`].
+    ///
+    /// # Errors
+    /// Some of the changes are no longer kept.
+    pub fn read_with_large(
+        &self,
+        watched: &Watched,
+        after: Revision,
+        bytes_max: usize,
+    ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
+        self.read_for(watched, after, bytes_max, true)
+    }
+
+    fn read_for(
+        &self,
+        watched: &Watched,
+        after: Revision,
+        bytes_max: usize,
+        takes_large: bool,
+    ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
+        let (mut changes, through) = self.read_kept(watched, after, bytes_max, takes_large)?;
         for (change, _) in changes.iter_mut().filter(|(_, kind)| kind.is_some()) {
             change.value = None;
         }
@@ -154,6 +186,7 @@ impl Changes {
         watched: &Watched,
         after: Revision,
         bytes_max: usize,
+        takes_large: bool,
     ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
         let state = self.lock();
         if after < state.trimmed {
@@ -173,8 +206,18 @@ impl Changes {
                 return Ok((changes, through));
             }
             if watched.includes(change) {
-                bytes += bytes_of(change);
-                changes.push((change.clone(), *kind));
+                let needs_value =
+                    change.value.is_some() || (takes_large && *kind == Some(Kind::String));
+                if needs_value && state.stripped.contains(&change.revision) {
+                    let kept_from = change.revision;
+                    return Err(Trimmed { kept_from });
+                }
+                let mut change = (change.clone(), *kind);
+                if !takes_large {
+                    drop_if_large(&mut change);
+                }
+                bytes += bytes_of(&change.0);
+                changes.push(change);
             }
         }
         Ok((changes, state.through.max(after)))
@@ -234,16 +277,28 @@ impl Changes {
                 state.wake(change);
             }
         }
-        state.bytes += changes
-            .iter()
-            .map(|(change, _)| bytes_of(change))
-            .sum::<usize>();
+        let bytes: usize = changes.iter().map(|(change, _)| bytes_of(change)).sum();
+        state.bytes += bytes;
+        let large = if bytes > VALUE_BYTES_MAX {
+            large_revisions(&changes)
+        } else {
+            Vec::new()
+        };
         // A ring buffer touches all its capacity, so it grows by an eighth instead of doubling.
         let kept_count = state.kept.len();
         if state.kept.capacity() < kept_count + changes.len() {
             state.kept.reserve_exact(changes.len() + kept_count / 8);
         }
         state.kept.extend(changes);
+        for (revision, value_bytes) in large {
+            state.bytes -= value_bytes;
+            // A script can write more than any command brings.
+            if value_bytes > LARGE_COMMAND_BYTES_MAX {
+                state.strip(revision);
+            } else {
+                state.large.push_back((revision, value_bytes));
+            }
+        }
         state.trim();
     }
 
@@ -253,6 +308,8 @@ impl Changes {
         let mut state = self.lock();
         state.kept.clear();
         state.bytes = 0;
+        state.large.clear();
+        state.stripped.clear();
         state.trimmed = through;
         state.through = through;
         state.waiting.clear();
@@ -316,25 +373,93 @@ impl State {
         }
     }
 
+    /// Drops the values of a large revision, which `bytes` does not count.
+    fn strip(&mut self, revision: Revision) {
+        let first = self
+            .kept
+            .partition_point(|(change, _)| change.revision < revision);
+        let changes = self.kept.range_mut(first..);
+        for change in changes.take_while(|(change, _)| change.revision == revision) {
+            drop_if_large(change);
+            let (change, _) = change;
+            change.value = change.value.take().map(|_| Bytes::new());
+            // The key may share its buffer with the values.
+            change.key = Bytes::copy_from_slice(&change.key);
+        }
+        self.stripped.insert(revision);
+    }
+
+    fn counted_bytes(&self, change: &Change) -> usize {
+        if self.large.iter().any(|(at, _)| *at == change.revision) {
+            bytes_of(change) - value_bytes_of(change)
+        } else {
+            bytes_of(change)
+        }
+    }
+
+    /// The values of the large revisions before the newest.
+    fn older_large_bytes(&self) -> usize {
+        let older = self.large.iter().rev().skip(1);
+        older.map(|(_, bytes)| bytes).sum()
+    }
+
     fn trim(&mut self) {
+        while self.large.len() > 1
+            && self.bytes + self.older_large_bytes() > self.bytes_max
+            && let Some((oldest, _)) = self.large.pop_front()
+        {
+            self.strip(oldest);
+        }
         while self.bytes > self.bytes_max
             && let Some((oldest, _)) = self.kept.pop_front()
         {
-            self.bytes -= bytes_of(&oldest);
+            self.bytes -= self.counted_bytes(&oldest);
             self.trimmed = oldest.revision;
         }
         // Never keep part of a revision.
         while let Some((next, _)) = self.kept.front()
             && next.revision <= self.trimmed
         {
-            self.bytes -= bytes_of(next);
+            self.bytes -= self.counted_bytes(next);
             self.kept.pop_front();
+        }
+        let trimmed = self.trimmed;
+        self.large.retain(|(revision, _)| *revision > trimmed);
+        while self
+            .stripped
+            .first()
+            .is_some_and(|first| *first <= self.trimmed)
+        {
+            self.stripped.pop_first();
         }
     }
 }
 
 fn bytes_of(change: &Change) -> usize {
-    CHANGE_OVERHEAD_BYTES + change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
+    CHANGE_OVERHEAD_BYTES + change.key.len() + value_bytes_of(change)
+}
+
+fn value_bytes_of(change: &Change) -> usize {
+    change.value.as_ref().map_or(0, Bytes::len)
+}
+
+/// The large revisions among `changes`, with the bytes of their values.
+fn large_revisions(changes: &[TypedChange]) -> Vec<(Revision, usize)> {
+    let revisions = changes.chunk_by(|(one, _), (next, _)| one.revision == next.revision);
+    let sized = revisions.map(|changes| {
+        let bytes = changes.iter().map(|(change, _)| value_bytes_of(change));
+        (changes[0].0.revision, bytes.sum())
+    });
+    sized
+        .filter(|(_, bytes)| *bytes > VALUE_BYTES_MAX)
+        .collect()
+}
+
+/// Leaves only the type of a value over [`VALUE_BYTES_MAX`].
+fn drop_if_large((change, kind): &mut TypedChange) {
+    if value_bytes_of(change) > VALUE_BYTES_MAX {
+        (change.value, *kind) = (None, Some(Kind::String));
+    }
 }
 
 #[cfg(test)]

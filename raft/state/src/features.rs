@@ -18,10 +18,14 @@
 //! | 9 | deferred commands, and a work budget for each transaction (`docs/formats/entry.md`) |
 //! | 10 | limits on the bytes that a Redis request and an entry hold (`docs/formats/entry.md`) |
 //! | 11 | collections in pages, strings in segments, and the other changes that `docs/formats/redis.md` lists for it |
+//! | 12 | values of 16 MiB, commands of 32 MiB, and separate budgets for time and memory (`docs/formats/entry.md`) |
 
 use kelp_storage::SstableFormat;
 
-use crate::model::CommandOpcode;
+use crate::model::{
+    COMMAND_BYTES_MAX, CommandOpcode, LARGE_COMMAND_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
+    VALUE_BYTES_MAX,
+};
 
 /// The version of a group that was never raised.
 pub(crate) const FIRST: u32 = 1;
@@ -99,6 +103,28 @@ pub const HELD_BYTES_FEATURES: u32 = 10;
 
 /// The feature version that adds pages and segments.
 pub const PAGES_FEATURES: u32 = kelp_redis::PAGES_FEATURES;
+
+/// The feature version that adds large values and commands.
+pub const SIZES_FEATURES: u32 = kelp_redis::SIZES_FEATURES;
+
+/// The longest value that may be written at this feature version.
+pub const fn value_bytes_max(features: u32) -> usize {
+    if features < SIZES_FEATURES {
+        VALUE_BYTES_MAX
+    } else {
+        LARGE_VALUE_BYTES_MAX
+    }
+}
+
+/// The longest command that a node may propose at this feature version. A binary that does not
+/// know the version cannot read a longer one.
+pub const fn command_bytes_max(features: u32) -> usize {
+    if features < SIZES_FEATURES {
+        COMMAND_BYTES_MAX
+    } else {
+        LARGE_COMMAND_BYTES_MAX
+    }
+}
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {

@@ -33,6 +33,7 @@ pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
 };
+pub use features::{SIZES_FEATURES, command_bytes_max, value_bytes_max};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
     COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,
@@ -44,6 +45,7 @@ pub use model::{
     SubBatchId, SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
     TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
 };
+pub use model::{LARGE_COMMAND_BYTES_MAX, LARGE_ENTRY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
 pub use state::{
     AppliedRecord, CachedRecord, CachedRequest, ChainRecord, HashPass, Limits, MembershipRecord,
     MetaKey, NodeProgress, NotCached, Page, PageLimits, Record, RedisView, Scan, ScanRange,

@@ -5,8 +5,8 @@
 use super::Request;
 use crate::options::{RawOptions, tag};
 use crate::{
-    CURSOR_BYTES_MAX, FrameLimits, ITEM_COUNT_MAX, Opcode, Operation, Operations, OptionFault,
-    RequestError, Transaction,
+    CURSOR_BYTES_MAX, FrameLimits, ITEM_COUNT_MAX, LARGE_VALUE_BYTES_MAX, Opcode, Operation,
+    Operations, OptionFault, RequestError, Transaction,
 };
 
 /// Checks the lengths of key and value.
@@ -18,8 +18,12 @@ pub(super) fn check_parts(
     limits: &FrameLimits,
 ) -> Result<(), RequestError> {
     match opcode {
+        Opcode::Put => {
+            check_key(key, limits)?;
+            check_length(value, limits.value_bytes_max.min(LARGE_VALUE_BYTES_MAX))
+        }
         // The contents of structured values are checked after decoding.
-        Opcode::Put | Opcode::Cas | Opcode::Incr => {
+        Opcode::Cas | Opcode::Incr => {
             check_key(key, limits)?;
             check_value(value, limits)
         }
@@ -171,10 +175,14 @@ fn check_key_length(key: &[u8], bytes_max: usize) -> Result<(), RequestError> {
 }
 
 pub(super) fn check_value(value: &[u8], limits: &FrameLimits) -> Result<(), RequestError> {
-    if value.len() > limits.value_bytes_max {
+    check_length(value, limits.value_bytes_max)
+}
+
+fn check_length(value: &[u8], bytes_max: usize) -> Result<(), RequestError> {
+    if value.len() > bytes_max {
         return Err(RequestError::ValueTooLong {
             bytes: value.len(),
-            bytes_max: limits.value_bytes_max,
+            bytes_max,
         });
     }
     Ok(())

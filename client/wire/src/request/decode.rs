@@ -141,7 +141,7 @@ pub fn decode_extended<'a>(
         check_parts(opcode, &options, key, &[], limits)?;
         return Ok(ExtendedRequest::Redis {
             database: options.database,
-            commands: RedisCommands::new(value)?,
+            commands: RedisCommands::within(value, limits)?,
             options: options.write_options(),
         });
     }

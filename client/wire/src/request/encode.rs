@@ -195,6 +195,7 @@ fn scan_parts<'a>(scan: &Scan<'a>) -> Parts<'a> {
 fn encode_value(
     request: &Request<'_>,
     value: &[u8],
+    limits: &FrameLimits,
     out: &mut BytesMut,
 ) -> Result<(), RequestError> {
     let start = out.len();
@@ -217,7 +218,7 @@ fn encode_value(
         },
         _ => out.put_slice(value),
     }
-    check_value(&out[start..], &FrameLimits::FULL)
+    check_value(&out[start..], limits)
 }
 
 /// Appends the frame of `request` to `out`.
@@ -229,9 +230,18 @@ pub fn encode_request(
     id: RequestId,
     request: &Request<'_>,
 ) -> Result<(), RequestError> {
-    let parts = checked_parts(request)?;
+    encode_plain(out, id, request, &FrameLimits::FULL)
+}
+
+fn encode_plain(
+    out: &mut BytesMut,
+    id: RequestId,
+    request: &Request<'_>,
+    limits: &FrameLimits,
+) -> Result<(), RequestError> {
+    let parts = checked_parts(request, limits)?;
     put_frame(out, id, request.opcode(), &parts, |out| {
-        encode_value(request, parts.value, out)
+        encode_value(request, parts.value, limits, out)
     })
 }
 
@@ -244,15 +254,31 @@ pub fn encode_extended(
     id: RequestId,
     request: &ExtendedRequest<'_>,
 ) -> Result<(), RequestError> {
+    encode_within(out, id, request, &FrameLimits::FULL)
+}
+
+/// As [`encode_extended`], for a connection with other limits.
+///
+/// # Errors
+/// The request breaks one of `limits`; `out` is as it was.
+pub fn encode_within(
+    out: &mut BytesMut,
+    id: RequestId,
+    request: &ExtendedRequest<'_>,
+    limits: &FrameLimits,
+) -> Result<(), RequestError> {
     let mut parts = match request {
-        ExtendedRequest::Plain(request) => return encode_request(out, id, request),
-        ExtendedRequest::TypedScan(scan) => checked_parts(&Request::Scan(*scan))?,
-        ExtendedRequest::TypedWatch(watch) => checked_parts(&Request::Watch(*watch))?,
+        ExtendedRequest::Plain(request) => return encode_plain(out, id, request, limits),
+        ExtendedRequest::TypedScan(scan) => checked_parts(&Request::Scan(*scan), limits)?,
+        ExtendedRequest::TypedWatch(watch) => checked_parts(&Request::Watch(*watch), limits)?,
         ExtendedRequest::Redis {
             database,
             commands,
             options,
-        } => Parts::of_value(raw_write(*database, *options), commands.as_bytes()),
+        } => {
+            commands.check_length(limits)?;
+            Parts::of_value(raw_write(*database, *options), commands.as_bytes())
+        }
     };
     parts.options.switch(tag::REDIS, true);
     put_frame(out, id, request.opcode(), &parts, |out| {
@@ -261,7 +287,10 @@ pub fn encode_extended(
     })
 }
 
-fn checked_parts<'a>(request: &Request<'a>) -> Result<Parts<'a>, RequestError> {
+fn checked_parts<'a>(
+    request: &Request<'a>,
+    limits: &FrameLimits,
+) -> Result<Parts<'a>, RequestError> {
     if let Request::Scan(Scan {
         bound: ScanBound::Before([]),
         ..
@@ -272,14 +301,8 @@ fn checked_parts<'a>(request: &Request<'a>) -> Result<Parts<'a>, RequestError> {
     }
     let opcode = request.opcode();
     let parts = parts_of(request);
-    check_parts(
-        opcode,
-        &parts.options,
-        parts.key,
-        parts.value,
-        &FrameLimits::FULL,
-    )?;
-    check_request(request, &FrameLimits::FULL)?;
+    check_parts(opcode, &parts.options, parts.key, parts.value, limits)?;
+    check_request(request, limits)?;
     Ok(parts)
 }
 

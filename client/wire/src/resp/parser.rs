@@ -10,7 +10,7 @@
 
 use super::error::RespError;
 use super::inline;
-use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The longest number line: type marker, digits and CRLF, plus a margin.
 const NUMBER_LINE_BYTES_MAX: usize = 32;
@@ -41,6 +41,12 @@ impl RespLimits {
         bulk_bytes_max: VALUE_BYTES_MAX + (1 << 20),
         command_bytes_max: 64 << 20,
         inline_bytes_max: 64 << 10,
+    };
+
+    /// The same limits, for values up to [`LARGE_VALUE_BYTES_MAX`].
+    pub const LARGE: Self = Self {
+        bulk_bytes_max: LARGE_VALUE_BYTES_MAX + (1 << 20),
+        ..Self::NODE
     };
 }
 
@@ -296,7 +302,7 @@ impl RespParser {
 }
 
 /// The digits after the marker at `start`, and the end of their line; `None` if incomplete.
-fn number_line(
+pub(super) fn number_line(
     input: &[u8],
     start: usize,
     endless: RespError,
@@ -314,7 +320,7 @@ fn number_line(
 }
 
 /// A number as Redis reads one: no sign but minus, no leading zero.
-fn decimal(text: &[u8]) -> Option<i64> {
+pub(super) fn decimal(text: &[u8]) -> Option<i64> {
     let (sign, digits) = match text {
         [b'0'] => return Some(0),
         [b'1'..=b'9', ..] => (1, text),

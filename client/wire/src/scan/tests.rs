@@ -12,3 +12,16 @@ fn a_prefix_ends_where_the_next_one_begins() {
     check(b"\xff", None);
     check(b"", None);
 }
+
+#[test]
+fn the_longest_value_is_not_taken_for_a_collection() {
+    let value = vec![7; crate::LARGE_VALUE_BYTES_MAX];
+    let entry = ScanEntry {
+        key: b"k",
+        value: &value,
+        revision: Revision::new(3),
+    };
+    let mut page = BytesMut::new();
+    entry.encode(&mut page);
+    assert!(ScanEntries::new(&page).eq([Ok(entry)]));
+}

@@ -12,7 +12,7 @@ use crate::base::{ClientArgs, Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-All lines are applied atomically. Limits: 1,024 lines and 8 MiB.
+All lines are applied atomically. Limits: 1,024 lines and 32 MiB.
 Put words with spaces in double quotes. Any word may use \\t \\n \\r \\\\ and \\xHH.
 
 Examples:

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_command::{Exit, Failure, terminal};
-use kelp_wire::VALUE_BYTES_MAX;
+use kelp_wire::LARGE_VALUE_BYTES_MAX;
 use serde_json::json;
 
 use super::expire::TtlArgs;
@@ -18,7 +18,7 @@ pub(crate) struct PutArgs {
     /// The key, 1 byte to 32 KiB
     #[arg(allow_negative_numbers = true)]
     key: OsString,
-    /// The value, up to 8 MiB; - reads it unchanged from standard input
+    /// The value, up to 16 MiB; - reads it unchanged from standard input
     #[arg(allow_negative_numbers = true)]
     value: OsString,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub(crate) fn run(args: PutArgs, context: Context<'_>) -> Result<Exit, Failure> 
 
 /// Reads at most one byte over the limit, so that an oversized value gets the usual error.
 fn read_value(input: impl Read) -> Result<Vec<u8>, Failure> {
-    let limit = u64::try_from(VALUE_BYTES_MAX + 1).expect("8 MiB fits");
+    let limit = u64::try_from(LARGE_VALUE_BYTES_MAX + 1).expect("16 MiB fits");
     let mut value = Vec::new();
     input
         .take(limit)

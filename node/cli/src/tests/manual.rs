@@ -104,8 +104,11 @@ fn the_limits_in_the_manual_are_those_of_the_code() {
     let range_keys_max = kelp_raft::TRANSACTION_RANGE_KEYS_MAX as usize;
     let limits = [
         ("Key |", kelp_wire::KEY_BYTES_MAX / KIB),
-        ("Value", kelp_wire::VALUE_BYTES_MAX / MIB),
-        ("Request on", kelp_wire::FRAME_BYTES_MAX / MIB),
+        ("Value", kelp_wire::LARGE_VALUE_BYTES_MAX / MIB),
+        (
+            "Request on",
+            kelp_wire::FrameLimits::LARGE.frame_bytes_max / MIB,
+        ),
         ("Operations of a batch", kelp_wire::ITEM_COUNT_MAX),
         ("Keys that one operation", range_keys_max),
         ("Scan page", kelp_wire::SCAN_PAGE_ENTRIES_MAX as usize),

@@ -12,7 +12,7 @@
 
 use kelp_redis::{REPLY_BYTES_MAX, WORK_MAX};
 use kelp_storage::DatabaseOptions;
-use kelp_wire::RespLimits;
+use kelp_wire::{FrameLimits, RespLimits};
 
 const MIB: usize = 1 << 20;
 
@@ -183,8 +183,8 @@ impl MemoryPlan {
 
     /// The longest request.
     pub(crate) fn request_bytes_max(&self) -> usize {
-        let limits = RespLimits::NODE;
-        (self.input / 2).clamp(limits.bulk_bytes_max + MIB, limits.command_bytes_max)
+        let bytes_min = FrameLimits::LARGE.frame_bytes_max + MIB;
+        (self.input / 2).clamp(bytes_min, RespLimits::LARGE.command_bytes_max)
     }
 }
 
@@ -241,8 +241,9 @@ mod tests {
     fn the_largest_value_passes_under_any_ceiling() {
         let plan = plan(1);
         assert!(!plan.is_sufficient());
-        assert!(plan.request_bytes_max() > FRAME_BYTES_MAX);
-        assert!(plan.reply_bytes_max().min(plan.replies / 2) > FRAME_BYTES_MAX);
+        assert!(plan.request_bytes_max() > kelp_raft::LARGE_COMMAND_BYTES_MAX);
+        assert!(plan.replies / 2 > FRAME_BYTES_MAX);
+        assert!(plan.reply_bytes_max() > kelp_wire::LARGE_VALUE_BYTES_MAX);
     }
 
     #[test]

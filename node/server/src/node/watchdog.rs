@@ -20,6 +20,9 @@ const HUNG_AFTER: Duration = Duration::from_secs(20);
 /// Minimum interval between leadership transfers, which only do harm if all disks are slow.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The further time for a sync with a large entry: 33 MiB on a disk that writes 10 MB per second.
+const LARGE_ENTRY_TIME: Duration = Duration::from_millis(3_500);
+
 const CHECKS_PER_ELECTION: u32 = 4;
 
 /// Watches log syncs until one hangs, then sends the exit reason to `ended`.
@@ -78,7 +81,9 @@ impl Disk {
                 continue;
             };
             let is_soon = transferred_at.is_some_and(|at| at.elapsed() < TRANSFER_INTERVAL);
-            if raft.status().role != Role::Leader || is_soon {
+            let is_busy =
+                raft.is_syncing_large_entry() && running <= self.election_max + LARGE_ENTRY_TIME;
+            if raft.status().role != Role::Leader || is_soon || is_busy {
                 continue;
             }
             if !std::mem::replace(&mut has_warned, true) {

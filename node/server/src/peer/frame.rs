@@ -5,9 +5,13 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{Boot, ClusterId, DatabaseId, NodeId, PeerClass};
 
-/// Largest value of a frame's length field. The largest request is a log entry of one command (9
+/// Largest value of a frame's length field that every peer takes. The largest request is a log entry of one command (9
 /// MiB) or a WAL-sized batch of entries (16 MiB); one more MiB covers envelopes.
 pub const FRAME_BYTES_MAX: usize = 17 * 1024 * 1024;
+
+/// The same limit for requests. Only those with a command of feature version 12 need it, so an older
+/// peer gets none.
+pub(super) const LARGE_FRAME_BYTES_MAX: usize = kelp_raft::LARGE_COMMAND_BYTES_MAX + 1024 * 1024;
 
 /// Largest handshake frame (hello, welcome or refusal), with space for future fields.
 pub(super) const GREETING_BYTES_MAX: usize = 1024;
@@ -176,13 +180,18 @@ pub(super) fn bytes_missing(input: &BytesMut) -> usize {
 /// When the payload is over the limit; callers refuse it before.
 pub(super) fn put_header(output: &mut BytesMut, kind: FrameKind, id: u64, payload_bytes: usize) {
     let length = payload_bytes + PREFIX_BYTES;
-    assert!(length <= FRAME_BYTES_MAX, "frame of {length} bytes");
+    assert!(length <= LARGE_FRAME_BYTES_MAX, "frame of {length} bytes");
     output.put_u32(u32::try_from(length).expect("the limit fits into 32 bits"));
     output.put_u8(kind as u8);
     output.put_u64(id);
 }
 
-/// Whether a payload of this size fits into one frame.
+/// Whether a request of this size fits into one frame.
+pub(super) fn request_fits(payload_bytes: usize) -> bool {
+    payload_bytes <= LARGE_FRAME_BYTES_MAX - PREFIX_BYTES
+}
+
+/// Whether a reply of this size fits into one frame.
 pub(super) fn payload_fits(payload_bytes: usize) -> bool {
     payload_bytes <= FRAME_BYTES_MAX - PREFIX_BYTES
 }

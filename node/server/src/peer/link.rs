@@ -30,7 +30,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout_at};
 use super::book::PeerRecord;
 use super::context::LinkContext;
 use super::dial::{Dial, PeerStream, TOO_LONG};
-use super::frame::{Frame, FrameError, FrameKind, Hello, Refusal, VERSION, Welcome, payload_fits};
+use super::frame::{Frame, FrameError, FrameKind, Hello, Refusal, VERSION, Welcome, request_fits};
 use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
 use crate::base::lock::lock;
@@ -112,7 +112,7 @@ impl Link {
         request: Bytes,
         permit: SendPermit,
     ) -> Result<(u64, oneshot::Receiver<Result<Bytes, BusError>>), BusError> {
-        if !payload_fits(request.len()) {
+        if !request_fits(request.len()) {
             let bytes = request.len();
             return Err(BusError::Unreachable(format!(
                 "request of {bytes} bytes is over the limit"

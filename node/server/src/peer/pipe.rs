@@ -13,8 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 use super::book::PeerRecord;
 use super::frame::{
-    FRAME_BYTES_MAX, Frame, FrameError, FrameKind, GREETING_BYTES_MAX, Refusal, bytes_missing,
-    decode_frame,
+    Frame, FrameError, FrameKind, GREETING_BYTES_MAX, LARGE_FRAME_BYTES_MAX, Refusal,
+    bytes_missing, decode_frame,
 };
 use super::output::{Output, SLICES_MAX};
 
@@ -24,7 +24,7 @@ const READ_BYTES: usize = 64 * 1024;
 /// Below this spare capacity a new block is allocated, to avoid small reads.
 const SPARE_BYTES_MIN: usize = 4 * 1024;
 
-/// Maximum allocation for an announced frame length. More is allocated as bytes arrive.
+/// Maximum allocation for an announced frame length. The rest is allocated once this much has arrived.
 const RESERVE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Frames in both directions over one stream.
@@ -58,7 +58,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
 
     /// Allows full-size frames, once the peer is authenticated.
     pub(super) fn lift_limit(&mut self) {
-        self.length_max = FRAME_BYTES_MAX;
+        self.length_max = LARGE_FRAME_BYTES_MAX;
     }
 
     pub(super) fn stream(&self) -> &S {
@@ -104,6 +104,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
     ) -> Poll<io::Result<Option<Frame>>> {
         loop {
             if let Some(frame) = decode_frame(&mut self.input, self.length_max).map_err(invalid)? {
+                if frame.payload.len() >= RESERVE_BYTES_MAX {
+                    // The input would keep the block of that frame for reuse.
+                    self.input = BytesMut::from(&self.input[..]);
+                }
                 return Poll::Ready(Ok(Some(frame)));
             }
             self.reserve_input();
@@ -119,10 +123,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
     /// Reserves capacity for the next read. A block is filled before the next is allocated: frames
     /// are slices of their block, and a long-lived frame must not pin a block alone.
     fn reserve_input(&mut self) {
-        let missing = bytes_missing(&self.input).min(RESERVE_BYTES_MAX);
+        let missing = bytes_missing(&self.input);
         let spare = self.input.capacity() - self.input.len();
-        if spare < missing.max(SPARE_BYTES_MIN) {
-            self.input.reserve(missing.max(READ_BYTES));
+        if self.input.len() >= RESERVE_BYTES_MAX {
+            // A block of its own: doubling would copy the frame often, and later frames would pin it.
+            if spare < missing {
+                let mut block = BytesMut::with_capacity(self.input.len() + missing);
+                block.extend_from_slice(&self.input);
+                self.input = block;
+            }
+        } else if spare < missing.clamp(SPARE_BYTES_MIN, RESERVE_BYTES_MAX) {
+            self.input
+                .reserve(missing.clamp(READ_BYTES, RESERVE_BYTES_MAX));
         }
     }
 

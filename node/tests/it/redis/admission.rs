@@ -20,7 +20,7 @@ fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
         ("*99999999\r\n", invalid),
         ("*1\r\n:1\r\n", "-ERR Protocol error: expected '$', got ':'"),
         (
-            "*1\r\n$99999999\r\n",
+            "*1\r\n$999999999\r\n",
             "-ERR Protocol error: invalid bulk length",
         ),
         (

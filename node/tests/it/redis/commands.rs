@@ -195,10 +195,10 @@ fn unknown_commands_are_refused_and_the_connection_stays_open() {
 #[test]
 fn keys_and_values_over_the_limits_are_refused_by_a_reply() {
     let (_cluster, mut wire) = alone();
-    let large = vec![b'v'; 8 << 20];
+    let large = vec![b'v'; 16 << 20];
     wire.send_words(&[b"SET", b"k", &large]);
     assert_eq!(wire.next().as_deref(), Some("OK"));
-    assert_eq!(wire.ask("STRLEN k"), format!(":{}", 8 << 20));
+    assert_eq!(wire.ask("STRLEN k"), format!(":{}", 16 << 20));
     let larger = [&large[..], b"v"].concat();
     let long = vec![b'k'; (32 << 10) + 1];
     let refused: [&[&[u8]]; 5] = [

@@ -120,6 +120,8 @@ async fn forward(mut requests: mpsc::Receiver<Request>, client: &Client) {
             }) => Ok(Reply::Error(
                 format!("ERR {}", message.trim_start_matches("ERR ")).into(),
             )),
+            // An older node takes no large values.
+            Err(ClientError::Invalid(error)) => Ok(Reply::Error(format!("ERR {error}").into())),
             // Short commands, such as LPOP, can have replies that are too large to keep or to send.
             Err(ClientError::AnswerLost { .. }) => Ok(Reply::Array(vec![LOST; commands.len()])),
             Err(error) => Err(Failure::from(&error)),

@@ -4,7 +4,7 @@
 
 use std::io::{self, BufRead};
 
-use kelp_wire::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use kelp_wire::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
 
 use super::collection::PartOrder;
 use super::{Record, RecordError, decode_tsv};
@@ -23,7 +23,7 @@ use spreadsheet::{Sign, SpreadsheetSigns};
 use table::Table;
 
 /// The longest text of a record within the limits: JSON needs up to six characters for a byte.
-pub(crate) const LINE_BYTES_MAX: usize = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 64;
+pub(crate) const LINE_BYTES_MAX: usize = 6 * (KEY_BYTES_MAX + LARGE_VALUE_BYTES_MAX) + 64;
 
 /// Why reading stopped. Lines are counted from 1, from the start of the input. A record of several
 /// lines is named by its first.

@@ -1,6 +1,7 @@
 //! The records of user keys in the current database: lookup, expiry, replacement and removal.
 
 use bytes::Bytes;
+use kelp_wire::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 use super::Context;
 use crate::collection::Collection;
@@ -10,7 +11,7 @@ use crate::overlay::Key;
 use crate::segments::{RECORD_KIND, Segments, Text};
 use crate::stored::{Body, Stored};
 use crate::types::hash::{self, Purge};
-use crate::{Class, Deadline, Error, Kind, PAGES_FEATURES, Result, Value};
+use crate::{Class, Deadline, Error, Kind, PAGES_FEATURES, Result, SIZES_FEATURES, Value};
 
 impl Context<'_> {
     /// The record of a key. In apply, an expired one is removed. A hash loses expired fields,
@@ -128,7 +129,10 @@ impl Context<'_> {
 
     /// Refuses a string of this length, or returns the length.
     pub(crate) fn check_string_length(&self, bytes: u64) -> Result<usize> {
-        let bytes_max = self.environment.value_bytes_max;
+        let bytes_max = match self.environment.value_bytes_max {
+            VALUE_BYTES_MAX if self.has_features(SIZES_FEATURES) => LARGE_VALUE_BYTES_MAX,
+            bytes_max => bytes_max,
+        };
         let bytes = usize::try_from(bytes)
             .ok()
             .filter(|bytes| *bytes <= bytes_max);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Context;
 use crate::overlay::Key;
-use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, Span};
+use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, SIZES_FEATURES, Span};
 
 /// The work of one scanned row or one element of a reply, besides its bytes.
 pub(crate) const ROW_WORK: u64 = 64;
@@ -148,9 +148,7 @@ impl<'a> Context<'a> {
         let key_bytes = key.bytes().len();
         let bytes = key_bytes + value.as_ref().map_or(0, Bytes::len);
         if key_bytes >= ROW_KEY_BYTES_MAX || bytes > ROW_BYTES_MAX {
-            return Err(crate::Error::Abort(
-                "ERR a key, name or element is too long; nothing was changed".into(),
-            ));
+            self.check_long_row(key_bytes < ROW_KEY_BYTES_MAX, bytes)?;
         }
         self.effects.has_written = true;
         let replaced = self.overlay.set_key(key, value);
@@ -158,6 +156,21 @@ impl<'a> Context<'a> {
             WRITE_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
         )?;
         self.check_held()
+    }
+
+    /// Aborts the request, unless the feature version allows a row of this length.
+    #[cold]
+    fn check_long_row(&self, has_valid_key: bool, bytes: usize) -> Result<()> {
+        /// The longest value with its key.
+        const BYTES_MAX: usize = kelp_wire::LARGE_VALUE_BYTES_MAX + (1 << 20);
+        let text = if !has_valid_key || !self.has_features(SIZES_FEATURES) {
+            "ERR a key, name or element is too long; nothing was changed".to_owned()
+        } else if bytes > BYTES_MAX {
+            format!("ERR an element with its key is over {BYTES_MAX} bytes; nothing was changed")
+        } else {
+            return Ok(());
+        };
+        Err(crate::Error::Abort(text.into()))
     }
 }
 

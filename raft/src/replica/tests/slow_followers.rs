@@ -170,3 +170,31 @@ async fn a_follower_quicker_than_the_load_needs_one_snapshot() {
     group.caught_up().await;
     assert_eq!(group.installed(group.slow), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_large_entry_that_syncs_for_seconds_causes_no_election_and_no_early_commit() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
+    let leader = cluster.leader().await;
+    let (raft, before) = (cluster.raft(leader).clone(), cluster.status(leader));
+    let followers = cluster.followers(leader);
+    let mut large = cluster.sub_batch(&[put("key", "value")]);
+    let command = put("key", &"v".repeat(kelp_state::ENTRY_BYTES_MAX)).command(0);
+    let mut commands = bytes::BytesMut::new();
+    command.encode_into(&mut commands);
+    large.commands = commands.freeze();
+    for follower in &followers {
+        cluster.pause(*follower, Part::Disk, true);
+    }
+    let proposal = propose(&raft, &large).await.unwrap();
+    sleep(Duration::from_secs(3)).await;
+    for status in cluster.statuses() {
+        assert_eq!(status.committed, before.committed);
+        let heard = status.leader_contact.unwrap();
+        assert!(heard < Duration::from_millis(250), "silent for {heard:?}");
+    }
+    for follower in &followers {
+        cluster.pause(*follower, Part::Disk, false);
+    }
+    assert_eq!(proposal.await.unwrap().term, before.term);
+    cluster.assert_agreement().await;
+}

@@ -25,11 +25,11 @@ use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
 use crate::access::is_allowed;
 use crate::changes::Change;
-use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by};
+use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by, value_bytes_max};
 use crate::model::{
     CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
-    SubBatchOutcome, decode_replies,
+    SubBatchOutcome, VALUE_BYTES_MAX, decode_replies,
 };
 use crate::state::{
     AppliedRecord, Form, HashPass, Limits, MetaKey, RECORD_HEAD_BYTES, Record, StateError,
@@ -392,13 +392,15 @@ impl Execution<'_> {
     }
 
     fn check_record(&self, key: &[u8], value_bytes: usize) -> Option<ReplyStatus> {
-        let over =
-            |bytes: usize, limit: u32| u32::try_from(bytes).map_or(true, |bytes| bytes > limit);
+        let value_bytes_max = match self.limits.value_bytes_max as usize {
+            VALUE_BYTES_MAX => value_bytes_max(self.features),
+            set_by_cluster => set_by_cluster,
+        };
         if key.is_empty() {
             Some(ReplyStatus::KeyEmpty)
-        } else if over(key.len(), self.limits.key_bytes_max) {
+        } else if key.len() > self.limits.key_bytes_max as usize {
             Some(ReplyStatus::KeyTooLong)
-        } else if over(value_bytes, self.limits.value_bytes_max) {
+        } else if value_bytes > value_bytes_max {
             Some(ReplyStatus::ValueTooLarge)
         } else {
             None

@@ -17,7 +17,6 @@ use crate::access::{AccessCommand, AccessTable, Credential, UserId, is_allowed};
 use crate::model::{
     BatchNumber, Boot, CommandRef, CommandReply, DatabaseId, Deadline, KEY_BYTES_MAX, NodeId,
     OperationRef, ReplyStatus, Revision, SessionId, StampMillis, SubBatch, SubBatchOutcome,
-    VALUE_BYTES_MAX,
 };
 
 /// The state of a group.
@@ -264,7 +263,7 @@ impl ReferenceModel {
         if needs_dates && !self.has_dates {
             return CommandReply::of(ReplyStatus::UnknownOpcode);
         }
-        if let Some(status) = refusal(&operation) {
+        if let Some(status) = refusal(&operation, self.value_bytes_max()) {
             return CommandReply::of(status);
         }
         match operation {
@@ -365,7 +364,7 @@ fn lacks_budget(reply: &CommandReply) -> bool {
 }
 
 /// Why the keys or values of `operation` are refused, if they are.
-fn refusal(operation: &OperationRef<'_>) -> Option<ReplyStatus> {
+fn refusal(operation: &OperationRef<'_>, value_bytes_max: usize) -> Option<ReplyStatus> {
     let (key, value) = match *operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => (key, value),
         OperationRef::CompareAndSwap { key, value, .. } => (key, value.unwrap_or_default()),
@@ -380,14 +379,20 @@ fn refusal(operation: &OperationRef<'_>) -> Option<ReplyStatus> {
             let steps = transaction
                 .operations(true)
                 .chain(transaction.operations(false));
-            return compared.chain(steps).find_map(|step| refusal(&step));
+            return compared
+                .chain(steps)
+                .find_map(|step| refusal(&step, value_bytes_max));
         }
-        OperationRef::Batch(batch) => return batch.parts().find_map(|part| refusal(&part)),
+        OperationRef::Batch(batch) => {
+            return batch
+                .parts()
+                .find_map(|part| refusal(&part, value_bytes_max));
+        }
         _ => return None,
     };
     match key.len() {
         0 => Some(ReplyStatus::KeyEmpty),
-        1..=KEY_BYTES_MAX => (value.len() > VALUE_BYTES_MAX).then_some(ReplyStatus::ValueTooLarge),
+        1..=KEY_BYTES_MAX => (value.len() > value_bytes_max).then_some(ReplyStatus::ValueTooLarge),
         _ => Some(ReplyStatus::KeyTooLong),
     }
 }

@@ -164,3 +164,58 @@ fn an_abandoned_wait_leaves_nothing_behind() {
     push(&changes, [change(1, b"a")], 1);
     assert!(kept.now_or_never().is_some());
 }
+
+#[test]
+fn large_revisions_push_out_only_their_own_values() {
+    let changes = Changes::new(10_000);
+    let sized = |revision, key, bytes| Change {
+        value: Some(vec![0; bytes].into()),
+        ..change(revision, key)
+    };
+    let lengths = |read: Result<(Vec<TypedChange>, Revision), Trimmed>| {
+        let changes = read
+            .map_err(|trimmed| trimmed.kept_from.get())?
+            .0
+            .into_iter();
+        Ok::<Vec<_>, u64>(
+            changes
+                .map(|(it, _)| it.value.map(|value| value.len()))
+                .collect(),
+        )
+    };
+    let (long, start) = (VALUE_BYTES_MAX + 1, Revision::new(0));
+    let usual = |key| lengths(changes.read_typed(&prefix(key), start, usize::MAX));
+    let large = |key| lengths(changes.read_with_large(&prefix(key), start, usize::MAX));
+    push(
+        &changes,
+        [change(1, b"a"), sized(2, b"b", long), change(2, b"c")],
+        2,
+    );
+    assert_eq!(usual(b""), Ok(vec![Some(5), None, Some(5)]));
+    assert_eq!(large(b""), Ok(vec![Some(5), Some(long), Some(5)]));
+
+    push(&changes, [sized(3, b"d", long), change(4, b"a")], 4);
+    assert_eq!(large(b"a"), Ok(vec![Some(5), Some(5)]));
+    assert_eq!(large(b"d"), Ok(vec![Some(long)]));
+    assert_eq!((usual(b"b"), large(b"b")), (Ok(vec![None]), Err(2)));
+    assert_eq!(usual(b"c"), Err(2));
+
+    push(&changes, [sized(5, b"e", 9_800), change(6, b"a")], 6);
+    let state = changes.lock();
+    assert_eq!((state.kept.len(), state.bytes), (2, 9_805 + 2 * 97));
+    assert!(state.large.is_empty() && state.stripped.is_empty());
+}
+
+#[test]
+fn an_older_large_revision_keeps_its_values_while_they_fit() {
+    let changes = Changes::new(2 * VALUE_BYTES_MAX);
+    let value = Some(Bytes::from(vec![0; VALUE_BYTES_MAX + 1]));
+    for revision in 1..=3 {
+        let mut large = change(revision, b"k");
+        large.value.clone_from(&value);
+        push(&changes, [large], revision);
+    }
+    let read = |after| changes.read_with_large(&prefix(b""), Revision::new(after), usize::MAX);
+    assert!(read(0).is_err());
+    assert_eq!(read(1).unwrap().0.len(), 2);
+}

@@ -9,7 +9,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::codec::{DecodeError, SliceReader, length_u32, shared};
 use super::ids::SessionId;
 use super::limits::{
-    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, COMMAND_HEAD_BYTES_MIN, COMMAND_IDENTITY_BYTES,
+    COMMAND_HEAD_BYTES_MAX, COMMAND_HEAD_BYTES_MIN, COMMAND_IDENTITY_BYTES, LARGE_COMMAND_BYTES_MAX,
 };
 
 /// What a command does. The numbers are part of the log format; all of them are reserved in
@@ -225,7 +225,7 @@ impl<'a> CommandRef<'a> {
             }
             head.identity = Some(identity);
         }
-        if body_bytes > COMMAND_BYTES_MAX {
+        if body_bytes > LARGE_COMMAND_BYTES_MAX {
             return Err(reader.malformed());
         }
         Ok(Self {

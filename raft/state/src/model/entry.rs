@@ -7,7 +7,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::codec::{DecodeError, SliceReader, length_u32};
 use super::ids::StampMillis;
-use super::limits::{COMMAND_BYTES_MAX, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX};
+use super::limits::{
+    ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX, LARGE_COMMAND_BYTES_MAX, LARGE_ENTRY_BYTES_MAX,
+};
 use super::sub_batch::{SUB_BATCH_HEAD_BYTES, SubBatch};
 
 /// The first byte of an entry of version 1.
@@ -17,7 +19,7 @@ pub(crate) const ENTRY_VERSION: u8 = 1;
 const ENTRY_HEAD_BYTES: usize = 1 + 8 + 4;
 
 const _: () = assert!(
-    ENTRY_HEAD_BYTES + SUB_BATCH_HEAD_BYTES + COMMAND_BYTES_MAX <= ENTRY_BYTES_MAX,
+    ENTRY_HEAD_BYTES + SUB_BATCH_HEAD_BYTES + LARGE_COMMAND_BYTES_MAX <= LARGE_ENTRY_BYTES_MAX,
     "the largest command is a legal entry"
 );
 
@@ -25,7 +27,7 @@ const _: () = assert!(
 ///
 /// Invariants:
 /// - At most [`ENTRY_COMMANDS_MAX`] commands in total.
-/// - At most [`ENTRY_BYTES_MAX`] bytes when encoded.
+/// - At most [`LARGE_ENTRY_BYTES_MAX`] bytes when encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Replicated time when the entry was proposed.
@@ -58,7 +60,8 @@ impl Entry {
         reader.version(ENTRY_VERSION)?;
         let stamp = StampMillis::new(reader.u64()?);
         let count = reader.length()?;
-        if bytes.len() > ENTRY_BYTES_MAX || count > reader.remaining() / SUB_BATCH_HEAD_BYTES {
+        if bytes.len() > LARGE_ENTRY_BYTES_MAX || count > reader.remaining() / SUB_BATCH_HEAD_BYTES
+        {
             return Err(reader.malformed());
         }
         let mut sub_batches = Vec::with_capacity(count);

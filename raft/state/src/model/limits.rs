@@ -7,11 +7,20 @@
 /// prefix around it.
 pub const KEY_BYTES_MAX: usize = 32 << 10;
 
-/// Longest value: one command stays below [`COMMAND_BYTES_MAX`] with its longest key.
+/// Longest value below feature version 12: one command stays below [`COMMAND_BYTES_MAX`] with its longest key.
 pub const VALUE_BYTES_MAX: usize = 8 << 20;
 
-/// Longest encoded command: the longest value plus a key, a head and an expected value's digest.
+/// Longest encoded command below feature version 12: the longest value plus a key, a head and an expected value's digest.
 pub const COMMAND_BYTES_MAX: usize = 9 << 20;
+
+/// Longest value from feature version 12.
+pub const LARGE_VALUE_BYTES_MAX: usize = kelp_wire::LARGE_VALUE_BYTES_MAX;
+
+/// Longest encoded command from feature version 12: two of the longest values with their keys.
+pub const LARGE_COMMAND_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_MAX + (1 << 20);
+
+/// Longest encoded entry from feature version 12, and the limit of the decoders.
+pub const LARGE_ENTRY_BYTES_MAX: usize = LARGE_COMMAND_BYTES_MAX + (64 << 10);
 
 /// Size at which a batch of commands stops growing: large enough that one fsync is shared by
 /// thousands of commands, small enough that an entry is sent and applied within a few milliseconds.
@@ -36,8 +45,8 @@ pub const TRANSACTION_RANGE_KEYS_MAX: u32 = 1_000;
 /// Most index entries per sweep. Each may need a disk read, which delays later commands.
 pub const SWEEP_KEYS_MAX: u32 = 1_000;
 
-/// Largest reply of a transaction: the longest value plus the result headers.
-pub(crate) const TRANSACTION_REPLY_BYTES_MAX: usize = VALUE_BYTES_MAX + (32 << 10);
+/// What the reply of a transaction may have besides the longest value: the result headers.
+pub(crate) const TRANSACTION_HEADERS_BYTES_MAX: usize = 32 << 10;
 
 /// Limits an entry's work beyond its own size: bytes copied by appends, keys visited by range
 /// deletes. Without it a small entry could cause unbounded writes on every replica. It allows
@@ -56,7 +65,7 @@ pub(crate) const SESSION_REPLY_BYTES_MAX: usize = 4 << 10;
 /// Most bytes of long values that are kept for one session.
 pub(crate) const SESSION_LONG_BYTES_MAX: u32 = 256 << 10;
 
-/// Longest encoded entry: one command of the maximum size plus headers.
+/// Longest encoded entry below feature version 12: one command of the maximum size plus headers.
 pub const ENTRY_BYTES_MAX: usize = COMMAND_BYTES_MAX + (64 << 10);
 
 /// Longest head of an encoded command: opcode, database, flags, body length and identity.

@@ -12,6 +12,7 @@ use super::command::{Command, CommandHead, Commands};
 use super::ids::{BatchNumber, NodeId};
 use super::limits::{
     COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MIN, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX,
+    LARGE_COMMAND_BYTES_MAX,
 };
 use super::operation::OperationRef;
 
@@ -33,7 +34,7 @@ pub struct SubBatchId {
 ///
 /// Invariants (decoding checks the limits, [`check_commands`](Self::check_commands) the count):
 /// - `command_count` is the number of commands in `commands`, at most [`ENTRY_COMMANDS_MAX`].
-/// - `commands` is at most [`COMMAND_BYTES_MAX`] long.
+/// - `commands` is at most [`LARGE_COMMAND_BYTES_MAX`] long.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubBatch {
     /// Its id.
@@ -90,7 +91,7 @@ impl SubBatch {
         let count = usize::try_from(command_count).map_err(|_| reader.malformed())?;
         let fits = count <= ENTRY_COMMANDS_MAX
             && count <= commands_bytes / COMMAND_HEAD_BYTES_MIN
-            && commands_bytes <= COMMAND_BYTES_MAX;
+            && commands_bytes <= LARGE_COMMAND_BYTES_MAX;
         if !fits || batch < BatchNumber::FIRST {
             return Err(reader.malformed());
         }

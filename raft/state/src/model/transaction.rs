@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::codec::{SliceReader, length_u32};
 use super::command::CommandOpcode;
 use super::condition::{self, ConditionRef};
-use super::limits::{TRANSACTION_OPERATIONS_MAX, TRANSACTION_REPLY_BYTES_MAX};
+use super::limits::{TRANSACTION_HEADERS_BYTES_MAX, TRANSACTION_OPERATIONS_MAX, VALUE_BYTES_MAX};
 use super::operation::{OperationError, OperationRef, put_key};
 use super::parts::{Parts, PartsBuilder};
 use super::reply::CommandReply;
@@ -160,19 +160,30 @@ fn is_allowed(opcode: CommandOpcode) -> bool {
 /// Builds the reply to a transaction.
 pub(crate) struct TransactionReply {
     bytes: BytesMut,
+    /// The limit for its values. It rises to `value_bytes_max` with the first large one, so that a
+    /// transaction without those is answered as at every feature version.
+    values_bytes_max: usize,
+    value_bytes_max: usize,
 }
 
 /// The reply would exceed its size limit.
 pub(crate) struct ReplyFull;
 
 impl TransactionReply {
-    pub(crate) fn new(holds: bool) -> Self {
-        let bytes = BytesMut::from(&[u8::from(holds)][..]);
-        Self { bytes }
+    pub(crate) fn new(holds: bool, features: u32) -> Self {
+        Self {
+            bytes: BytesMut::from(&[u8::from(holds)][..]),
+            values_bytes_max: VALUE_BYTES_MAX,
+            value_bytes_max: crate::features::value_bytes_max(features),
+        }
     }
 
     pub(crate) fn push(&mut self, reply: &CommandReply) -> Result<(), ReplyFull> {
-        if self.bytes.len() + reply.value.len() > TRANSACTION_REPLY_BYTES_MAX {
+        if reply.value.len() > VALUE_BYTES_MAX {
+            self.values_bytes_max = self.value_bytes_max;
+        }
+        let bytes_max = self.values_bytes_max + TRANSACTION_HEADERS_BYTES_MAX;
+        if self.bytes.len() + reply.value.len() > bytes_max {
             return Err(ReplyFull);
         }
         self.bytes.put_u8(reply.status.get());

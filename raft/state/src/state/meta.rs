@@ -167,7 +167,7 @@ impl MembershipRecord {
 pub struct Limits {
     /// Longest user key.
     pub key_bytes_max: u32,
-    /// Longest value.
+    /// Longest value. The default doubles at feature version 12.
     pub value_bytes_max: u32,
 }
 

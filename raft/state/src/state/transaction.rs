@@ -31,7 +31,7 @@ impl StateView {
                 break;
             }
         }
-        let mut answer = TransactionReply::new(holds);
+        let mut answer = TransactionReply::new(holds, crate::SIZES_FEATURES);
         for operation in transaction.operations(holds) {
             let OperationRef::Get { key } = operation else {
                 continue;

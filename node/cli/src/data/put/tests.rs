@@ -10,5 +10,8 @@ fn a_value_keeps_its_line_feed() {
 #[test]
 fn an_endless_value_is_cut_one_byte_over_the_limit() {
     let endless = std::io::repeat(b'x');
-    assert_eq!(read_value(endless).unwrap().len(), VALUE_BYTES_MAX + 1);
+    assert_eq!(
+        read_value(endless).unwrap().len(),
+        LARGE_VALUE_BYTES_MAX + 1
+    );
 }

@@ -131,7 +131,7 @@ async fn large_requests_pass_and_oversize_ones_are_refused() {
     assert_eq!(small.await.unwrap().len(), 100);
     assert_eq!(large.await.unwrap().len(), 3 * 1024 * 1024);
     assert_eq!(small_again.await.unwrap().len(), 20_000);
-    let refused = call(crate::peer::FRAME_BYTES_MAX).await;
+    let refused = call(crate::peer::frame::LARGE_FRAME_BYTES_MAX).await;
     assert!(matches!(refused, Err(BusError::Unreachable(_))));
 }
 

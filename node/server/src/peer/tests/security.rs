@@ -181,7 +181,7 @@ async fn frame_over_the_limit_ends_the_connection() {
     let node = TestNode::start(1).await;
     let stream = node.connect_as(2).await;
     let pipe = say_hello(stream, &hello(2, 1), FrameKind::Welcome).await;
-    let length = u32::try_from(crate::peer::FRAME_BYTES_MAX + 1).unwrap();
+    let length = u32::try_from(crate::peer::frame::LARGE_FRAME_BYTES_MAX + 1).unwrap();
     let mut stream = pipe.into_stream();
     stream.write_all(&length.to_be_bytes()).await.unwrap();
     stream.flush().await.unwrap();

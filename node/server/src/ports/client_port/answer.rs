@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_raft::{CommandReply, LogIndex, ReplyStatus};
 use kelp_wire::{
-    CollectionType, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, HelloReply, LeaderHint,
-    Opcode, REPLY_BYTES_MAX, RequestId, Response, ResponseFields, SessionToken, Status,
-    encode_error, encode_response,
+    CollectionType, FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION,
+    HelloReply, LeaderHint, Opcode, OperationResult, RESPONSE_VALUE_BYTES_MAX, RequestId, Response,
+    ResponseFields, SessionToken, Status, TransactionReply, encode_error, encode_response,
 };
 
 use super::read::{EPOCH, FRAME_BYTES_TARGET};
@@ -24,7 +24,7 @@ const ANSWER_LOST: &str = "the write was executed, but its answer is no longer k
 pub(super) fn hello_reply(port: &PortContext, client_features: u32) -> HelloReply {
     HelloReply {
         version: HELLO_VERSION,
-        features: client_features & (FEATURE_REDIS | FEATURE_STOP_NOTICE),
+        features: client_features & (FEATURE_REDIS | FEATURE_STOP_NOTICE | FEATURE_LARGE_VALUES),
         cluster: port.cluster,
         node: port.node,
     }
@@ -39,13 +39,55 @@ pub(super) fn stop_notice(out: &mut BytesMut) {
 
 /// Appends a reply with only a value.
 pub(super) fn value(out: &mut BytesMut, mark: RequestMark, value: &[u8]) {
-    encode_response(
+    put_response(
         out,
         &Response {
             value,
             ..Response::new(mark.id, mark.opcode, Status::Ok)
         },
     );
+}
+
+/// Appends a response, in several frames if its value does not fit into one.
+#[inline]
+pub(super) fn put_response(out: &mut BytesMut, response: &Response<'_>) {
+    if response.value.len() <= RESPONSE_VALUE_BYTES_MAX {
+        return encode_response(out, response);
+    }
+    put_parts(out, response);
+}
+
+/// Appends a response whose value is not empty, in frames of the usual size.
+fn put_parts(out: &mut BytesMut, response: &Response<'_>) {
+    /// More than the header and the fields of a frame.
+    const OVERHEAD_BYTES: usize = 256;
+    let mut parts = response.value.chunks(FRAME_BYTES_TARGET);
+    out.reserve(response.value.len() + response.key.len() + parts.len() * OVERHEAD_BYTES);
+    while let Some(value) = parts.next() {
+        let is_last = parts.len() == 0;
+        let part = Response {
+            more: response.more || !is_last,
+            key: if is_last { response.key } else { &[] },
+            value,
+            ..*response
+        };
+        encode_response(out, &part);
+    }
+}
+
+/// Appends the refusal to return a value of `bytes`, which is more than the client takes.
+pub(super) fn too_long(out: &mut BytesMut, mark: RequestMark, bytes: usize) -> Status {
+    let bytes_max = mark.value_bytes_max();
+    let text = format!("value of {bytes} bytes is over this client's limit of {bytes_max}");
+    plain_refusal(out, mark, Status::TooLarge, &text);
+    Status::TooLarge
+}
+
+/// Whether the answer of a transaction has a value that the client does not take.
+pub(super) fn has_long_value(mark: RequestMark, answer: &[u8]) -> bool {
+    let is_long = |result: &OperationResult<'_>| result.value.len() > mark.value_bytes_max();
+    answer.len() > mark.value_bytes_max()
+        && TransactionReply::decode(answer).is_some_and(|reply| reply.results.iter().any(is_long))
 }
 
 /// Appends a refusal, with hints if it is retryable.
@@ -128,6 +170,13 @@ fn command_reply(
     if status.is_error() {
         return refused_command(out, mark, reply.status);
     }
+    if has_long_value(mark, &reply.value) {
+        let bytes_max = mark.value_bytes_max();
+        let text =
+            format!("the write was executed, but its answer has a value over {bytes_max} bytes");
+        plain_refusal(out, mark, Status::AnswerLost, &text);
+        return Status::AnswerLost;
+    }
     let revision = reply.revision;
     let fields = ResponseFields {
         revision: (revision.get() > 0).then_some(revision),
@@ -142,7 +191,7 @@ fn command_reply(
         value: &reply.value,
         ..Response::new(mark.id, mark.opcode, status)
     };
-    encode_response(out, &response);
+    put_response(out, &response);
     status
 }
 
@@ -158,8 +207,9 @@ pub(super) fn redis_read(
     value: &[u8],
     token: Option<SessionToken>,
 ) -> Status {
-    if value.len() > REPLY_BYTES_MAX {
-        let text = format!("the reply is over {REPLY_BYTES_MAX} bytes; ask for less");
+    let bytes_max = mark.reply_bytes_max();
+    if value.len() > bytes_max {
+        let text = format!("the reply is over {bytes_max} bytes; ask for less");
         plain_refusal(out, mark, Status::TooLarge, &text);
         return Status::TooLarge;
     }
@@ -174,8 +224,9 @@ pub(super) fn redis_written(
     value: Option<&[u8]>,
     index: LogIndex,
 ) -> Status {
+    let bytes_max = mark.reply_bytes_max();
     let text = match value {
-        Some(value) if value.len() <= REPLY_BYTES_MAX => {
+        Some(value) if value.len() <= bytes_max => {
             let token = SessionToken {
                 index: index.get(),
                 epoch: EPOCH,
@@ -183,9 +234,7 @@ pub(super) fn redis_written(
             put_frames(out, mark, value, Some(token));
             return Status::Ok;
         }
-        Some(_) => {
-            &format!("the write was executed, but its answer is over {REPLY_BYTES_MAX} bytes")
-        }
+        Some(_) => &format!("the write was executed, but its answer is over {bytes_max} bytes"),
         None => ANSWER_LOST,
     };
     plain_refusal(out, mark, Status::AnswerLost, text);
@@ -195,12 +244,8 @@ pub(super) fn redis_written(
 /// Appends a value that is not empty, in as many frames as it needs.
 fn put_frames(out: &mut BytesMut, mark: RequestMark, value: &[u8], token: Option<SessionToken>) {
     let mut response = Response::new(mark.id, mark.opcode, Status::Ok);
-    response.fields.token = token;
-    let mut parts = value.chunks(FRAME_BYTES_TARGET);
-    while let Some(part) = parts.next() {
-        (response.value, response.more) = (part, parts.len() > 0);
-        encode_response(out, &response);
-    }
+    (response.fields.token, response.value) = (token, value);
+    put_parts(out, &response);
 }
 
 /// Appends the error of a refused command.
@@ -226,13 +271,15 @@ fn text_of(status: ReplyStatus) -> &'static str {
         }
         ReplyStatus::KeyEmpty => "key is empty",
         ReplyStatus::KeyTooLong => "key is over the limit of the cluster",
-        ReplyStatus::ValueTooLarge => "value is over the limit of the cluster",
+        ReplyStatus::ValueTooLarge => {
+            "value is over the limit of the cluster: 16 MiB, or 8 MiB until all members are upgraded"
+        }
         ReplyStatus::Forbidden => {
             "the user has just lost the right to do that; nothing was executed"
         }
         ReplyStatus::TransactionTooLarge => {
             "the transaction would remove more than 1,000 keys of one range, or answer with more than \
-             8 MiB, or read more than 64 MiB"
+             8 MiB (16 MiB with a larger value), or read more than 64 MiB"
         }
         _ => "the command is malformed",
     }

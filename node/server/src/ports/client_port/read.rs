@@ -18,7 +18,7 @@ use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_seams::Monotonic;
 use kelp_wire::{
     CollectionType, Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanEntry,
-    SessionToken, Status, VALUE_BYTES_MAX, encode_response,
+    SessionToken, Status, encode_response,
 };
 
 use super::answer;
@@ -44,6 +44,9 @@ const SKIPPED_INLINE_MAX: usize = 1 << 11;
 
 /// The limit is checked after this many consecutive deleted keys.
 const SKIPPED_STEP: usize = 64;
+
+/// A value that is left out for its length counts as this many deleted keys: it takes as long to read.
+const SKIPPED_PER_LONG_VALUE: usize = SKIPPED_MAX / 8;
 
 /// The epoch of every session token.
 pub(super) const EPOCH: u64 = 0;
@@ -169,7 +172,9 @@ impl Read {
             Self::Scan(job) if view.is_in_memory() && job.bytes_max <= bytes_max => {
                 job.serve(view, mark, out, SKIPPED_INLINE_MAX, false)
             }
-            Self::Transaction { .. } if view.is_in_memory() && VALUE_BYTES_MAX <= bytes_max => {
+            Self::Transaction { .. }
+                if view.is_in_memory() && mark.value_bytes_max() <= bytes_max =>
+            {
                 self.serve(view, mark, ReadLimit::NONE, out)
             }
             Self::Scan(_) | Self::Transaction { .. } | Self::Redis { .. } => Ok(None),
@@ -231,7 +236,7 @@ impl Read {
 
 /// The answer of a transaction, which has no revision when it changed nothing.
 fn answered(answer: Option<&[u8]>, mark: RequestMark, out: &mut BytesMut) -> Status {
-    let Some(value) = answer else {
+    let Some(value) = answer.filter(|answer| !answer::has_long_value(mark, answer)) else {
         return answer::refused_command(out, mark, ReplyStatus::TransactionTooLarge);
     };
     answer::value(out, mark, value);
@@ -265,6 +270,9 @@ fn get(
         encode_response(out, &absent);
         return Ok(Status::NotFound);
     };
+    if !without_value && record.value.len() > mark.value_bytes_max() {
+        return Ok(answer::too_long(out, mark, record.value.len()));
+    }
     let fields = ResponseFields {
         time_left: view.time_left(&record)?,
         token: token(view)?,
@@ -275,7 +283,7 @@ fn get(
         value: if without_value { &[] } else { &record.value },
         ..Response::new(mark.id, mark.opcode, Status::Ok)
     };
-    encode_response(out, &found);
+    answer::put_response(out, &found);
     Ok(Status::Ok)
 }
 
@@ -359,7 +367,13 @@ impl ScanJob {
         let mut cursor = Bytes::new();
         let mut steps = self.steps(view, mark);
         while let Some(found) = steps.next() {
-            let (key, record) = match found? {
+            let found = match found? {
+                ScanStep::Record(key, record) if self.omits(&record, mark) => {
+                    ScanStep::Passed(SKIPPED_PER_LONG_VALUE, key)
+                }
+                found => found,
+            };
+            let (key, record) = match found {
                 ScanStep::Record(key, record) => (key, record),
                 ScanStep::Passed(count, through) => {
                     passed += count;
@@ -409,6 +423,11 @@ impl ScanJob {
         let revision = view.revision()?;
         put_frame(out, mark, &frame, Some((&cursor, revision)));
         Ok(Some(Status::Ok))
+    }
+
+    /// Whether the page leaves out a key because the client does not take its value.
+    fn omits(&self, record: &Record, mark: RequestMark) -> bool {
+        !self.keys_only && record.value.len() > mark.value_bytes_max()
     }
 
     fn steps(&self, view: &StateView, mark: RequestMark) -> ScanSteps {
@@ -477,7 +496,7 @@ pub(super) fn put_frame(
         value: entries,
         ..Response::new(mark.id, mark.opcode, Status::Ok)
     };
-    encode_response(out, &response);
+    answer::put_response(out, &response);
 }
 
 #[cfg(test)]

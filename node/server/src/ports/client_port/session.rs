@@ -16,11 +16,12 @@ pub(super) mod translate;
 use std::error::Error;
 use std::sync::Arc;
 
-use kelp_raft::{LogIndex, ReadError, ReplyStatus, StateError, StateView};
+use kelp_raft::{LogIndex, ReadError, ReplyStatus, StateError, StateView, copy_step};
 use kelp_seams::Monotonic;
 use kelp_wire::{
-    Decode, FrameError, FrameFault, FrameLimits, Opcode, RequestHeader, RequestId, Status,
-    decode_extended, decode_request,
+    Decode, FrameError, FrameFault, FrameLimits, LARGE_REPLY_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
+    Opcode, REPLY_BYTES_MAX, RequestHeader, RequestId, Status, VALUE_BYTES_MAX, decode_extended,
+    decode_request,
 };
 use tokio::sync::watch;
 
@@ -33,7 +34,7 @@ use crate::observe::RequestKind;
 use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
-use crate::ports::connections::connection::{Frame, ProtocolSession};
+use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::{Lane, LaneRefusal, RequestOutcome};
@@ -48,6 +49,7 @@ const BROKEN_READ: &str = "this node cannot read its storage; try another node";
 
 /// The metadata of a request, for its reply and the metrics.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct RequestMark {
     pub(crate) id: RequestId,
     pub(crate) opcode: Opcode,
@@ -63,8 +65,31 @@ pub(crate) struct RequestMark {
     pub(crate) waits: bool,
     /// Whether it has the option `redis`: a scan or watch with types, or Redis commands.
     pub(crate) is_redis: bool,
+    /// Whether the hello has agreed on large values.
+    pub(crate) takes_large: bool,
     /// The opcode of a transaction does not say whether it writes.
     pub(crate) kind: RequestKind,
+}
+
+impl RequestMark {
+    /// The longest value that the client takes. For it, a longer string has no plain value: a get
+    /// is refused, a scan with values skips the key, and a watch reports it as gone.
+    pub(crate) fn value_bytes_max(&self) -> usize {
+        if self.takes_large {
+            LARGE_VALUE_BYTES_MAX
+        } else {
+            VALUE_BYTES_MAX
+        }
+    }
+
+    /// The longest reply that the client takes.
+    pub(crate) fn reply_bytes_max(&self) -> usize {
+        if self.takes_large {
+            LARGE_REPLY_BYTES_MAX
+        } else {
+            REPLY_BYTES_MAX
+        }
+    }
 }
 
 pub(crate) struct Session {
@@ -81,6 +106,10 @@ pub(crate) struct Session {
     slot: Option<ClientSlot>,
     /// The hello asked for it. To other clients, id 0 may be one of their requests.
     wants_stop_notice: bool,
+    /// The hello has agreed on large values.
+    takes_large: bool,
+    /// What is still to come of a frame that was refused for its length.
+    skipped_bytes: u64,
 }
 
 impl ProtocolSession for Session {
@@ -156,7 +185,12 @@ impl ProtocolSession for Session {
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
-        let limits = if self.is_greeted() {
+        if self.skipped_bytes > 0 {
+            return self.skip(input);
+        }
+        let limits = if self.takes_large {
+            FrameLimits::LARGE
+        } else if self.is_greeted() {
             FrameLimits::FULL
         } else {
             FrameLimits::BEFORE_HELLO
@@ -169,13 +203,28 @@ impl ProtocolSession for Session {
                 request,
             }) => {
                 let request = decode_extended(request, &input[..consumed], &limits);
-                let flow = self.request(id, opcode, consumed, request);
+                let flow = copy_step(consumed, || self.request(id, opcode, consumed, request));
                 flow.map_or(Frame::Later, |flow| Frame::Taken {
                     bytes: consumed,
                     flow,
                 })
             }
             Ok(Decode::Incomplete { needed }) => Frame::Incomplete { needed },
+            Err(
+                error @ FrameError {
+                    fault: FrameFault::FrameTooLong { bytes, .. },
+                    ..
+                },
+            ) if self.takes_large => {
+                self.refuse_invalid(
+                    error.id,
+                    error.opcode,
+                    error.status(),
+                    &error.fault.to_string(),
+                );
+                self.skipped_bytes = bytes;
+                self.skip(input)
+            }
             Err(error) => {
                 tracing::debug!(%error, "client sent a malformed frame");
                 if !self.is_greeted() {
@@ -256,6 +305,21 @@ impl Session {
             port,
             slot: None,
             wants_stop_notice: false,
+            takes_large: false,
+            skipped_bytes: 0,
+        }
+    }
+
+    /// Drops the part of a refused frame that has arrived.
+    fn skip(&mut self, input: &[u8]) -> Frame {
+        let left = usize::try_from(self.skipped_bytes).unwrap_or(usize::MAX);
+        match left.min(input.len()) {
+            0 => Frame::Incomplete { needed: 1 },
+            bytes => {
+                self.skipped_bytes -= bytes as u64;
+                let flow = Flow::Continue;
+                Frame::Taken { bytes, flow }
+            }
         }
     }
 

@@ -155,6 +155,9 @@ impl WatchJob {
         }
         let sizes = changes.iter().map(|(change, _)| watch_change(change));
         let bytes: usize = sizes.map(|change| change.encoded_bytes()).sum();
+        if bytes > self.mark.reply_bytes_max() {
+            return Err(Trimmed { kept_from: through }.into());
+        }
         let Some(after) = self.after.filter(|_| bytes > UNRESERVED_BYTES_MAX) else {
             return Ok((changes, through));
         };
@@ -166,12 +169,24 @@ impl WatchJob {
         drop(changes);
         let reserved = self.port.budget.reserve(bytes).await;
         *share = Some(reserved.ok_or(WatchFailure::NoMemory)?);
-        let changes = self.port.replica.raft.changes();
-        let (changes, through) = changes.read_typed(&self.watched, after, bytes)?;
+        let (changes, through) = self.read(after, bytes.min(self.bytes_max))?;
         if changes.iter().any(is_in_segments) {
             return self.whole_changes(after, share).await;
         }
         Ok((changes, through))
+    }
+
+    fn read(
+        &self,
+        after: Revision,
+        bytes_max: usize,
+    ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
+        let changes = self.port.replica.raft.changes();
+        if self.mark.takes_large {
+            changes.read_with_large(&self.watched, after, bytes_max)
+        } else {
+            changes.read_typed(&self.watched, after, bytes_max)
+        }
     }
 
     /// Like `reserved_changes`, for changes whose values must be read from the state.
@@ -230,7 +245,7 @@ impl WatchJob {
         let change = async {
             let mut seen = after;
             loop {
-                let (news, through) = changes.read_typed(&self.watched, after, self.bytes_max)?;
+                let (news, through) = self.read(after, self.bytes_max)?;
                 if !news.is_empty() || changes.is_closed() {
                     return Ok::<_, WatchFailure>((news, through));
                 }
@@ -242,7 +257,7 @@ impl WatchJob {
             return changed;
         }
         self.confirmed(CONFIRM_TIME_MAX).await?;
-        Ok(changes.read_typed(&self.watched, after, self.bytes_max)?)
+        Ok(self.read(after, self.bytes_max)?)
     }
 
     /// A revision that includes everything that is committed by now.

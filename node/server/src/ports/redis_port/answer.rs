@@ -2,7 +2,7 @@
 //!
 //! `CLUSTERDOWN` and `TRYAGAIN` mean that the write was not executed; `INDOUBT` that it may be.
 
-use kelp_raft::{CommandReply, ReplyStatus, VALUE_BYTES_MAX};
+use kelp_raft::{CommandReply, ReplyStatus, value_bytes_max};
 use kelp_redis::Error;
 use kelp_wire::RespEncoder;
 
@@ -61,6 +61,9 @@ pub(super) fn error_text(
     port: &PortContext,
 ) -> Option<String> {
     match outcome {
+        WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::ValueTooLarge => {
+            Some(too_large_text(port.replica.raft.features()))
+        }
         WriteOutcome::Done { reply, .. } => refusal_text(reply),
         WriteOutcome::Executed if answer == Answer::Ok => None,
         other => Some(outcome_text(other, port)),
@@ -129,15 +132,16 @@ pub(super) fn refusal_text(reply: &CommandReply) -> Option<String> {
         }
         ReplyStatus::KeyEmpty => "ERR the key is empty",
         ReplyStatus::KeyTooLong => "ERR the key is too long",
-        ReplyStatus::ValueTooLarge => return Some(too_large_text()),
+        ReplyStatus::ValueTooLarge => "ERR string exceeds maximum allowed size",
         ReplyStatus::Forbidden => "NOPERM this user may not do that",
         status => return Some(format!("ERR refused: {status:?}")),
     };
     Some(text.to_owned())
 }
 
-pub(super) fn too_large_text() -> String {
-    format!("ERR string exceeds maximum allowed size ({VALUE_BYTES_MAX} bytes)")
+pub(super) fn too_large_text(features: u32) -> String {
+    let bytes_max = value_bytes_max(features);
+    format!("ERR string exceeds maximum allowed size ({bytes_max} bytes)")
 }
 
 fn done(encoder: &mut RespEncoder<'_>, answer: Answer, reply: &CommandReply) {

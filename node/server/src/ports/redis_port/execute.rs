@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::{
-    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, ReplyStatus, Revision,
-    StateError, StateView,
+    COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, Raft, ReplyStatus, Revision, StateError,
+    StateView, VALUE_BYTES_MAX, command_bytes_max,
 };
 use kelp_redis::acl::Rights;
 use kelp_redis::table::Spec;
@@ -30,10 +30,6 @@ use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::replica::proposer::outbox::WriteOutcome;
-
-/// The largest encoded request.
-pub(super) const REQUEST_BYTES_MAX: usize =
-    COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES;
 
 /// About 200,000 set members, or a second.
 const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
@@ -72,11 +68,11 @@ impl Executed {
 }
 
 impl Call {
-    /// The body of the log command, and the time that it may take.
-    pub(super) fn encode(&self) -> Result<(Bytes, Duration)> {
+    /// The body of the log command, and the time that it may take, within the limit of `raft`.
+    pub(super) fn encode(&self, raft: &Raft) -> Result<(Bytes, Duration)> {
         let body = self.request.encode();
-        if body.len() > REQUEST_BYTES_MAX {
-            return Err(request_too_large());
+        if body.len() > VALUE_BYTES_MAX && body.len() > request_bytes_max(raft.features()) {
+            return Err(request_too_large(raft.features()));
         }
         let arguments: usize = self.request.commands.iter().map(Vec::len).sum();
         let seconds = (body.len() >> 20) + arguments / 4_000;
@@ -306,8 +302,14 @@ impl WritingScripts {
     }
 }
 
-pub(super) fn request_too_large() -> Error {
+/// The largest encoded request at a feature version.
+fn request_bytes_max(features: u32) -> usize {
+    command_bytes_max(features) - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES
+}
+
+pub(super) fn request_too_large(features: u32) -> Error {
+    let bytes_max = request_bytes_max(features);
     Error::new(format!(
-        "ERR the keys and values are over {REQUEST_BYTES_MAX} bytes together"
+        "ERR the keys and values are over {bytes_max} bytes together"
     ))
 }

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
-use kelp_raft::{SyncMode, SyncModeError, VALUE_BYTES_MAX};
+use kelp_raft::{SyncMode, SyncModeError, value_bytes_max};
 use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::refusal;
@@ -280,7 +280,10 @@ impl RedisContext {
             ("databases", DATABASE_COUNT.to_string()),
             ("maxclients", self.port.slots.client_count_max().to_string()),
             ("port", self.address.port().to_string()),
-            ("proto-max-bulk-len", VALUE_BYTES_MAX.to_string()),
+            (
+                "proto-max-bulk-len",
+                value_bytes_max(raft.features()).to_string(),
+            ),
         ];
         let numbers = NUMBERS
             .iter()

@@ -58,7 +58,7 @@ impl RedisContext {
                 "TRYAGAIN this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
             )));
         }
-        let (request, time_max) = call.encode()?;
+        let (request, time_max) = call.encode(&replica.raft)?;
         let command = Operation::Redis { request }.command(call.database);
         let since = replica.clock.monotonic();
         loop {

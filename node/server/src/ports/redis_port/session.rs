@@ -35,6 +35,7 @@ mod rights;
 mod scan;
 mod scripts;
 mod server;
+mod sizes;
 mod stores;
 mod subscribe;
 mod tasks;
@@ -47,10 +48,10 @@ mod writes;
 
 use std::sync::Arc;
 
-use kelp_raft::{ReadError, StateView};
+use kelp_raft::{ReadError, StateView, copy_step};
 use kelp_redis::command::Command;
 use kelp_seams::Monotonic;
-use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
+use kelp_wire::{RespError, RespLimits, RespParser, RespStep, RespVersion};
 
 use super::RedisContext;
 use super::answer::Answer;
@@ -136,6 +137,8 @@ pub(super) struct Session {
     /// Whether it came through the cluster-mode port.
     is_cluster: bool,
     parser: RespParser,
+    /// While it is set, the input belongs to a command that is refused for its size.
+    oversized: Option<Box<sizes::Oversized>>,
     input: Input,
     version: RespVersion,
     database: u8,
@@ -295,13 +298,16 @@ impl ProtocolSession for Session {
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
+        if self.oversized.is_some() {
+            return self.skip_oversized(input);
+        }
         if guard::is_binary(input) && self.replies.is_unused() {
             let detail = "it speaks the protocol of the client port";
             guard::note_wrong_protocol(&self.context, &self.login.caller, &detail);
             self.closing_message(guard::BINARY);
             return Frame::Broken;
         }
-        let fresh = RespParser::new(RespLimits::NODE);
+        let fresh = RespParser::new(RespLimits::LARGE);
         let mut parser = std::mem::replace(&mut self.parser, fresh);
         let frame = match parser.parse(input) {
             Ok(RespStep::Command {
@@ -310,7 +316,7 @@ impl ProtocolSession for Session {
             }) => {
                 self.pass.begin_command(consumed, input.len());
                 let flow = match arguments.get(0) {
-                    Some(name) => self.command(name, arguments, consumed),
+                    Some(name) => copy_step(consumed, || self.command(name, arguments, consumed)),
                     None => Some(Flow::Continue),
                 };
                 self.pops.tries.end_command(input, consumed);
@@ -319,20 +325,14 @@ impl ProtocolSession for Session {
                     flow,
                 })
             }
+            step if self.is_oversized(&step) => return self.begin_oversized(&step, input),
             Ok(RespStep::Incomplete { needed })
                 if needed > UNAUTHENTICATED_BYTES_MAX && !self.is_greeted() =>
             {
                 self.refuse_long_command(needed)
             }
             Ok(RespStep::Incomplete { needed }) => Frame::Incomplete { needed },
-            Err(error) => {
-                tracing::debug!(%error, "redis client sent a malformed command");
-                if self.replies.is_unused() {
-                    guard::note_wrong_protocol(&self.context, &self.login.caller, &error);
-                }
-                self.closing_message(&format!("ERR {error}"));
-                Frame::Broken
-            }
+            Err(error) => self.refuse_malformed(error),
         };
         self.parser = parser;
         frame
@@ -431,7 +431,8 @@ impl Session {
         let client = context.registry().clients.add(id, addresses, now, mailbox);
         let session = Self {
             is_cluster: mode.is_cluster,
-            parser: RespParser::new(RespLimits::NODE),
+            parser: RespParser::new(RespLimits::LARGE),
+            oversized: None,
             input: Input::Open,
             version: RespVersion::default(),
             database: 0,
@@ -457,6 +458,15 @@ impl Session {
         };
         session.show_user();
         session
+    }
+
+    fn refuse_malformed(&mut self, error: RespError) -> Frame {
+        tracing::debug!(%error, "redis client sent a malformed command");
+        if self.replies.is_unused() {
+            guard::note_wrong_protocol(&self.context, &self.login.caller, &error);
+        }
+        self.closing_message(&format!("ERR {error}"));
+        Frame::Broken
     }
 
     /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.

@@ -39,12 +39,10 @@ pub(crate) enum ForwardError {
 }
 
 pub(crate) fn encode_request(group: GroupId, sub_batch: &SubBatch) -> Bytes {
-    PeerRequest {
-        kind: FORWARD,
-        group,
-        body: sub_batch.encode(),
-    }
-    .encode()
+    kelp_raft::copy_step(sub_batch.encoded_bytes(), || {
+        let (kind, body) = (FORWARD, sub_batch.encode());
+        PeerRequest { kind, group, body }.encode()
+    })
 }
 
 /// An invalid forward request.

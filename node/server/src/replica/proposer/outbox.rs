@@ -165,8 +165,8 @@ impl<W, R> Outbox<W, R> {
         }
     }
 
-    /// Queues one atomic write. `encode` appends its commands, at most [`COMMAND_BYTES_MAX`] in
-    /// total. With `after_reads`, earlier piggybacked reads of the connection do not see it.
+    /// Queues one atomic write. `encode` appends its commands, in total within the limit of the
+    /// feature version. With `after_reads`, earlier piggybacked reads of the connection do not see it.
     ///
     /// # Errors
     /// Returns the waiter, without executing, if the outbox is full or the deadline cannot be met.
@@ -182,7 +182,7 @@ impl<W, R> Outbox<W, R> {
             return Err(waiter);
         }
         self.bytes += self.open.push(waiter, deadline, encode);
-        // A leader accepts no longer sub-batch; the write alone fits.
+        // An older leader accepts no longer sub-batch; the write alone fits.
         if self.open.commands.len() > COMMAND_BYTES_MAX
             && let Some(last) = self.open.split_last()
         {

@@ -103,6 +103,8 @@ async fn run(
 ) {
     let mut in_flight = FuturesUnordered::new();
     let mut in_flight_commands = 0;
+    // Each node holds several copies of an entry until it is applied, so large ones go one by one.
+    let mut has_large_in_flight = false;
     let mut paused_until = None;
     let mut queue = Queue::default();
     loop {
@@ -113,6 +115,7 @@ async fn run(
         }
         let is_due = !queue.is_empty()
             && in_flight.len() < in_flight_max.get()
+            && !(has_large_in_flight && queue.is_next_large())
             && queue.command_count() >= in_flight_commands;
         let new_pause = raft.take_write_pause().map(|pause| Instant::now() + pause);
         paused_until = paused_until
@@ -127,6 +130,7 @@ async fn run(
                 Some((contents, outcome)) = in_flight.next() => {
                     let contents: Contents = contents;
                     in_flight_commands -= contents.command_count;
+                    has_large_in_flight &= !contents.is_large;
                     queue.settle(contents, outcome);
                 }
                 next = incoming.recv(), if has_capacity => match next {
@@ -143,6 +147,7 @@ async fn run(
         }
         metrics.count_packed(contents.command_count);
         in_flight_commands += contents.command_count;
+        has_large_in_flight |= contents.is_large;
         raft.clock_known().await;
         let outcome = propose(raft.clone(), entry).await;
         in_flight.push(async move { (contents, outcome.await) });

@@ -7,7 +7,10 @@
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
 
-use kelp_raft::{BatchNumber, Boot, EntryBuilder, EntryOutcome, SendPermit, SubBatch, SubBatchId};
+use kelp_raft::{
+    BatchNumber, Boot, COMMAND_BYTES_MAX, EntryBuilder, EntryOutcome, SendPermit, SubBatch,
+    SubBatchId,
+};
 use tokio::sync::oneshot;
 
 use super::packer::{SubmitError, SubmitResult};
@@ -32,6 +35,8 @@ pub(super) struct Packed {
 pub(super) struct Contents {
     pub(super) sub_batches: Vec<SubBatchCopy>,
     pub(super) command_count: u64,
+    /// Whether it is over [`COMMAND_BYTES_MAX`].
+    pub(super) is_large: bool,
 }
 
 /// One copy of a sub-batch, identified by its permit.
@@ -74,6 +79,12 @@ impl Queue {
     /// Commands that wait.
     pub(super) fn command_count(&self) -> u64 {
         self.command_count
+    }
+
+    /// Whether the next entry will be large.
+    pub(super) fn is_next_large(&self) -> bool {
+        let next = self.waiting.front();
+        next.is_some_and(|next| next.sub_batch.encoded_bytes() > COMMAND_BYTES_MAX)
     }
 
     /// Adds a sub-batch at the end, unless a copy of it is here.
@@ -153,6 +164,7 @@ impl Queue {
                 self.answer(&SubBatchCopy { id, permit }, Err(SubmitError::Overloaded));
             }
         }
+        contents.is_large = entry.bytes() > COMMAND_BYTES_MAX;
         Packed { entry, contents }
     }
 

@@ -6,7 +6,7 @@ use kelp_redis::DATABASE_COUNT;
 use kelp_redis::arguments::{is, keyword, shown};
 use kelp_redis::rdb::ARRAY_TYPE_NAME;
 use kelp_redis::table::{self, Flag};
-use kelp_wire::VALUE_BYTES_MAX;
+use kelp_wire::LARGE_VALUE_BYTES_MAX;
 
 use super::Result;
 use super::importer::Importer;
@@ -172,10 +172,10 @@ impl Importer<'_> {
         }
         self.delay_command(spec.name, &mut command);
         for piece in pieces(spec.name, command) {
-            let is_too_large = |argument: &Bytes| argument.len() > VALUE_BYTES_MAX;
+            let is_too_large = |argument: &Bytes| argument.len() > LARGE_VALUE_BYTES_MAX;
             if weight(&piece) > COMMAND_BYTES_MAX || piece.iter().any(is_too_large) {
                 let name = spec.name.to_uppercase();
-                let cause = format!("{name} has more than {VALUE_BYTES_MAX} bytes");
+                let cause = format!("{name} has more than {LARGE_VALUE_BYTES_MAX} bytes");
                 let key = keys.first().ok_or_else(|| Failure::usage(&cause))?;
                 return self.skip(database, key, &cause);
             }

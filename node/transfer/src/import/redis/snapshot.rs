@@ -7,7 +7,7 @@ use kelp_redis::rdb::{
     ARRAY_TYPE_NAME, Decoder, Element, Format, RdbFile, Section, encode_payload, unseal,
 };
 use kelp_redis::{Kind, PendingImage};
-use kelp_wire::VALUE_BYTES_MAX;
+use kelp_wire::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 use super::Result;
 use super::expiry::expire_field;
@@ -16,7 +16,7 @@ use super::importer::{Importer, KeyState};
 use super::server::{BATCH_BYTES, Command, command, number};
 
 /// The largest command or element: one string and its names. With a key it fits a request.
-pub(super) const COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + (256 << 10);
+pub(super) const COMMAND_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (256 << 10);
 
 /// Where a value is written.
 pub(super) struct Destination {
@@ -123,7 +123,7 @@ impl Importer<'_> {
         let (mut owner, mut is_too_large) = (<[Bytes; 2]>::default(), false);
         decoder.value(format, &mut |element| {
             is_too_large |= match &element {
-                Element::Plain(text) => text.len() > VALUE_BYTES_MAX,
+                Element::Plain(text) => text.len() > LARGE_VALUE_BYTES_MAX,
                 other => other.bytes() > COMMAND_BYTES_MAX,
             };
             if is_too_large {
@@ -136,7 +136,7 @@ impl Importer<'_> {
         })?;
         if is_too_large {
             self.key_count -= 1;
-            let cause = format!("a string or element has more than {VALUE_BYTES_MAX} bytes");
+            let cause = format!("a string or element has more than {LARGE_VALUE_BYTES_MAX} bytes");
             return self.skip(to.database, &to.key, &cause);
         }
         writer.finish(self)?;

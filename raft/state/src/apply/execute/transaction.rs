@@ -77,7 +77,7 @@ impl Execution<'_> {
             }
         }
         let start = (self.batch.len(), self.changes.len());
-        let mut answer = TransactionReply::new(holds);
+        let mut answer = TransactionReply::new(holds, self.features);
         for operation in transaction.operations(holds) {
             let reply = self.run_step(node, database, operation)?;
             let status = match reply.status {

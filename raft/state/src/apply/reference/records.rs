@@ -8,7 +8,7 @@ use kelp_redis::expiry_index::filing_time;
 use super::{Record, ReferenceModel};
 use crate::model::{
     CommandReply, ConditionRef, Deadline, Expiry, OperationRef, ReplyStatus, Revision,
-    SWEEP_KEYS_MAX, StampMillis, TransactionRef, VALUE_BYTES_MAX,
+    SWEEP_KEYS_MAX, StampMillis, TransactionRef,
 };
 
 /// One command removes this many keys of a range at most (docs/formats/entry.md).
@@ -23,6 +23,14 @@ const WHOLE_BYTES_MAX: usize = 64 << 10;
 const SEGMENT_BYTES: usize = 4 << 10;
 
 impl ReferenceModel {
+    pub(super) fn value_bytes_max(&self) -> usize {
+        if self.features < 12 {
+            8 << 20
+        } else {
+            16 << 20
+        }
+    }
+
     /// The key's record, unless it has expired.
     fn live(&self, database: u8, key: &[u8]) -> Option<&Record> {
         let found = self.records.get(&(database, Bytes::copy_from_slice(key)))?;
@@ -297,7 +305,7 @@ impl ReferenceModel {
         let (before, deadline) =
             found.map_or((Bytes::new(), None), |found| (found.value, found.deadline));
         let value = Bytes::from([&before[..], value].concat());
-        if value.len() > VALUE_BYTES_MAX {
+        if value.len() > self.value_bytes_max() {
             return CommandReply::of(ReplyStatus::ValueTooLarge);
         }
         if self.work >= ENTRY_WORK_MAX {

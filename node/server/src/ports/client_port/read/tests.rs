@@ -73,6 +73,7 @@ fn mark() -> RequestMark {
         is_major: false,
         waits: false,
         is_redis: false,
+        takes_large: false,
         kind: crate::observe::RequestKind::Read,
     }
 }

@@ -1,6 +1,6 @@
 //! The hello: protocol version, cluster, login and the connection slot.
 
-use kelp_wire::{FEATURE_STOP_NOTICE, Hello, Status};
+use kelp_wire::{FEATURE_LARGE_VALUES, FEATURE_STOP_NOTICE, Hello, Status};
 
 use super::{RequestMark, Session};
 use crate::access::{AccessRefusal, RightsCheck, Verdict};
@@ -22,6 +22,7 @@ impl Session {
         }
         let reply = answer::hello_reply(&self.port, hello.features);
         self.wants_stop_notice = reply.features & FEATURE_STOP_NOTICE != 0;
+        self.takes_large = reply.features & FEATURE_LARGE_VALUES != 0;
         self.answer(mark, &reply.encode());
         Some(Flow::Continue)
     }

@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::access::CREDENTIAL_BYTES;
-use kelp_raft::{COMMAND_BYTES_MAX, CommandHead, LogIndex, OperationRef};
+use kelp_raft::{
+    CommandHead, LogIndex, OperationRef, REDIS_FEATURES, SIZES_FEATURES, command_bytes_max,
+};
 use kelp_wire::{
-    Consistency, ExtendedRequest, Opcode, ReadOptions, Request, RequestError, RequestId,
-    ResponseFields, Scan, SessionAction, Status, Watch, WriteOptions, encode_error,
+    Consistency, ExtendedRequest, KEY_BYTES_MAX, Opcode, ReadOptions, Request, RequestError,
+    RequestId, ResponseFields, Scan, SessionAction, Status, VALUE_BYTES_MAX, Watch, WriteOptions,
+    encode_error,
 };
 
 use super::{RequestMark, Session, translate};
@@ -30,6 +33,9 @@ const DEADLINE_MAX: Duration = Duration::from_mins(1);
 
 /// The task of a watch that waits.
 const WATCH_BYTES: usize = 2 << 10;
+
+/// Above the log command of any put, batch or transaction that needs no large values.
+const USUAL_COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + 2 * KEY_BYTES_MAX;
 
 impl Session {
     /// Takes one well-framed request of `bytes` length. `None`: it must be presented again.
@@ -65,6 +71,7 @@ impl Session {
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
             is_redis: !matches!(request, ExtendedRequest::Plain(_)),
+            takes_large: self.takes_large,
             kind: RequestKind::of(request.opcode()),
         };
         if let Some(Request::Hello(hello)) = plain {
@@ -323,10 +330,9 @@ impl Session {
             identity: options.session.map(translate::identity),
             ..operation.head(database)
         };
-        if head.encoded_bytes(operation.body_bytes() + CREDENTIAL_BYTES) > COMMAND_BYTES_MAX {
-            let text =
-                format!("the request is over {COMMAND_BYTES_MAX} bytes as an entry of the log");
-            return self.refuse(mark, Status::TooLarge, &text);
+        let bytes = head.encoded_bytes(operation.body_bytes() + CREDENTIAL_BYTES);
+        if let Some((status, text)) = self.size_refusal(bytes) {
+            return self.refuse(mark, status, &text);
         }
         let footprint = Footprint::of_operation(database, &operation);
         let credential = self.gate.log_credential();
@@ -335,6 +341,25 @@ impl Session {
                 head.encode_into(operation.body_bytes(), buffer);
                 operation.encode_body_into(buffer);
             });
+    }
+
+    /// Why the cluster does not take a log command of this length.
+    fn size_refusal(&self, bytes: usize) -> Option<(Status, String)> {
+        if bytes <= USUAL_COMMAND_BYTES_MAX {
+            return None;
+        }
+        let features = self.lane.replica().raft.features();
+        // A new cluster is about to be raised, so the client should try again.
+        if self.takes_large && features < REDIS_FEATURES {
+            let text = format!(
+                "large writes need feature version {SIZES_FEATURES}, which starts once all members \
+                 are upgraded and reachable"
+            );
+            return Some((Status::Unavailable, text));
+        }
+        let bytes_max = command_bytes_max(features);
+        let text = format!("the request is over {bytes_max} bytes as an entry of the log");
+        (bytes > bytes_max).then_some((Status::TooLarge, text))
     }
 
     pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, options: ReadOptions) {

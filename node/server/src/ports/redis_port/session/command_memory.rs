@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kelp_redis::PAGES_FEATURES;
 use kelp_redis::arguments::integer;
 use kelp_redis::command::{Command, Property};
-use kelp_wire::{RespArguments, VALUE_BYTES_MAX};
+use kelp_wire::{LARGE_VALUE_BYTES_MAX, RespArguments};
 
 use crate::ports::redis_port::RedisContext;
 
@@ -35,5 +35,5 @@ pub(super) fn memory_of(
     }
     let offset = arguments.get(2).and_then(|offset| integer(offset).ok());
     let offset = offset.and_then(|offset| usize::try_from(offset).ok());
-    bytes + listed + VALUE_BYTES_MAX.min(offset.unwrap_or(0) / offsets_per_byte)
+    bytes + listed + LARGE_VALUE_BYTES_MAX.min(offset.unwrap_or(0) / offsets_per_byte)
 }

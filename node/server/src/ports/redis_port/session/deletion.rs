@@ -28,7 +28,7 @@ impl Session {
         let mut chunks = VecDeque::new();
         let mut chunk = BatchBuilder::new();
         for (count, key) in arguments.from(1).enumerate() {
-            if let Some(text) = size_error(&OperationRef::Delete { key }) {
+            if let Some(text) = size_error(&OperationRef::Delete { key }, || self.features()) {
                 return self.error(mark, &text);
             }
             if count.is_multiple_of(CHUNK_KEYS_MAX) || chunk.bytes() >= ENTRY_BYTES_TARGET {

@@ -131,7 +131,7 @@ impl Session {
     }
 
     /// Opens the reply slot of a command, and counts its memory until it is answered.
-    fn open(
+    pub(super) fn open(
         &mut self,
         command: Option<&'static Command>,
         arguments: RespArguments<'_>,
@@ -371,7 +371,7 @@ impl Session {
         arguments: &[Bytes],
     ) -> Option<()> {
         let sent = Reply::bulks(arguments.to_vec()).encode(self.version);
-        match RespParser::new(RespLimits::NODE).parse(&sent).ok()? {
+        match RespParser::new(RespLimits::LARGE).parse(&sent).ok()? {
             RespStep::Command { arguments, .. } => self.with_own_opcode(mark, command, arguments),
             RespStep::Incomplete { .. } => None,
         }

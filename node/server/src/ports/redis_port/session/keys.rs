@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::CREDENTIAL_BYTES;
 use kelp_raft::{
-    Batch, BatchBuilder, COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, ConditionRef, Expiry,
-    KEY_BYTES_MAX, OperationRef, StampMillis, VALUE_BYTES_MAX,
+    Batch, BatchBuilder, COMMAND_HEAD_BYTES_MAX, ConditionRef, Expiry, KEY_BYTES_MAX, OperationRef,
+    StampMillis, VALUE_BYTES_MAX, command_bytes_max, value_bytes_max,
 };
 use kelp_redis::acl::Action;
 use kelp_redis::command::Command;
@@ -17,6 +17,7 @@ use kelp_redis::route::{Opcode, Route};
 use kelp_redis::{DATABASE_COUNT, Settings};
 use kelp_wire::RespArguments;
 
+use super::sizes::needs_large_sizes;
 use super::{Mark, Session, Wait};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::redis_port::answer::{Answer, SYNTAX, too_large_text};
@@ -58,6 +59,12 @@ impl Session {
             {
                 return None;
             }
+            // A Redis request waits for the first raise of a new cluster.
+            Opcode::MultiSet | Opcode::Key(_)
+                if settings.is_none() && needs_large_sizes(arguments.from(1)) =>
+            {
+                return None;
+            }
             Opcode::MultiSet
                 if arguments.len().is_multiple_of(2) || !self.login.may_log_batch(Action::Set) =>
             {
@@ -90,7 +97,7 @@ impl Session {
         let mut pairs = arguments.from(1);
         while let (Some(key), Some(value)) = (pairs.next(), pairs.next()) {
             let put = OperationRef::put(key, value);
-            if let Some(text) = size_error(&put) {
+            if let Some(text) = size_error(&put, || self.features()) {
                 return self.error(mark, &text);
             }
             if batch.put(key, value, Expiry::Never).is_err() {
@@ -113,7 +120,7 @@ impl Session {
         }
         let mut batch = BatchBuilder::new();
         for key in arguments.from(1) {
-            if let Some(text) = size_error(&OperationRef::Delete { key }) {
+            if let Some(text) = size_error(&OperationRef::Delete { key }, || self.features()) {
                 return self.error(mark, &text);
             }
             if batch.delete(key).is_err() {
@@ -125,7 +132,9 @@ impl Session {
     }
 
     pub(super) fn write(&mut self, mut mark: Mark, answer: Answer, operation: &OperationRef<'_>) {
-        if let Some(text) = size_error(operation).or_else(|| self.disk_full_error(operation)) {
+        if let Some(text) =
+            size_error(operation, || self.features()).or_else(|| self.disk_full_error(operation))
+        {
             return self.error(mark, &text);
         }
         mark.wait = Wait::Write(answer);
@@ -167,8 +176,9 @@ impl Session {
         let bytes = batches
             .iter()
             .map(|batch| COMMAND_HEAD_BYTES_MAX + batch.body_bytes() + CREDENTIAL_BYTES);
-        if bytes.sum::<usize>() > COMMAND_BYTES_MAX {
-            return self.refuse(mark, request_too_large());
+        let bytes: usize = bytes.sum();
+        if bytes > VALUE_BYTES_MAX && bytes > command_bytes_max(self.features()) {
+            return self.refuse(mark, request_too_large(self.features()));
         }
         if let Some(text) = self.disk_full_error(first) {
             return self.error(mark, &text);
@@ -248,8 +258,11 @@ fn time_for(operations: &[OperationRef<'_>]) -> Duration {
     REPLY_TIME_MAX + Duration::from_secs(seconds.sum::<usize>() as u64)
 }
 
-/// The error for a key or value of an invalid size.
-pub(super) fn size_error(operation: &OperationRef<'_>) -> Option<String> {
+/// The error for a key or value of an invalid size. Only a large value needs the feature version.
+pub(super) fn size_error(
+    operation: &OperationRef<'_>,
+    features: impl FnOnce() -> u32,
+) -> Option<String> {
     let (key, value_bytes) = match operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {
             (key, value.len())
@@ -263,7 +276,8 @@ pub(super) fn size_error(operation: &OperationRef<'_>) -> Option<String> {
     if !is_valid_key(key) {
         return Some(format!("ERR a key has 1 to {KEY_BYTES_MAX} bytes"));
     }
-    (value_bytes > VALUE_BYTES_MAX).then(too_large_text)
+    let features = (value_bytes > VALUE_BYTES_MAX).then(features)?;
+    (value_bytes > value_bytes_max(features)).then(|| too_large_text(features))
 }
 
 fn is_valid_key(key: &[u8]) -> bool {
@@ -295,7 +309,17 @@ mod tests {
     fn writes_over_the_limits_are_refused_before_proposal() {
         let key = vec![b'k'; KEY_BYTES_MAX + 1];
         let value = vec![b'v'; VALUE_BYTES_MAX + 1];
-        let put = |key, value| size_error(&OperationRef::put(key, value));
+        let put = |key, value| {
+            size_error(&OperationRef::put(key, value), || {
+                kelp_raft::SIZES_FEATURES - 1
+            })
+        };
+        assert_eq!(
+            size_error(&OperationRef::put(b"k", &value), || {
+                kelp_raft::SIZES_FEATURES
+            }),
+            None
+        );
         assert_eq!(put(&key[1..], &value[1..]), None);
         assert!(put(&key, b"").is_some());
         assert!(put(b"", b"").is_some());

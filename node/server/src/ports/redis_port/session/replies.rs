@@ -18,7 +18,7 @@ use crate::ports::redis_port::long_trial::shortage_error;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A reply up to this size is refused only beyond the hard limit: enough for the largest string.
-const USUAL_REPLY_BYTES: usize = RespLimits::NODE.bulk_bytes_max;
+const USUAL_REPLY_BYTES: usize = RespLimits::LARGE.bulk_bytes_max;
 /// A reply up to this size is always kept. All commands in flight then have at most 4 MiB.
 const SHORT_REPLY_BYTES: usize = 1 << 10;
 

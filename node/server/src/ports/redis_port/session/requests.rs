@@ -110,7 +110,8 @@ impl Session {
             self.enqueue(mark, call.database, &[operation], footprint);
             self.requests.encoded = request;
         } else {
-            let encoded = call.encode().map_err(|error| self.refuse(mark, error));
+            let encoded = call.encode(&self.lane.replica().raft);
+            let encoded = encoded.map_err(|error| self.refuse(mark, error));
             let (request, time_max) = encoded.ok()?;
             self.reply_clock.allow(time_max);
             let operation = OperationRef::Redis { request: &request };

@@ -64,6 +64,7 @@ impl Session {
         }
         let queued = Queued::new(command, arguments, mark.bytes);
         if let Err(error) = self.may_hold(queued.bytes) {
+            let error = self.long_transaction_error(&queued).unwrap_or(error);
             return self.reject(mark, error);
         }
         self.transaction.push(queued);
@@ -108,13 +109,14 @@ impl Session {
         });
     }
 
-    fn exec(&mut self, mark: Mark) {
+    fn exec(&mut self, mut mark: Mark) {
         let writes = self.transaction.may_write();
         let (queue, watched) = match self.transaction.finish() {
             Ok(finished) => finished,
             Err(error) => return self.answer(mark, Err(error)),
         };
         self.audit_queue(&queue);
+        self.hold_until_answered(&mut mark, &queue);
         let call = self.transaction_call(&queue, watched.as_ref());
         let absent = watched.filter(WatchedKeys::has_absent);
         // Later commands must wait for one that changes the connection.
@@ -131,7 +133,7 @@ impl Session {
                 .any(|queued| queued.command.has(Flag::MayWrite));
         if is_simple && absent.is_none() && !needs_trial {
             return if writes {
-                self.propose(mark, call);
+                kelp_raft::copy_step(mark.held_bytes, || self.propose(mark, call));
             } else {
                 self.read(mark, Read::Request(call));
             };

@@ -7,6 +7,7 @@ use kelp_raft::{ReplyStatus, is_digest};
 use kelp_redis::Result;
 use tokio::sync::oneshot;
 
+use super::sizes::needs_large_sizes;
 use super::stores::{GROWN, is_store};
 use super::subscribe::may_publish;
 use super::{Input, Mark, Session, Wait};
@@ -23,6 +24,13 @@ impl Session {
     /// Sends a request to the log, pipelined with the connection's other commands.
     pub(super) fn propose(&mut self, mut mark: Mark, call: Arc<Call>) {
         if self.settings().is_none() {
+            let arguments = call.request.commands.iter().flatten();
+            if needs_large_sizes(arguments.map(|argument| &argument[..])) {
+                // A trial would refuse it. The proposal waits for the first raise of a new cluster.
+                let context = Arc::clone(&self.context);
+                let work = async move { context.propose(&call).await };
+                return self.reply_alone(mark, work, Self::executed);
+            }
             return self.try_on_view(mark, call);
         }
         if self.tasks.trailing.has_message() && may_publish(&call) {
