@@ -2,7 +2,7 @@
 //!
 //! The ports and the check of rights read these fields. They do not compare names.
 
-use std::ops::Deref;
+use std::ops::{ControlFlow, Deref};
 
 use bytes::Bytes;
 
@@ -45,7 +45,13 @@ pub(crate) struct Extras {
     pub(crate) staged_transfer: Option<Verb>,
     /// Where `kelp.stage` gets the parts of its result. Exactly the route `Staged` has it.
     pub(crate) staged_result: Option<ResultSource>,
+    /// How `kelp.stage` executes one step of a removal.
+    pub(crate) staged_removal: Option<RemovalStep>,
 }
+
+/// Takes a command and the count that earlier steps have removed.
+pub(crate) type RemovalStep =
+    fn(&mut Context<'_>, &[Bytes], u64) -> Result<ControlFlow<Reply, u64>>;
 
 /// A function of the state and of a command's name and arguments.
 type WithState<T> = fn(&Context<'_>, &[Bytes]) -> T;
@@ -58,6 +64,7 @@ impl Extras {
         right_of: None,
         forbidden_with: None,
         staged_transfer: None,
+        staged_removal: None,
         staged_result: None,
     };
 }

@@ -1,5 +1,6 @@
 //! The execution of one request: its budget, time, randomness and events.
 
+mod budget;
 mod effects;
 mod held;
 mod pages;
@@ -23,6 +24,7 @@ use crate::{
     SIZES_FEATURES, Settings, Store,
 };
 
+use budget::Budget;
 use effects::{ChangeEvents, Effects, check_records};
 use held::Held;
 
@@ -105,6 +107,7 @@ pub struct Context<'a> {
     pub(crate) effects: Effects,
     saw_overdue: Cell<bool>,
     work: Cell<u64>,
+    budget: Budget,
     held: Held,
     random_count: Cell<u64>,
     /// The short values that still share a buffer of the store.
@@ -139,6 +142,7 @@ impl<'a> Context<'a> {
             effects: Effects::default(),
             saw_overdue: Cell::new(false),
             work: Cell::new(0),
+            budget: Budget::default(),
             held: Held::unlimited(),
             random_count: Cell::new(0),
             shared_count: Cell::new(0),
@@ -220,6 +224,7 @@ impl<'a> Context<'a> {
     fn finish(&mut self, result: Result<Reply>) -> Result<Outcome> {
         let result = caught(result);
         let is_over_budget = matches!(result, Err(Error::OverBudget));
+        let needs_full_budget = is_over_budget && self.needs_full_budget();
         let reply = match result {
             Ok(reply) if self.reply_bytes.unwrap_or_else(|| reply.bytes()) <= REPLY_BYTES_MAX => reply,
             Ok(_) => self.abort(format!("ERR the reply is over {REPLY_BYTES_MAX} bytes; nothing was changed, ask for less").into()),
@@ -232,13 +237,16 @@ impl<'a> Context<'a> {
             ChangeEvents::Listed => self.effects.add_changes(self.overlay)?,
             ChangeEvents::Omitted => check_records(self.overlay)?,
         }
+        let work = self.work.get().min(self.work_limit());
         Ok(Outcome {
             reply,
             events: std::mem::take(&mut self.effects.events),
             blocked: self.effects.blocked.take(),
-            work: self.work.get().min(self.environment.work_max),
+            work,
             has_changed_data: self.effects.has_changed_data,
-            needs_log: self.effects.has_written || self.effects.has_changed_data,
+            needs_log: needs_full_budget
+                || self.effects.has_written
+                || self.effects.has_changed_data,
             saw_overdue: self.saw_overdue.get(),
             is_over_budget,
             denial: self.denial.take(),
@@ -289,7 +297,7 @@ impl<'a> Context<'a> {
     #[inline]
     pub(crate) fn charge(&self, work: u64) -> Result<()> {
         self.work.set(self.work.get().saturating_add(work));
-        if self.work.get() > self.environment.work_max {
+        if self.work.get() > self.work_limit() {
             Err(Error::OverBudget)
         } else {
             Ok(())
@@ -300,7 +308,7 @@ impl<'a> Context<'a> {
     /// writes do not wait for a request that cannot succeed. It charges nothing otherwise.
     pub(crate) fn require(&self, count: u64, work: u64) -> Result<()> {
         let work = count.saturating_mul(work);
-        if self.work.get().saturating_add(work) > self.environment.work_max {
+        if self.work.get().saturating_add(work) > self.work_limit() {
             return self.charge(work);
         }
         Ok(())
@@ -444,11 +452,15 @@ impl<'a> Context<'a> {
     /// Runs a command whose reply is held until the request ends. Returns it with its size.
     #[inline]
     fn run_command(&mut self, command: &[Bytes]) -> Result<(Reply, usize)> {
-        let spec = self.resolve(command);
+        let (spec, work_before) = (self.resolve(command), self.work());
         let mut reply = caught(spec.and_then(|spec| self.call(spec, command)))?;
         let bytes = reply.bytes();
         if self.is_nested && self.held.read_bytes() / PINNED_FACTOR_MAX > bytes {
             reply.detach();
+        }
+        if self.is_nested {
+            self.keep_reply(bytes, self.work() - work_before);
+            self.release_finished();
         }
         self.held.add_reply(bytes);
         self.check_held()?;

@@ -6,6 +6,7 @@ mod budget;
 mod encodings;
 mod pages;
 mod release_0_3;
+mod sizes;
 mod work;
 
 use bytes::Bytes;

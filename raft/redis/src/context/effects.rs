@@ -73,7 +73,8 @@ pub struct Outcome {
     pub work: u64,
     /// Whether it changed a key or published a message.
     pub has_changed_data: bool,
-    /// Whether it wrote anything at all. A result from a read view is then not valid.
+    /// Whether it wrote anything at all. A result from a read view is then not valid. Also set if a
+    /// trial had written when it exceeded a lowered budget.
     pub needs_log: bool,
     /// Whether it read something that expires between `clock` and `asked_at`.
     pub saw_overdue: bool,

@@ -152,6 +152,7 @@ impl<'a> Context<'a> {
         }
         self.effects.has_written = true;
         let replaced = self.overlay.set_key(key, value);
+        self.release_write(bytes.saturating_sub(replaced));
         self.charge(
             WRITE_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
         )?;

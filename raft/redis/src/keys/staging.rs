@@ -3,11 +3,13 @@
 //! A collection that is over the budget is copied by a series of `kelp.stage` commands. The rows go
 //! below the destination under a new id, where no command sees them until the last step writes the
 //! record. A marker row, whose key is the prefix itself, holds the progress. `store` writes large
-//! results in the same way.
+//! results in the same way. A staged removal needs no such rows: each of its steps is visible.
 //!
 //! Invariant: whatever deletes staged rows also deletes their marker, so a copy is never partial.
 
 mod store;
+
+use std::ops::ControlFlow;
 
 use bytes::{Buf, Bytes};
 
@@ -19,7 +21,9 @@ use crate::command::Command;
 use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
 use crate::stored::Stored;
 use crate::types::stream::groups_unchanged_since;
-use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Store};
+use crate::{
+    Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, SIZES_FEATURES, Store,
+};
 pub(crate) use store::ResultSource;
 use store::StagedStore;
 
@@ -29,7 +33,7 @@ const STEP_BYTES_MAX: usize = 4 << 20;
 /// A copy without a step for this long is abandoned. It is far longer than an election.
 const IDLE_MILLIS_MAX: u64 = 60_000;
 
-/// `kelp.stage STATE command...`, where the state is empty or the id of the copy.
+/// `kelp.stage STATE command...`, where the state is empty, the id of a copy, or the count of a removal.
 pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (state, arguments) = (&arguments[1][..], &arguments[2..]);
     let Ok(command) = Command::resolve(arguments) else {
@@ -42,6 +46,19 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
             source,
         };
         return store.step(context, state);
+    }
+    if let Some(step) = command.extras.staged_removal
+        && context.has_features(SIZES_FEATURES)
+    {
+        let removed = if state.is_empty() {
+            0
+        } else {
+            id_of(context, state)?
+        };
+        return Ok(match step(context, arguments, removed)? {
+            ControlFlow::Continue(removed) => next_step(removed),
+            ControlFlow::Break(reply) => reply,
+        });
     }
     let Some(verb) = command.extras.staged_transfer else {
         return Ok(Reply::Null);
@@ -209,6 +226,11 @@ fn orphans_among(store: &dyn Store, prefixes: &[Bytes], clock: u64) -> Result<Ve
     Ok(orphans)
 }
 
+/// The reply that asks for another step with this state.
+fn next_step(state: u64) -> Reply {
+    Reply::Push(vec![Reply::bulk(state.to_be_bytes().to_vec())])
+}
+
 fn id_of(context: &Context<'_>, state: &[u8]) -> Result<u64> {
     match state {
         [] => Ok(context.environment.revision),
@@ -306,7 +328,7 @@ impl Marker {
             &self.next,
         ]);
         context.put(prefix, row)?;
-        Ok(Reply::Push(vec![Reply::bulk(id.to_be_bytes().to_vec())]))
+        Ok(next_step(id))
     }
 }
 

@@ -200,7 +200,9 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             )));
         }
         let mut context = self.context.borrow_mut();
-        let reply = context.call(row, arguments)?;
+        let reply = context.call(row, arguments);
+        context.release_finished();
+        let reply = reply?;
         context.effects.has_script_flushed |= row.replaces_database();
         Ok(reply)
     }

@@ -180,7 +180,9 @@ fn run<T>(
         Err(panic) if is_in_command => resume_unwind(panic),
         Err(_) => return Err(abort(&"the Lua interpreter failed")),
     };
-    let charged = context.charge(steps.min(options.steps_max) * STEP_WORK);
+    let work = steps.min(options.steps_max) * STEP_WORK;
+    context.release(work);
+    let charged = context.charge(work);
     if options.steps_max == budget_steps && matches!(result, Err(lua::Error::Limit(Limit::Steps))) {
         return Err(Error::OverBudget);
     }

@@ -49,7 +49,7 @@ commands! {
     "xgroup|createconsumer" 5 [Write DenyOom] Range(2, 2, 1): Write, Log => manage::create_consumer, "6.2.0"
         "Adds a consumer to a group.";
     "xgroup|delconsumer" 5 [Write] Range(2, 2, 1): Write, Log => manage::delete_consumer, "5.0.0"
-        "Removes a consumer with its pending list.";
+        "Removes a consumer with its pending list." { staged_removal: manage::delete_consumer_step };
     "xgroup|destroy" 4 [Write] Range(2, 2, 1): Write, Log => manage::destroy, "5.0.0" "Removes a group with its consumers.";
     "xgroup|help" 2 [Loading; DescribesTable] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
     "xgroup|setid" -5 [Write] Range(2, 2, 1): Write, Log => manage::set_id, "5.0.0" "Sets the id after which a group reads.";

@@ -113,9 +113,12 @@ impl ReadLimit {
         let outcome = view
             .with_work_max(self.work_max)
             .execute(database, request)?;
-        let is_over = (outcome.is_over_budget && self.work_max < WORK_MAX)
-            || outcome.reply.bytes() > self.reply_bytes_max;
-        Ok((!is_over).then_some(outcome))
+        Ok((!self.is_exceeded_by(&outcome)).then_some(outcome))
+    }
+
+    pub(crate) fn is_exceeded_by(self, outcome: &Outcome) -> bool {
+        (outcome.is_over_budget && self.work_max < WORK_MAX)
+            || outcome.reply.bytes() > self.reply_bytes_max
     }
 }
 

@@ -187,12 +187,19 @@ impl RedisContext {
             })?)
         };
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
+        let long_work_max = self.port.budget.plan().read_work_max();
         self.within_memory(
             |outcome: &Outcome| &outcome.reply,
             move |limit| {
                 let view = view.redis(seed)?.for_trials(settings).with_rights(&rights);
-                let outcome = limit.execute(view, call.database, &call.request)?;
-                Ok(outcome.map(without_dropped_results))
+                let outcome = view
+                    .with_work_max(limit.work_max)
+                    .execute(call.database, &call.request)?;
+                // What a write may use is for apply to decide, not for the memory of this node.
+                let is_for_log =
+                    outcome.needs_log && outcome.is_over_budget && limit.work_max >= long_work_max;
+                Ok((is_for_log || !limit.is_exceeded_by(&outcome))
+                    .then(|| without_dropped_results(outcome)))
             },
         )
         .await
@@ -230,6 +237,7 @@ impl RedisContext {
     pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
         let work = match self.trial(call).await {
             Err(error) if error == shortage_error(Shortage::TooLarge) => u64::MAX,
+            Ok(trial) if trial.is_over_budget => u64::MAX,
             trial => trial?.work,
         };
         if work > DIRECT_WORK_MAX

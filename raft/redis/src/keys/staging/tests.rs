@@ -326,3 +326,33 @@ fn result_over_the_budget_replaces_its_own_input_in_steps() {
     server.check_start("kelp.stage '' sunionstore b a", "-WRONGTYPE");
     server.assert_no_orphans();
 }
+
+#[test]
+fn a_consumer_with_many_pending_entries_is_removed_in_steps() {
+    let mut server = Server::new();
+    let adds = "for i = 1, 25000 do redis.call('xadd', 's', i, 'f', 'v') end";
+    server.run(&format!("eval \"{adds}\" 0"));
+    server.run("xgroup create s g 0");
+    for (name, count) in [("a", 9_000), ("b", 2), ("a", 15_000), ("b", 998)] {
+        server.outcome(&format!(
+            "xreadgroup group g {name} count {count} streams s >"
+        ));
+    }
+    let (line, mut state) = ("xgroup delconsumer s g a", Bytes::new());
+    server.features = SIZES_FEATURES - 1;
+    assert_eq!(step(&mut server, &mut state, line), Some(Reply::Null));
+    server.features = SIZES_FEATURES;
+    for left in [15_000, 5_000] {
+        assert_eq!(step(&mut server, &mut state, line), None);
+        server.check_start("xpending s g", &format!("*4 :{left} $6 9001-0"));
+    }
+    server.check_start("xpending s g - + 1 a", "*1 *4 $7 20003-0");
+    assert_eq!(
+        step(&mut server, &mut state, line),
+        Some(Reply::Integer(24_000))
+    );
+    server.check(
+        "xpending s g",
+        "*4 :1000 $6 9001-0 $7 25000-0 *1 *2 $1 b $4 1000",
+    );
+}

@@ -241,6 +241,23 @@ impl Group {
         context.delete(consumer.row.key)
     }
 
+    /// Removes the first `count` pending entries of a consumer that has more.
+    pub(super) fn acknowledge_oldest(
+        &mut self,
+        context: &mut Context<'_>,
+        name: &Bytes,
+        count: usize,
+    ) -> Result<()> {
+        context.effects.has_changed_data = true;
+        let own = &mut self.consumer(context, name)?.pending;
+        let mut oldest = own.page(context, ALL, count + 1)?;
+        let (kept, _) = oldest.pop().ok_or(Error::Corrupt("pending list"))?;
+        own.remove_before(context, kept, oldest.len() as u64)?;
+        oldest
+            .into_iter()
+            .try_for_each(|(id, _)| self.pending.remove(context, id))
+    }
+
     pub(super) fn delivery(&self, context: &Context<'_>, id: StreamId) -> Result<Option<Delivery>> {
         self.pending
             .get(context, id)?

@@ -1,5 +1,7 @@
 //! XGROUP: adds, moves and removes groups and consumers.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 
 use super::group::Group;
@@ -70,6 +72,27 @@ pub(super) fn delete_consumer(context: &mut Context<'_>, arguments: &[Bytes]) ->
     group.save(context)?;
     context.notify(Class::Stream, "xgroup-delconsumer", &arguments[2]);
     Ok(Reply::count(count))
+}
+
+/// One step of XGROUP DELCONSUMER for a consumer with more pending entries than the budget allows.
+/// The steps acknowledge them, and the last one removes the consumer.
+pub(super) fn delete_consumer_step(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    removed: u64,
+) -> Result<ControlFlow<Reply, u64>> {
+    /// Other writes wait only for milliseconds.
+    const STEP_COUNT_MAX: usize = 10_000;
+    let (_, mut group) = open(context, arguments)?;
+    let consumer = group.find_consumer(context, &arguments[4])?;
+    let count = consumer.map_or(0, |consumer| consumer.pending.count);
+    if count <= STEP_COUNT_MAX as u64 {
+        delete_consumer(context, arguments)?;
+        return Ok(ControlFlow::Break(Reply::count(removed + count)));
+    }
+    group.acknowledge_oldest(context, &arguments[4], STEP_COUNT_MAX)?;
+    group.save(context)?;
+    Ok(ControlFlow::Continue(removed + STEP_COUNT_MAX as u64))
 }
 
 fn open(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<(Stream, Group)> {
