@@ -30,7 +30,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use kelp_seams::{Clock, Executor, JobHandle};
 use kelp_state::internal::collection_prefix_bytes;
 use kelp_state::{
-    ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, StateError,
+    ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, StateCounts,
+    StateError,
 };
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
 use tokio::sync::{oneshot, watch};
@@ -143,7 +144,11 @@ impl Applier {
         parts.unflushed.flushed(start.applied);
         let (sender, progress) = watch::channel(start);
         let mailbox = Arc::new(Mailbox::default());
-        let published = Arc::new(Published::spawn(executor, Arc::clone(&parts.clock)));
+        let (clock, counts) = (
+            Arc::clone(&parts.clock),
+            StateCounts::new(parts.keyspace.clone()),
+        );
+        let published = Arc::new(Published::spawn(executor, clock, counts));
         published.publish_table(&entries);
         published.publish_audit_end(&entries);
         published.chains.restart(start.applied, start.chain);

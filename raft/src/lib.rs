@@ -72,6 +72,8 @@ pub use kelp_state::{
     CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, SIZES_FEATURES, command_bytes_max,
     value_bytes_max,
 };
+#[doc(hidden)]
+pub use kelp_state::{CountUpkeep, KeyScope, StateCounts};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

@@ -2,6 +2,7 @@
 
 pub(crate) mod apply_lag;
 pub(crate) mod certificates;
+pub(crate) mod counts;
 pub(crate) mod discovery;
 pub(crate) mod disk_space;
 pub(crate) mod envelope;

@@ -9,6 +9,7 @@ mod cluster_mode;
 mod collections;
 mod commands;
 mod connect;
+mod counts;
 mod deferral;
 mod eviction;
 mod memory;

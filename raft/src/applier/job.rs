@@ -178,6 +178,7 @@ impl ApplierJob {
             Ok(entries) => self.entries = entries,
             Err(error) => return self.fail(error, ticket),
         }
+        self.published.counts.restart();
         self.published.publish_table(&self.entries);
         self.published.publish_audit_end(&self.entries);
         let now = progress_of(&self.entries);
@@ -285,6 +286,8 @@ impl ApplierJob {
         let mut volume = *self.published.write_volume.lock();
         volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
         volume.revision = self.entries.last_revision().get();
+        let last = self.entries.applied().map(|position| position.index);
+        let writing = self.published.counts.before_write(&batch, last);
         let batch = batch.into_batch();
         if entries.iter().any(|done| done.effects.work > 0) {
             let delay = self.parts.keyspace.write_delay(&batch);
@@ -294,6 +297,7 @@ impl ApplierJob {
         // guards it. The counters follow the data, because they promise that a view has it.
         self.published.publish_table(&self.entries);
         let written = self.parts.keyspace.write(batch)?;
+        drop(writing);
         self.published.publish_audit_end(&self.entries);
         *self.published.write_volume.lock() = volume;
         for Done { applied, .. } in &*entries {
@@ -302,7 +306,6 @@ impl ApplierJob {
                 self.published.ranges.push(index, range, view);
             }
         }
-        let last = self.entries.applied().map(|position| position.index);
         self.parts.unflushed.written(last);
         let is_own = |node| node == self.parts.node && apply_mode == ApplyMode::Running;
         for done in entries {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use kelp_seams::{Clock, Executor};
-use kelp_state::EntryApplier;
 use kelp_state::access::AccessTable;
+use kelp_state::{EntryApplier, StateCounts};
 use tokio::sync::watch;
 
 use super::integrity::{Ranges, RecentChains};
@@ -20,6 +20,7 @@ pub(crate) struct Published {
     pub(crate) access_table: watch::Sender<Arc<AccessTable>>,
     pub(crate) audit_end: watch::Sender<u64>,
     pub(crate) chains: RecentChains,
+    pub(crate) counts: Arc<StateCounts>,
     pub(crate) ranges: Ranges,
     pub(crate) large_replies: Lock<LargeReplies>,
     pub(crate) slow_entries: SlowEntries,
@@ -29,11 +30,16 @@ pub(crate) struct Published {
 
 impl Published {
     /// Starts empty and spawns the range hashing job.
-    pub(super) fn spawn(executor: &dyn Executor, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn spawn(
+        executor: &dyn Executor,
+        clock: Arc<dyn Clock>,
+        counts: StateCounts,
+    ) -> Self {
         Self {
             access_table: watch::Sender::default(),
             audit_end: watch::Sender::default(),
             chains: RecentChains::default(),
+            counts: Arc::new(counts),
             ranges: Ranges::spawn(executor),
             large_replies: Lock::default(),
             slow_entries: SlowEntries::new(clock),

@@ -1,11 +1,11 @@
 //! What the Redis port needs from a replica besides reads and writes.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::Settings;
-use kelp_state::{CommandReply, LogIndex, REDIS_FEATURES, is_digest};
+use kelp_state::{CommandReply, LogIndex, REDIS_FEATURES, StateCounts, is_digest};
 
 use super::Raft;
 use crate::applier::observer::ChangeListener;
@@ -44,6 +44,12 @@ impl Raft {
     /// What this replica has written. A view that is taken later contains all of it.
     pub fn write_volume(&self) -> crate::WriteVolume {
         *self.inner.published.write_volume.lock()
+    }
+
+    /// The counts of this replica's keys. A caller that uses them must run their upkeep.
+    #[doc(hidden)]
+    pub fn counts(&self) -> &Arc<StateCounts> {
+        &self.inner.published.counts
     }
 
     /// Drops the large replies that have waited for [`Raft::whole_reply`] since the last call, such as

@@ -16,6 +16,7 @@
 pub mod access;
 mod apply;
 mod changes;
+mod counts;
 mod features;
 mod fuzzing;
 mod model;
@@ -29,6 +30,8 @@ pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use changes::in_segments::WholeChanges;
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
+#[doc(hidden)]
+pub use counts::{CountUpkeep, KeyScope, StateCounts};
 pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,

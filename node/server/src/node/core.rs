@@ -49,6 +49,7 @@ use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Outage, RedisListener, Registry};
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
+use crate::replica::counts;
 use crate::replica::discovery::{Refusal, SearchParts, search};
 use crate::replica::features::readable_by_all;
 use crate::replica::integrity::Comparison;
@@ -235,6 +236,7 @@ impl Core {
         );
         let disk_space = Arc::clone(&self.disk.disk_space);
         let reclaim = reclaim::run(replica(), Arc::clone(&executor), disk_space);
+        let counts = counts::run(replica(), Arc::clone(&executor));
         let subscribers = self.redis.count_subscribers(SubscriberParts {
             node,
             replica: replica(),
@@ -253,6 +255,7 @@ impl Core {
                 .spawn("sweeper", sweep::run(replica(), executor)),
             self.vitals.spawn("eviction", eviction),
             self.vitals.spawn("reclaim", reclaim),
+            self.vitals.spawn("counts", counts),
             self.vitals.spawn("subscriber counts", subscribers),
             self.vitals.spawn("apply lag", apply_lag::follow(replica())),
         ]

@@ -21,6 +21,7 @@ mod commands;
 mod cursors;
 mod execute;
 mod info;
+mod key_count;
 mod listener;
 mod long_trial;
 mod node_call;

@@ -18,14 +18,14 @@ const META: u8 = 0x00;
 const META_NODE_DIRECTORY: u8 = 9;
 const META_MACHINE_CLOCK: u8 = 11;
 /// The prefix of users' records; the database follows.
-pub(super) const RECORD: u8 = 0x01;
-const EXPIRY: u8 = 0x02;
+pub(crate) const RECORD: u8 = 0x01;
+pub(crate) const EXPIRY: u8 = 0x02;
 const EXECUTED: u8 = 0x03;
 const EXECUTED_SUB_BATCHES: u8 = 0x01;
 const EXECUTED_SESSIONS: u8 = 0x02;
 const HISTORY: u8 = 0x04;
 const ELEMENT: u8 = 0x05;
-const EXPIRY_DATE: u8 = 0x06;
+pub(crate) const EXPIRY_DATE: u8 = 0x06;
 const REDIS: u8 = 0x07;
 
 /// The keys of a group's metadata records.

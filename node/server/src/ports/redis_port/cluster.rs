@@ -17,6 +17,7 @@ use kelp_redis::{Error, Glob, Reply, Result};
 
 use super::RedisContext;
 use super::execute::UserView;
+use super::key_count::KeyCount;
 use super::node_call::NodeCall;
 use super::read::{SIZE_EXACT_MAX, keys, records, size};
 
@@ -76,10 +77,10 @@ impl NodeCall {
 
     /// DBSIZE, within the slots of this node.
     pub(super) async fn own_size(self) -> Result<Reply> {
-        let view = self.view().await?;
-        self.context
-            .count_keys(view, self.context.own_slots())
-            .await
+        let UserView { view, rights } = self.view().await?;
+        let context = &self.context;
+        let count = KeyCount::new(context, view, rights, 0).within_slots(context.own_slots());
+        context.on_disk(move || count.run()).await.map(Reply::count)
     }
 
     /// A view of database 0, the only one in cluster mode.
@@ -91,7 +92,7 @@ impl NodeCall {
 }
 
 impl RedisContext {
-    /// Like DBSIZE, this is an estimate in a large database.
+    /// This is an estimate in a large database.
     async fn count_keys(
         &self,
         UserView { view, rights }: UserView,

@@ -20,8 +20,9 @@ use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage};
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::BROKEN_READ;
 use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::key_count::KeyCount;
 use crate::ports::redis_port::long_trial::shortage_error;
-use crate::ports::redis_port::read::{Access, Read, SIZE_EXACT_MAX, cached_value, keys, size};
+use crate::ports::redis_port::read::{Access, Read, cached_value, keys};
 use crate::ports::redis_port::timeouts::DEADLINE;
 
 /// The status of a read that met an overdue key.
@@ -125,11 +126,9 @@ impl Session {
                 });
             }
             Read::Size(database) => {
-                let rights = self.rights();
-                let storage_bytes = self.context.storage_bytes();
+                let count = KeyCount::new(&self.context, view, self.rights(), database);
                 self.lane.read_from_disk(mark, move |out, _| {
-                    RespEncoder::new(out, mark.version)
-                        .count(size(&view, &rights, database, SIZE_EXACT_MAX, storage_bytes)?.keys);
+                    RespEncoder::new(out, mark.version).count(count.run()?);
                     Ok(Some(Status::Ok))
                 });
             }

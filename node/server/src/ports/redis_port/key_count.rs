@@ -1,0 +1,73 @@
+//! DBSIZE: the number of keys in a view.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use kelp_raft::{KeyScope, StateCounts, StateError, StateView};
+use kelp_redis::acl::{KeyAccess, Rights};
+use kelp_redis::cluster::SLOT_COUNT;
+
+use super::RedisContext;
+use super::read::{SIZE_EXACT_MAX, size};
+
+/// The most keys that a client waits for, so that its reply is in time. A larger database is counted
+/// in the background.
+const READ_COUNT_MAX: u64 = 4_000_000;
+
+/// A count that is yet to be made, on a thread that may block.
+pub(super) struct KeyCount {
+    counts: Arc<StateCounts>,
+    view: StateView,
+    rights: Arc<Rights>,
+    database: u8,
+    slots: Option<Range<usize>>,
+    storage_bytes: usize,
+}
+
+impl KeyCount {
+    pub(super) fn new(
+        context: &RedisContext,
+        view: StateView,
+        rights: Arc<Rights>,
+        database: u8,
+    ) -> Self {
+        Self {
+            counts: Arc::clone(context.replica().raft.counts()),
+            view,
+            rights,
+            database,
+            slots: None,
+            storage_bytes: context.storage_bytes(),
+        }
+    }
+
+    pub(super) fn within_slots(mut self, slots: Range<usize>) -> Self {
+        self.slots = Some(slots);
+        self
+    }
+
+    /// The keys that the user may read. It is an estimate until a large database has been counted.
+    /// A part of the keys has no estimate, and is counted to its end.
+    pub(super) fn run(&self) -> Result<usize, StateError> {
+        let mut scope = KeyScope::readable(self.database, &self.rights);
+        if let Some(slots) = self.slots.clone() {
+            scope = scope.within_slots(slots);
+        }
+        let has_all = self.rights.allow_all_keys(KeyAccess::Read);
+        let read_count_max = if has_all { READ_COUNT_MAX } else { u64::MAX };
+        if let Some(count) = self.counts.count(&self.view, &scope, read_count_max)? {
+            return Ok(usize::try_from(count).unwrap_or(usize::MAX));
+        }
+        let (view, rights) = (&self.view, &self.rights);
+        let all = size(
+            view,
+            rights,
+            self.database,
+            SIZE_EXACT_MAX,
+            self.storage_bytes,
+        )?
+        .keys;
+        let slot_count = self.slots.as_ref().map_or(SLOT_COUNT, Range::len);
+        Ok(all.saturating_mul(slot_count) / SLOT_COUNT)
+    }
+}
