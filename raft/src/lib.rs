@@ -73,7 +73,7 @@ pub use kelp_state::{
     value_bytes_max,
 };
 #[doc(hidden)]
-pub use kelp_state::{CountUpkeep, KeyScope, StateCounts};
+pub use kelp_state::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

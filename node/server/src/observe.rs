@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kelp_raft::{LogIndex, NodeId, Raft, RaftStatus};
+use kelp_raft::{AppliedTotals, Estimate, LogIndex, NodeId, Raft, RaftStatus};
 use kelp_seams::{Clock, Monotonic, WallMillis};
 use kelp_storage::{Database, StorageMetrics};
 use prometheus::{Registry, TextEncoder};
@@ -21,6 +21,7 @@ use crate::replica::quarantine::Alarms;
 use crate::security::tls::TlsMaterial;
 
 mod access;
+mod activity;
 mod certificate;
 #[doc(hidden)]
 pub mod cluster_view;
@@ -48,6 +49,7 @@ pub use crate::security::handshake_refusal::HandshakeRefusal;
 #[doc(hidden)]
 pub use HandshakeRefusal as DoorReason;
 pub(crate) use access::{AccessMetrics, LoginOutcome, OpenUser, PortKind};
+pub(crate) use activity::Activity;
 pub(crate) use certificate::watch_certificate;
 pub(crate) use leader::log_leaders;
 pub(crate) use memory::MemoryMetrics;
@@ -92,6 +94,8 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn features(&self) -> Option<u32>;
     /// Entries that took long to apply.
     fn slow_applies(&self) -> u64;
+    /// The size of the data, and what apply has removed.
+    fn data(&self) -> (Estimate, AppliedTotals);
     /// Results of the comparison with the other replicas.
     fn compared(&self) -> Compared;
     /// Free bytes on the data disk. Must not block.
@@ -192,6 +196,11 @@ impl Sources for NodeSources {
 
     fn slow_applies(&self) -> u64 {
         self.raft.slow_apply_count()
+    }
+
+    fn data(&self) -> (Estimate, AppliedTotals) {
+        let counts = self.raft.counts();
+        (counts.estimate(self.raft.now()), counts.totals())
     }
 
     fn compared(&self) -> Compared {

@@ -104,6 +104,8 @@ pub struct Context<'a> {
     pub(crate) is_nested: bool,
     /// Whether commands with the flag `DenyOom` must be refused. Scripts check this themselves.
     pub(crate) is_full: bool,
+    /// Whether the running command only reads, so that its lookups are hits and misses.
+    is_reading: bool,
     pub(crate) effects: Effects,
     saw_overdue: Cell<bool>,
     work: Cell<u64>,
@@ -139,6 +141,7 @@ impl<'a> Context<'a> {
             version: RespVersion::V2,
             is_nested: false,
             is_full: environment.settings.is_full,
+            is_reading: false,
             effects: Effects::default(),
             saw_overdue: Cell::new(false),
             work: Cell::new(0),
@@ -264,6 +267,7 @@ impl<'a> Context<'a> {
             ));
         }
         self.held.start_command(spec);
+        self.is_reading = spec.has(Flag::ReadOnly);
         match spec.handler {
             Handler::Data(handler) => handler(self, arguments),
             // COMMAND is the only container that works without a subcommand.

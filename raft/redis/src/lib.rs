@@ -34,6 +34,7 @@ mod fetch;
 mod glob;
 mod keys;
 pub mod layout;
+mod lookups;
 mod number;
 #[doc(hidden)]
 pub mod opcode;
@@ -70,6 +71,8 @@ pub use glob::Glob;
 pub use keys::listing::{STORED_CURSOR_BITS, stored_cursor};
 pub use keys::staging::{Findings, find_orphans, inspect_collections};
 pub use layout::{Deadline, Kind, Value};
+#[doc(hidden)]
+pub use lookups::Lookups;
 pub use overlay::{Overlay, Write};
 pub use reply::Reply;
 pub use request::{Request, Watch};

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use kelp_redis::Event;
+use kelp_redis::{Event, Lookups};
 use kelp_seams::{Completion, Job, Next, Step};
 use kelp_state::internal::RedisEffects;
 use kelp_state::{
@@ -241,10 +241,23 @@ impl ApplierJob {
             applied_bytes += bytes.len();
             let mut effects = RedisEffects::default();
             let slow_entries = &self.published.slow_entries;
-            let applied = slow_entries.measure(position.index, &bytes, || {
-                self.entries
-                    .apply_with_effects(position, &bytes, &before, &mut batch, &mut effects)
-            })?;
+            let (applied, lookups) = Lookups::of(|| {
+                slow_entries.measure(position.index, &bytes, || {
+                    self.entries.apply_with_effects(
+                        position,
+                        &bytes,
+                        &before,
+                        &mut batch,
+                        &mut effects,
+                    )
+                })
+            });
+            let applied = applied?;
+            if apply_mode == ApplyMode::Running {
+                // The leader counts the reads, so that a sum over all nodes has each once.
+                let lookups = responder.as_ref().map(|_| lookups).unwrap_or_default();
+                self.published.counts.add_effects(&effects.events, lookups);
+            }
             // Each Redis entry would sort the batch again. Its work also counts towards the next flush,
             // because a restart repeats it.
             let has_redis = effects.work > 0;
@@ -286,8 +299,8 @@ impl ApplierJob {
         let mut volume = *self.published.write_volume.lock();
         volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
         volume.revision = self.entries.last_revision().get();
-        let last = self.entries.applied().map(|position| position.index);
-        let writing = self.published.counts.before_write(&batch, last);
+        let (counts, is_replay) = (&self.published.counts, apply_mode == ApplyMode::Recovery);
+        let writing = counts.before_write(&batch, &self.entries, is_replay);
         let batch = batch.into_batch();
         if entries.iter().any(|done| done.effects.work > 0) {
             let delay = self.parts.keyspace.write_delay(&batch);
@@ -306,6 +319,7 @@ impl ApplierJob {
                 self.published.ranges.push(index, range, view);
             }
         }
+        let last = self.entries.applied().map(|position| position.index);
         self.parts.unflushed.written(last);
         let is_own = |node| node == self.parts.node && apply_mode == ApplyMode::Running;
         for done in entries {

@@ -18,6 +18,7 @@ use super::{HandshakeRefusal, Inner, PortKind, RequestMetrics, Sources};
 use crate::peer::{PeerHealth, RefusalReason};
 
 mod certificates;
+mod data;
 mod heartbeats;
 mod replication;
 mod storage;
@@ -185,6 +186,8 @@ impl Collector for NodeCollector {
         samples.extend(inner.connections());
         samples.extend(inner.connections.access().samples());
         samples.extend(inner.resp());
+        let (estimate, totals) = inner.sources.data();
+        samples.extend(data::samples(&estimate, totals, inner.resp.activity.load()));
         samples.extend(inner.outbox());
         let disk_free = inner.sources.disk_free();
         let engine = inner.sources.storage();

@@ -98,6 +98,21 @@ families! {
         "Time from reading a command to queuing its reply, without commands that were refused.";
     RESP_READ_AHEAD = Gauge "kelp_resp_read_ahead_bytes" []
         "Bytes that Redis clients have sent and whose commands wait for those before them.";
+    RESP_LOOKUPS = Counter "kelp_resp_lookups_total" ["result"]
+        "Keys that reading Redis commands found (hit) or did not find (miss).";
+    RESP_NETWORK = Counter "kelp_resp_network_bytes_total" ["direction"]
+        "Bytes of commands received on the Redis port, and of replies and messages sent.";
+
+    DATA_KEYS = Gauge "kelp_data_keys" ["database"]
+        "Keys of each database, estimated above 7,000; absent until the data is read after a start.";
+    DATA_EXPIRING = Gauge "kelp_data_expiring_keys" ["database"]
+        "Those of the keys that have a TTL.";
+    DATA_BYTES = Gauge "kelp_data_bytes" []
+        "Estimated size of all keys, values and elements before compression; absent like the keys.";
+    DATA_EXPIRED = Counter "kelp_data_expired_keys_total" []
+        "Keys that were removed or replaced after their deadline. Every node counts each.";
+    DATA_EVICTED = Counter "kelp_data_evicted_keys_total" []
+        "Keys that were removed to keep maxmemory. Every node counts each.";
 
     OUTBOX_UNANSWERED = Gauge "kelp_proposer_unanswered_batches" []
         "Sub-batches of this node's writes that have been closed and not answered yet.";

@@ -12,7 +12,7 @@ use kelp_wire::{Executed, Opcode, Status};
 use super::traffic::{Durations, RequestKind, Traffic};
 
 /// Only a few cores count at the same instant, so more stripes would not help.
-const STRIPES: usize = 8;
+pub(super) const STRIPES: usize = 8;
 
 /// Rows: one per opcode, and one for unknown opcodes.
 pub(super) const OPERATIONS: usize = Opcode::ALL.len() + 1;
@@ -211,7 +211,7 @@ pub(super) fn bucket_of(nanos: u64) -> usize {
 }
 
 /// Assigns stripes to threads round-robin on first use.
-fn stripe_of_thread() -> usize {
+pub(super) fn stripe_of_thread() -> usize {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     thread_local! {
         static STRIPE: Cell<usize> = const { Cell::new(usize::MAX) };

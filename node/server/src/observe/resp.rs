@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kelp_wire::Status;
 
+use super::activity::ActivityCounters;
 use super::requests::Histogram;
 use super::traffic::{RequestKind, Traffic};
 
@@ -21,6 +22,7 @@ pub struct RespMetrics {
     causes: [AtomicU64; RespMetrics::CAUSES.len()],
     durations: [Histogram; KINDS],
     read_ahead: ReadAhead,
+    pub(crate) activity: ActivityCounters,
 }
 
 /// Total read-ahead bytes of a port's connections. Cheap to clone.
@@ -86,6 +88,7 @@ impl RespMetrics {
             causes: Default::default(),
             durations: Default::default(),
             read_ahead: ReadAhead::default(),
+            activity: ActivityCounters::default(),
         }
     }
 

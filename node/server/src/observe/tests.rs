@@ -220,6 +220,7 @@ fn names_follow_the_rules() {
         "logins",
         "access",
         "resp",
+        "data",
         "proposer",
         "storage",
         "raft",
@@ -244,6 +245,7 @@ fn names_follow_the_rules() {
         "memtables",
         "tables",
         "keyspaces",
+        "keys",
     ];
     let flags = [
         "disk_full",
@@ -303,8 +305,10 @@ fn series_are_bounded_however_many_peers_there_are() {
     // Each of two ports has its kinds and their histograms.
     let of_kinds = 2 * (RequestKind::ALL.len() + RequestKind::TIMED.len() * (BUCKETS + 2));
     let of_operations = of_operations + of_kinds + RespMetrics::CAUSES.len();
+    // Two series for the only database, three totals, hits and misses, and two directions.
+    let of_data = 2 + 3 + 2 + 2;
     assert!(
-        series < 1_375 + of_operations + command_names().len(),
+        series < 1_375 + of_operations + of_data + command_names().len(),
         "{series} series"
     );
     assert!(

@@ -124,6 +124,7 @@ pub(crate) struct RedisContext {
     publisher: publish::Publisher,
     parameters: parameters::Parameters,
     statistics: statistics::Statistics,
+    info_counts: info::InfoCounts,
     slow_commands: slow_commands::SlowCommands,
     writing_scripts: execute::WritingScripts,
     long_trials: tokio::sync::Semaphore,
@@ -159,6 +160,7 @@ impl RedisContext {
             publisher: publish::Publisher::default(),
             parameters: parameters::Parameters::default(),
             statistics: statistics::Statistics::new(),
+            info_counts: info::InfoCounts::default(),
             slow_commands: slow_commands::SlowCommands::default(),
             writing_scripts: execute::WritingScripts::default(),
             long_trials: tokio::sync::Semaphore::new(
@@ -235,6 +237,7 @@ pub(crate) async fn run(
         &context,
     ))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
+    services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
     if let Some(port) = listeners.iter().find(|port| port.mode.is_cluster) {
         context
             .registry()

@@ -90,7 +90,7 @@ fn each_policy_evicts_its_keys_by_what_a_follower_has_seen() {
         }
         // The size of this write comes back in the answer to a report that follows the reads.
         wire.check(&format!("SET marker {}", "v".repeat(100_000)), "OK");
-        until_info(wire, "used_memory", 130_000..1_000_000);
+        until_info(wire, "used_memory_for_eviction", 130_000..1_000_000);
         wire.check("DEL marker; CONFIG SET maxmemory 25000", ":1; OK");
         until_info(wire, "used_memory", 22_000..23_751);
         until_info(wire, "evicted_keys", 7..8);

@@ -29,7 +29,11 @@ impl Context<'_> {
 
     /// Like `lookup`, without reading segments. Use it to replace or remove a key of any type.
     pub(crate) fn lookup_stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {
-        self.lookup_purging(key, Purge::Lookup)
+        let found = self.lookup_purging(key, Purge::Lookup);
+        if self.is_reading {
+            crate::Lookups::count(matches!(found, Ok(Some(_))));
+        }
+        found
     }
 
     fn value_of(&self, key: &[u8], stored: Stored) -> Result<Value> {

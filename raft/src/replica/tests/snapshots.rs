@@ -3,8 +3,9 @@
 mod broken;
 mod crashes;
 
-use kelp_state::ScanRange;
+use kelp_redis::acl::Rights;
 use kelp_state::testing::keyspace;
+use kelp_state::{CountUpkeep, KeyScope, ScanRange};
 use kelp_storage::{Fault, FaultOperation, FaultRule};
 
 use super::*;
@@ -91,6 +92,29 @@ async fn a_node_that_was_away_while_the_log_was_purged_catches_up_under_load() {
     cluster.power_cycle(victim).await;
     keys.extend(cluster.put_many("after", VALUE, 10).await);
     cluster.assert_present(&keys).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_keys_are_counted_again_after_an_install() {
+    let (mut cluster, victim, mut keys) = left_behind(minimal_retention(3)).await;
+    cluster.restart(victim).await;
+    let exact_and_estimated = |raft: &Raft| {
+        let (counts, scope) = (raft.counts(), KeyScope::readable(0, &Rights::all("user")));
+        let exact = counts.count(&raft.state().view(), &scope, u64::MAX);
+        counts.complete_estimates();
+        let mut upkeep = CountUpkeep::default();
+        while upkeep.step(counts).unwrap() {}
+        [exact.unwrap().unwrap(), counts.estimate_keys(0)]
+    };
+    exact_and_estimated(cluster.raft(victim));
+    assert_eq!(cluster.status(victim).snapshots.installed, 0);
+    keys.extend(cluster.put_many("load", VALUE, 10).await);
+    cluster.assert_present(&keys).await;
+    assert_eq!(cluster.status(victim).snapshots.installed, 1);
+    assert_eq!(
+        exact_and_estimated(cluster.raft(victim)),
+        [keys.len() as u64; 2]
+    );
 }
 
 #[tokio::test(start_paused = true)]

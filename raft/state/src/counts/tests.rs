@@ -1,11 +1,11 @@
 //! Counts of a state that real entries have written, compared with scans.
 
+mod estimates;
 mod exact;
 
 use kelp_storage::IndexedBatch;
 
 use super::*;
-use crate::apply::EntryApplier;
 use crate::features::PAGES_FEATURES;
 use crate::model::{Deadline, Operation, SWEEP_KEYS_MAX};
 use crate::state::ScanRange;
@@ -53,7 +53,7 @@ impl Counted {
         let (at, payload) = (position(1, 1, index), entry(self.now, vec![own]));
         let (view, mut batch) = (self.state.keyspace.view(), IndexedBatch::new());
         self.applier.apply(at, &payload, &view, &mut batch).unwrap();
-        let _writing = self.counts.before_write(&batch, Some(at.index));
+        let _writing = self.counts.before_write(&batch, &self.applier, false);
         self.state.keyspace.write(batch.into_batch()).unwrap();
     }
 

@@ -26,7 +26,7 @@ const EXECUTED_SESSIONS: u8 = 0x02;
 const HISTORY: u8 = 0x04;
 const ELEMENT: u8 = 0x05;
 pub(crate) const EXPIRY_DATE: u8 = 0x06;
-const REDIS: u8 = 0x07;
+pub(crate) const REDIS: u8 = 0x07;
 
 /// The keys of a group's metadata records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -102,6 +102,17 @@ impl Record {
         Ok((form, record))
     }
 
+    /// The deadline in an encoded record, which is not checked.
+    #[inline]
+    pub(crate) fn deadline_in(bytes: &[u8]) -> Option<Deadline> {
+        let head = bytes.first_chunk::<RECORD_HEAD_BYTES>()?;
+        match (head[1], u64::from_be_bytes(*head.last_chunk()?)) {
+            (FLAG_DATE, date) => Some(Deadline::Date(date)),
+            (_, NO_DEADLINE) => None,
+            (_, clock) => Some(Deadline::Clock(StampMillis::new(clock))),
+        }
+    }
+
     /// Whether the record has expired at `now`.
     pub fn is_dead_at(&self, now: ReplicatedTime) -> bool {
         self.expire_at

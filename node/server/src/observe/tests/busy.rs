@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{LogIndex, NodeId, RaftStatus};
+use kelp_raft::{AppliedTotals, Estimate, LogIndex, NodeId, RaftStatus};
 use kelp_seams::{Monotonic, WallMillis};
 use kelp_storage::StorageMetrics;
 
@@ -148,6 +148,14 @@ impl Sources for Busy {
 
     fn memory_use(&self) -> Arc<MemoryMetrics> {
         Arc::new(MemoryMetrics::new(MemoryPlan::new(1 << 30, 1)))
+    }
+
+    fn data(&self) -> (Estimate, AppliedTotals) {
+        let estimate = Estimate {
+            is_complete: true,
+            ..Estimate::default()
+        };
+        (estimate, AppliedTotals::default())
     }
 
     fn outbox(&self) -> &OutboxMetrics {

@@ -19,9 +19,12 @@ use super::RedisContext;
 use super::execute::UserView;
 use super::key_count::KeyCount;
 use super::node_call::NodeCall;
-use super::read::{SIZE_EXACT_MAX, keys, records, size};
+use super::read::{keys, records};
 
 pub(super) use topology::{Topology, follow_peers};
+
+/// The most keys that a command about one slot reads.
+const SIZE_EXACT_MAX: usize = 1_000_000;
 
 /// The largest reply of GETKEYSINSLOT. Keys with one tag are all in one slot.
 const LISTED_BYTES_MAX: usize = 64 << 20;
@@ -98,14 +101,13 @@ impl RedisContext {
         UserView { view, rights }: UserView,
         slots: Range<usize>,
     ) -> Result<Reply> {
-        let storage_bytes = self.storage_bytes();
+        let estimate = self.replica().raft.counts().estimate_keys(0);
         let count = move || {
             let mut count = 0_usize;
             for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {
                 if seen == SIZE_EXACT_MAX && rights.allow_all_keys(KeyAccess::Read) {
-                    return Ok(count
-                        .saturating_mul(size(&view, &rights, 0, seen, storage_bytes)?.keys)
-                        / seen);
+                    let all = usize::try_from(estimate).unwrap_or(usize::MAX).max(seen);
+                    return Ok(count.saturating_mul(all) / seen);
                 }
                 count += usize::from(slots.contains(&slot_of(&found?.0)));
             }

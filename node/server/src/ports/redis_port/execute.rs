@@ -17,7 +17,8 @@ use kelp_raft::{
 use kelp_redis::acl::Rights;
 use kelp_redis::table::Spec;
 use kelp_redis::{
-    Context, Environment, Error, MemoryStore, Outcome, Overlay, Reply, Request, Result, table,
+    Context, Environment, Error, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, Result,
+    table,
 };
 
 use super::RedisContext;

@@ -1,26 +1,27 @@
 //! INFO and MEMORY. They use only this node's state, so they work without a leader.
 
+mod counts;
 mod process;
 
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use kelp_raft::access::Credential;
-use kelp_raft::{LogIndex, NodeId, Role, StateError, StateView};
-use kelp_redis::acl::{KeyAccess, Rights};
+use kelp_raft::{LogIndex, NodeId, Role};
 use kelp_redis::arguments::is;
-use kelp_redis::{DATABASE_COUNT, Reply, Result};
+use kelp_redis::{Reply, Result};
 use sha2::{Digest, Sha256};
 
 use super::RedisContext;
-use super::read::{Size, size};
 use crate::base::lock::lock;
+
+pub(super) use counts::{InfoCounts, sample_rates};
 
 /// The reported Redis version: Kelp has the commands of 7.2, and the field TTLs of 7.4.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
 
-/// Keys of a database that INFO counts one by one; clients ask for it when they connect.
-const SIZE_EXACT_MAX: usize = 10_000;
+/// Only `all`, `everything` or their name selects these sections.
+const LONG_SECTIONS: [&str; 2] = ["Commandstats", "Latencystats"];
 
 macro_rules! lines {
     ($($name:ident: $value:expr),* $(,)?) => {
@@ -30,8 +31,8 @@ macro_rules! lines {
 
 type Section = (&'static str, fn(&RedisContext) -> Vec<String>);
 
-/// Keyspace, which reads the disk, follows them.
-const SECTIONS: [Section; 12] = [
+/// Keyspace, which depends on the user, follows them.
+const SECTIONS: [Section; 13] = [
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
@@ -42,6 +43,7 @@ const SECTIONS: [Section; 12] = [
     ("Modules", |_| Vec::new()),
     ("Commandstats", |context| context.statistics.command_lines()),
     ("Errorstats", |context| context.statistics.error_lines()),
+    ("Latencystats", |context| context.statistics.latency_lines()),
     ("Cluster", |_| lines!(cluster_enabled: 0)),
     ("Kelp", kelp),
 ];
@@ -54,17 +56,19 @@ impl RedisContext {
             has("all") || has("everything"),
             names.is_empty() || has("default"),
         );
-        let wants = |title: &str| has_all || (has_default && title != "Commandstats") || has(title);
+        let wants =
+            |title: &str| has_all || (has_default && !LONG_SECTIONS.contains(&title)) || has(title);
+        if wants("Memory") || wants("Keyspace") {
+            self.wait_for_estimate().await;
+        }
         let mut sections: Vec<_> = SECTIONS
             .iter()
             .filter(|(title, _)| wants(title))
             .map(|(title, lines)| (*title, lines(self)))
             .collect();
         if wants("Keyspace") {
-            let (view, storage_bytes) = (self.replica().raft.state().view(), self.storage_bytes());
             let rights = self.rights_of(credential)?;
-            let lines = self.on_disk(move || keyspace(&view, &rights, storage_bytes));
-            sections.push(("Keyspace", lines.await?));
+            sections.push(("Keyspace", self.keyspace_lines(&rights)));
         }
         let sections = sections.into_iter().map(|(title, lines)| {
             lines
@@ -74,13 +78,16 @@ impl RedisContext {
         Ok(Reply::text(sections.collect::<Vec<_>>().join("\r\n")))
     }
 
-    /// The approximate size of the engine's data, in memory and on disk.
-    pub(super) fn storage_bytes(&self) -> usize {
-        let metrics = self.database.metrics();
-        let on_disk: u64 = metrics.level_bytes.iter().sum();
-        metrics
-            .memtable_bytes
-            .saturating_add(usize::try_from(on_disk).unwrap_or(usize::MAX))
+    /// The live bytes. Until the node has read its state, the size of the engine's data stands in.
+    fn data_bytes(&self) -> usize {
+        let estimate = self.estimate();
+        let mut bytes = estimate.bytes;
+        if !estimate.is_complete {
+            let metrics = self.database.metrics();
+            let on_disk: u64 = metrics.level_bytes.iter().sum();
+            bytes = bytes.max(on_disk + metrics.memtable_bytes as u64);
+        }
+        usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 
     /// The bytes of memtables, of client buffers, and of all data.
@@ -94,7 +101,7 @@ impl RedisContext {
         [
             self.database.metrics().memtable_bytes,
             held,
-            self.storage_bytes(),
+            self.data_bytes(),
         ]
     }
 }
@@ -150,16 +157,14 @@ fn clients(context: &RedisContext) -> Vec<String> {
 }
 
 fn memory(context: &RedisContext) -> Vec<String> {
-    let [memtables, clients, data] = context.memory_use();
+    let [_, clients, data] = context.memory_use();
     let settings = context.replica().raft.redis_settings().unwrap_or_default();
-    let used = match settings.maxmemory {
-        0 => memtables as u64,
-        _ => context.registry().usage.live_bytes.load(Ordering::Relaxed),
-    };
+    let measured = context.registry().usage.live_bytes.load(Ordering::Relaxed);
     let mut lines = lines!(
-        used_memory: used,
-        used_memory_human: human(used),
+        used_memory: data,
+        used_memory_human: human(data as u64),
         used_memory_dataset: data,
+        used_memory_for_eviction: measured,
         // The interpreter keeps no objects between scripts.
         used_memory_lua: 0,
         maxmemory: settings.maxmemory,
@@ -196,11 +201,9 @@ fn stats(context: &RedisContext) -> Vec<String> {
     let (commands, errors) = context.statistics.totals();
     let [channels, patterns, shards] = lock(&context.registry().subscriptions).counts();
     let [_, keys, items, prefixes] = lock(&context.registry().tracking).counts();
-    lines!(
+    let mut lines = lines!(
         total_connections_received: context.clients.load(Ordering::Relaxed),
         total_commands_processed: commands,
-        expired_keys: context.replica().proposer.metrics().expired_keys(),
-        evicted_keys: context.registry().usage.evicted_keys.load(Ordering::Relaxed),
         pubsub_channels: channels,
         pubsub_patterns: patterns,
         pubsubshard_channels: shards,
@@ -208,7 +211,10 @@ fn stats(context: &RedisContext) -> Vec<String> {
         tracking_total_items: items,
         tracking_total_prefixes: prefixes,
         total_error_replies: errors,
-    )
+    );
+    lines.extend(context.counter_lines());
+    lines.extend(context.rate_lines());
+    lines
 }
 
 /// A node that cannot serve looks like a replica without its master, which load balancers avoid.
@@ -232,32 +238,6 @@ fn kelp(context: &RedisContext) -> Vec<String> {
         applied: status.applied.map_or(0, LogIndex::get),
         members: status.members.len(),
     )
-}
-
-/// The databases in which the user may read all keys.
-fn keyspace(
-    view: &StateView,
-    rights: &Rights,
-    storage_bytes: usize,
-) -> std::result::Result<Vec<String>, StateError> {
-    let mut lines = Vec::new();
-    let is_readable = |database: &u8| {
-        rights.allow_all_keys(KeyAccess::Read) && rights.check_database(*database).is_ok()
-    };
-    for database in (0..DATABASE_COUNT).filter(is_readable) {
-        let Size {
-            keys,
-            expiring,
-            exact,
-        } = size(view, rights, database, SIZE_EXACT_MAX, storage_bytes)?;
-        if keys > 0 {
-            lines.push(format!(
-                "db{database}:keys={keys},expires={expiring},avg_ttl=0,exact={}",
-                u8::from(exact)
-            ));
-        }
-    }
-    Ok(lines)
 }
 
 /// A size such as `1.50M`.

@@ -8,7 +8,6 @@ use kelp_redis::acl::{KeyAccess, Rights};
 use kelp_redis::cluster::SLOT_COUNT;
 
 use super::RedisContext;
-use super::read::{SIZE_EXACT_MAX, size};
 
 /// The most keys that a client waits for, so that its reply is in time. A larger database is counted
 /// in the background.
@@ -21,7 +20,6 @@ pub(super) struct KeyCount {
     rights: Arc<Rights>,
     database: u8,
     slots: Option<Range<usize>>,
-    storage_bytes: usize,
 }
 
 impl KeyCount {
@@ -37,7 +35,6 @@ impl KeyCount {
             rights,
             database,
             slots: None,
-            storage_bytes: context.storage_bytes(),
         }
     }
 
@@ -54,19 +51,16 @@ impl KeyCount {
             scope = scope.within_slots(slots);
         }
         let has_all = self.rights.allow_all_keys(KeyAccess::Read);
-        let read_count_max = if has_all { READ_COUNT_MAX } else { u64::MAX };
+        let estimate = self.counts.estimate_keys(self.database);
+        let read_count_max = match estimate {
+            _ if !has_all => u64::MAX,
+            ..=READ_COUNT_MAX => READ_COUNT_MAX,
+            _ => 0,
+        };
         if let Some(count) = self.counts.count(&self.view, &scope, read_count_max)? {
             return Ok(usize::try_from(count).unwrap_or(usize::MAX));
         }
-        let (view, rights) = (&self.view, &self.rights);
-        let all = size(
-            view,
-            rights,
-            self.database,
-            SIZE_EXACT_MAX,
-            self.storage_bytes,
-        )?
-        .keys;
+        let all = usize::try_from(estimate.max(READ_COUNT_MAX)).unwrap_or(usize::MAX);
         let slot_count = self.slots.as_ref().map_or(SLOT_COUNT, Range::len);
         Ok(all.saturating_mul(slot_count) / SLOT_COUNT)
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -59,8 +58,7 @@ impl NodeCall {
             ServerCommand::ConfigSet => context.config_set(&self.by, self.actor, rest).await?,
             ServerCommand::ConfigResetStatistics => {
                 context.statistics.reset();
-                let usage = &context.registry().usage;
-                usage.evicted_keys.store(0, Ordering::Relaxed);
+                context.reset_counters();
                 Reply::ok()
             }
             ServerCommand::LastSave => Reply::count(context.port.clock.wall().get() / 1_000),

@@ -1,4 +1,4 @@
-//! Reads that wait for a view, and those that walk the keys: SCAN, KEYS and DBSIZE.
+//! Reads that wait for a view, and those that walk the keys: SCAN and KEYS.
 //!
 //! They visit only the ranges that the user may read.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateView};
-use kelp_redis::acl::{KeyAccess, Rights};
+use kelp_redis::acl::Rights;
 use kelp_redis::arguments::is;
 use kelp_redis::cluster::slot_of;
 use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
@@ -34,12 +34,6 @@ const SKIPPED_INLINE_MAX: usize = 1 << 11;
 
 /// The limit is checked after this many consecutive deleted keys.
 const SKIPPED_STEP: usize = 64;
-
-/// Keys that are counted one by one; beyond, the number is an estimate.
-pub(super) const SIZE_EXACT_MAX: usize = 1_000_000;
-
-/// Approximate storage overhead per record.
-const RECORD_OVERHEAD_BYTES: usize = 40;
 
 /// A read. The number is its database.
 pub(super) enum Read {
@@ -246,44 +240,4 @@ fn readable(
                 ..ScanRange::all(database)
             }
         })
-}
-
-/// How many keys a database has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Size {
-    pub(super) keys: usize,
-    /// The counted keys that have a deadline.
-    pub(super) expiring: usize,
-    pub(super) exact: bool,
-}
-
-/// Counts up to `exact_max` keys. Beyond that, estimates from the average record size. That is
-/// not possible for a part of the keys, so such a part is counted to its end.
-pub(super) fn size(
-    view: &StateView,
-    rights: &Rights,
-    database: u8,
-    exact_max: usize,
-    storage_bytes: usize,
-) -> Result<Size, StateError> {
-    let (mut keys, mut expiring, mut bytes) = (0_usize, 0, 0_usize);
-    for found in records(view, rights, database, &[]) {
-        let (key, record) = found?;
-        if keys == exact_max && rights.allow_all_keys(KeyAccess::Read) {
-            let per_key = (bytes / keys.max(1)).max(1);
-            return Ok(Size {
-                keys: keys.max(storage_bytes / per_key),
-                expiring,
-                exact: false,
-            });
-        }
-        keys += 1;
-        expiring += usize::from(record.expire_at.is_some());
-        bytes += key.len() + record.value.len() + RECORD_OVERHEAD_BYTES;
-    }
-    Ok(Size {
-        keys,
-        expiring,
-        exact: true,
-    })
 }

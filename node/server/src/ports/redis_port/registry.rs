@@ -194,14 +194,11 @@ impl ChangeListener for Registry {
                     };
                     lock(&self.subscriptions).deliver_within(&message, &mut steps);
                 }
-                Event::Evicted { count } => {
-                    self.usage.evicted_keys.fetch_add(count, Ordering::Relaxed);
-                }
                 Event::Flushed { .. } => {
                     lock(&self.tracking).invalidate_all();
                     self.waiting.wake_all();
                 }
-                Event::Changed { .. } | Event::Configured(_) => {}
+                Event::Changed { .. } | Event::Configured(_) | Event::Evicted { .. } => {}
             }
         }
         lock(&self.watches).changed(changes);

@@ -200,6 +200,7 @@ impl ProtocolSession for Session {
     }
 
     fn output_sent(&mut self, bytes: usize) {
+        self.context.metrics.activity.add_output(bytes);
         self.note_sent(bytes);
     }
 
@@ -320,6 +321,7 @@ impl ProtocolSession for Session {
                     None => Some(Flow::Continue),
                 };
                 self.pops.tries.end_command(input, consumed);
+                self.recorder.activity.input_bytes += flow.as_ref().map_or(0, |_| consumed as u64);
                 flow.map_or(Frame::Later, |flow| Frame::Taken {
                     bytes: consumed,
                     flow,

@@ -33,6 +33,21 @@ struct Counters {
     buckets: [u64; BUCKET_COUNT],
 }
 
+impl Counters {
+    /// The microseconds within which `permille` of the calls ended, if those of a bucket are spread evenly.
+    fn percentile(&self, permille: u64) -> u64 {
+        let mut rank = self.calls.saturating_mul(permille).div_ceil(1_000);
+        for (power, count) in self.buckets.into_iter().enumerate() {
+            if count > 0 && rank <= count {
+                let (low, high) = ((1_u64 << power) / 2, 1_u64 << power);
+                return low + (high - low).saturating_mul(rank).div_ceil(count);
+            }
+            rank -= count;
+        }
+        0
+    }
+}
+
 impl Statistics {
     pub(super) fn new() -> Self {
         Self {
@@ -102,6 +117,15 @@ impl Statistics {
         }).collect()
     }
 
+    pub(super) fn latency_lines(&self) -> Vec<String> {
+        let timed = self.used().filter(|(_, counters)| counters.calls > 0);
+        let line = |(name, counters): (&str, Counters)| {
+            let [p50, p99, p999] = [500, 990, 999].map(|permille| counters.percentile(permille));
+            format!("latency_percentiles_usec_{name}:p50={p50}.000,p99={p99}.000,p99.9={p999}.000")
+        };
+        timed.map(line).collect()
+    }
+
     pub(super) fn error_lines(&self) -> Vec<String> {
         lock(&self.errors)
             .iter()
@@ -150,5 +174,21 @@ impl Statistics {
             .zip(&self.commands)
             .map(|(spec, counters)| (spec.name, *lock(counters)));
         all.filter(|(_, counters)| counters.calls + counters.rejected > 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentiles_lie_within_the_buckets_of_their_calls() {
+        let (statistics, get) = (Statistics::new(), table::find(b"get").unwrap());
+        for (micros, count) in [(100, 980), (1_000, 19), (50_000, 1)] {
+            let elapsed = Duration::from_micros(micros);
+            statistics.finished(get, CommandResult::Success, elapsed, count);
+        }
+        let line = "latency_percentiles_usec_get:p50=97.000,p99=782.000,p99.9=1024.000";
+        assert_eq!(statistics.latency_lines(), [line]);
     }
 }

@@ -19,8 +19,6 @@ const HALF_LIFE_NANOS: u64 = 600_000_000_000;
 pub(crate) struct Usage {
     /// The leader's latest figure; 0 if there is none.
     pub(crate) live_bytes: AtomicU64,
-    /// The evictions that this node has applied.
-    pub(crate) evicted_keys: AtomicU64,
     /// The newer and the older generation of used keys, by hash. A full one replaces the older.
     generations: Mutex<[BTreeMap<u64, Use>; 2]>,
 }

@@ -6,7 +6,7 @@
 
 use kelp_raft::StateView;
 use kelp_redis::command::Command;
-use kelp_redis::{Reply, Settings};
+use kelp_redis::{Lookups, Reply, Settings};
 use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
 

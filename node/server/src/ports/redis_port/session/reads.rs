@@ -10,7 +10,7 @@ use std::sync::Arc;
 use kelp_raft::{NotCached, StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
 use kelp_redis::command::Command;
-use kelp_redis::{Reply, Request};
+use kelp_redis::{Lookups, Reply, Request};
 use kelp_wire::{RespEncoder, Status};
 
 use super::cached_reads::Place;
@@ -102,6 +102,7 @@ impl Session {
             && let Some(reply) = cached_value(&view, *database, key)
             && self.has_memory_for(&reply)
         {
+            self.recorder.activity.lookups += Lookups::one(!matches!(reply, Reply::Null));
             return self.answer(mark, Ok(reply));
         }
         match read {
@@ -172,6 +173,7 @@ impl Session {
             && !outcome.saw_overdue
             && self.has_memory_for(&outcome.reply)
         {
+            self.recorder.activity.lookups += lookups;
             return self.answer(mark, Ok(outcome.reply));
         }
         let (seed, rights) = (self.context.next_seed(), self.rights());

@@ -15,7 +15,7 @@ use kelp_redis::table::{self, Flag};
 use kelp_seams::Monotonic;
 
 use super::Mark;
-use crate::observe::{CommandResult, RequestKind};
+use crate::observe::{Activity, CommandResult, RequestKind};
 use crate::ports::connections::caller::Caller;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::clients::{Client, Delivery, SharedMessage};
@@ -28,6 +28,8 @@ use crate::ports::redis_port::slow_commands::{Shortened, SlowEntry, Words};
 pub(super) struct Recorder {
     /// The newest finished commands that the metrics do not have yet, and their count.
     uncounted: Option<(Finished, u64)>,
+    /// What this pass has done and the metrics do not have yet.
+    pub(super) activity: Activity,
     /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
     observed: BTreeMap<u64, Shortened>,
 }
@@ -49,13 +51,21 @@ impl Recorder {
         match &mut self.uncounted {
             Some((same, count)) if *same == finished => *count += 1,
             _ => {
-                self.update_metrics(context);
+                self.count_finished(context);
                 self.uncounted = Some((finished, 1));
             }
         }
     }
 
     pub(super) fn update_metrics(&mut self, context: &RedisContext) {
+        self.count_finished(context);
+        if self.activity != Activity::default() {
+            let activity = std::mem::take(&mut self.activity);
+            context.metrics.activity.add(activity);
+        }
+    }
+
+    fn count_finished(&mut self, context: &RedisContext) {
         let Some((finished, count)) = self.uncounted.take() else {
             return;
         };
@@ -65,6 +75,7 @@ impl Recorder {
         let Finished { kind, result, .. } = finished;
         if let Some(spec) = spec {
             context.statistics.finished(spec, result, elapsed, count);
+            self.activity.commands += count * u64::from(result != CommandResult::Refusal);
         }
         let label = label_of(spec);
         context

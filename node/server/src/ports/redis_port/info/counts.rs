@@ -1,0 +1,157 @@
+//! The INFO fields that come from the node's counters and estimates.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use kelp_raft::{DatabaseCounts, Estimate};
+use kelp_redis::DATABASE_COUNT;
+use kelp_redis::acl::{KeyAccess, Rights};
+use kelp_seams::Monotonic;
+
+use crate::base::lock::lock;
+use crate::observe::{Activity, HandshakeRefusal};
+use crate::ports::redis_port::RedisContext;
+
+/// The rates are means over the last 1.25 to 1.5 seconds. In Redis it is 1.6.
+const SAMPLE_PERIOD: Duration = Duration::from_millis(250);
+const SAMPLE_COUNT: usize = 6;
+
+/// INFO waits this long for a walk over the state, which reads millions of keys meanwhile. Clients
+/// ask for INFO when they connect, so later calls during the same walk do not wait.
+const WALK_WAIT_MAX: Duration = Duration::from_millis(1_500);
+const WALK_POLL_PERIOD: Duration = Duration::from_millis(10);
+
+/// The counters that CONFIG RESETSTAT clears. Their metrics must not decrease.
+const COUNTER_NAMES: [&str; 7] = [
+    "total_net_input_bytes",
+    "total_net_output_bytes",
+    "rejected_connections",
+    "expired_keys",
+    "evicted_keys",
+    "keyspace_hits",
+    "keyspace_misses",
+];
+
+/// What INFO remembers between calls.
+#[derive(Default)]
+pub(in crate::ports::redis_port) struct InfoCounts {
+    /// The counters at the last reset.
+    at_reset: Mutex<[u64; COUNTER_NAMES.len()]>,
+    /// The oldest first.
+    recent: Mutex<VecDeque<(Monotonic, Activity)>>,
+    /// The last walk that a call has waited for, and when the wait ends.
+    awaited: Mutex<Option<(u64, Monotonic)>>,
+}
+
+/// Runs until the port closes.
+pub(in crate::ports::redis_port) async fn sample_rates(context: Arc<RedisContext>) {
+    loop {
+        let sample = (
+            context.port.clock.monotonic(),
+            context.metrics.activity.load(),
+        );
+        {
+            let mut recent = lock(&context.info_counts.recent);
+            if recent.len() == SAMPLE_COUNT {
+                recent.pop_front();
+            }
+            recent.push_back(sample);
+        }
+        tokio::time::sleep(SAMPLE_PERIOD).await;
+    }
+}
+
+impl RedisContext {
+    pub(in crate::ports::redis_port) fn reset_counters(&self) {
+        let mut at_reset = lock(&self.info_counts.at_reset);
+        *at_reset = self.counters();
+    }
+
+    pub(super) fn counter_lines(&self) -> Vec<String> {
+        let at_reset = lock(&self.info_counts.at_reset);
+        let counters = COUNTER_NAMES.iter().zip(self.counters()).zip(*at_reset);
+        let lines = counters.map(|((name, now), before)| format!("{name}:{}", now - before));
+        lines.collect()
+    }
+
+    pub(super) fn rate_lines(&self) -> [String; 3] {
+        let oldest = lock(&self.info_counts.recent).front().copied();
+        let (now, activity) = (self.port.clock.monotonic(), self.metrics.activity.load());
+        let (since, before) = oldest.unwrap_or((now, activity));
+        let elapsed = now.saturating_duration_since(since).max(SAMPLE_PERIOD);
+        let per_second = |count: u64| u128::from(count) * 1_000_000 / elapsed.as_micros();
+        let kibibytes = |bytes: u64| {
+            let hundredths = per_second(bytes) * 100 / 1_024;
+            format!("{}.{:02}", hundredths / 100, hundredths % 100)
+        };
+        let commands = per_second(activity.commands - before.commands);
+        let input = kibibytes(activity.input_bytes - before.input_bytes);
+        let output = kibibytes(activity.output_bytes - before.output_bytes);
+        [
+            format!("instantaneous_ops_per_sec:{commands}"),
+            format!("instantaneous_input_kbps:{input}"),
+            format!("instantaneous_output_kbps:{output}"),
+        ]
+    }
+
+    pub(super) fn estimate(&self) -> Estimate {
+        let raft = &self.replica().raft;
+        raft.counts().estimate(raft.now())
+    }
+
+    /// Waits briefly if a walk is about to improve the estimate.
+    pub(super) async fn wait_for_estimate(&self) {
+        let Some(walk) = self.estimate().awaited_walk else {
+            return;
+        };
+        let now = || self.port.clock.monotonic();
+        let until = {
+            let mut awaited = lock(&self.info_counts.awaited);
+            awaited.take_if(|(number, _)| *number != walk);
+            awaited.get_or_insert((walk, now() + WALK_WAIT_MAX)).1
+        };
+        while now() < until && self.estimate().awaited_walk.is_some() {
+            tokio::time::sleep(WALK_POLL_PERIOD).await;
+        }
+    }
+
+    /// The databases in which the user may read all keys.
+    pub(super) fn keyspace_lines(&self, rights: &Rights) -> Vec<String> {
+        let is_readable = |counts: &&DatabaseCounts| {
+            counts.database < DATABASE_COUNT
+                && rights.allow_all_keys(KeyAccess::Read)
+                && rights.check_database(counts.database).is_ok()
+        };
+        let line = |counts: &DatabaseCounts| {
+            format!(
+                "db{}:keys={},expires={},avg_ttl={},exact={}",
+                counts.database,
+                counts.keys,
+                counts.expiring_keys,
+                counts.ttl_mean.as_millis(),
+                u8::from(counts.is_exact)
+            )
+        };
+        let databases = self.estimate().databases;
+        databases.iter().filter(is_readable).map(line).collect()
+    }
+
+    /// In the order of [`COUNTER_NAMES`].
+    fn counters(&self) -> [u64; COUNTER_NAMES.len()] {
+        let (port, applied) = (
+            self.metrics.activity.load(),
+            self.replica().raft.counts().totals(),
+        );
+        let refused = |reason| self.port.slots.metrics().refused_count(reason);
+        [
+            port.input_bytes,
+            port.output_bytes,
+            refused(HandshakeRefusal::Full) + refused(HandshakeRefusal::Crowded),
+            applied.expired_keys,
+            applied.evicted_keys,
+            port.lookups.hits + applied.lookups.hits,
+            port.lookups.misses + applied.lookups.misses,
+        ]
+    }
+}

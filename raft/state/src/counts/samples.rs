@@ -1,0 +1,242 @@
+//! The samples of one state: of the keys of each database, and of the bytes of all live rows.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_redis::layout::{prefix_span, record_key};
+use kelp_redis::{DATABASE_COUNT, Span};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::deleted_ranges::DeletedRanges;
+use super::sample::Sample;
+use crate::model::{Deadline, ReplicatedTime};
+use crate::state::{RECORD, Record};
+
+/// The deadlines of which the mean TTL is taken.
+const TTL_COUNT_MAX: usize = 512;
+
+/// The keys of one database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DatabaseCounts {
+    /// Its number. [`DATABASE_COUNT`] stands for all databases that only the client port has.
+    pub database: u8,
+    /// With those that have expired and are not removed yet.
+    pub keys: u64,
+    /// The keys with a deadline.
+    pub expiring_keys: u64,
+    /// Their mean time to live.
+    pub ttl_mean: Duration,
+    /// Whether the samples have all keys.
+    pub is_exact: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Samples {
+    /// By number, up to the highest that was written. Those that Redis lacks share the last place,
+    /// which limits the memory.
+    databases: Vec<Keys>,
+    bytes: Sample<SizedRow>,
+    /// What `bytes` has yet to drop. One pass over it serves many ranges.
+    deleted: DeletedRanges,
+}
+
+/// Each kind has its own sample, so that a few are counted as well as many.
+#[derive(Default)]
+struct Keys {
+    lasting: Sample<()>,
+    expiring: Sample<Deadline>,
+}
+
+struct SizedRow {
+    key: Box<[u8]>,
+    /// The range deletes before its last write.
+    range_count: u64,
+}
+
+/// The number that stands for the engine's `key` in all samples.
+pub(super) fn hash_of(key: &[u8]) -> u64 {
+    xxh3_64(key)
+}
+
+impl Samples {
+    /// Notes a put or a delete. If it replaces a sampled key with a deadline, returns that deadline
+    /// and the number of keys that it stands for.
+    pub(super) fn write(
+        &mut self,
+        hash: u64,
+        key: &[u8],
+        value: Option<&Bytes>,
+    ) -> Option<(Deadline, u128)> {
+        match value {
+            Some(value) => self.put_row(hash, key, key.len() + value.len()),
+            None => drop(self.bytes.remove(hash)),
+        }
+        let [RECORD, database, ..] = *key else {
+            return None;
+        };
+        let database = database.min(DATABASE_COUNT);
+        if self.databases.len() <= usize::from(database) {
+            (self.databases).resize_with(usize::from(database) + 1, Keys::default);
+        }
+        let keys = &mut self.databases[usize::from(database)];
+        keys.write(hash, value)
+    }
+
+    /// Notes a range delete. Returns false if it covers a part of a database, whose keys are then
+    /// unknown. No command deletes such a range.
+    pub(super) fn delete_range(&mut self, range: &Span) -> bool {
+        self.deleted.add(range);
+        if self.deleted.is_overfull() {
+            self.drop_deleted();
+        }
+        if range.start.first() > Some(&RECORD) {
+            return true;
+        }
+        for (database, keys) in (0..=u8::MAX).zip(&mut self.databases) {
+            let all = records_of(database);
+            if range.start <= all.start && all.end <= range.end {
+                *keys = Keys::default();
+            } else if range.start < all.end && all.start < range.end {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The keys and values of all live rows.
+    pub(super) fn bytes(&mut self) -> u64 {
+        self.drop_deleted();
+        self.bytes.total()
+    }
+
+    pub(super) fn key_count(&self, database: u8) -> u64 {
+        let keys = self.databases.get(usize::from(database));
+        keys.map_or(0, Keys::count)
+    }
+
+    /// The databases that have keys.
+    pub(super) fn databases(&self, now: ReplicatedTime) -> Vec<DatabaseCounts> {
+        let all = (0..=u8::MAX).zip(&self.databases);
+        let counts = all.map(|(database, keys)| DatabaseCounts {
+            database,
+            keys: keys.count(),
+            expiring_keys: keys.expiring.total(),
+            ttl_mean: keys.ttl_mean(now),
+            is_exact: keys.lasting.is_exact() && keys.expiring.is_exact(),
+        });
+        counts.filter(|counts| counts.keys > 0).collect()
+    }
+
+    pub(super) fn is_depleted(&self) -> bool {
+        self.bytes.is_depleted() || self.databases.iter().any(Keys::is_depleted)
+    }
+
+    /// Prepares the depleted samples for a walk. Returns the records that it must read, or `None`
+    /// for all rows.
+    pub(super) fn begin_refill(&mut self) -> Option<Vec<Span>> {
+        let mut spans = Vec::new();
+        for (database, keys) in (0..=u8::MAX).zip(&mut self.databases) {
+            if keys.is_depleted() {
+                keys.lasting.begin_refill();
+                keys.expiring.begin_refill();
+                spans.push(records_of(database));
+            }
+        }
+        if self.bytes.is_depleted() {
+            self.bytes.begin_refill();
+            return None;
+        }
+        Some(spans)
+    }
+
+    pub(super) fn end_refill(&mut self) {
+        self.drop_deleted();
+        self.bytes.count_at_shift();
+        for keys in &mut self.databases {
+            keys.lasting.count_at_shift();
+            keys.expiring.count_at_shift();
+        }
+    }
+
+    fn put_row(&mut self, hash: u64, key: &[u8], size: usize) {
+        let narrow = |bytes| u32::try_from(bytes).unwrap_or(u32::MAX);
+        let range_count = self.deleted.count();
+        let new = || {
+            let row = SizedRow {
+                key: key.into(),
+                range_count,
+            };
+            (row, narrow(key.len()))
+        };
+        let Some(row) = self.bytes.put(hash, narrow(size), new) else {
+            return;
+        };
+        row.range_count = range_count;
+        if self.bytes.is_overfull() {
+            self.drop_deleted();
+            self.bytes.shrink();
+        }
+    }
+
+    fn drop_deleted(&mut self) {
+        if !self.deleted.is_empty() {
+            let is_live = |row: &SizedRow| self.deleted.last_of(&row.key) <= row.range_count;
+            self.bytes.retain(is_live);
+            self.deleted.clear();
+        }
+    }
+}
+
+impl Keys {
+    fn write(&mut self, hash: u64, record: Option<&Bytes>) -> Option<(Deadline, u128)> {
+        let deadline = record.and_then(|record| Record::deadline_in(record));
+        if self.lasting.keeps(hash, 1) {
+            if record.is_some() && deadline.is_none() {
+                add_key(&mut self.lasting, hash, ());
+            } else {
+                self.lasting.remove(hash);
+            }
+        }
+        if !self.expiring.keeps(hash, 1) {
+            return None;
+        }
+        let replaced = self.expiring.remove(hash);
+        if let Some(deadline) = deadline {
+            add_key(&mut self.expiring, hash, deadline);
+        }
+        replaced
+    }
+
+    fn count(&self) -> u64 {
+        self.lasting.total().saturating_add(self.expiring.total())
+    }
+
+    fn is_depleted(&self) -> bool {
+        self.lasting.is_depleted() || self.expiring.is_depleted()
+    }
+
+    fn ttl_mean(&self, now: ReplicatedTime) -> Duration {
+        let (mut sum, mut count) = (Duration::ZERO, 0);
+        for deadline in self.expiring.values().take(TTL_COUNT_MAX) {
+            sum = sum.saturating_add(now.until(*deadline));
+            count += 1;
+        }
+        sum / count.max(1)
+    }
+}
+
+fn add_key<T>(sample: &mut Sample<T>, hash: u64, value: T) {
+    sample.put(hash, 1, || (value, 0));
+    if sample.is_overfull() {
+        sample.shrink();
+    }
+}
+
+fn records_of(database: u8) -> Span {
+    let last = if database < DATABASE_COUNT {
+        database
+    } else {
+        u8::MAX
+    };
+    record_key(database, &[])..prefix_span(record_key(last, &[])).end
+}
