@@ -68,12 +68,12 @@ pub use kelp_state::{
     TransactionRef, Trimmed, TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, WholeChanges,
     access, decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
 };
+#[doc(hidden)]
+pub use kelp_state::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
 pub use kelp_state::{
     CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, SIZES_FEATURES, command_bytes_max,
     value_bytes_max,
 };
-#[doc(hidden)]
-pub use kelp_state::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

@@ -16,7 +16,8 @@ fn sim(line: &str) -> Run {
 /// others twice, and all scenarios, in a release build.
 #[test]
 fn a_seed_passes_under_faults() {
-    let workloads = "register,redis-lists,redis-watch,redis-queues,redis-scripts,redis-pubsub,redis-pages";
+    let workloads =
+        "register,redis-lists,redis-watch,redis-queues,redis-scripts,redis-pubsub,redis-pages";
     let run = sim(&format!(
         "--seed 18 --nodes 3 --chaos-ms 3000 --workloads {workloads} --no-folder"
     ));

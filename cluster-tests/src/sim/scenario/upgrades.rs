@@ -46,7 +46,7 @@ pub(super) const CONVERSION: Scenario = Scenario {
 };
 
 /// Time limit for the workload to fill its collections, and for a leader to log a step.
-const STEP_TIME_MAX: Duration = Duration::from_secs(60);
+const STEP_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// Long enough for the other nodes to raise the feature version by mistake.
 const AWAY: Duration = Duration::from_secs(3);

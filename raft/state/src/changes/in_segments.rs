@@ -38,7 +38,12 @@ impl Changes {
         page_bytes: usize,
         value_bytes_max: usize,
     ) -> Result<WholeChanges, Trimmed> {
-        let (changes, through) = self.read_kept(watched, after, page_bytes, value_bytes_max > crate::VALUE_BYTES_MAX)?;
+        let (changes, through) = self.read_kept(
+            watched,
+            after,
+            page_bytes,
+            value_bytes_max > crate::VALUE_BYTES_MAX,
+        )?;
         let kept_bytes_max = self.lock().bytes_max;
         let (mut sum, mut largest) = (0, 0);
         for revision in changes.chunk_by(have_one_revision) {

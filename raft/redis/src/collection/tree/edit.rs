@@ -146,7 +146,7 @@ impl Tree {
         report: &mut Report,
     ) -> Result<Option<Page>> {
         if page.is_leaf() {
-            return edit_leaf(page, edit, is_last, context.page_bytes_max(), report);
+            return edit_leaf(page, &edit, is_last, context.page_bytes_max(), report);
         }
         if let Edit::DetachRanks(ranks) = &edit
             && let Some(page) = detach_links(page, ranks, report)?
@@ -263,12 +263,12 @@ impl Edit<'_> {
 
 fn edit_leaf(
     leaf: &Page,
-    edit: Edit<'_>,
+    edit: &Edit<'_>,
     is_last: bool,
     bytes_max: usize,
     report: &mut Report,
 ) -> Result<Option<Page>> {
-    let indexes = match &edit {
+    let indexes = match edit {
         Edit::Put(entries) => return put_into_leaf(leaf, entries, is_last, bytes_max, report),
         Edit::Remove(key) => match leaf.search(key)? {
             (index, true) => {

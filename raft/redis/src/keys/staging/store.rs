@@ -110,7 +110,7 @@ impl StagedStore<'_> {
                 .items
                 .iter()
                 .try_for_each(|(name, _)| set::add_absent(context, result, name)),
-            _ => sorted_set::extend(context, result, part.items),
+            _ => sorted_set::extend(context, result, &part.items),
         };
         context.environment.revision = revision;
         added.map(|()| part.next)

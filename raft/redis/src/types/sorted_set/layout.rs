@@ -336,14 +336,14 @@ pub(crate) fn fill(
 pub(crate) fn extend(
     context: &mut Context<'_>,
     set: &mut Collection,
-    items: Vec<Item>,
+    items: &[Item],
 ) -> Result<()> {
     charge_sort(context, items.len())?;
     if set.is_inline() {
-        return extend_inline(context, set, &|_| true, &items);
+        return extend_inline(context, set, &|_| true, items);
     }
     let (mut order, mut batch) = (Order::decode(set)?, Batch::default());
-    for (name, score) in &items {
+    for (name, score) in items {
         order.add(context, set, &mut batch, name, *score)?;
     }
     order.apply(context, set, batch)?;
