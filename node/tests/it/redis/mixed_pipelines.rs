@@ -149,6 +149,24 @@ fn equal_pops_that_find_too_little_block_one_after_the_other() {
 }
 
 #[test]
+fn an_invalidation_does_not_wait_behind_a_pop_that_was_tried_and_blocks() {
+    let (_cluster, mut wire) = alone();
+    wire.until("HSET h f v", ":");
+    wire.ask("HELLO 3");
+    wire.check("CLIENT TRACKING ON; GET x", "OK; nil");
+    wire.check("SET x 1; BLPOP empty 0", "OK; >[invalidate [x]]");
+}
+
+#[test]
+fn a_small_part_of_a_collection_with_rows_is_stored_within_the_pipeline() {
+    let (cluster, mut wire) = alone();
+    let members = rounds("# a# # b#").replace(';', "");
+    wire.until(&format!("ZADD big {members}"), ":");
+    let lines = "SET k #; ZRANGESTORE top big 0 1";
+    check_shared(&cluster, &mut wire, lines, "OK; :2");
+}
+
+#[test]
 fn a_client_that_waits_already_gets_the_element_of_a_pipeline() {
     let (cluster, mut wire) = alone();
     wire.until("RPUSH q a", ":");

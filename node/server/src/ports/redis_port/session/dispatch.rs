@@ -101,7 +101,7 @@ impl Session {
             let (key_count, database) = (arguments.len() - 1, self.database);
             audit_deletion(&self.context, &self.login, command, key_count, database);
         }
-        self.stores.note(command, self.transaction.is_open());
+        self.stores.note(command, bytes, self.transaction.is_open());
         let is_started = plain.is_some()
             && (self.with_own_opcode(mark, command, arguments).is_some()
                 || self.propose_in_place(mark, command, arguments).is_some());

@@ -31,8 +31,10 @@ pub(super) struct Messages {
 
 impl Session {
     pub(super) fn send_messages(&mut self) {
+        // In a slot behind a command that then blocks, a message would wait until that ends.
+        let may_block = self.pops.tries.may_block(self.replies.next_reply());
         if !self.messages.are_waiting
-            || (self.tasks.pause_input() && !self.tasks.is_blocking())
+            || ((self.tasks.pause_input() || may_block) && !self.tasks.is_blocking())
             || self.holds_invalidations()
         {
             return;

@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
+use kelp_raft::CachedRequest;
 use kelp_redis::command::Command;
 use kelp_redis::route::Route;
-use kelp_redis::{Reply, Result};
+use kelp_redis::{Overlay, Reply, Result};
 
 use super::requests::has_one_key;
 use super::{Mark, Session};
@@ -33,9 +34,11 @@ pub(super) struct Stores {
 impl Stores {
     /// Sees each command. A few bytes of a script or of RENAME can make a key of any size.
     #[inline]
-    pub(super) fn note(&mut self, command: &Command, is_queued: bool) {
+    pub(super) fn note(&mut self, command: &Command, bytes: usize, is_queued: bool) {
         if self.knows_sizes {
             self.knows_sizes = match command.route {
+                // A follower may answer it before it has applied it.
+                _ if bytes > IN_FLIGHT_BYTES_MAX => false,
                 Route::Log => has_one_key(command),
                 Route::Staged => !is_queued,
                 Route::LogIfStoring | Route::ViewThenLog => false,
@@ -75,14 +78,19 @@ impl Session {
 
     /// Whether it succeeds within a small budget, on what is in memory.
     fn is_small(&mut self, call: &Call) -> bool {
-        let (view, seed) = (
-            self.lane.replica().raft.state().view(),
-            self.context.next_seed(),
-        );
-        let Some(outcome) = view.redis_cached(seed, call.database, &call.request) else {
+        let trial = CachedRequest {
+            database: call.database,
+            request: &call.request,
+            seed: self.context.next_seed(),
+            rights: None,
+            trial: None,
+        };
+        let view = self.lane.replica().raft.state().view();
+        let Ok(outcome) = view.execute_cached(trial, &mut Overlay::default()) else {
             return false;
         };
         self.stores.trial_work += outcome.work;
+        self.cached_reads.add_work(outcome.work);
         !matches!(outcome.reply, Reply::Error(_))
     }
 }

@@ -56,7 +56,13 @@ impl Tries {
     /// Whether the next command must wait. `next_reply` is the first slot without a reply.
     #[inline]
     pub(super) fn pause_input(&self, next_reply: u64) -> bool {
-        next_reply < self.run.end && !self.is_copy_next
+        self.may_block(next_reply) && !self.is_copy_next
+    }
+
+    /// Whether a command of the run has no reply yet.
+    #[inline]
+    pub(super) fn may_block(&self, next_reply: u64) -> bool {
+        next_reply < self.run.end
     }
 
     /// Call it after each command, which was the first `bytes` of `input`.
@@ -82,7 +88,7 @@ impl Session {
     pub(super) fn run_blocking(&mut self, mut mark: Mark, command: &Command, call: Arc<Call>) {
         mark.kind = RequestKind::Wait;
         self.pops.tries.has_seen_blocking = true;
-        let is_pipelined = if self.replies.next_reply() < self.pops.tries.run.end {
+        let is_pipelined = if self.pops.tries.may_block(self.replies.next_reply()) {
             // The outcomes of one group arrive in order.
             let deadline = self.write_deadline();
             self.lane.may_join_group(deadline)
@@ -178,7 +184,7 @@ impl Session {
         // Of several streams, only one is known to have had entries.
         let is_reader_ready =
             || keys.len() == 1 && tries.served_reader.as_ref().is_some_and(is_same);
-        if self.replies.next_reply() < tries.run.end {
+        if tries.may_block(self.replies.next_reply()) {
             tries.run.end = mark.slot + 1;
         } else if !(has_element && (command.group != Group::Stream || is_reader_ready())) {
             tries.run = mark.slot..mark.slot + 1;
