@@ -380,7 +380,7 @@ impl SstableReader {
 
     /// Like `block`, but a block that is not in memory is an error of the kind `WouldBlock`.
     pub(super) fn block_in_memory(&self, handle: Handle) -> Result<Block, SstableError> {
-        self.cached_block(handle).ok_or_else(|| {
+        self.block_without_waiting(handle).ok_or_else(|| {
             SstableError::io("read", &self.path, handle.offset)(io::ErrorKind::WouldBlock.into())
         })
     }

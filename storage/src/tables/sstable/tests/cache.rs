@@ -193,6 +193,21 @@ fn an_ordinary_block_in_the_page_cache_needs_no_disk_and_is_kept() {
 }
 
 #[test]
+fn a_scan_that_may_not_wait_reads_the_page_cache_up_to_a_large_block() {
+    use std::ops::Bound::Unbounded;
+
+    use crate::base::direction::Direction::Forward;
+
+    let (_disk, reader) = in_page_cache(&around_a_large_value(300 << 10));
+    let mut cursor = SstableCursor::new(reader, SequenceNumber::MAX, Forward).cached_only(true);
+    let bounds = (Unbounded, Unbounded);
+    assert!(cursor.advance(&bounds).unwrap());
+    assert_eq!(cursor.key(), b"a");
+    let large = cursor.advance(&bounds);
+    assert!(matches!(large, Err(SstableError::Io { .. })));
+}
+
+#[test]
 fn a_damaged_block_in_the_page_cache_is_left_to_the_read_that_reports_it() {
     let (disk, reader) = in_page_cache(&around_a_large_value(1_000));
     disk.flip(&path(3), 3);
