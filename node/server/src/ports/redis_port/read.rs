@@ -174,7 +174,8 @@ pub(super) fn keys(
     let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
     let mut keys_left = limit.walked_keys_max;
     let ranges = readable(rights, database, pattern.prefix(), None);
-    for step in ranges.flat_map(|range| view.scan(range).with_collections().steps(SKIPPED_STEP)) {
+    let scans = ranges.map(|range| view.scan(range).with_collections().keys_only());
+    for step in scans.flat_map(|scan| scan.steps(SKIPPED_STEP)) {
         let (count, key) = match step? {
             ScanStep::Record(key, _) => (1, Some(key)),
             ScanStep::Passed(count, _) => (count, None),
