@@ -189,13 +189,18 @@ impl RedisContext {
         };
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
         let long_work_max = self.port.budget.plan().read_work_max();
+        let metrics = Arc::clone(&self.metrics);
         self.within_memory(
             |outcome: &Outcome| &outcome.reply,
             move |limit| {
                 let view = view.redis(seed)?.for_trials(settings).with_rights(&rights);
-                let outcome = view
-                    .with_work_max(limit.work_max)
-                    .execute(call.database, &call.request)?;
+                let mut view = view.with_work_max(limit.work_max);
+                let (outcome, lookups) = Lookups::of(|| view.execute(call.database, &call.request));
+                let outcome = outcome?;
+                let is_final = !outcome.needs_log && !outcome.saw_overdue;
+                if is_final && outcome.blocked.is_none() && !limit.is_exceeded_by(&outcome) {
+                    metrics.activity.add_lookups(lookups);
+                }
                 // What a write may use is for apply to decide, not for the memory of this node.
                 let is_for_log =
                     outcome.needs_log && outcome.is_over_budget && limit.work_max >= long_work_max;

@@ -12,7 +12,7 @@ use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
 use kelp_redis::route::Route;
 use kelp_redis::table::Flag;
-use kelp_redis::{Outcome, Overlay, Reply, Request, Settings, arguments};
+use kelp_redis::{Lookups, Outcome, Overlay, Reply, Request, Settings, arguments};
 use kelp_wire::{RespArguments, RespVersion};
 
 use super::Session;
@@ -50,6 +50,8 @@ pub(super) struct CachedReads {
     failed: Option<(u64, NotCached)>,
     /// The work since the connection's task last let others run.
     turn_work: u64,
+    /// Those of the last request. They count if its outcome becomes the reply.
+    pub(super) lookups: Lookups,
 }
 
 /// Where a request runs. See [`CachedRequest`].
@@ -72,6 +74,7 @@ impl CachedReads {
             rights: None,
             failed: None,
             turn_work: 0,
+            lookups: Lookups::default(),
         }
     }
 
@@ -115,7 +118,8 @@ impl CachedReads {
             trial: place.trial,
         };
         let overlay = self.overlay.get_or_insert_default();
-        let result = place.view.execute_cached(call, overlay);
+        let (result, lookups) = Lookups::of(|| place.view.execute_cached(call, overlay));
+        self.lookups = lookups;
         self.add_work(match &result {
             Ok(outcome) => outcome.work,
             Err(NotCached::MayBlock) => FAILED_WORK,
@@ -190,6 +194,7 @@ impl Session {
             return None;
         }
         self.answer_directly(command, &outcome.reply)?;
+        self.recorder.activity.lookups += self.cached_reads.lookups;
         if touches(command, self.settings(), &self.client) {
             for key in command.keys_of(self.cached_reads.arguments()) {
                 self.context.registry().samples.add(self.database, key);

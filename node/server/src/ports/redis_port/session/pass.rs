@@ -113,7 +113,9 @@ impl Session {
         let key = arguments.get(1).filter(|_| self.may_answer_directly())?;
         let reply = cached_value(self.pass.view()?, self.database, key)?;
         self.cached_reads.add_work(GET_WORK);
-        self.answer_directly(command, &reply)
+        self.answer_directly(command, &reply)?;
+        self.recorder.activity.lookups += Lookups::one(!matches!(reply, Reply::Null));
+        Some(())
     }
 
     /// Whether the command that was just parsed may be answered from the view of this pass.

@@ -127,6 +127,7 @@ impl Session {
                 });
             }
             Read::Size(database) => {
+                let view = StateView::clone(&view);
                 let count = KeyCount::new(&self.context, view, self.rights(), database);
                 self.lane.read_from_disk(mark, move |out, _| {
                     RespEncoder::new(out, mark.version).count(count.run()?);
@@ -173,7 +174,7 @@ impl Session {
             && !outcome.saw_overdue
             && self.has_memory_for(&outcome.reply)
         {
-            self.recorder.activity.lookups += lookups;
+            self.recorder.activity.lookups += self.cached_reads.lookups;
             return self.answer(mark, Ok(outcome.reply));
         }
         let (seed, rights) = (self.context.next_seed(), self.rights());
@@ -186,6 +187,7 @@ impl Session {
         } else {
             ReadClass::Unknown
         };
+        let metrics = Arc::clone(&self.context.metrics);
         self.lane
             .read_from_disk_as(class, mark, move |out, mut limit| {
                 if is_get {
@@ -193,9 +195,15 @@ impl Session {
                     limit.work_max = ReadLimit::NONE.work_max;
                 }
                 let view = view.redis(seed)?.with_rights(&rights);
-                let Some(outcome) = limit.execute(view, call.database, &call.request)? else {
+                let (outcome, lookups) =
+                    Lookups::of(|| limit.execute(view, call.database, &call.request));
+                let Some(outcome) = outcome? else {
                     return Ok(None);
                 };
+                // After an overdue key, the read is usually repeated.
+                if !outcome.saw_overdue {
+                    metrics.activity.add_lookups(lookups);
+                }
                 *out = outcome.reply.encode(mark.version);
                 Ok(Some(if outcome.saw_overdue {
                     OVERDUE

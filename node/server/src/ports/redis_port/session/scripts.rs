@@ -67,6 +67,7 @@ impl Session {
                 self.reply_alone(mark, proposed, Self::executed);
             }
             Some(outcome) if self.has_memory_for(&outcome.reply) => {
+                self.recorder.activity.lookups += self.cached_reads.lookups;
                 self.answer(mark, Ok(outcome.reply));
             }
             _ => self.try_on_view(mark, call),
