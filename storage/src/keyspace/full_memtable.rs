@@ -27,6 +27,11 @@ const DROPPED_MEMTABLES_MAX: usize = 32;
 /// mostly old either.
 const GROWTH_OLD_PARTS: usize = 4;
 
+/// A memtable is flushed if overwritten large values take one part in so many of `memtable_bytes`.
+/// Rebuilds are for small writes to larger rows. Large values are as large in the embedder's log, so
+/// keeping them from a flush mostly adds to what a restart replays.
+const LARGE_OLD_PARTS: usize = 8;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Choice {
     Freeze,
@@ -52,9 +57,11 @@ impl Full {
             live_count,
             live_bytes,
             old_bytes,
+            large_old_bytes,
             dropped_bytes,
         } = self.contents;
         if old_bytes == 0
+            || large_old_bytes > limits.memtable_bytes / LARGE_OLD_PARTS
             || live_count > LIVE_COUNT_MAX
             || live_bytes > LIVE_BYTES_MAX
             || dropped_bytes >= limits.memtable_bytes.saturating_mul(DROPPED_MEMTABLES_MAX)
@@ -133,6 +140,7 @@ mod tests {
                 live_count: live << 10,
                 live_bytes: live * MIB,
                 old_bytes: old * MIB,
+                large_old_bytes: 0,
                 dropped_bytes: 0,
             },
             weight: (live + old).div_ceil(16),

@@ -130,6 +130,19 @@ fn without_flushes_hot_keys_stall_writes_within_the_memory_of_the_memtables() {
 }
 
 #[test]
+fn overwrites_of_a_large_value_are_flushed() {
+    let fixture = fixture(KeyspaceOptions::unlogged());
+    for _ in 0..4 {
+        fixture.put_one("key", vec![1; MEMTABLE_BYTES / 4]);
+    }
+    let metrics = fixture.metrics();
+    assert_eq!(
+        (metrics.memtable_rebuilds, metrics.frozen_memtables),
+        (0, 1)
+    );
+}
+
+#[test]
 fn a_logged_keyspace_flushes_its_full_memtables() {
     let fixture = fixture(KeyspaceOptions::default());
     rewrite(&fixture, 4, 300);
