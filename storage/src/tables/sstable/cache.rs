@@ -21,7 +21,7 @@ use crate::tables::row_cache::RowCache;
 
 /// A larger block has one large value. It may not fit into a shard, so such blocks have a cache of
 /// their own. Larger pages of stores are not cached.
-pub(super) const ORDINARY_BLOCK_BYTES_MAX: usize = 256 * 1024;
+const ORDINARY_BLOCK_BYTES_MAX: usize = 256 * 1024;
 
 /// The minimum shard size, so that a shard can hold many of the largest ordinary blocks.
 const SHARD_BYTES_MIN: u64 = 4 << 20;
@@ -38,8 +38,8 @@ const USUAL_BLOCK_BYTES: u64 = 4096;
 /// The share of the memory that rows may take. Scans and index partitions need the rest.
 const ROW_EIGHTHS_MAX: u64 = 5;
 
-/// The share that large blocks may take, if the rows leave it. A value of 16 MiB fits into the
-/// cache of the smallest node.
+/// The share that large blocks may take. It falls to a quarter as the rows take theirs, and a block
+/// that exceeds it is not cached.
 const LARGE_EIGHTHS_MAX: u64 = 5;
 
 /// The share that ordinary blocks always keep.

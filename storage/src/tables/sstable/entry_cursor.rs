@@ -183,10 +183,11 @@ impl EntryCursor {
         let handle = self
             .reader
             .handle(parent.cursor.value_slice(), parent.offset)?;
+        let keep = self.kept_bytes_left > 0;
         let block = if self.is_cached_only {
-            self.reader.block_in_memory(handle)?
+            self.reader.block_in_memory(handle, keep)?
         } else {
-            self.reader.block(handle, self.kept_bytes_left > 0)?
+            self.reader.block(handle, keep)?
         };
         self.kept_bytes_left = self.kept_bytes_left.saturating_sub(block.bytes());
         self.levels.push(Level {

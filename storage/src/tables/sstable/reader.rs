@@ -193,7 +193,7 @@ impl SstableReader {
 
     /// Like `get`, but never waits for the disk.
     pub(crate) fn get_cached(&self, user_key: &[u8], sequence: SequenceNumber) -> CachedLookup {
-        let load = |handle| Ok(self.block_without_waiting(handle));
+        let load = |handle| Ok(self.block_without_waiting(handle, true));
         // `get` will hit the same fault and report it.
         self.search(user_key, sequence, load)
             .unwrap_or(CachedLookup::NeedsDisk)
@@ -379,8 +379,12 @@ impl SstableReader {
     }
 
     /// Like `block`, but a block that is not in memory is an error of the kind `WouldBlock`.
-    pub(super) fn block_in_memory(&self, handle: Handle) -> Result<Block, SstableError> {
-        self.block_without_waiting(handle).ok_or_else(|| {
+    pub(super) fn block_in_memory(
+        &self,
+        handle: Handle,
+        keep: bool,
+    ) -> Result<Block, SstableError> {
+        self.block_without_waiting(handle, keep).ok_or_else(|| {
             SstableError::io("read", &self.path, handle.offset)(io::ErrorKind::WouldBlock.into())
         })
     }
