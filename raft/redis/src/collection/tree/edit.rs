@@ -153,6 +153,8 @@ impl Tree {
         {
             return Ok(Some(page));
         }
+        // A merge could pull the next page of the range in, whose entries would then go one by one.
+        let may_merge = !matches!(edit, Edit::DetachRanks(_));
         let index = edit.narrow(page)?;
         let old = self.child(context, page, index)?;
         let is_last = is_last && index + 1 == page.entry_count();
@@ -172,7 +174,8 @@ impl Tree {
             let links = [left, (&halves.separator, &right.encode())];
             return page.spliced(index..index + 1, &links).map(Some);
         }
-        if new.bytes().len() < old.bytes().len().min(context.page_bytes_max() / 4)
+        if may_merge
+            && new.bytes().len() < old.bytes().len().min(context.page_bytes_max() / 4)
             && let Some(page) = self.merge(context, page, index, &new)?
         {
             return Ok(Some(page));

@@ -233,6 +233,22 @@ fn detaching_reads_and_writes_only_the_pages_at_both_ends() {
 }
 
 #[test]
+fn detaching_behind_the_first_entries_does_not_merge_its_way_through_the_range() {
+    let (mut server, mut tree, model) = (Server::new(), new_tree(), numbered_model(0..6_000));
+    // Descending keys leave half-full leaves, each of which could take a few more entries.
+    let mut entries = model.iter().rev();
+    server
+        .prepare(|context| entries.try_for_each(|(key, value)| tree.put(context, &[(key, value)])));
+    server.prepare(|context| {
+        let passed = tree.detach_ranks(context, 3..5_000)?;
+        assert!(passed.len() <= 2 * 51, "{}", passed.len());
+        Ok(())
+    });
+    let kept = numbered_model((0..3).chain(5_000..6_000));
+    check(&mut server, &tree, &kept);
+}
+
+#[test]
 fn damaged_pages_cause_errors_and_no_panic() {
     let (mut whole, mut tree) = (Server::with_inline_count_max(3), new_tree());
     let model = numbered_model(0..40);
