@@ -44,6 +44,9 @@ pub(crate) struct Collection {
     pub(crate) inline: Inline,
     /// Only for a collection in rows.
     paging: Option<Paging>,
+    /// The members that the running command may add. Beyond the limit of pages, an inline hash or set
+    /// moves straight to rows: the command would otherwise build a tree and take it apart again.
+    pub(crate) announced_count: usize,
     /// 0 while it is inline.
     id: u64,
     prefix: Bytes,
@@ -127,6 +130,7 @@ impl Collection {
             header,
             inline,
             paging,
+            announced_count: 0,
             id,
             prefix,
             old: Some(value),
@@ -260,6 +264,7 @@ impl Collection {
             header: Bytes::new(),
             inline: Inline::default(),
             paging: None,
+            announced_count: 0,
             id: 0,
             prefix: Bytes::new(),
             old: None,

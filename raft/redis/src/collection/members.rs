@@ -98,7 +98,8 @@ impl Collection {
             return Ok(Vec::new());
         }
         let moved = self.move_to_rows(context);
-        if context.has_features(PAGES_FEATURES) && self.count <= context.paged_count_max() {
+        let expected_count = self.count.max(self.announced_count as u64);
+        if context.has_features(PAGES_FEATURES) && expected_count <= context.paged_count_max() {
             let entry = |(name, value): &Row| {
                 let key = Bytes::copy_from_slice(&key_of(name));
                 let value = self.entry_value(context, &key, name, value.clone())?;

@@ -224,6 +224,18 @@ fn a_set_moves_to_rows_when_it_outgrows_pages_and_back_when_it_shrinks() {
 }
 
 #[test]
+fn one_command_creates_a_collection_beyond_the_limit_of_pages_as_cheaply_as_rows() {
+    for (command, words) in [("sadd k", "m#"), ("hset k", "f# v")] {
+        // Pages hold up to 512 members here.
+        let line = format!("{command} {}", numbered(words, 0..1_000).join(" "));
+        let (mut rows, mut pages) = (old_server(1), old_server(1));
+        pages.features = PAGES_FEATURES;
+        assert_eq!(pages.outcome(&line).work, rows.outcome(&line).work);
+        assert_eq!(pages.store, rows.store);
+    }
+}
+
+#[test]
 fn a_large_removal_costs_little_and_its_rows_go_later() {
     let mut server = Server::new();
     add_numbers(&mut server, "zadd z", "# m#", 0..15_000);

@@ -95,6 +95,7 @@ pub(crate) fn fill(
     items: Vec<Item>,
 ) -> Result<()> {
     let mut hash = Hash::new(collection.clone())?;
+    hash.collection.announced_count = items.len();
     for (name, value, date) in items {
         let old = hash.get(context, &name)?;
         hash.put(context, &name, old.as_ref(), &Field { value, date })?;
@@ -110,6 +111,7 @@ fn hset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         return Err(Error::arity(if is_hset { "hset" } else { "hmset" }));
     };
     let mut hash = Hash::open(context, &arguments[1])?;
+    hash.collection.announced_count = pairs.len();
     let mut added = 0;
     for [name, value] in pairs {
         let old = hash.get(context, name)?;

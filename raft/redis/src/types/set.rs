@@ -55,6 +55,7 @@ pub(crate) fn encoding(set: &Collection) -> &'static str {
 
 fn sadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut set = open(context, &arguments[1])?;
+    set.announced_count = arguments.len() - 2;
     let mut added = 0;
     for name in &arguments[2..] {
         added += u64::from(add(context, &mut set, name)?);

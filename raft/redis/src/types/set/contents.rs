@@ -44,6 +44,7 @@ pub(crate) fn fill(
     set: &mut Collection,
     names: Vec<Bytes>,
 ) -> Result<()> {
+    set.announced_count = names.len();
     names
         .into_iter()
         .try_for_each(|name| add(context, set, &name).map(drop))
