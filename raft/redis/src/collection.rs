@@ -17,11 +17,12 @@ pub(crate) mod pop;
 pub(crate) mod sample;
 pub(crate) mod tree;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, Bytes};
 
 use crate::context::ROW_WORK;
 use crate::layout::{
-    element_prefix, join, prefix_span, put_sized, put_varint, take_sized, take_varint,
+    HEAD_BYTES, element_prefix, encode_head, join, prefix_span, put_sized, put_varint, take_sized,
+    take_varint,
 };
 use crate::stored::Stored;
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Row, Span, Value};
@@ -224,8 +225,11 @@ impl Collection {
         }
         if !is_empty {
             self.convert_with_write(context)?;
-            let (kind, deadline, body) = (self.kind, self.deadline, self.encode());
-            context.write_record(&self.key, old.as_ref(), kind, &body, deadline)?;
+            let (kind, deadline) = (self.kind, self.deadline);
+            let record =
+                self.encode_after(&encode_head(kind, context.environment.revision, deadline));
+            let body = record.slice(HEAD_BYTES..);
+            context.put_record(&self.key, old.as_ref(), kind, record, deadline)?;
             self.old = Some(Value {
                 kind,
                 revision: context.environment.revision,
@@ -273,8 +277,17 @@ impl Collection {
 
     /// The body of the record.
     pub(crate) fn encode(&self) -> Bytes {
+        self.encode_after(&[])
+    }
+
+    /// `head` and the body, in one buffer.
+    #[inline]
+    fn encode_after(&self, head: &[u8]) -> Bytes {
         let inline = self.inline.encoded();
-        let mut out = Vec::with_capacity(24 + self.header.len() + inline.len());
+        let paging_bytes = self.paging.as_ref().map_or(0, Paging::estimated_bytes);
+        let mut out =
+            Vec::with_capacity(head.len() + 24 + self.header.len() + inline.len() + paging_bytes);
+        out.extend_from_slice(head);
         put_varint(&mut out, self.id);
         let count = if self.is_inline() {
             self.inline.count() as u64
@@ -282,9 +295,9 @@ impl Collection {
             self.count
         };
         put_varint(&mut out, count);
-        out.put_u8(self.flags);
+        out.push(self.flags);
         put_sized(&mut out, &self.header);
-        out.put_slice(inline);
+        out.extend_from_slice(inline);
         if let Some(paging) = &self.paging {
             paging.encode_into(&mut out);
         }

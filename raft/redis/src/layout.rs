@@ -118,17 +118,26 @@ pub(crate) fn encode_record(
     deadline: Option<Deadline>,
     body: &[u8],
 ) -> Bytes {
+    join(&[&encode_head(kind, revision, deadline), body])
+}
+
+/// The start of a record.
+#[inline]
+pub(crate) fn encode_head(
+    kind: Kind,
+    revision: u64,
+    deadline: Option<Deadline>,
+) -> [u8; HEAD_BYTES] {
     let (flags, millis) = match deadline {
         None => (0, 0),
         Some(Deadline::Clock(clock)) => (0, clock),
         Some(Deadline::Date(date)) => (FLAG_DATE, date),
     };
-    join(&[
-        &[kind as u8, flags],
-        &revision.to_be_bytes(),
-        &millis.to_be_bytes(),
-        body,
-    ])
+    let mut head = [0; HEAD_BYTES];
+    head[..2].copy_from_slice(&[kind as u8, flags]);
+    head[2..10].copy_from_slice(&revision.to_be_bytes());
+    head[10..].copy_from_slice(&millis.to_be_bytes());
+    head
 }
 
 /// The tables of rows that belong to no user key.

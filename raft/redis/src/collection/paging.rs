@@ -59,8 +59,12 @@ impl Paging {
         })
     }
 
+    /// A little more than `encode_into` appends.
+    pub(super) fn estimated_bytes(&self) -> usize {
+        14 + self.rows_from.as_ref().map_or(0, Bytes::len) + self.tree.encoded_bytes_max()
+    }
+
     pub(super) fn encode_into(&self, out: &mut Vec<u8>) {
-        out.reserve(12 + self.tree.encoded_bytes_max());
         put_varint(out, self.maintained_at);
         out.push(self.rows_from.is_some().into());
         if let Some(key) = &self.rows_from {

@@ -172,7 +172,8 @@ impl Context<'_> {
         self.put_record(key, old, kind, record, deadline)
     }
 
-    fn put_record(
+    /// Like `write_record`, for a record that is encoded.
+    pub(crate) fn put_record(
         &mut self,
         key: &[u8],
         old: Option<&Value>,

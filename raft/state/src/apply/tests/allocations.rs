@@ -39,11 +39,11 @@ fn allocations(replica: &Replica, line: &str, count: u64) -> u64 {
 fn a_redis_write_allocates_little_besides_its_rows() {
     let replica = replica();
     let limits = [
-        ("hset h f# v", 10),
-        ("sadd s m#", 9),
-        ("rpush l #", 8),
-        ("lpop l", 9),
-        ("xadd x * f #", 11),
+        ("hset h f# v", 8),
+        ("sadd s m#", 7),
+        ("rpush l #", 6),
+        ("lpop l", 7),
+        ("xadd x * f #", 9),
         ("incr n", 3),
         ("exists absent", 0),
     ];
