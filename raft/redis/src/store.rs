@@ -44,6 +44,23 @@ pub trait Store {
 
     /// The rows of `span`, which is not empty.
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_>;
+
+    /// Appends the values of `span`, which is not empty, in key order. A store can save the cost of the
+    /// keys here. `charge` first gets the bytes of each key and value, and its error ends the scan.
+    #[doc(hidden)]
+    fn scan_values(
+        &self,
+        span: Span,
+        values: &mut Vec<Bytes>,
+        charge: &dyn Fn(usize) -> Result<()>,
+    ) -> Result<()> {
+        for row in self.scan(span, Direction::Forward) {
+            let (key, value) = row?;
+            charge(key.len() + value.len())?;
+            values.push(value);
+        }
+        Ok(())
+    }
 }
 
 /// A store in memory, for tests and models.

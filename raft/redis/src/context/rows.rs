@@ -69,6 +69,19 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// Appends the values of a forward `scan`, with the same charges.
+    pub(crate) fn scan_values(&self, span: Span, values: &mut Vec<Bytes>) -> Result<()> {
+        if self.overlay.is_empty() && self.has_features(RELEASE_0_3_FEATURES) && !span.is_empty() {
+            self.charge(SEEK_WORK)?;
+            let charge = |bytes: usize| self.charge_row(bytes);
+            return self.store.scan_values(span, values, &charge);
+        }
+        for row in self.scan_unboxed(span, Direction::Forward) {
+            values.push(row?.1);
+        }
+        Ok(())
+    }
+
     /// Charges the seek of a scan, and returns its rows unless the span is empty.
     fn start_scan(&self, span: Span, direction: Direction) -> Result<Option<Rows<'_>>> {
         if span.is_empty() {

@@ -6,14 +6,14 @@
 use std::cell::Cell;
 use std::ops::Bound;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kelp_redis::acl::Rights;
 use kelp_redis::command::{Command, Group};
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{
     Direction, Error, Outcome, Overlay, Request, Result, Row, Rows, Settings, Span, Store,
 };
-use kelp_storage::{Cached, ReadView, StorageError};
+use kelp_storage::{Cached, RangeIterator, ReadView, StorageError};
 
 use super::StateView;
 use super::redis::{features_of_reads, run_or_roll_back};
@@ -140,6 +140,16 @@ impl<'a> CachedStore<'a> {
         }
     }
 
+    fn range(&self, span: Span, direction: Direction) -> RangeIterator {
+        let direction = match direction {
+            Direction::Forward => kelp_storage::Direction::Forward,
+            Direction::Reverse => kelp_storage::Direction::Reverse,
+        };
+        let bounds = (Bound::Included(span.start), Bound::Excluded(span.end));
+        let rows = self.view.range_cached(bounds, direction);
+        rows.pausing_after_deleted(DELETED_STEP)
+    }
+
     #[cold]
     fn fail(&self, failure: NotCached) -> Error {
         self.failure.set(Some(failure));
@@ -174,16 +184,38 @@ impl Store for CachedStore<'_> {
     }
 
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
-        let direction = match direction {
-            Direction::Forward => kelp_storage::Direction::Forward,
-            Direction::Reverse => kelp_storage::Direction::Reverse,
-        };
-        let bounds = (Bound::Included(span.start), Bound::Excluded(span.end));
-        let rows = self.view.range_cached(bounds, direction);
-        let rows = rows.pausing_after_deleted(DELETED_STEP);
+        let rows = self.range(span, direction);
         Box::new(rows.filter_map(|row| match row {
             Ok(row) => Some(Ok(row)),
             Err(error) => self.interrupted(&error),
         }))
+    }
+
+    /// Copies the values that the engine lends. The small work budget bounds the copies.
+    fn scan_values(
+        &self,
+        span: Span,
+        values: &mut Vec<Bytes>,
+        charge: &dyn Fn(usize) -> Result<()>,
+    ) -> Result<()> {
+        /// Short values share buffers of this size.
+        const BUFFER_BYTES: usize = 4 << 10;
+        let (mut rows, mut buffer) = (self.range(span, Direction::Forward), BytesMut::new());
+        while let Some(row) = rows.next_borrowed() {
+            match row {
+                Ok((key, value)) => {
+                    charge(key.len() + value.len())?;
+                    if buffer.capacity() < value.len() {
+                        buffer = BytesMut::with_capacity(BUFFER_BYTES.max(value.len()));
+                    }
+                    buffer.extend_from_slice(value);
+                    values.push(buffer.split().freeze());
+                }
+                Err(error) => {
+                    self.interrupted(&error).transpose()?;
+                }
+            }
+        }
+        Ok(())
     }
 }

@@ -42,10 +42,7 @@ impl List {
                 items.extend(context.get(&StackKey::join(&[&table, &position.to_be_bytes()]))?);
             }
         } else {
-            let span = self.span(ELEMENTS, &(start..end));
-            for row in context.scan_unboxed(span, Direction::Forward) {
-                items.push(row?.1);
-            }
+            context.scan_values(self.span(ELEMENTS, &(start..end)), &mut items)?;
         }
         if items.len() as u64 != count {
             return Err(Error::Corrupt("list"));
