@@ -2,6 +2,7 @@
 
 mod budget;
 mod effects;
+mod environment;
 mod held;
 mod pages;
 mod records;
@@ -12,7 +13,7 @@ use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
 use kelp_seams::mutant;
-use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
+use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights, ScopedCall};
@@ -21,7 +22,7 @@ use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
     Class, Deadline, Error, Event, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result,
-    SIZES_FEATURES, Settings, Store,
+    SIZES_FEATURES, Store,
 };
 
 use budget::Budget;
@@ -29,6 +30,7 @@ use effects::{ChangeEvents, Effects, check_records};
 use held::Held;
 
 pub use effects::{Blocked, Outcome};
+pub use environment::Environment;
 pub use held::HELD_BYTES_MAX;
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
 
@@ -42,54 +44,6 @@ pub const REPLY_BYTES_MAX: usize = 128 << 20;
 /// A transaction copies a reply that is this many times shorter than what was read for it, because
 /// it could keep all of that in memory.
 const PINNED_FACTOR_MAX: usize = 2;
-
-/// All inputs of a request besides the store.
-#[derive(Clone, Copy, Debug)]
-pub struct Environment {
-    /// The revision of its writes; above all in the store.
-    pub revision: u64,
-    /// The seed of its random choices.
-    pub seed: u64,
-    /// The replicated clock of the state, in milliseconds. It decides which keys exist.
-    pub clock: u64,
-    /// The replicated clock when the request arrived; at least `clock`, and equal to it in apply.
-    pub asked_at: u64,
-    /// How far Unix time is ahead of the replicated clock.
-    pub unix_offset: i64,
-    /// Whether its writes are kept. False on a read view.
-    pub is_replicated: bool,
-    /// Its work budget.
-    pub work_max: u64,
-    /// The longest key that may be written.
-    pub key_bytes_max: usize,
-    /// The longest string that may be written. The default doubles at [`SIZES_FEATURES`].
-    pub value_bytes_max: usize,
-    /// The replicated settings.
-    pub settings: Settings,
-    /// The most elements within a record. Only tests change this constant of the format, from
-    /// which the limits of pages follow.
-    pub inline_count_max: usize,
-}
-
-impl Environment {
-    /// The environment of a log command, with the default limits and settings.
-    #[inline]
-    pub fn new(revision: u64, clock: u64) -> Self {
-        Self {
-            revision,
-            seed: revision,
-            clock,
-            asked_at: clock,
-            unix_offset: 0,
-            is_replicated: true,
-            work_max: WORK_MAX,
-            key_bytes_max: KEY_BYTES_MAX,
-            value_bytes_max: VALUE_BYTES_MAX,
-            settings: Settings::default(),
-            inline_count_max: 128,
-        }
-    }
-}
 
 /// One running request.
 pub struct Context<'a> {
