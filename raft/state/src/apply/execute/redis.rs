@@ -22,7 +22,7 @@ use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
 use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
-use crate::state::{EntryStore, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
+use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
 use buffers::Buffers;
 
 /// No request starts once an entry has done this much work. With one more request, its new rows stay
