@@ -27,6 +27,9 @@ pub const SEGMENT_BYTES: usize = 4 << 10;
 /// A string up to this length stays in its record, where GET needs one lookup.
 pub const WHOLE_BYTES_MAX: usize = 64 << 10;
 
+/// A string under a longer key stays in its record too, because each row would repeat the key.
+pub const SHORT_KEY_BYTES_MAX: usize = 1 << 10;
+
 /// 2^32 bits, as in Redis.
 const LENGTH_MAX: usize = 512 << 20;
 

@@ -187,7 +187,7 @@ fn a_bitmap_reaches_all_bits_at_the_cost_of_its_used_segments() {
 fn commands_that_need_a_whole_string_name_the_limit_and_change_nothing() {
     let mut server = Server::new();
     server.run("setbit k 4294967295 1");
-    let bytes_max = server.environment.value_bytes_max;
+    let bytes_max = kelp_wire::LARGE_VALUE_BYTES_MAX;
     let error = format!("-ERR string exceeds maximum allowed size ({bytes_max} bytes)");
     for line in [
         "get k",
@@ -207,6 +207,16 @@ fn commands_that_need_a_whole_string_name_the_limit_and_change_nothing() {
     server.check_start("lpush k x", "-WRONGTYPE");
     server.check("set k v", "+OK");
     server.assert_no_orphans();
+}
+
+#[test]
+fn a_string_under_a_long_key_stays_whole() {
+    let mut server = Server::new();
+    for (bytes, is_split) in [(1_024, true), (1_025, false)] {
+        let key = "k".repeat(bytes);
+        server.check(&format!("setrange {key} 99999 x"), ":100000");
+        assert_eq!(check_rows(&server, &key), is_split);
+    }
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::{Editor, Part, WHOLE_BYTES_MAX, assemble, indexes, part_of, row_key, span};
+use super::{
+    Editor, Part, SHORT_KEY_BYTES_MAX, WHOLE_BYTES_MAX, assemble, indexes, part_of, row_key, span,
+};
 use crate::stored::{Body, Stored};
 use crate::{Context, Deadline, Direction, Error, Kind, PAGES_FEATURES, Result};
 
@@ -55,7 +57,8 @@ impl<'k> Text<'k> {
     /// Whether a change that reaches up to byte `end` needs an [`Editor`].
     pub(crate) fn needs_segments(&self, context: &Context<'_>, end: u64) -> bool {
         let is_large = end.max(self.length() as u64) > WHOLE_BYTES_MAX as u64;
-        self.is_in_segments() || (is_large && context.has_features(PAGES_FEATURES))
+        let may_split = self.key.len() <= SHORT_KEY_BYTES_MAX;
+        self.is_in_segments() || (is_large && may_split && context.has_features(PAGES_FEATURES))
     }
 
     /// All bytes; `None` for an absent key.

@@ -25,11 +25,11 @@ use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
 use crate::access::is_allowed;
 use crate::changes::Change;
-use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by, value_bytes_max};
+use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by};
 use crate::model::{
     CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
-    SubBatchOutcome, VALUE_BYTES_MAX, decode_replies,
+    SubBatchOutcome, decode_replies,
 };
 use crate::state::{
     AppliedRecord, Form, HashPass, Limits, MetaKey, RECORD_HEAD_BYTES, Record, StateError,
@@ -392,10 +392,7 @@ impl Execution<'_> {
     }
 
     fn check_record(&self, key: &[u8], value_bytes: usize) -> Option<ReplyStatus> {
-        let value_bytes_max = match self.limits.value_bytes_max as usize {
-            VALUE_BYTES_MAX => value_bytes_max(self.features),
-            set_by_cluster => set_by_cluster,
-        };
+        let value_bytes_max = self.limits.value_bytes_max_at(self.features);
         if key.is_empty() {
             Some(ReplyStatus::KeyEmpty)
         } else if key.len() > self.limits.key_bytes_max as usize {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kelp_redis::Kind;
 
 use super::{Changes, Trimmed, TypedChange, Watched, bytes_of};
-use crate::model::Revision;
+use crate::model::{LARGE_COMMAND_BYTES_MAX, Revision};
 use crate::state::{StateError, StateView};
 
 /// Changes whose values are not all read yet.
@@ -44,7 +44,7 @@ impl Changes {
             page_bytes,
             value_bytes_max > crate::VALUE_BYTES_MAX,
         )?;
-        let kept_bytes_max = self.lock().bytes_max;
+        let kept_bytes_max = self.lock().bytes_max.max(LARGE_COMMAND_BYTES_MAX);
         let (mut sum, mut largest) = (0, 0);
         for revision in changes.chunk_by(have_one_revision) {
             let size = |typed: &TypedChange| {

@@ -183,6 +183,14 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// The longest value at a feature version.
+    pub(crate) fn value_bytes_max_at(self, features: u32) -> usize {
+        match self.value_bytes_max as usize {
+            VALUE_BYTES_MAX => crate::features::value_bytes_max(features),
+            set_by_cluster => set_by_cluster,
+        }
+    }
+
     /// The encoded record.
     pub fn encode(&self) -> Bytes {
         let mut out = start(8);

@@ -12,7 +12,8 @@ impl StateView {
     /// Puts the string into the record of [`Form::Segments`] that was read at the engine's `key`.
     pub(super) fn assemble(&self, key: &[u8], mut record: Record) -> Result<Record, StateError> {
         let segments = record.segments(key)?;
-        let (bytes, bytes_max) = (segments.length, self.limits()?.value_bytes_max as usize);
+        let bytes = segments.length;
+        let bytes_max = self.limits()?.value_bytes_max_at(self.features()?);
         if bytes > bytes_max {
             return Err(StateError::TooLarge { bytes, bytes_max });
         }

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use kelp_raft::{Change, ReadError, Revision, StateError, Trimmed, TypedChange, Watched};
 use kelp_redis::Kind;
 use kelp_seams::blocking;
-use kelp_wire::{CollectionType, ScanEntry, Status, VALUE_BYTES_MAX, Watch, WatchChange};
+use kelp_wire::{CollectionType, ScanEntry, Status, Watch, WatchChange};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
@@ -153,11 +153,7 @@ impl WatchJob {
             drop(changes);
             return self.whole_changes(after, share).await;
         }
-        let sizes = changes.iter().map(|(change, _)| watch_change(change));
-        let bytes: usize = sizes.map(|change| change.encoded_bytes()).sum();
-        if bytes > self.mark.reply_bytes_max() {
-            return Err(Trimmed { kept_from: through }.into());
-        }
+        let bytes = self.reply_bytes(&changes, through)?;
         let Some(after) = self.after.filter(|_| bytes > UNRESERVED_BYTES_MAX) else {
             return Ok((changes, through));
         };
@@ -196,9 +192,10 @@ impl WatchJob {
         share: &mut Option<Share>,
     ) -> Result<(Vec<TypedChange>, Revision), WatchFailure> {
         let raft = &self.port.replica.raft;
+        let value_bytes_max = self.mark.value_bytes_max();
         let read = || {
             let (view, changes) = (raft.state().view(), raft.changes());
-            changes.read_whole(view, &self.watched, after, self.bytes_max, VALUE_BYTES_MAX)
+            changes.read_whole(view, &self.watched, after, self.bytes_max, value_bytes_max)
         };
         let mut reserved_bytes = 0;
         let changes = loop {
@@ -213,9 +210,21 @@ impl WatchJob {
             *share = Some(reserved.ok_or(WatchFailure::NoMemory)?);
         };
         let completed = blocking(&*self.port.executor, move || changes.complete()).await;
-        completed
+        let (changes, through) = completed
             .map_err(|_| WatchFailure::Abandoned)?
-            .map_err(WatchFailure::Unreadable)
+            .map_err(WatchFailure::Unreadable)?;
+        self.reply_bytes(&changes, through)?;
+        Ok((changes, through))
+    }
+
+    /// The length of the reply, unless that is more than the client takes.
+    fn reply_bytes(&self, changes: &[TypedChange], through: Revision) -> Result<usize, Trimmed> {
+        let sizes = changes.iter().map(|(change, _)| watch_change(change));
+        let bytes: usize = sizes.map(|change| change.encoded_bytes()).sum();
+        if bytes > self.mark.reply_bytes_max() {
+            return Err(Trimmed { kept_from: through });
+        }
+        Ok(bytes)
     }
 
     fn check(&self, actor: Actor) -> Result<(), WatchFailure> {

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::Execution;
-use super::segments::sizes;
+use super::segments::{long_key_work, sizes};
 use crate::model::{CommandReply, ConditionRef, Expiry, ReplyStatus, Revision};
 use crate::state::{Form, RECORD_HEAD_BYTES, StateError, put_record_head};
 
@@ -112,12 +112,19 @@ impl Execution<'_> {
         if let Some(status) = self.check_record(key, bytes) {
             return Ok(CommandReply::of(status));
         }
-        if !self.try_charge(copied) {
+        let key_work = match &found {
+            Some((Form::Segments, _)) => long_key_work(key, value.len()),
+            _ => Some(0),
+        };
+        let Some(key_work) = key_work else {
+            return Ok(CommandReply::of(ReplyStatus::ValueTooLarge));
+        };
+        if !self.try_charge(copied + key_work) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         if found
             .as_ref()
-            .is_some_and(|(form, _)| self.needs_segments(*form, bytes))
+            .is_some_and(|(form, _)| self.needs_segments(key, *form, bytes))
         {
             self.append_in_segments(&engine_key, value)?;
         } else {

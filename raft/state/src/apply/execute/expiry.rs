@@ -104,9 +104,11 @@ impl Execution<'_> {
             self.remove_typed(key, form, found)?;
             return Ok(CommandReply::done(self.revision));
         }
-        // The first deadline leaves a whole string as it is, as in the command.
-        let may_split = form == Form::Segments || found.expire_at.is_some();
-        if may_split && self.needs_segments(form, found.value.len()) {
+        // The first deadline leaves a whole string as it is, as in the command. So does one behind a
+        // put of the same transaction, which may have left rows under the id that it would take.
+        let is_renewal = found.expire_at.is_some() && found.revision != self.revision;
+        let may_split = form == Form::Segments || is_renewal;
+        if may_split && self.needs_segments(&key[2..], form, found.value.len()) {
             self.expire_in_segments(&key, expire_at)?;
             return Ok(CommandReply::done(self.revision));
         }

@@ -2,7 +2,7 @@
 //!
 //! The callers charge this work to the entry, as they do for a whole string.
 
-use kelp_redis::segments::{self, SEGMENT_BYTES, WHOLE_BYTES_MAX};
+use kelp_redis::segments::{self, SEGMENT_BYTES, SHORT_KEY_BYTES_MAX, WHOLE_BYTES_MAX};
 use kelp_redis::{Context, Reply};
 
 use super::Execution;
@@ -10,11 +10,19 @@ use crate::features::PAGES_FEATURES;
 use crate::model::{Deadline, DecodeError};
 use crate::state::{Form, Record, StateError};
 
+/// The most bytes that the keys of the rows of one append may have. With the longest value, that is
+/// well within the budget of `kelp-redis`. Only a string that was renamed to a long key can exceed it.
+const APPENDED_KEYS_BYTES_MAX: usize = 32 << 20;
+
 impl Execution<'_> {
-    /// Whether a change that leaves `length` bytes in a key of this form uses segments.
-    pub(super) fn needs_segments(&self, form: Form, length: usize) -> bool {
+    /// Whether a change that leaves `length` bytes in a user key of this form uses segments.
+    pub(super) fn needs_segments(&self, user_key: &[u8], form: Form, length: usize) -> bool {
         match form {
-            Form::Plain => length > WHOLE_BYTES_MAX && self.features >= PAGES_FEATURES,
+            Form::Plain => {
+                length > WHOLE_BYTES_MAX
+                    && user_key.len() <= SHORT_KEY_BYTES_MAX
+                    && self.features >= PAGES_FEATURES
+            }
             Form::Segments => true,
             Form::Collection(_) => false,
         }
@@ -23,8 +31,8 @@ impl Execution<'_> {
     /// Puts the string into the live record of [`Form::Segments`] at the engine's `key`.
     pub(super) fn assemble(&mut self, key: &[u8], record: &Record) -> Result<Record, StateError> {
         let bytes = record.segments(key)?.length;
-        if self.check_record(&key[2..], bytes).is_some() {
-            let bytes_max = self.limits.value_bytes_max as usize;
+        let bytes_max = self.limits.value_bytes_max_at(self.features);
+        if bytes > bytes_max {
             return Err(StateError::TooLarge { bytes, bytes_max });
         }
         let mut value = None;
@@ -82,6 +90,16 @@ pub(super) fn sizes(key: &[u8], form: Form, record: &Record) -> Result<(usize, u
         Form::Segments => (record.segments(key)?.length, SEGMENT_BYTES),
         _ => (record.value.len(), record.value.len()),
     })
+}
+
+/// The work for a long key in the rows that an append of `bytes` writes; `None` if it is too much.
+pub(super) fn long_key_work(user_key: &[u8], bytes: usize) -> Option<usize> {
+    // A zero in a key takes two bytes.
+    let work = 2 * user_key.len() * (bytes / SEGMENT_BYTES + 2);
+    match user_key.len() {
+        ..=SHORT_KEY_BYTES_MAX => Some(0),
+        _ => (work <= APPENDED_KEYS_BYTES_MAX).then_some(work),
+    }
 }
 
 fn corrupt(key: &[u8]) -> StateError {

@@ -278,7 +278,9 @@ impl ReferenceModel {
                     revision,
                     deadline,
                     is_in_segments: found.is_in_segments
-                        || (known.is_some() && self.is_large(&found.value)),
+                        || (known.is_some()
+                            && found.revision != revision
+                            && self.is_large(key, &found.value)),
                     ..found
                 };
                 self.write(database, key, record, known);
@@ -289,8 +291,8 @@ impl ReferenceModel {
         }
     }
 
-    fn is_large(&self, value: &[u8]) -> bool {
-        self.features >= 11 && value.len() > WHOLE_BYTES_MAX
+    fn is_large(&self, key: &[u8], value: &[u8]) -> bool {
+        self.features >= 11 && value.len() > WHOLE_BYTES_MAX && key.len() <= 1 << 10
     }
 
     fn append(
@@ -322,7 +324,7 @@ impl ReferenceModel {
         let length = Bytes::from(value.len().to_string());
         let record = Record {
             revision,
-            is_in_segments: was_in_segments.is_some() && self.is_large(&value),
+            is_in_segments: was_in_segments.is_some() && self.is_large(key, &value),
             value,
             deadline,
         };

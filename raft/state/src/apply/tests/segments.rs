@@ -145,6 +145,51 @@ fn only_readers_of_the_whole_value_refuse_a_string_over_the_limit() {
     assert!(values.eq([large_and("x")]));
 }
 
+#[test]
+fn views_read_a_string_up_to_the_limit_of_their_feature_version() {
+    let mut replica = replica();
+    replica.run_at(NOW, &[redis("setrange k 9999999 x")]);
+    assert!(replica.view().get(0, b"k").is_err());
+    replica.run_at(NOW, &[raise(crate::SIZES_FEATURES)]);
+    assert_eq!(replica.record(b"k").value.len(), 10_000_000);
+}
+
+#[test]
+fn a_put_within_a_transaction_does_not_bring_back_older_segments() {
+    let mut replica = replica();
+    let put = |value| Operation::Put {
+        key: "k".into(),
+        value,
+        expiry: Expiry::After(5),
+    };
+    let (renew, zeros) = (expire("k", Expiry::After(9)), Bytes::from(vec![0; 70_000]));
+    let steps = [put(large()), renew.clone(), put(zeros.clone()), renew];
+    replica.run_at(NOW, &[transaction(&[], &steps, &[])]);
+    assert!(replica.value(b"k") == Some(zeros));
+}
+
+#[test]
+fn a_long_key_does_not_multiply_the_bytes_of_an_append() {
+    let mut replica = replica();
+    let (key, value) = (
+        Bytes::from(vec![0; KEY_BYTES_MAX]),
+        vec![1; VALUE_BYTES_MAX / 2],
+    );
+    let operations = [set(key.clone(), value.clone()), append(key.clone(), "x")];
+    replica.run_at(NOW, &operations);
+    assert_eq!(row_count(&replica), 25, "it stays whole");
+    let mut rename = request("rename k");
+    rename.commands[0].push(key.clone());
+    let operations = [
+        operation_of(&rename),
+        append(key.clone(), value),
+        append(key, "y"),
+    ];
+    let replies = replica.run_at(NOW, &operations);
+    assert_eq!(replies[1].status, ReplyStatus::ValueTooLarge);
+    assert_eq!(replies[2].value, "100002");
+}
+
 /// Applies one entry, and returns a replica's list of its changes.
 fn changes_of(replica: &mut Replica, kept_bytes: usize, operations: &[Operation]) -> Changes {
     let (_, _, effects) = replica.trial(operations);
@@ -207,7 +252,7 @@ fn a_watcher_gets_each_value_that_was_not_overwritten() {
 #[test]
 fn a_watcher_must_scan_again_after_a_revision_with_more_bytes_than_are_kept() {
     let mut replica = replica();
-    let script = "eval \"for i = 1, 11 do redis.call('copy', 'k', i) end\" 0";
+    let script = "eval \"for i = 1, 11 do redis.call('setrange', i, 4000000, 'x') end\" 0";
     let changes = changes_of(&mut replica, 1 << 20, &[redis(script)]);
     let (after, bytes_max) = (Revision::ABSENT, VALUE_BYTES_MAX);
     let (found, _) = changes.read_typed(&ALL_KEYS, after, 1).unwrap();
