@@ -1,14 +1,17 @@
 //! A log that calls every Redis data command gives the same results in every build and on every replica.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use kelp_redis::Request;
+use kelp_redis::layout::{element_prefix, owner_of};
 use kelp_redis::table::{self, Flag, Handler};
 use kelp_wire::RespVersion;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::redis::{LARGE, filled, sweeps};
 use super::*;
+use crate::features::SIZES_FEATURES;
 use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
 
 fn hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
@@ -132,6 +135,34 @@ fn segments_and_renewals_of_version_11_have_their_golden_replies_work_and_writes
     crate::testing::golden::check_text("applied_segments_11.txt", &golden);
 }
 
+/// Each line has the results on collections in pages, and on those that are not yet converted.
+#[test]
+fn pages_of_version_11_have_their_golden_replies_work_and_writes() {
+    let (mut paged, mut unconverted) = (Replica::new(), filled(Replica::new(), LARGE));
+    for replica in [&mut paged, &mut unconverted] {
+        replica.run_at(NOW, &[raise(PAGES_FEATURES)]);
+    }
+    let (mut replicas, mut golden) = ([filled(paged, LARGE), unconverted], String::new());
+    for line in EXAMPLES.lines().filter(|line| !line.starts_with("command")) {
+        writeln!(golden, "{line:.80}").unwrap();
+        for replica in &replicas {
+            let (replies, batch, effects) = replica.trial(&[redis(line)]);
+            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+        }
+    }
+    let [_, unconverted] = &mut replicas;
+    let rows = unconverted.dump();
+    let owners: BTreeSet<_> = rows.iter().filter_map(|row| owner_of(&row.0)).collect();
+    let prefixes = (owners.iter()).map(|(database, key, id)| element_prefix(*database, key, *id));
+    let command = [split("kelp.maintain"), prefixes.collect()].concat();
+    let step = [operation_of(&Request::command(command, RespVersion::V2))];
+    let (replies, batch, effects) = unconverted.trial(&step);
+    assert_eq!(replies[0].value, format!(":{}\r\n", owners.len()));
+    golden += "kelp.maintain of all\n";
+    golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+    crate::testing::golden::check_text("applied_redis_11.txt", &golden);
+}
+
 /// The examples, except those that are slow, never logged, or would leave no state to compare.
 fn logged_examples() -> impl Iterator<Item = Operation> {
     let skipped = [
@@ -161,10 +192,12 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     operations.extend([sweeps(), sweeps(), sweeps()].concat());
     let mut draws = (0_u64..).map(|count| xxh3_64(&count.to_be_bytes()));
     let mut below = |end: usize| usize::try_from(draws.next().unwrap() % end as u64).unwrap();
-    let log: Vec<_> = (0..400)
+    let log: Vec<_> = (0..560)
         .map(|index| {
             let commands = match index % 80 {
                 _ if index == 200 => vec![raise(RELEASE_0_3_FEATURES)],
+                _ if index == 330 => vec![raise(PAGES_FEATURES)],
+                _ if index == 450 => vec![raise(SIZES_FEATURES)],
                 0 => vec![redis("flushall")],
                 1 => fixture(LARGE),
                 _ => (0..below(8))
