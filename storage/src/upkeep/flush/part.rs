@@ -29,7 +29,8 @@ impl FlushPart {
         memtables: &[Arc<Memtable>],
         job: &FlushParts,
     ) -> Parts<Self> {
-        let bytes = memtables.iter().map(|memtable| long(memtable.bytes()));
+        let live_bytes = |memtable: &Arc<Memtable>| long(memtable.contents().live_bytes);
+        let bytes = memtables.iter().map(live_bytes);
         let demand = job.catalog.cache().take_demand(bytes.sum());
         if let Some(rows) = &mut entries.rows {
             rows.adds_rows = demand.for_rows;

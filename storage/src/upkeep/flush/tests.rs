@@ -297,6 +297,21 @@ fn a_flush_caches_its_blocks_only_while_tables_are_read() {
 }
 
 #[test]
+fn old_versions_do_not_raise_the_demand_that_caching_a_flush_needs() {
+    let fixture = Fixture::new();
+    fixture.put_one("read", "value");
+    fixture.settle();
+    assert!(fixture.view().get(b"read").unwrap().is_some());
+    for _ in 0..30 {
+        fixture.put_one("hot", "value");
+    }
+    assert!(fixture.metrics().memtable_bytes > 4_096);
+    fixture.settle();
+    let found = fixture.view().get_cached(b"hot");
+    assert_eq!(found, Cached::Hit(Some(Bytes::from("value"))));
+}
+
+#[test]
 fn rows_and_blocks_share_the_size_of_the_cache() {
     let fixture = Fixture::new();
     let keys = (0..1_000).map(|number| format!("key{number:04}"));

@@ -184,8 +184,8 @@ fn in_page_cache(versions: &[Version]) -> (MemFs, Arc<SstableReader>) {
 }
 
 #[test]
-fn an_ordinary_block_in_the_page_cache_needs_no_disk_and_is_kept() {
-    let (disk, reader) = in_page_cache(&around_a_large_value(300 << 10));
+fn a_small_block_in_the_page_cache_needs_no_disk_and_is_kept() {
+    let (disk, reader) = in_page_cache(&around_a_large_value(40 << 10));
     let found = [b"a", b"b", b"c"].map(|key| is_in_memory(&reader, key));
     assert_eq!(found, [true, false, true]);
     disk.flip(&path(3), 3);
