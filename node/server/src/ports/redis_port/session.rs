@@ -36,6 +36,7 @@ mod scan;
 mod scripts;
 mod server;
 mod sizes;
+mod state_memory;
 mod stores;
 mod subscribe;
 mod tasks;
@@ -61,6 +62,7 @@ use super::read::Read;
 use super::state::{ChunkedDelete, Pipeline, ReplyClock, ReplyOrder, Transaction};
 use crate::access::AccessGate;
 use crate::observe::{ReadAhead, RequestKind};
+use crate::ports::connections::KeyStart;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
@@ -68,7 +70,6 @@ use crate::ports::connections::lane::Lane;
 use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
-use crate::ports::connections::{KeyStart, SMALL_REQUEST_BYTES};
 
 use cached_reads::CachedReads;
 use login::Login;
@@ -79,9 +80,6 @@ use recorder::Recorder;
 /// Maximum command bytes in flight per connection; a larger command runs alone. A cluster that
 /// commits 2 MiB per second answers them all in time.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
-
-/// Enough for the largest transaction, or for 100,000 subscriptions.
-const STATE_BYTES_MAX: usize = 96 << 20;
 
 /// State that a connection may hold even beyond the soft limit of the node's budget.
 const STATE_BYTES_FREE: usize = 64 << 10;
@@ -469,29 +467,6 @@ impl Session {
         }
         self.closing_message(&format!("ERR {error}"));
         Frame::Broken
-    }
-
-    /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.
-    fn state_bytes(&self) -> usize {
-        self.transaction.bytes() + self.recipient.bytes() + self.tasks.blocking_bytes
-    }
-
-    /// Refuses to grow that state by `more` bytes beyond the connection's limit or the node's budget.
-    fn may_hold(&self, more: usize) -> kelp_redis::Result<()> {
-        let bytes = self.state_bytes() + more;
-        let budget = &self.context.port.budget;
-        let has_memory = bytes <= SMALL_REQUEST_BYTES
-            || (bytes <= STATE_BYTES_FREE && !budget.is_full())
-            || (self.memory_use.has_budget() && more <= budget.reply_bytes_free());
-        if !has_memory {
-            self.memory_use.note_refusal();
-        }
-        if bytes > STATE_BYTES_MAX || !has_memory {
-            return Err(kelp_redis::Error::of(
-                "OOM too many queued commands, watched keys or subscriptions on this connection",
-            ));
-        }
-        Ok(())
     }
 }
 
