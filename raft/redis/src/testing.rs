@@ -323,7 +323,7 @@ pub(crate) fn assert_as_recorded(
     normalize: impl Fn(&str, &mut Reply),
 ) {
     assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, &normalize);
-    assert_as_recorded_at(PAGES_FEATURES, name, lines, &normalize);
+    assert_as_recorded_at(SIZES_FEATURES, name, lines, &normalize);
 }
 
 /// Like `assert_as_recorded`, at a feature version.
