@@ -21,6 +21,8 @@ pub(super) struct Sample {
     pub(super) rate: f64,
     /// The server's processor time per command.
     pub(super) cpu_micros: f64,
+    /// The 99th percentile of latency at a fixed rate, if it was measured.
+    pub(super) p99_millis: Option<f64>,
 }
 
 /// The samples of Kelp and of Redis.
@@ -47,6 +49,7 @@ impl Figures {
             "redis cpu us",
             "sync",
         ]);
+        let mut latencies = None;
         let mut ratios = String::new();
         for (kind, both) in &self.samples {
             let (sync, pipeline, command) = (&kind.sync, kind.pipeline, kind.command);
@@ -67,6 +70,17 @@ impl Figures {
                 format!("{redis_cpu:.1}"),
                 sync.clone(),
             ]);
+            if both[0].iter().all(|sample| sample.p99_millis.is_some()) {
+                let [kelp, redis] = medians(|sample| sample.p99_millis.unwrap_or(f64::NAN));
+                let head = ["command", "kelp p99 ms", "redis p99 ms", "sync"];
+                let row = [
+                    command.to_owned(),
+                    format!("{kelp:.2}"),
+                    format!("{redis:.2}"),
+                    sync.clone(),
+                ];
+                latencies.get_or_insert_with(|| Table::new(head)).add(row);
+            }
             // Scripts that read the lines `ratio` expect synced writes there.
             let suffix = if sync == "always" {
                 String::new()
@@ -79,7 +93,8 @@ impl Figures {
             )
             .expect("strings take all writes");
         }
-        format!("{table}{ratios}")
+        let latencies = latencies.map_or_else(String::new, |table| table.to_string());
+        format!("{table}{latencies}{ratios}")
     }
 }
 
@@ -122,11 +137,21 @@ mod tests {
         for (place, rates) in [(0, [1.0, 300.0, 200.0]), (1, [100.0, 100.0, 7.0])] {
             for rate in rates {
                 let cpu_micros = rate / 10.0;
-                figures.add(kind.clone(), place, Sample { rate, cpu_micros });
+                let p99_millis = Some(rate / 100.0);
+                figures.add(
+                    kind.clone(),
+                    place,
+                    Sample {
+                        rate,
+                        cpu_micros,
+                        p99_millis,
+                    },
+                );
             }
         }
         let table = figures.table();
         assert!(table.contains(" 20.0          10.0  always\n"), "{table}");
+        assert!(table.contains(" 2.00          1.00  always\n"), "{table}");
         assert!(table.ends_with("ratio 2.000 set pipeline 1\n"), "{table}");
     }
 }

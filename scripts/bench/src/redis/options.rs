@@ -6,14 +6,23 @@ use anyhow::{Result, ensure};
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, value_parser};
 
-use super::loads::{BULLMQ, COMMANDS, PREREQUISITES};
+use super::loads::{BULLMQ, LOADS, PREREQUISITES};
 
 #[derive(Debug, Parser)]
 pub(crate) struct Options {
     /// The rows. eval is a token bucket; bullmq runs jobs and needs npm.
-    #[arg(long, value_delimiter = ',', default_values = COMMANDS)]
+    #[arg(long, value_delimiter = ',', default_values = LOADS.map(|load| load.name))]
     #[arg(value_parser = PossibleValuesParser::new(known_commands()))]
     commands: Vec<String>,
+    /// The program to compare with, such as valkey-server.
+    #[arg(long, default_value = "redis-server")]
+    pub(super) server: PathBuf,
+    /// Runs three Kelp nodes, and sends the load to one that does not lead at the start.
+    #[arg(long)]
+    pub(super) three_nodes: bool,
+    /// Also measures the 99th percentile of latency without a pipeline, at half of the lower rate.
+    #[arg(long)]
+    pub(super) latency: bool,
     /// Connections.
     #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..))]
     pub(super) clients: u32,
@@ -57,7 +66,7 @@ impl Options {
 }
 
 fn known_commands() -> impl Iterator<Item = &'static str> {
-    COMMANDS.into_iter().chain([BULLMQ])
+    LOADS.iter().map(|load| load.name).chain([BULLMQ])
 }
 
 #[cfg(test)]
@@ -73,7 +82,7 @@ mod tests {
     #[test]
     fn options_replace_the_defaults() {
         let options = read("--clients 3 --pipelines 4,5").unwrap();
-        assert_eq!(options.commands().unwrap(), COMMANDS);
+        assert_eq!(options.commands().unwrap(), LOADS.map(|load| load.name));
         assert_eq!((options.clients, options.pipelines), (3, vec![4, 5]));
     }
 
