@@ -128,7 +128,6 @@ impl Session {
             }
             Read::Size(database) => {
                 let view = StateView::clone(&view);
-                let view = Arc::unwrap_or_clone(view);
                 let count = KeyCount::new(&self.context, view, self.rights(), database);
                 self.lane.read_from_disk(mark, move |out, _| {
                     RespEncoder::new(out, mark.version).count(count.run()?);
