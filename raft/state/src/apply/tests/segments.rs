@@ -175,19 +175,15 @@ fn a_long_key_does_not_multiply_the_bytes_of_an_append() {
         Bytes::from(vec![0; KEY_BYTES_MAX]),
         vec![1; VALUE_BYTES_MAX / 2],
     );
-    let operations = [set(key.clone(), value.clone()), append(key.clone(), "x")];
-    replica.run_at(NOW, &operations);
-    assert_eq!(row_count(&replica), 25, "it stays whole");
+    let mut run = |operation| replica.run_at(NOW, &[operation]).remove(0);
+    run(set(key.clone(), value.clone()));
+    assert_eq!(run(append(key.clone(), value.clone())).value, "8388608");
     let mut rename = request("rename k");
     rename.commands[0].push(key.clone());
-    let operations = [
-        operation_of(&rename),
-        append(key.clone(), value),
-        append(key, "y"),
-    ];
-    let replies = replica.run_at(NOW, &operations);
-    assert_eq!(replies[1].status, ReplyStatus::ValueTooLarge);
-    assert_eq!(replies[2].value, "100002");
+    run(operation_of(&rename));
+    let refusal = run(append(key.clone(), value));
+    assert_eq!(refusal.status, ReplyStatus::ValueTooLarge);
+    assert_eq!(run(append(key, "y")).value, "100002");
 }
 
 /// Applies one entry, and returns a replica's list of its changes.
