@@ -187,6 +187,7 @@ impl Collection {
     /// The least work of reading one of its elements in a scan.
     pub(crate) fn row_work_min(&self) -> u64 {
         match self.paging {
+            Some(_) if self.whole_tree().is_some() => ROW_WORK + tree::ROW_KEY_BYTES as u64,
             Some(_) => ROW_WORK,
             None => ROW_WORK + self.prefix.len() as u64,
         }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 use crate::layout::{StackKey, put_varint, take_varint};
 use crate::{Context, Result};
-pub(crate) use cursor::{Cursor, Passed};
+pub(crate) use cursor::{Cursor, Passed, ROW_KEY_BYTES};
 pub(crate) use page::Entry;
 use page::{BAD_PAGE, Page, encode_number};
 

@@ -218,6 +218,8 @@ fn command_that_runs_out_of_budget_at_any_point_changes_nothing() {
             (outcome.unwrap(), overlay.is_empty())
         };
         let mut environment = server.environment;
+        // With a tight budget a write leaves out its step of a conversion, and needs less.
+        environment.work_max = run(environment).0.work;
         let work = usize::try_from(run(environment).0.work).unwrap();
         environment.work_max = generator.random.below(work) as u64;
         let (outcome, is_unchanged) = run(environment);

@@ -7,7 +7,7 @@ use super::page::{BAD_PAGE, Page};
 use crate::{Context, Direction, Result};
 
 /// An entry is charged as if it had the prefix of a row, so that a request reads no more entries than rows.
-const ROW_KEY_BYTES: usize = 24;
+pub(crate) const ROW_KEY_BYTES: usize = 24;
 
 /// Stands between two entries, and moves in one direction. It reads a page only when it needs it.
 pub(crate) struct Cursor<'a> {

@@ -157,7 +157,7 @@ fn costs_are_bounded_for_any_size() {
     let large = [
         ("expire a 9", (1, 2)),
         ("rename a b", (1, 0)),
-        ("kelp.stage '' rename a b", (10_003, 10_001)),
+        ("kelp.stage '' rename a b", (10_004, 10_001)),
         ("del a", (1, 2)),
         ("get a", (1, 0)),
     ];

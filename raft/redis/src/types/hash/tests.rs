@@ -143,7 +143,7 @@ fn fields_expire_as_in_a_model() {
 fn a_sweep_is_bounded_and_continues() {
     for (server, steps, row_count) in [
         (Server::without_pages(), [2_002, 2_002, 1_001], 2),
-        (Server::new(), [1_032, 0, 0], 1),
+        (Server::new(), [1_032, 1_035, 516], 1),
     ] {
         let mut server = expiring_in(server, 2_500);
         server.run("hset h kept v");
