@@ -58,7 +58,7 @@ pub struct Context<'a> {
     pub(crate) is_nested: bool,
     /// Whether commands with the flag `DenyOom` must be refused. Scripts check this themselves.
     pub(crate) is_full: bool,
-    /// Whether the running command only reads, so that its lookups are hits and misses.
+    /// Whether the lookups of the running command are hits and misses: it reads, or is a GET.
     is_reading: bool,
     pub(crate) effects: Effects,
     saw_overdue: Cell<bool>,
@@ -221,7 +221,8 @@ impl<'a> Context<'a> {
             ));
         }
         self.held.start_command(spec);
-        self.is_reading = spec.has(Flag::ReadOnly);
+        self.is_reading =
+            spec.has(Flag::ReadOnly) || matches!(spec.name, "getdel" | "getex" | "getset");
         match spec.handler {
             Handler::Data(handler) => handler(self, arguments),
             // COMMAND is the only container that works without a subcommand.

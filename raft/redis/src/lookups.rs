@@ -10,7 +10,7 @@ thread_local! {
     static COUNTED: Cell<Lookups> = const { Cell::new(Lookups { hits: 0, misses: 0 }) };
 }
 
-/// Lookups of keys by commands that only read.
+/// Lookups of keys by commands that only read, and by GETDEL, GETEX and GETSET.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lookups {
     /// Those that found their key.

@@ -100,6 +100,7 @@ fn each_key_that_a_command_reads_is_one_hit_or_miss() {
         ("GET absent", [0, 1]),
         ("SET s x; GET s; GET absent", [1, 1]),
         ("MGET s absent n", [2, 1]),
+        ("GETEX s EX 900; GETSET s x; GETDEL absent", [2, 1]),
         (
             "HGET h absent; HGET absent f; EXISTS s absent; TTL s",
             [3, 2],
