@@ -212,13 +212,13 @@ fn keys_and_values_over_the_limits_are_refused_by_a_reply() {
         wire.send_words(words);
         wire.expect_start("-ERR ");
     }
-    let half = &large[..5 << 20];
-    wire.send_words(&[b"MSET", b"a", half, b"b", half]);
+    let third = &large[..11 << 20];
+    wire.send_words(&[b"MSET", b"a", third, b"b", third, b"c", third]);
     let reply = wire.next().expect("a reply");
     assert!(reply.starts_with("-ERR the keys and values are over"));
     assert!(reply.contains("bytes together"), "{reply}");
     assert_eq!(wire.ask("EXISTS a b"), ":0");
     assert_eq!(wire.ask("MGET a b"), "[nil nil]");
-    let line = format!("MGET{}", " k".repeat(17));
+    let line = format!("MGET{}", " k".repeat(9));
     wire.check_start(&line, "-ERR the reply is over");
 }
