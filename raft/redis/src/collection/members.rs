@@ -12,10 +12,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Collection;
 use super::paging::{IN_ROW, entries_of, needs_row};
+use super::tree::{Passed, Tree};
 use crate::context::ROW_WORK;
 use crate::layout::{StackKey, put_sized, take_sized};
 use crate::types::hash;
-use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Result, Row, Rows};
+use crate::{Context, Direction, Error, Kind, PAGES_FEATURES, Reply, Result, Row, Rows};
 
 /// The table of the rows.
 pub(crate) const MEMBERS: u8 = 1;
@@ -147,17 +148,13 @@ impl Collection {
 
     /// Collects the live `members`. A collection far over the budget fails before it is read.
     pub(crate) fn all_members(&self, context: &Context<'_>) -> Result<Vec<Row>> {
-        context.charge(self.count.saturating_mul(ROW_WORK))?;
-        if !self.is_inline() {
-            context.require(self.count, self.row_work_min())?;
-        }
+        let capacity = self.prepare_whole_read(context)?;
         // Only a hash with a header has deadlines, and a tree has no entry for a removed member.
         let are_live = match self.kind {
             Kind::Hash => self.header.is_empty(),
             _ => true,
         };
-        let mut rows =
-            Vec::with_capacity(self.count.min(RESERVED_COUNT_MAX).try_into().unwrap_or(0));
+        let mut rows = Vec::with_capacity(capacity);
         for row in self.members(context) {
             let row = row?;
             if are_live || self.is_live(context, &row)? {
@@ -165,6 +162,32 @@ impl Collection {
             }
         }
         Ok(rows)
+    }
+
+    /// A reply with `width` items for each member, which `add` makes from the entries of `tree`.
+    /// That has all members. It is charged like `all_members`, and copies less.
+    pub(crate) fn reply_from_entries(
+        &self,
+        context: &Context<'_>,
+        tree: &Tree,
+        width: usize,
+        add: impl Fn(&Passed<'_>, &mut Vec<Reply>) -> Result<()>,
+    ) -> Result<Vec<Reply>> {
+        let mut items = Vec::with_capacity(width * self.prepare_whole_read(context)?);
+        let mut cursor = tree.cursor(context, &[], Direction::Forward)?;
+        while let Some(entry) = cursor.pass()? {
+            add(&entry, &mut items)?;
+        }
+        Ok(items)
+    }
+
+    /// Charges the reply with all members, and returns for how many to reserve memory.
+    fn prepare_whole_read(&self, context: &Context<'_>) -> Result<usize> {
+        context.charge(self.count.saturating_mul(ROW_WORK))?;
+        if !self.is_inline() {
+            context.require(self.count, self.row_work_min())?;
+        }
+        Ok(self.count.min(RESERVED_COUNT_MAX).try_into().unwrap_or(0))
     }
 
     /// The key of a member's row.

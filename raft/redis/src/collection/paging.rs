@@ -141,7 +141,7 @@ impl Collection {
 
     /// The name and value of the member of an entry.
     #[inline]
-    pub(super) fn member_of(&self, context: &Context<'_>, entry: &Passed<'_>) -> Result<Row> {
+    pub(crate) fn member_of(&self, context: &Context<'_>, entry: &Passed<'_>) -> Result<Row> {
         let name = self.name_of(context, entry)?;
         let value = match self.kind {
             Kind::SortedSet => entry.share(&entry.key[..SCORE_BYTES]),

@@ -213,8 +213,28 @@ fn hlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn hgetall(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let texts = items(context, &arguments[1])?.flat_map(|(name, value, _)| [name, value]);
-    Ok(Reply::Map(texts.map(Reply::Bulk).collect()))
+    let hash = Hash::open(context, &arguments[1])?.collection;
+    // Without a header, no field has a deadline.
+    let Some(tree) = hash.whole_tree().filter(|_| hash.header.is_empty()) else {
+        let items = read_all(context, &hash)?;
+        let mut texts = Vec::with_capacity(2 * items.len());
+        for (name, value, _) in items {
+            texts.extend([Reply::Bulk(name), Reply::Bulk(value)]);
+        }
+        return Ok(Reply::Map(texts));
+    };
+    let texts = hash.reply_from_entries(context, tree, 2, |entry, texts| {
+        let (name, value) = if let [0, value @ ..] = entry.value {
+            (hash.name_of(context, entry)?, entry.share(value))
+        } else {
+            let (name, stored) = hash.member_of(context, entry)?;
+            (name, Field::decode(stored)?.value)
+        };
+        texts.push(Reply::Bulk(name));
+        texts.push(Reply::Bulk(value));
+        Ok(())
+    });
+    texts.map(Reply::Map)
 }
 
 fn hkeys(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

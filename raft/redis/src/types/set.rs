@@ -124,7 +124,14 @@ fn smismember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 
 fn smembers(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let set = open(context, &arguments[1])?;
-    read_all(context, &set).map(reply_of)
+    let Some(tree) = set.whole_tree().filter(|_| set.flags != contents::INTSET) else {
+        return read_all(context, &set).map(reply_of);
+    };
+    let names = set.reply_from_entries(context, tree, 1, |entry, names| {
+        names.push(Reply::Bulk(set.name_of(context, entry)?));
+        Ok(())
+    });
+    names.map(Reply::Set)
 }
 
 fn srandmember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
