@@ -19,7 +19,8 @@ fn overflowing() -> (TestCluster, Wire, Wire) {
 #[test]
 fn a_large_reply_becomes_an_error_that_reports_the_outcome() {
     let (_cluster, mut wire, _holder) = overflowing();
-    let load = "SCRIPT LOAD return(redis.call('mget','big','big'))";
+    // The reply is longer than the largest string.
+    let load = "SCRIPT LOAD return(redis.call('mget','big','big','big'))";
     let sha = wire.ask(load).replace('"', "");
     let call = format!("EVALSHA {sha} 0");
     wire.check_start(&call, "-TRYAGAIN");
