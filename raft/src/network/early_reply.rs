@@ -1,4 +1,4 @@
-//! Answers heartbeats while the disk is busy with a large entry (docs/adr/0052).
+//! Answers heartbeats while the disk is busy with a large entry (docs/adr/0049).
 //!
 //! openraft answers a heartbeat only when the log before it is synced. If that takes longer than the
 //! leader's lease, the leader falls silent and is replaced.

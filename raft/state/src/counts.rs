@@ -1,7 +1,7 @@
 //! How many keys and bytes the state has. Nothing here is replicated, and apply does not depend on it.
 //!
 //! A put does not read the old value, so no write knows whether it adds a key. The applier shows
-//! each batch to [`StateCounts::before_write`], which reads nothing else (docs/adr/0051).
+//! each batch to [`StateCounts::before_write`], which reads nothing else (docs/adr/0050).
 //!
 //! - `exact` counts a [`KeyScope`] once. Later it looks up the keys of the `journal` in the view of
 //!   that count and in the new one.

@@ -5,7 +5,7 @@
 //! keyspace, a memtable that is mostly old versions is rebuilt from its newest ones. One that has
 //! many old versions may first grow into the memory that is reserved for frozen ones.
 //!
-//! Neither changes what is durable, or when a flush is due by time or by request; see docs/adr/0048.
+//! Neither changes what is durable, or when a flush is due by time or by request; see docs/adr/0046.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Runs the parts of one flush or compaction side by side (docs/adr/0049).
+//! Runs the parts of one flush or compaction side by side (docs/adr/0047).
 //!
 //! The job that owns the task divides it by key ranges, and alone decides and commits. It takes
 //! turns with its helper jobs: each takes a resting part, steps it, and puts it back.

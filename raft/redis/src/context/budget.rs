@@ -1,4 +1,4 @@
-//! The work of a request that no longer stands for memory, from feature version 12 (docs/adr/0052).
+//! The work of a request that no longer stands for memory, from feature version 12 (docs/adr/0049).
 //!
 //! The budget bounds both time and memory. But a finished command of a script holds only its writes,
 //! and most of the work of a write is time. Such work is *released*: the request may spend it again,

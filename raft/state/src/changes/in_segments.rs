@@ -2,7 +2,7 @@
 //!
 //! Apply keeps only their lengths, because a change of one bit must not copy megabytes. The value is
 //! still there unless a later change has overwritten or removed it. The watcher then gets only that
-//! later change. See docs/adr/0050.
+//! later change. See docs/adr/0048.
 
 use bytes::Bytes;
 use kelp_redis::Kind;

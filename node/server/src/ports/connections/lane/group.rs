@@ -5,7 +5,7 @@
 //! its own; a later write to its key starts the next group.
 //!
 //! Towards all requests outside the group, each of its requests counts as touching every key. So a
-//! connection that uses groups keeps a strict order (docs/adr/0046).
+//! connection that uses groups keeps a strict order (docs/adr/0045).
 
 use std::collections::BTreeSet;
 

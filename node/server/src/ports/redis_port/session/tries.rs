@@ -1,4 +1,4 @@
-//! Blocking commands in a pipeline, which are tried in the log before they wait (docs/adr/0046).
+//! Blocking commands in a pipeline, which are tried in the log before they wait (docs/adr/0045).
 //!
 //! Apply cannot hold back the commands behind one that finds nothing. So these follow it into the
 //! log only where that is right whatever other clients do:
