@@ -1,4 +1,4 @@
-//! Changes of a tree. Each descends to one page, edits it, and mends the pages above on its way back.
+//! Changes of a tree. Each descends to one page, edits it, and then updates the pages above it.
 
 use std::ops::Range;
 
