@@ -52,9 +52,6 @@ const ENTRY_OVERHEAD_BYTES: usize = 160;
 /// Memory per group of keys: its bucket, its slots in the hash indexes, and its sorted list.
 const GROUP_BYTES: usize = 160;
 
-/// Values from this size on are [counted apart](Contents::large_old_bytes) when they are overwritten.
-const LARGE_VALUE_BYTES: usize = 64 << 10;
-
 /// An append-only ordered map of (user key, sequence number) to a change.
 ///
 /// Invariants:
@@ -69,8 +66,6 @@ pub(crate) struct Memtable {
     bytes: AtomicUsize,
     /// The part of `bytes` in versions that have a newer one.
     old_bytes: AtomicUsize,
-    /// The part of that in large values.
-    large_old_bytes: AtomicUsize,
     /// What rebuilds have dropped of the writes since `start`.
     dropped_bytes: usize,
     weight: AtomicUsize,
@@ -97,7 +92,6 @@ impl Memtable {
             published: AtomicU64::new(start.get()),
             bytes: AtomicUsize::new(0),
             old_bytes: AtomicUsize::new(0),
-            large_old_bytes: AtomicUsize::new(0),
             dropped_bytes: 0,
             weight: AtomicUsize::new(1),
             entries: AtomicUsize::new(0),
@@ -206,10 +200,6 @@ impl Memtable {
                 let old_bytes = self.old_bytes.load(Ordering::Relaxed);
                 let old_bytes = old_bytes + bytes_without_value + older.value.len();
                 self.old_bytes.store(old_bytes, Ordering::Relaxed);
-                if older.value.len() >= LARGE_VALUE_BYTES {
-                    self.large_old_bytes
-                        .fetch_add(older.value.len(), Ordering::Relaxed);
-                }
                 bytes
             }
         }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::{Keyspace, Limits};
 use crate::base::sync::MutexGuard;
 use crate::base::sync::atomic::Ordering;
+use crate::entries::batch::WriteBatch;
 use crate::entries::memtable::{Contents, Memtable};
 
 /// The writer does the rebuild, so these two bound its pause: to inserting so many entries, and at
@@ -27,10 +28,10 @@ const DROPPED_MEMTABLES_MAX: usize = 32;
 /// mostly old either.
 const GROWTH_OLD_PARTS: usize = 4;
 
-/// A memtable is flushed if overwritten large values take one part in so many of `memtable_bytes`.
-/// Rebuilds are for small writes to larger rows. Large values are as large in the embedder's log, so
-/// keeping them from a flush mostly adds to what a restart replays.
-const LARGE_OLD_PARTS: usize = 8;
+/// A memtable that overflows with a row of this size is flushed. Rebuilds are for small writes to
+/// larger rows. A large value is as large in the embedder's log, so keeping such values from a flush
+/// mostly adds to what a restart replays.
+const LARGE_ROW_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Choice {
@@ -57,11 +58,9 @@ impl Full {
             live_count,
             live_bytes,
             old_bytes,
-            large_old_bytes,
             dropped_bytes,
         } = self.contents;
         if old_bytes == 0
-            || large_old_bytes > limits.memtable_bytes / LARGE_OLD_PARTS
             || live_count > LIVE_COUNT_MAX
             || live_bytes > LIVE_BYTES_MAX
             || dropped_bytes >= limits.memtable_bytes.saturating_mul(DROPPED_MEMTABLES_MAX)
@@ -88,6 +87,15 @@ impl Keyspace {
     pub(super) fn bytes_max_of(&self, active: &Memtable) -> usize {
         let bytes = self.shared.limits.memtable_bytes;
         bytes.saturating_mul(active.weight())
+    }
+
+    /// Makes space for `batch`, which does not fit into the active memtable.
+    pub(super) fn make_space_for(&self, writer: &MutexGuard<'_, ()>, batch: &WriteBatch) {
+        let mut operations = batch.operations().iter();
+        if operations.any(|operation| operation.bytes() >= LARGE_ROW_BYTES) {
+            return self.freeze(writer);
+        }
+        self.relieve_active(writer, Memtable::bytes_of(batch));
     }
 
     /// Freezes, rebuilds or enlarges the active memtable, which has no space for `added_bytes`.
@@ -140,7 +148,6 @@ mod tests {
                 live_count: live << 10,
                 live_bytes: live * MIB,
                 old_bytes: old * MIB,
-                large_old_bytes: 0,
                 dropped_bytes: 0,
             },
             weight: (live + old).div_ceil(16),

@@ -44,7 +44,7 @@ impl<'a> WriteGuard<'a> {
         let bytes = Memtable::bytes_of(batch);
         if sources.active().bytes().saturating_add(bytes) > keyspace.bytes_max_of(sources.active())
         {
-            keyspace.relieve_active(&writer, bytes);
+            keyspace.make_space_for(&writer, batch);
             sources = keyspace.sources();
         }
         let published = sources.active().published();

@@ -16,8 +16,6 @@ pub(crate) struct Contents {
     pub(crate) live_bytes: usize,
     /// The versions that have a newer one.
     pub(crate) old_bytes: usize,
-    /// The part of those in values of 64 KiB or more.
-    pub(crate) large_old_bytes: usize,
     /// What earlier rebuilds have dropped.
     pub(crate) dropped_bytes: usize,
 }
@@ -30,7 +28,6 @@ impl Memtable {
             live_count: self.key_count() + self.ranges.part_count(),
             live_bytes: self.bytes() - old_bytes,
             old_bytes,
-            large_old_bytes: self.large_old_bytes.load(Ordering::Relaxed),
             dropped_bytes: self.dropped_bytes,
         }
     }
