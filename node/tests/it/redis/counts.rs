@@ -161,8 +161,8 @@ fn traffic_is_counted_in_bytes_and_as_a_rate() {
     }
     // The window is shorter than two seconds, unless the node stalls.
     wait_until(|| {
-        let [pings, pongs] = ["PING", "PONG"].map(|word| vec![word; 2_000].join("; "));
-        wire.check(&pings, &pongs);
+        let [lines, replies] = ["PING", "PONG"].map(|word| vec![word; 2_000].join("; "));
+        wire.check(&lines, &replies);
         number(&mut wire, "instantaneous_ops_per_sec") >= 1_000
     });
     wait_until(|| number(&mut wire, "instantaneous_ops_per_sec") < 1_000);
