@@ -217,7 +217,11 @@ fn a_lost_reply_that_no_session_keeps_is_reported_and_the_import_continues() {
 #[test]
 fn replayed_commands_with_very_large_replies_do_not_stop_an_import() {
     let setup = Setup::new();
-    let (element, count) = ("x".repeat(1 << 20), 40);
+    // Together the replies are longer than a frame.
+    let (element, count) = (
+        "x".repeat(1 << 20),
+        (kelp_wire::LARGE_REPLY_BYTES_MAX >> 20) + 8,
+    );
     let file = [
         format!("*3\r\n$5\r\nRPUSH\r\n$1\r\nq\r\n$1048576\r\n{element}\r\n"),
         "*3\r\n$9\r\nRPOPLPUSH\r\n$1\r\nq\r\n$1\r\nq\r\n".repeat(count),
