@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use bytes::BytesMut;
 use kelp_raft::access::Credential;
-use kelp_seams::{Monotonic, mutant};
+use kelp_seams::Monotonic;
 
 use super::{Footprint, Lane, LaneRefusal, ReadJob, Submitted, ticket_for};
 use crate::replica::proposer::GroupHead;
@@ -107,7 +107,7 @@ impl<M: Copy, R> Lane<M, R> {
         }
         let head = GroupHead {
             waiter: &*self.mailbox,
-            after_reads: self.piggybacked.waiting_count() > 0 && !mutant!("join_ridden_batch"),
+            after_reads: self.piggybacked.waiting_count() > 0,
             deadline: self.group.deadline,
             write_count: self.group.write_count,
         };
