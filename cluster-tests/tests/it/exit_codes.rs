@@ -89,7 +89,7 @@ fn a_wrong_command_line_is_reported_before_any_change() {
         ("get key --timeout 0s", "leaves no time"),
         ("get key --ca absent.crt", "no such file"),
         ("scan --limit 0", "--limit"),
-        ("bench --value-bytes 9MiB", "at most 8 MiB"),
+        ("bench --value-bytes 17MiB", "at most 16 MiB"),
         (start, "--join 127.0.0.1:4801 founds"),
         (&format!("{start} --sync often"), "always, everysec or no"),
         (&format!("{start} --workers 0"), "from 1 to 1024"),
