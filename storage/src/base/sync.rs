@@ -2,12 +2,12 @@
 
 #[cfg(not(kelp_shuttle))]
 pub(crate) use std::sync::{
-    Condvar, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, TryLockError, atomic, mpsc,
+    Condvar, Mutex, MutexGuard, PoisonError, RwLock, TryLockError, atomic, mpsc,
 };
 
 #[cfg(kelp_shuttle)]
 pub(crate) use shuttle::sync::{
-    Condvar, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, TryLockError, atomic, mpsc,
+    Condvar, Mutex, MutexGuard, PoisonError, RwLock, TryLockError, atomic, mpsc,
 };
 
 /// Locks `mutex`, also if a thread has panicked while it held it.

@@ -1,40 +1,46 @@
 //! The range tombstones of a memtable, with their sequence numbers.
 //!
-//! They are behind a lock, which readers rarely need. A lookup takes it only if a range has the
-//! first byte of its key and is newer than its version, and a scan once for each range that it meets.
+//! They are in a skip list, so readers and the writer do not wait for each other. A lookup searches it
+//! only if a range has the first byte of its key and is newer than its version, and a scan once for
+//! each range that it meets.
 
-use std::collections::BTreeMap;
+mod deletes;
+
 use std::ops::{Bound, Range};
+use std::sync::OnceLock;
 
 use bytes::Bytes;
+use crossbeam_skiplist::SkipMap;
+use crossbeam_skiplist::map::Entry;
 
 use super::RangeSet;
 use crate::base::direction::Direction;
-use crate::base::sync::atomic::{AtomicU64, Ordering};
-use crate::base::sync::{PoisonError, RwLock, RwLockReadGuard};
+use crate::base::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::entries::key_range::{Bounds, first_bytes, is_before_end, key_of};
 use crate::entries::sequence_number::SequenceNumber;
+use deletes::Deletes;
 
-/// Parts of the key space, each with the operations that deleted it.
+/// Parts of the key space, each with the operations that deleted it. A part reaches from one boundary
+/// to the next.
 ///
 /// Invariants:
-/// - Parts do not overlap.
-/// - The sequence numbers of a part ascend.
+/// - The last boundary has no deletes.
+/// - No boundary is removed, and a new one starts with the deletes of the one before it. So a reader
+///   gets the same result for a published sequence number, whichever new boundaries it sees.
 #[derive(Default)]
 pub(crate) struct RangeVersions {
     /// The first bytes of the deleted keys; see [`byte_mask`].
     first_bytes: AtomicU64,
-    /// The highest sequence number in `parts`.
+    /// The highest sequence number of all parts.
     last: AtomicU64,
-    parts: RwLock<BTreeMap<Bytes, Part>>,
+    /// The parts that have a delete.
+    part_count: AtomicUsize,
+    /// Made by the first insert: an empty list takes half a KiB, and most memtables need none.
+    boundaries: OnceLock<Box<Boundaries>>,
 }
 
-/// The half-open range from its map key to `end`.
-#[derive(Clone)]
-struct Part {
-    end: Bytes,
-    deleted_by: Vec<SequenceNumber>,
-}
+type Boundaries = SkipMap<Bytes, Deletes>;
+type Boundary<'a> = Entry<'a, Bytes, Deletes>;
 
 /// Follows a scan through the parts, as of one sequence number.
 #[derive(Clone)]
@@ -53,39 +59,26 @@ struct SeenPart {
     deleted_by: Option<SequenceNumber>,
 }
 
-/// Approximate memory of a part, without its keys.
-const PART_BYTES: usize = 128;
+/// Approximate memory of a boundary, without its key.
+const BOUNDARY_BYTES: usize = 96;
 
 impl RangeVersions {
     /// Deletes `start..end` at `sequence`, which must be the highest so far. Returns the bytes
-    /// used.
+    /// used. The caller is the only writer.
     pub(crate) fn insert(&self, start: &Bytes, end: &Bytes, sequence: SequenceNumber) -> usize {
         if start >= end {
             return 0;
         }
-        let mut parts = self.parts.write().unwrap_or_else(PoisonError::into_inner);
-        split_at(&mut parts, start);
-        split_at(&mut parts, end);
-        let inside = (Bound::Included(start), Bound::Excluded(end));
-        let mut gaps = Vec::new();
-        let (mut reached, mut bytes) = (start.clone(), 0);
-        for (from, part) in parts.range_mut::<Bytes, _>(inside) {
-            if reached < *from {
-                gaps.push((reached, from.clone()));
+        let boundaries = self.boundaries.get_or_init(Box::default);
+        let mut bytes = self.split_at(boundaries, start) + self.split_at(boundaries, end);
+        let from_start = std::iter::successors(boundaries.get(start), Entry::next);
+        for part in from_start.take_while(|part| part.key() < end) {
+            if part.value().push(sequence) {
+                self.part_count.fetch_add(1, Ordering::Relaxed);
+            } else {
+                bytes += size_of::<SequenceNumber>();
             }
-            part.deleted_by.push(sequence);
-            bytes += size_of::<SequenceNumber>();
-            reached = part.end.clone();
         }
-        if reached < *end {
-            gaps.push((reached, end.clone()));
-        }
-        for (from, end) in gaps {
-            bytes += from.len() + end.len() + PART_BYTES;
-            let deleted_by = vec![sequence];
-            parts.insert(from, Part { end, deleted_by });
-        }
-        drop(parts);
         let bounds = (Bound::Included(start.clone()), Bound::Excluded(end.clone()));
         self.first_bytes
             .fetch_or(byte_mask(first_bytes(&bounds)), Ordering::Release);
@@ -109,9 +102,7 @@ impl RangeVersions {
             return false;
         }
         let first = key.first().map_or(0, |byte| usize::from(*byte));
-        self.has_first_bytes(first..first + 1)
-            && covering(&self.read(), key)
-                .is_some_and(|(_, part)| part.newest_at(sequence) > Some(written))
+        self.has_first_bytes(first..first + 1) && self.deleted_by(key, sequence) > Some(written)
     }
 
     /// A cursor for a scan of `bounds` in `direction`, as of `sequence`.
@@ -143,42 +134,85 @@ impl RangeVersions {
     }
 
     pub(crate) fn part_count(&self) -> usize {
-        self.read().len()
+        self.part_count.load(Ordering::Relaxed)
     }
 
     /// A copy with only the newest delete of each part, and the bytes that it uses.
     pub(crate) fn newest_only(&self) -> (Self, usize) {
-        let (mut parts, mut bytes) = (self.read().clone(), 0);
-        for (start, part) in &mut parts {
-            part.deleted_by = part.deleted_by.last().copied().into_iter().collect();
-            bytes += start.len() + part.end.len() + PART_BYTES;
-        }
         let copy = |word: &AtomicU64| AtomicU64::new(word.load(Ordering::Acquire));
         let newest = Self {
             first_bytes: copy(&self.first_bytes),
             last: copy(&self.last),
-            parts: RwLock::new(parts),
+            part_count: AtomicUsize::new(self.part_count()),
+            boundaries: OnceLock::new(),
         };
+        let mut bytes = 0;
+        for boundary in self.in_order() {
+            let copies = newest.boundaries.get_or_init(Box::default);
+            copies.insert(boundary.key().clone(), boundary.value().newest_only());
+            bytes += boundary.key().len() + BOUNDARY_BYTES;
+        }
         (newest, bytes)
     }
 
+    /// All deleted ranges. During an insert it may lack a part.
     pub(crate) fn to_set(&self) -> RangeSet {
         if self.is_empty() {
             return RangeSet::default();
         }
-        let parts = self.read();
-        let ranges = parts
-            .iter()
-            .map(|(start, part)| (start.clone(), part.end.clone()));
-        RangeSet::new(ranges)
+        RangeSet::new(self.in_order().filter_map(|start| {
+            start.value().newest()?;
+            Some((start.key().clone(), start.next()?.key().clone()))
+        }))
     }
 
     fn has_first_bytes(&self, bytes: Range<usize>) -> bool {
         self.first_bytes.load(Ordering::Acquire) & byte_mask(bytes) != 0
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<Bytes, Part>> {
-        self.parts.read().unwrap_or_else(PoisonError::into_inner)
+    fn deleted_by(&self, key: &[u8], sequence: SequenceNumber) -> Option<SequenceNumber> {
+        let start = self.boundaries.get()?.upper_bound(Bound::Included(key))?;
+        start.value().newest_at(sequence)
+    }
+
+    fn in_order(&self) -> impl Iterator<Item = Boundary<'_>> {
+        let first = self.boundaries.get().and_then(|all| all.front());
+        std::iter::successors(first, Entry::next)
+    }
+
+    /// Makes `key` a boundary, and returns the bytes used.
+    fn split_at(&self, boundaries: &Boundaries, key: &Bytes) -> usize {
+        let deletes = match boundaries.upper_bound(Bound::Included(key)) {
+            Some(before) if before.key() == key => return 0,
+            Some(before) => before.value().copy(),
+            None => Deletes::default(),
+        };
+        let is_deleted = deletes.newest().is_some();
+        self.part_count
+            .fetch_add(is_deleted.into(), Ordering::Relaxed);
+        let bytes = key.len() + BOUNDARY_BYTES + deletes.heap_bytes();
+        boundaries.insert(key.clone(), deletes);
+        bytes
+    }
+
+    /// The ends of the part of `key` if that has a delete, or else of the next part in `direction`.
+    fn part_from(&self, key: Option<&[u8]>, direction: Direction) -> Option<[Boundary<'_>; 2]> {
+        let boundaries = self.boundaries.get()?;
+        let around = match (key, direction) {
+            // Two searches: a step from the first result could meet a new boundary before `key`.
+            (Some(key), _) => (
+                boundaries.upper_bound(Bound::Included(key)),
+                boundaries.lower_bound(Bound::Excluded(key)),
+            ),
+            (None, Direction::Forward) => (None, boundaries.front()),
+            (None, Direction::Reverse) => (boundaries.back(), None),
+        };
+        match (around, direction) {
+            ((Some(start), Some(end)), _) if start.value().newest().is_some() => Some([start, end]),
+            ((_, Some(start)), Direction::Forward) => start.next().map(|end| [start, end]),
+            ((Some(end), _), Direction::Reverse) => end.prev().map(|start| [start, end]),
+            _ => None,
+        }
     }
 }
 
@@ -211,34 +245,12 @@ impl RangeCursor {
 
     /// Goes to the part of `key` or the next one; without a key, to the first of the scan.
     fn seek(&mut self, versions: &RangeVersions, key: Option<&[u8]>) {
-        let parts = versions.read();
-        let from = key.map_or(Bound::Unbounded, Bound::Included);
-        let found = match self.direction {
-            Direction::Forward => key
-                .and_then(|key| covering(&parts, key))
-                .or_else(|| parts.range::<[u8], _>((from, Bound::Unbounded)).next()),
-            Direction::Reverse => parts.range::<[u8], _>((Bound::Unbounded, from)).next_back(),
-        };
-        self.part = found.map(|(start, part)| SeenPart {
-            range: (start.clone(), part.end.clone()),
-            deleted_by: part.newest_at(self.sequence),
+        let found = versions.part_from(key, self.direction);
+        self.part = found.map(|[start, end]| SeenPart {
+            range: (start.key().clone(), end.key().clone()),
+            deleted_by: start.value().newest_at(self.sequence),
         });
     }
-}
-
-impl Part {
-    /// Its newest delete at or below `sequence`.
-    fn newest_at(&self, sequence: SequenceNumber) -> Option<SequenceNumber> {
-        let count = self.deleted_by.partition_point(|by| *by <= sequence);
-        self.deleted_by[..count].last().copied()
-    }
-}
-
-/// The part that contains `key`, with its start.
-fn covering<'a>(parts: &'a BTreeMap<Bytes, Part>, key: &[u8]) -> Option<(&'a Bytes, &'a Part)> {
-    let up_to = (Bound::Unbounded, Bound::Included(key));
-    let before = parts.range::<[u8], _>(up_to).next_back();
-    before.filter(|(_, part)| *key < *part.end)
 }
 
 /// A set of byte values as a word, with one bit for all that are equal modulo 64.
@@ -247,19 +259,6 @@ fn byte_mask(bytes: Range<usize>) -> u64 {
         return u64::MAX;
     }
     bytes.fold(0, |mask, byte| mask | 1 << (byte % 64))
-}
-
-/// Splits the part that spans `key`, if any, at `key`.
-fn split_at(parts: &mut BTreeMap<Bytes, Part>, key: &Bytes) {
-    let before = (Bound::Unbounded, Bound::Excluded(key));
-    let Some((_, part)) = parts.range_mut::<Bytes, _>(before).next_back() else {
-        return;
-    };
-    if part.end > *key {
-        let rest = part.clone();
-        part.end = key.clone();
-        parts.insert(key.clone(), rest);
-    }
 }
 
 #[cfg(test)]

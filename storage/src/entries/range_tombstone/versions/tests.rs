@@ -36,17 +36,45 @@ proptest! {
         }
         let set = RangeSet::new(ranges.iter().map(|(start, end)| (key(*start), key(*end))));
         prop_assert_eq!(versions.to_set(), set);
+        prop_assert_eq!(versions.newest_only().0.to_set(), versions.to_set());
+    }
+
+    #[test]
+    fn a_scan_is_unchanged_by_later_deletes_and_by_boundaries_of_unfinished_ones(
+        ranges in vec((0..30_u8, 0..30_u8), 1..8),
+        later in vec((0..30_u8, proptest::option::of(0..30_u8)), 30),
+        is_forward: bool,
+    ) {
+        let (versions, at) = (RangeVersions::default(), SequenceNumber::new);
+        let key = |byte: u8| Bytes::from(vec![byte]);
+        for ((start, end), number) in ranges.iter().zip(1..) {
+            versions.insert(&key(*start), &key(*end), at(number));
+        }
+        let direction = if is_forward { Direction::Forward } else { Direction::Reverse };
+        let mut cursor = versions.cursor(at(9), &(Bound::Unbounded, Bound::Unbounded), direction);
+        for ((start, end), step) in later.into_iter().zip(0..) {
+            match end {
+                Some(end) => versions.insert(&key(start), &key(end), at(10 + u64::from(step))),
+                None => versions.split_at(versions.boundaries.get_or_init(Box::default), &key(start)),
+            };
+            let byte: u8 = if is_forward { step } else { 29 - step };
+            let expected = ranges.iter().rposition(|(start, end)| (*start..*end).contains(&byte));
+            let found = cursor.newest(&versions, &[byte]).map(|(number, _)| number.get());
+            prop_assert_eq!(found, expected.map(|index| index as u64 + 1));
+        }
     }
 }
 
 #[test]
-fn reads_of_other_keys_and_of_later_versions_need_no_lock() {
+fn reads_of_the_newest_state_need_no_lock() {
     let (versions, at) = (RangeVersions::default(), SequenceNumber::new);
     versions.insert(&"b1".into(), &"b3".into(), at(5));
     let (all, forward) = ((Bound::Unbounded, Bound::Unbounded), Direction::Forward);
-    let mut cursor = versions.cursor(at(9), &all, forward);
+    let part = versions.in_order().next().unwrap();
     // A reader that took the lock would never return.
-    let _writer = versions.parts.write().unwrap();
+    let _writer = part.value().older.lock().unwrap();
+    let mut cursor = versions.cursor(at(9), &all, forward);
+    assert!(versions.is_deleted(b"b2", at(4), at(9)));
     assert!(!versions.is_deleted(b"a", at(0), at(9)));
     assert!(!versions.is_deleted(b"b2", at(6), at(9)));
     let other = key_bounds("c".into());
