@@ -43,7 +43,7 @@ use order::Order;
 pub(crate) use rebuild::Contents;
 pub(crate) use reclaimer::Reclaimer;
 use values::Values;
-use versions::{Pushed, Versions};
+use versions::{PREFETCH_COUNT, Pushed, Versions};
 
 /// Memory per entry besides key and value: 104 bytes in the list of versions, 32 to 64 in the hash
 /// indexes, and 4 in each sorted list.
@@ -160,9 +160,14 @@ impl Memtable {
     /// writer.
     pub(crate) fn insert(&self, first: SequenceNumber, operations: Vec<Operation>) {
         let entries = operations.len();
-        let numbered = (first.get()..).map(SequenceNumber::new).zip(operations);
+        let mut rest = operations.into_iter();
         let (mut bytes, mut expires, mut tombstones) = (0, false, 0);
-        for (sequence, operation) in numbered {
+        for (at, sequence) in (first.get()..).map(SequenceNumber::new).enumerate() {
+            if at.is_multiple_of(PREFETCH_COUNT) && rest.len() >= PREFETCH_COUNT / 4 {
+                self.versions
+                    .prefetch(rest.as_slice().iter().filter_map(point_key));
+            }
+            let Some(operation) = rest.next() else { break };
             let (key, change) = match operation {
                 Operation::Point { key, change } => (key, change),
                 Operation::DeleteRange { start, end } => {
@@ -254,6 +259,13 @@ impl Memtable {
     /// The count of versions, tombstones and deleted ranges included.
     pub(crate) fn entries(&self) -> usize {
         self.entries.load(Ordering::Relaxed)
+    }
+}
+
+fn point_key(operation: &Operation) -> Option<&[u8]> {
+    match operation {
+        Operation::Point { key, .. } => Some(key),
+        Operation::DeleteRange { .. } => None,
     }
 }
 

@@ -61,6 +61,15 @@ impl HashIndex {
         (slot, found)
     }
 
+    /// The number in the first slot for `hash`, which may stand for another string or for none.
+    #[inline]
+    pub(super) fn first_candidate(&self, hash: u64) -> Option<u32> {
+        let table = self.table()?;
+        let (tag, _) = split(hash);
+        let content = table[tag as usize & (table.len() - 1)].load(Ordering::Relaxed);
+        Some(split(content).1)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }

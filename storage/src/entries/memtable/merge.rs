@@ -7,12 +7,9 @@ use bytes::Bytes;
 
 use super::Memtable;
 use super::sort::sorted;
-use super::versions::Version;
+use super::versions::{PREFETCH_COUNT, Version};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
-
-/// Versions that are prefetched together; their cache lines fit the first-level cache.
-const PREFETCH_COUNT: usize = 32;
 
 /// The number of a memtable, and the position of a version in it.
 type VersionId = (u32, u32);

@@ -10,6 +10,8 @@
 //! There is one writer at a time. Readers take no lock: key and value of a version never change,
 //! and it is complete before anything points to it.
 
+use std::hint::black_box;
+
 use bytes::Bytes;
 
 use super::hash_index::HashIndex;
@@ -21,6 +23,9 @@ use crate::entries::sequence_number::SequenceNumber;
 
 /// The position of no version.
 pub(super) const NONE: u32 = u32::MAX;
+
+/// Versions that are prefetched together; their cache lines fit the first-level cache.
+pub(super) const PREFETCH_COUNT: usize = 32;
 
 /// One write to one key.
 pub(super) struct Version {
@@ -104,6 +109,25 @@ impl Versions {
         let (newest, _) = self.at(first).first_links();
         newest.store(position, Ordering::Release);
         Pushed::Overwrite(older)
+    }
+
+    /// Loads what `push` will need for the first [`PREFETCH_COUNT`] keys into the CPU cache. Each push
+    /// would wait for memory three times; the loads of a short loop wait in parallel.
+    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        let mut hashes = [0; PREFETCH_COUNT];
+        for (hash, key) in hashes.iter_mut().zip(keys) {
+            *hash = HashedKey::new(key).hash;
+        }
+        let newest = hashes.map(|hash| self.index.first_candidate(hash).unwrap_or(NONE));
+        let load = |position: u32| {
+            let version = self.all.get(position as usize)?;
+            black_box((version.key.as_slice().len(), version.value.len()));
+            match version.links {
+                Links::First { .. } => None,
+                Links::Later { first, .. } => Some(first),
+            }
+        };
+        black_box(newest.map(load).map(|first| first.and_then(load)));
     }
 
     /// The newest version of `key` at or below `sequence`.
