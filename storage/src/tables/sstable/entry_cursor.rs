@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::block::{BlockCursor, BlockFault};
 use super::error::SstableError;
 use super::reader::SstableReader;
+use super::reader::read_ahead::ReadAhead;
 use crate::entries::internal_key::Trailer;
 
 /// A scan adds at most this much to the cache, so that a long one does not evict hot blocks.
@@ -23,6 +24,8 @@ pub(crate) struct EntryCursor {
     kept_bytes_left: usize,
     /// Whether it fails instead of reading the disk.
     pub(super) is_cached_only: bool,
+    /// Boxed, because each scan moves its cursors.
+    read_ahead: Option<Box<ReadAhead>>,
 }
 
 struct Level {
@@ -44,6 +47,7 @@ impl EntryCursor {
             levels: Vec::new(),
             kept_bytes_left: KEPT_BYTES_MAX,
             is_cached_only: false,
+            read_ahead: None,
         }
     }
 
@@ -52,6 +56,14 @@ impl EntryCursor {
         Self {
             kept_bytes_left: 0,
             ..Self::new(reader)
+        }
+    }
+
+    /// Like `once`, with larger reads. It may fail at a bad sector before it reaches that block.
+    pub(crate) fn reading_ahead(reader: Arc<SstableReader>) -> Self {
+        Self {
+            read_ahead: Some(Box::default()),
+            ..Self::once(reader)
         }
     }
 
@@ -186,6 +198,10 @@ impl EntryCursor {
         let keep = self.kept_bytes_left > 0;
         let block = if self.is_cached_only {
             self.reader.block_in_memory(handle, keep)?
+        } else if let Some(read_ahead) = &mut self.read_ahead
+            && self.levels.len() + 1 == self.reader.depth()
+        {
+            read_ahead.block(&self.reader, handle)?
         } else {
             self.reader.block(handle, keep)?
         };

@@ -1,7 +1,9 @@
 //! Opens a table and looks up single keys.
 
+mod file;
 pub(super) mod open_files;
 mod page_cache;
+pub(super) mod read_ahead;
 mod samples;
 
 use std::io;
@@ -15,17 +17,17 @@ use super::block::{Block, BlockFault, EntryMatch, Fences};
 use super::cache::{BlockCache, BlockKey, TableId};
 use super::error::SstableError;
 use super::filter::{self, Filter};
-use super::format::{FOOTER_BYTES, Footer, FooterFault, Handle, SstableFormat, open_block};
+use super::format::{Handle, open_block};
 use super::properties::{Birth, Properties};
-use crate::base::codec::long;
 use crate::base::damage::Suspect;
-use crate::base::error::{Corruption, MISSING};
+use crate::base::error::Corruption;
 use crate::disk::file_number::FileNumber;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::salt::Salt;
-use crate::disk::vfs::{Vfs, VfsFile, read_full};
+use crate::disk::vfs::{Vfs, VfsFile};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::sequence_number::SequenceNumber;
+use file::{open_file, read, read_block, read_footer};
 
 /// The expected name, size and identity of a table file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -362,15 +364,26 @@ impl SstableReader {
 
     /// Gets a block from the cache or the file. With `keep`, adds it to the cache.
     pub(super) fn block(&self, handle: Handle, keep: bool) -> Result<Block, SstableError> {
+        let (offset, length) = (handle.offset, handle.stored_bytes());
+        let stored = || read(&*self.file(offset)?, &self.path, offset, length);
+        self.block_from(handle, keep, stored)
+    }
+
+    /// Like `block`, with the source of its stored bytes.
+    fn block_from(
+        &self,
+        handle: Handle,
+        keep: bool,
+        mut stored: impl FnMut() -> Result<Vec<u8>, SstableError>,
+    ) -> Result<Block, SstableError> {
         if let Some(block) = self.cached_block(handle) {
             return Ok(block);
         }
         self.cache.counters().missed();
         let block = self.twice(|| {
-            let file = self.file(handle.offset)?;
-            let bytes = read_block(&*file, &self.path, handle, self.salt)?;
-            let corrupt = |fault: BlockFault| Corruption::new(&self.path, handle.offset, fault.0);
-            Block::decode(bytes.into()).map_err(|fault| corrupt(fault).into())
+            let corrupt = |fault: &str| Corruption::new(&self.path, handle.offset, fault);
+            let bytes = open_block(stored()?, handle.offset, self.salt).map_err(corrupt)?;
+            Block::decode(bytes.into()).map_err(|fault| corrupt(fault.0).into())
         })?;
         if keep {
             self.cache.insert(self.key(handle), &block);
@@ -434,61 +447,4 @@ impl SstableReader {
             None => read(),
         }
     }
-}
-
-/// Opens a file that must be there at its full length.
-fn open_file(vfs: &dyn Vfs, path: &Path, bytes: u64) -> Result<Arc<dyn VfsFile>, SstableError> {
-    let file = vfs.open_to_read(path).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => Corruption::new(path, 0, MISSING).into(),
-        _ => SstableError::io("open", path, 0)(error),
-    })?;
-    let found = file.len().map_err(SstableError::io("measure", path, 0))?;
-    if found != bytes || bytes < long(FOOTER_BYTES) {
-        let fault = format!("the file has {found} bytes instead of {bytes}");
-        return Err(Corruption::new(path, found.min(bytes), fault).into());
-    }
-    Ok(file)
-}
-
-fn read_footer(file: &dyn VfsFile, path: &Path, file_bytes: u64) -> Result<Footer, SstableError> {
-    let offset = file_bytes.saturating_sub(long(FOOTER_BYTES));
-    let bytes = read(file, path, offset, FOOTER_BYTES)?;
-    let bytes = bytes.first_chunk().expect("a short read is an error");
-    Footer::decode(bytes, file_bytes).map_err(|fault| match fault {
-        FooterFault::Damaged(fault) => Corruption::new(path, offset, fault).into(),
-        FooterFault::Newer(found) => SstableError::Newer {
-            path: path.to_owned(),
-            found,
-            supported: SstableFormat::NEWEST.version(),
-        },
-    })
-}
-
-/// The payload of a block, checked.
-fn read_block(
-    file: &dyn VfsFile,
-    path: &Path,
-    handle: Handle,
-    salt: Salt,
-) -> Result<Vec<u8>, SstableError> {
-    let stored = read(file, path, handle.offset, handle.stored_bytes())?;
-    open_block(stored, handle.offset, salt)
-        .map_err(|fault| Corruption::new(path, handle.offset, fault).into())
-}
-
-/// Reads exactly `length` bytes. A short read is corruption.
-fn read(
-    file: &dyn VfsFile,
-    path: &Path,
-    offset: u64,
-    length: usize,
-) -> Result<Vec<u8>, SstableError> {
-    let mut bytes = vec![0; length];
-    let count =
-        read_full(file, &mut bytes, offset).map_err(SstableError::io("read", path, offset))?;
-    if count < length {
-        let end = offset.saturating_add(long(count));
-        return Err(Corruption::new(path, end, "the file ends within a block").into());
-    }
-    Ok(bytes)
 }

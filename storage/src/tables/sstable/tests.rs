@@ -6,6 +6,7 @@ mod fault;
 mod golden;
 mod limits;
 mod model;
+mod passes;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -43,8 +43,14 @@ const SYNC_BYTES: u64 = 8 << 20;
 /// The largest unpartitioned index: about that of a 20 MiB table with 4 KiB blocks.
 const INDEX_BYTES_MAX: usize = 128 * 1024;
 
-/// A longer index is cut into partitions of this length.
-const INDEX_PARTITION_BYTES: usize = 16 * 1024;
+/// A longer index is cut into partitions of this length. With far more data than cache, a lookup
+/// reads a partition for each data block, so it should cost no more than that.
+const INDEX_PARTITION_BYTES: usize = 4 * 1024;
+
+/// After this many data blocks in a row that do not compress, only some are tried: a try is a fifth
+/// of the work of a compaction.
+const RAW_BLOCKS_TRIED: usize = 16;
+const BLOCKS_PER_TRY: usize = 8;
 
 /// How tables are written. Readers need none of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,6 +122,8 @@ pub(crate) struct SstableWriter {
     expiries: Vec<u64>,
     /// Receives the data blocks, if set.
     cache: Option<Arc<BlockCache>>,
+    /// The data blocks since the last compressed one.
+    raw_block_count: usize,
 }
 
 impl SstableWriter {
@@ -153,6 +161,7 @@ impl SstableWriter {
             properties: Properties::empty(birth),
             expiries: Vec::new(),
             cache: None,
+            raw_block_count: 0,
         })
     }
 
@@ -287,7 +296,13 @@ impl SstableWriter {
     }
 
     fn finish_block(&mut self, next: Option<&[u8]>) -> Result<(), SstableError> {
-        let (output, compression) = (&mut self.output, self.options.compression);
+        let (output, raw_count) = (&mut self.output, &mut self.raw_block_count);
+        let is_tried = *raw_count < RAW_BLOCKS_TRIED || raw_count.is_multiple_of(BLOCKS_PER_TRY);
+        let compression = if is_tried {
+            self.options.compression
+        } else {
+            Compression::None
+        };
         let handle = self.block.finish(|block| {
             if let Some(cache) = &self.cache {
                 let (table, offset) = (TableId::new(self.properties.birth), output.offset());
@@ -297,7 +312,10 @@ impl SstableWriter {
                     &block.expect("it was just built"),
                 );
             }
-            output.append(block, compression)
+            output.append(block, compression).inspect(|handle| {
+                let is_raw = handle.length as usize == block.len();
+                *raw_count = if is_raw { *raw_count + 1 } else { 0 };
+            })
         })?;
         let last = (self.last_key.as_slice(), self.last_trailer);
         self.index.add(last, next, handle);

@@ -238,7 +238,7 @@ impl TableRun {
             let Some(table) = self.left.next() else {
                 return Ok(());
             };
-            let mut cursor = EntryCursor::once(Arc::clone(table.reader()));
+            let mut cursor = EntryCursor::reading_ahead(Arc::clone(table.reader()));
             let sought = match &self.span.after {
                 Some(after) => cursor.seek(after, Trailer::AFTER_ALL),
                 None => cursor.seek_first(),
