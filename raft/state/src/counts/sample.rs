@@ -27,6 +27,8 @@ pub(super) type ByHash = BuildHasherDefault<KeyHasher>;
 pub(super) struct Sample<T> {
     rows: HashMap<u64, Row<T>, ByHash>,
     held_bytes: usize,
+    /// No kept row is larger.
+    size_max: u32,
     /// Decides which rows are kept.
     shift: u32,
     /// The sample has all rows that this shift keeps.
@@ -47,6 +49,7 @@ impl<T> Default for Sample<T> {
         Self {
             rows: HashMap::default(),
             held_bytes: 0,
+            size_max: 0,
             shift: 0,
             counted_shift: 0,
             total: 0,
@@ -93,6 +96,7 @@ impl<T> Sample<T> {
             return None;
         }
         self.total += weight(hash, size, self.counted_shift);
+        self.size_max = self.size_max.max(size);
         let row = match self.rows.entry(hash) {
             Entry::Occupied(entry) => {
                 let row = entry.into_mut();
@@ -115,6 +119,10 @@ impl<T> Sample<T> {
 
     /// Notes a deleted row. If it was kept, returns its value and what it stood for.
     pub(super) fn remove(&mut self, hash: u64) -> Option<(T, u128)> {
+        // The hash alone excludes most rows, without the cache miss of a lookup.
+        if !self.keeps(hash, self.size_max) {
+            return None;
+        }
         let row = self.rows.remove(&hash)?;
         let weight = weight(hash, row.size, self.counted_shift);
         self.total -= weight;
@@ -161,10 +169,11 @@ impl<T> Sample<T> {
     }
 
     fn add_up(&mut self) {
-        (self.total, self.held_bytes) = (0, 0);
+        (self.total, self.held_bytes, self.size_max) = (0, 0, 0);
         for (hash, row) in &self.rows {
             self.total += weight(*hash, row.size, self.counted_shift);
             self.held_bytes += row.held_bytes as usize;
+            self.size_max = self.size_max.max(row.size);
         }
     }
 }
