@@ -5,6 +5,7 @@
 //! heartbeat. Snapshots have their own, rate-limited connection. Appends are pipelined: the bus
 //! preserves call order, so several can be in flight.
 
+mod commit_notice;
 pub(crate) mod early_reply;
 pub(crate) mod failover;
 pub(crate) mod leader_contact;
@@ -38,6 +39,7 @@ use crate::rpc::links::{Links, decode_reply};
 use crate::rpc::message::{self, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 
+use commit_notice::MergedNotices;
 use pipeline::Pipeline;
 use window::Window;
 
@@ -167,7 +169,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let replies: BoxStream<'s, _> = Box::pin(Pipeline::new(self, input));
+        let replies: BoxStream<'s, _> = Box::pin(Pipeline::new(self, MergedNotices::new(input)));
         Box::pin(std::future::ready(Ok(replies)))
     }
 

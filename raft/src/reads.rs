@@ -3,3 +3,4 @@
 pub(crate) mod clocks;
 pub(crate) mod confirmation;
 pub(crate) mod read_index;
+mod rounds;

@@ -45,6 +45,7 @@ use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::reads::clocks::ReplicatedClock;
 use crate::reads::confirmation::{Answer, LeaderState, Tally, Verdict};
+use crate::reads::rounds::Rounds;
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, Links};
 use crate::rpc::message::{
@@ -62,6 +63,7 @@ pub(crate) struct ConfirmedPoint {
 
 /// The result of a round, shared by all its waiters.
 type RoundResult = Result<ReadPoint, ReadError>;
+type Waiter = oneshot::Sender<RoundResult>;
 
 /// Runs the rounds of one replica.
 pub(crate) struct ReadIndex {
@@ -75,21 +77,13 @@ pub(crate) struct ReadIndex {
     /// When the last round began in which a majority confirmed this node.
     confirmed: Lock<Option<Monotonic>>,
     /// Rounds that ask a majority; used by reads of this node and of its followers.
-    local: Lock<Rounds>,
+    local: Rounds<Waiter>,
     /// Rounds that ask the leader.
-    remote: Lock<Rounds>,
+    remote: Rounds<Waiter>,
     /// The newest position that was proved here, and when its round began.
     proved: Lock<Option<ConfirmedPoint>>,
     /// Whether a round panicked.
     panicked: watch::Sender<bool>,
-}
-
-/// The reads that wait for the next round of one side.
-#[derive(Default)]
-struct Rounds {
-    /// Whether a task runs rounds. It takes all waiters before each, and ends when there are none.
-    running: bool,
-    waiting: Vec<oneshot::Sender<RoundResult>>,
 }
 
 #[derive(Clone, Copy)]
@@ -113,8 +107,8 @@ impl ReadIndex {
             sole_voter: Arc::clone(&store.sole_voter),
             round: AtomicU64::new(0),
             confirmed: Lock::default(),
-            local: Lock::default(),
-            remote: Lock::default(),
+            local: Rounds::new(),
+            remote: Rounds::new(),
             proved: Lock::default(),
             panicked: watch::Sender::new(false),
         }
@@ -175,11 +169,7 @@ impl ReadIndex {
     /// Waits for the next round of `side`, and starts it unless one runs.
     fn join(self: &Arc<Self>, side: Side) -> oneshot::Receiver<RoundResult> {
         let (sender, receiver) = oneshot::channel();
-        let mut state = self.rounds(side).lock();
-        state.waiting.push(sender);
-        if !state.running {
-            state.running = true;
-            drop(state);
+        if self.rounds(side).join(sender) {
             let this = Arc::clone(self);
             task::spawn(async move { this.run(side).await });
         }
@@ -189,16 +179,7 @@ impl ReadIndex {
     /// Runs rounds until there are no waiters.
     async fn run(&self, side: Side) {
         let _guard = RoundGuard { reads: self, side };
-        loop {
-            let waiting = {
-                let mut state = self.rounds(side).lock();
-                // Cleared under the lock of the waiters, so that a new one starts the next task.
-                if state.waiting.is_empty() {
-                    state.running = false;
-                    return;
-                }
-                std::mem::take(&mut state.waiting)
-            };
+        while let Some(waiting) = self.rounds(side).next().await {
             // The round starts after its waiters are taken, so it covers all that preceded them.
             // The age of a stale read counts from here, not from the reply.
             let asked = self.time.clock.monotonic();
@@ -209,6 +190,7 @@ impl ReadIndex {
             if let Ok(point) = result {
                 self.prove(ConfirmedPoint { asked, point });
             }
+            self.rounds(side).finish(waiting.len());
             for waiter in waiting {
                 // A waiter whose deadline passed is gone.
                 drop(waiter.send(result.clone()));
@@ -216,7 +198,7 @@ impl ReadIndex {
         }
     }
 
-    fn rounds(&self, side: Side) -> &Lock<Rounds> {
+    fn rounds(&self, side: Side) -> &Rounds<Waiter> {
         match side {
             Side::Local => &self.local,
             Side::Remote => &self.remote,
@@ -438,10 +420,7 @@ struct RoundGuard<'a> {
 impl Drop for RoundGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let mut state = self.reads.rounds(self.side).lock();
-            state.running = false;
-            state.waiting.clear();
-            drop(state);
+            self.reads.rounds(self.side).abandon();
             self.reads.panicked.send_replace(true);
         }
     }
