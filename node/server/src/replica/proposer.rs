@@ -40,9 +40,13 @@ use crate::base::events::wait_until_set;
 use crate::base::lock::lock;
 use crate::replica::proposer::metrics::OutboxMetrics;
 use outbox::{
-    Attempt, ConnectionOrder, EFFICIENT_WRITE_COUNT, Fenced, GroupPart, Outbox, OutboxLimits,
-    Outcomes, WriteOutcome, WriteRefusal,
+    Attempt, ConnectionOrder, Fenced, GroupPart, Outbox, OutboxLimits, Outcomes, WriteOutcome,
+    WriteRefusal,
 };
+
+/// The most outcomes of a leader's own sub-batch that the applier posts itself. For more, one wake of
+/// the packer costs less than a wake of each connection from another thread.
+const POSTED_BY_APPLIER_MAX: usize = 8;
 
 /// Receives write outcomes and read views.
 pub(crate) trait Waiter: Send + Sync + 'static {
@@ -334,7 +338,7 @@ impl ApplyObserver for Proposer {
         for sub_batch in own.iter().filter(|sub_batch| sub_batch.boot == self.boot) {
             // The packer reports the outcomes of its large entries: waking their many connections
             // from the applier's thread would slow the applier, which limits a busy leader.
-            let is_large = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if replies.len() >= EFFICIENT_WRITE_COUNT);
+            let is_large = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if replies.len() > POSTED_BY_APPLIER_MAX);
             let is_complete = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if deferred_from(replies).is_none());
             let is_left_to_packer = sub_batch.is_proposed_here && is_large && is_complete;
             if !is_left_to_packer && !resends_late_writes() {
