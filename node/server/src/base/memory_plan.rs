@@ -37,9 +37,9 @@ const STORAGE_FULL_FROM: usize = 1_024 * MIB;
 /// receive the longest request.
 const GROWTH_PERCENT: usize = 30;
 
-/// A memtable has at least this fraction of the ceiling. The caches come first: they serve every
-/// read, while a larger memtable only saves flushes, and takes longer to sort.
-const MEMTABLE_DIVISOR: usize = 512;
+/// A memtable has at least this fraction of the ceiling. A larger one saves flushes, and lookups in
+/// the tables of level 0. The caches still get more than half of the growth.
+const MEMTABLE_DIVISOR: usize = 64;
 
 /// A larger memtable would rarely fill, because 64 MiB of the log cause a flush.
 const MEMTABLE_BYTES_MAX: usize = 64 * MIB;
@@ -229,9 +229,9 @@ mod tests {
         let expected = [
             (28, 8),
             (56, 16),
-            (363, 16),
-            (2_206, 16),
-            (4_551, 32),
+            (251, 32),
+            (1_870, 64),
+            (4_327, 64),
             (19_073, 64),
         ];
         assert_eq!(ceilings.map(sizes), expected);
