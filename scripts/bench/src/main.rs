@@ -13,13 +13,16 @@
     reason = "the figures go to the person or script that asked"
 )]
 
+mod clients;
 mod cluster;
 mod cpu;
 mod etcd;
 mod failover;
 mod reconnect;
 mod redis;
+mod resp;
 mod restart;
+mod scale;
 mod statistics;
 mod table;
 
@@ -50,6 +53,8 @@ enum Benchmark {
     Redis(redis::Options),
     /// Fills the log, kills one or all nodes with SIGKILL, and measures the restart time.
     Restart(restart::Options),
+    /// Measures speed, restart and join with little and with much data.
+    Scale(scale::Options),
 }
 
 fn main() -> Result<()> {
@@ -60,5 +65,6 @@ fn main() -> Result<()> {
         Benchmark::Reconnect(options) => reconnect::run(&kelp, &options),
         Benchmark::Redis(options) => redis::run(&kelp, &options),
         Benchmark::Restart(options) => restart::run(&kelp, &options),
+        Benchmark::Scale(options) => scale::run(&kelp, &options),
     }
 }

@@ -60,7 +60,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
 pub(crate) const BENCHMARKS: Scripts = Scripts {
     command: |name| match name {
         "etcd" | "redis" => format!("scripts/bench-{name}"),
-        "reconnect" | "restart" => format!("scripts/bench/run {name}"),
+        "reconnect" | "restart" | "scale" => format!("scripts/bench/run {name}"),
         _ => format!("scripts/bench/{name}"),
     },
     scripts: &[
@@ -71,6 +71,7 @@ pub(crate) const BENCHMARKS: Scripts = Scripts {
         script("reconnect [OPTIONS]", "How soon Redis clients log in again after a kill"),
         script("redis [OPTIONS]", "One node beside redis-server"),
         script("restart [OPTIONS]", "How soon a node with a long log serves after a kill"),
+        script("scale [OPTIONS]", "Speed, restart and join with little and with much data"),
         script("storage [OPTIONS]", "The storage engine beside other engines"),
     ],
 };
