@@ -164,8 +164,8 @@ impl Memtable {
         let (mut bytes, mut expires, mut tombstones) = (0, false, 0);
         for (at, sequence) in (first.get()..).map(SequenceNumber::new).enumerate() {
             if at.is_multiple_of(PREFETCH_COUNT) && rest.len() >= PREFETCH_COUNT / 4 {
-                self.versions
-                    .prefetch(rest.as_slice().iter().filter_map(point_key));
+                let next = rest.as_slice().iter().take(PREFETCH_COUNT);
+                self.versions.prefetch(next.filter_map(point_key));
             }
             let Some(operation) = rest.next() else { break };
             let (key, change) = match operation {
