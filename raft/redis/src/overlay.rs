@@ -80,13 +80,13 @@ impl Overlay {
     /// Takes the writes, in an order in which they can be stored.
     pub fn drain(&mut self) -> impl Iterator<Item = Write> + use<> {
         let spans = std::mem::take(&mut self.spans).into_iter();
-        let points =
-            std::mem::take(&mut self.points)
-                .into_writes()
-                .map(|(key, value)| match value {
-                    Some(value) => Write::Put(key, value),
-                    None => Write::Delete(key),
-                });
+        let points = std::mem::take(&mut self.points)
+            .into_sorted()
+            .into_iter()
+            .map(|(key, value)| match value {
+                Some(value) => Write::Put(key, value),
+                None => Write::Delete(key),
+            });
         self.begin();
         spans
             .map(|(start, end)| Write::DeleteSpan(start..end))

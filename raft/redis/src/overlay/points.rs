@@ -122,10 +122,12 @@ impl Points {
         found.map(|(_, position)| *position)
     }
 
-    /// Each key with its value, in the order of their first writes.
-    pub(super) fn into_writes(self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
+    /// Each key with its value, in key order.
+    pub(super) fn into_sorted(self) -> Vec<(Bytes, Option<Bytes>)> {
         let write = |slot: Slot| Some((slot.key, slot.point?.value));
-        self.slots.into_iter().filter_map(write)
+        let mut writes: Vec<_> = self.slots.into_iter().filter_map(write).collect();
+        writes.sort_unstable_by(|(one, _), (other, _)| one[..].cmp(&other[..]));
+        writes
     }
 
     /// The entry of the index that has `key`, or else the free one for it.
