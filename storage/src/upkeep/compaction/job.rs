@@ -1,7 +1,7 @@
 //! The job: one compaction at a time over all keyspaces, the most urgent first.
 //!
 //! A deep merge takes many seconds. If L0 fills up meanwhile, the merge is suspended for one L0
-//! compaction, provided that the two share no level.
+//! compaction, provided that the two share no level. Such interruptions get a fixed share of the work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +30,11 @@ use crate::upkeep::parts::{Helpers, Outcome};
 
 /// A deep merge is suspended when L0 reaches 1/N of the stall limit, where throttling begins.
 const URGENT_DIVISOR: usize = 3;
+
+/// After an interruption, deep merges read this many times its input before the next one. L0 would
+/// otherwise fill the base level faster than they empty it, and each of its compactions would have to
+/// rewrite more. Interruptions so add at most a quarter to the work.
+const DEEP_WORK_FACTOR: u64 = 4;
 
 /// How often tables are checked for expired values. Reclaiming space lags by up to this.
 const EXPIRY_POLL: Duration = Duration::from_mins(1);
@@ -65,6 +70,8 @@ pub(crate) struct Compactor {
     work: Option<Work>,
     /// The compaction that was suspended for `work`.
     suspended: Option<Suspended>,
+    /// What deep merges have to read before one is suspended again. It outlasts a single merge.
+    owed_bytes: u64,
     /// When the rate limit allows the next step.
     resume: Option<Monotonic>,
     retry: Retry,
@@ -81,16 +88,12 @@ struct Work {
     compaction: Compaction<Table>,
     run: SplitRun,
     begun: Monotonic,
-    /// It cannot be suspended again before it has read this many bytes.
-    suspend_after: u64,
 }
 
 /// A deep compaction that is suspended for an L0 compaction.
 struct Suspended {
     work: Work,
     since: Monotonic,
-    /// The input size of that L0 compaction.
-    bytes: u64,
 }
 
 impl Work {
@@ -132,6 +135,7 @@ impl Compactor {
             is_requested: false,
             work: None,
             suspended: None,
+            owed_bytes: 0,
             resume: None,
             retry: Retry::default(),
             completions: Vec::new(),
@@ -161,7 +165,7 @@ impl Compactor {
         self.is_requested = requested.is_some();
         self.l0_forecast.expect_in(Duration::ZERO);
         let Some((subject, version, compaction)) = requested.or(due) else {
-            self.last_drained = None;
+            (self.last_drained, self.owed_bytes) = (None, 0);
             return self.wait_for_expiry();
         };
         self.last_drained.get_or_insert(now);
@@ -203,7 +207,6 @@ impl Compactor {
                     compaction,
                     run,
                     begun: self.clock.monotonic(),
-                    suspend_after: 0,
                 };
                 self.continue_with(work)
             }
@@ -222,7 +225,7 @@ impl Compactor {
 
     /// The L0 compaction that should preempt `work`, if any.
     fn urgent(&self, work: &Work) -> Option<Picked> {
-        if work.compaction.upper_level == 0 || work.run.bytes_read() < work.suspend_after {
+        if work.compaction.upper_level == 0 || self.owed_bytes > 0 {
             return None;
         }
         self.candidates.fullest_in_level_0().find_map(|subject| {
@@ -242,14 +245,9 @@ impl Compactor {
 
     /// Resumes the suspended compaction.
     fn unsuspend(&mut self, suspended: Suspended) -> Next {
-        let Suspended {
-            mut work,
-            since,
-            bytes,
-        } = suspended;
+        let Suspended { mut work, since } = suspended;
         let pause = self.clock.monotonic().saturating_duration_since(since);
         work.begun = work.begun + pause;
-        work.suspend_after = work.run.bytes_read().saturating_add(bytes);
         self.continue_with(work)
     }
 
@@ -264,6 +262,9 @@ impl Compactor {
         let (begun, before) = (self.clock.monotonic(), work.run.bytes_read());
         let progress = work.run.step();
         let merged = work.run.bytes_read() - before;
+        if work.compaction.upper_level > 0 {
+            self.owed_bytes = self.owed_bytes.saturating_sub(merged);
+        }
         let rate = self.options.bytes_per_second;
         // The rate limit delays the next step, even that of another compaction.
         self.resume = rate.map(|rate| begun + time_at_rate(merged, rate));
@@ -319,10 +320,10 @@ impl Compactor {
                 let version = subject.version();
                 let shape = shape(&version);
                 let then = shape.due_in_l0(&self.options)?;
-                // L0 must wait for this work, unless the work can be suspended.
+                // L0 must wait for this work, or until the work can be suspended.
                 let base = shape.targets(&self.options).base;
                 let before = if work.is_independent_of(&version, base) {
-                    0
+                    self.owed_bytes.min(self.candidates.debt())
                 } else {
                     left
                 };
@@ -462,11 +463,8 @@ impl Job for Compactor {
             (Some(work), None) => match self.urgent(&work) {
                 None => self.advance_work(work),
                 Some((subject, version, compaction)) => {
-                    self.suspended = Some(Suspended {
-                        work,
-                        since: now,
-                        bytes: compaction.input_bytes(),
-                    });
+                    self.suspended = Some(Suspended { work, since: now });
+                    self.owed_bytes = compaction.input_bytes().saturating_mul(DEEP_WORK_FACTOR);
                     let options = self.options.within(self.catalog.space(), 0);
                     self.start(&subject, &version, compaction, &options)
                 }

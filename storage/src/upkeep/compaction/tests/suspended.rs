@@ -74,3 +74,44 @@ fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
         "{done:?}"
     );
 }
+
+#[test]
+fn the_base_level_stays_small_while_writes_keep_l0_full() {
+    const DATA_BYTES: u64 = 8 << 20;
+    let stage = Stage::on(&MemFs::new());
+    let options = DatabaseOptions {
+        memtable_bytes: 16 << 10,
+        table_bytes: 16 << 10,
+        level_base_bytes: 64 << 10,
+        manifest_bytes: 1 << 20,
+        ..DatabaseOptions::for_tests()
+    };
+    let database = stage.open_with(options).unwrap();
+    let plain = KeyspaceOptions::unlogged().uncompressed();
+    let keyspace = database.keyspace_with("data", plain).unwrap();
+    let largest = Arc::new(Mutex::new(0));
+    let recorded = Arc::clone(&largest);
+    database.on_event(Arc::new(move |event| {
+        if let Event::Compacted {
+            from_level: 0,
+            read_bytes,
+            ..
+        } = event
+        {
+            let mut largest = recorded.lock().unwrap();
+            *largest = (*read_bytes).max(*largest);
+        }
+    }));
+    for number in 0..DATA_BYTES >> 11 {
+        while !keyspace.has_room() {
+            assert!(stage.executor.step_one(), "the stall has no end");
+        }
+        let key = number.wrapping_mul(0x9E37_79B9_7F4A_7C15).to_be_bytes();
+        keyspace.put_one(key.to_vec(), vec![7; 2 << 10]);
+    }
+    let largest = *largest.lock().unwrap();
+    assert!(
+        largest < DATA_BYTES / 16,
+        "a compaction of L0 read {largest}"
+    );
+}
