@@ -52,6 +52,9 @@ const ENTRY_OVERHEAD_BYTES: usize = 160;
 /// Memory per group of keys: its bucket, its slots in the hash indexes, and its sorted list.
 const GROUP_BYTES: usize = 160;
 
+/// A row from this size on is large.
+pub(crate) const LARGE_ROW_BYTES: usize = 64 << 10;
+
 /// An append-only ordered map of (user key, sequence number) to a change.
 ///
 /// Invariants:
@@ -66,6 +69,8 @@ pub(crate) struct Memtable {
     bytes: AtomicUsize,
     /// The part of `bytes` in versions that have a newer one.
     old_bytes: AtomicUsize,
+    /// The part of `old_bytes` in large rows.
+    old_large_bytes: AtomicUsize,
     /// What rebuilds have dropped of the writes since `start`.
     dropped_bytes: usize,
     weight: AtomicUsize,
@@ -92,6 +97,7 @@ impl Memtable {
             published: AtomicU64::new(start.get()),
             bytes: AtomicUsize::new(0),
             old_bytes: AtomicUsize::new(0),
+            old_large_bytes: AtomicUsize::new(0),
             dropped_bytes: 0,
             weight: AtomicUsize::new(1),
             entries: AtomicUsize::new(0),
@@ -205,6 +211,10 @@ impl Memtable {
                 let old_bytes = self.old_bytes.load(Ordering::Relaxed);
                 let old_bytes = old_bytes + bytes_without_value + older.value.len();
                 self.old_bytes.store(old_bytes, Ordering::Relaxed);
+                if older.value.len() >= LARGE_ROW_BYTES {
+                    let large = &self.old_large_bytes;
+                    large.fetch_add(older.value.len(), Ordering::Relaxed);
+                }
                 bytes
             }
         }
@@ -239,6 +249,11 @@ impl Memtable {
     /// Memory taken by all entries, estimated from the lengths of keys and values.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The bytes of the large values that have a newer version.
+    pub(crate) fn old_large_bytes(&self) -> usize {
+        self.old_large_bytes.load(Ordering::Relaxed)
     }
 
     /// The number of memtables whose memory it may take, and for which it counts once it is frozen.

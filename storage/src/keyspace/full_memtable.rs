@@ -13,7 +13,7 @@ use super::{Keyspace, Limits};
 use crate::base::sync::MutexGuard;
 use crate::base::sync::atomic::Ordering;
 use crate::entries::batch::WriteBatch;
-use crate::entries::memtable::{Contents, Memtable};
+use crate::entries::memtable::{Contents, LARGE_ROW_BYTES, Memtable};
 
 /// The writer does the rebuild, so these two bound its pause: to inserting so many entries, and at
 /// worst copying so many bytes.
@@ -28,10 +28,9 @@ const DROPPED_MEMTABLES_MAX: usize = 32;
 /// mostly old either.
 const GROWTH_OLD_PARTS: usize = 4;
 
-/// A memtable that overflows with a row of this size is flushed. Rebuilds are for small writes to
-/// larger rows. A large value is as large in the embedder's log, so keeping such values from a flush
-/// mostly adds to what a restart replays.
-const LARGE_ROW_BYTES: usize = 64 << 10;
+/// An unlogged memtable is flushed once it holds so many bytes of overwritten large values, however
+/// large it may get. They hold memory and lengthen the replay, and the flush writes none of them.
+const OLD_LARGE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Choice {
@@ -89,7 +88,16 @@ impl Keyspace {
         bytes.saturating_mul(active.weight())
     }
 
+    /// Whether `active` is to be flushed for its overwritten large values.
+    pub(super) fn has_many_old_large_values(&self, active: &Memtable) -> bool {
+        active.old_large_bytes() >= OLD_LARGE_BYTES_MAX && !self.is_logged()
+    }
+
     /// Makes space for `batch`, which does not fit into the active memtable.
+    ///
+    /// A memtable that overflows with a large row is flushed. Rebuilds are for small writes to larger
+    /// rows. A large value is as large in the embedder's log, so keeping such values from a flush
+    /// mostly adds to what a restart replays.
     pub(super) fn make_space_for(&self, writer: &MutexGuard<'_, ()>, batch: &WriteBatch) {
         let mut operations = batch.operations().iter();
         if operations.any(|operation| operation.bytes() >= LARGE_ROW_BYTES) {

@@ -81,7 +81,9 @@ impl<'a> WriteGuard<'a> {
         deleted_runs.note(batch.operations(), self.first);
         active.insert(self.first, batch.into_operations());
         active.publish(self.last);
-        if active.bytes() >= self.keyspace.bytes_max_of(active) {
+        if self.keyspace.has_many_old_large_values(active) {
+            self.keyspace.freeze(&self.writer);
+        } else if active.bytes() >= self.keyspace.bytes_max_of(active) {
             self.keyspace.relieve_active(&self.writer, 1);
         } else if was_empty {
             // Start the flush interval.

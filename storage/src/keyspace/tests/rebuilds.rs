@@ -143,6 +143,24 @@ fn overwrites_of_a_large_value_are_flushed() {
 }
 
 #[test]
+fn overwritten_large_values_are_flushed_before_a_large_memtable_is_full() {
+    let frozen_after = |keyspace: KeyspaceOptions, key_count: usize| {
+        let options = DatabaseOptions {
+            memtable_bytes: 64 << 20,
+            ..DatabaseOptions::default()
+        };
+        let fixture = Fixture::with(options, keyspace);
+        for number in 0..18 {
+            fixture.put_one(format!("key {}", number % key_count), vec![1; 1 << 20]);
+        }
+        fixture.metrics().frozen_memtables
+    };
+    assert_eq!(frozen_after(KeyspaceOptions::unlogged(), 2), 1);
+    assert_eq!(frozen_after(KeyspaceOptions::unlogged(), 3), 0);
+    assert_eq!(frozen_after(KeyspaceOptions::default(), 2), 0);
+}
+
+#[test]
 fn a_logged_keyspace_flushes_its_full_memtables() {
     let fixture = fixture(KeyspaceOptions::default());
     rewrite(&fixture, 4, 300);
