@@ -14,7 +14,8 @@ const BUFFER_BYTES_MAX: usize = 16 << 10;
 const BUFFER_BYTES_MIN: usize = 512;
 
 /// Longer values keep their buffers: a copy costs more than it saves, and leaves gaps at the ends of buffers.
-const COPIED_BYTES_MAX: usize = 512;
+/// The pages of a node's collections are within it.
+const COPIED_BYTES_MAX: usize = 1_152;
 
 /// The value buffers of one memtable. The lock is uncontended: there is one writer at a time.
 #[derive(Default)]
@@ -51,7 +52,9 @@ impl Values {
     fn copy(&self, value: &[u8]) -> Bytes {
         let mut buffer = lock(&self.buffer);
         if buffer.free.capacity() < value.len() {
-            buffer.bytes = (buffer.bytes * 2).clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX);
+            buffer.bytes = (buffer.bytes * 2)
+                .clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX)
+                .max(value.len());
             buffer.free = BytesMut::with_capacity(buffer.bytes);
         }
         buffer.free.extend_from_slice(value);
