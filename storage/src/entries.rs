@@ -8,5 +8,6 @@ pub(crate) mod key_merge;
 pub(crate) mod key_range;
 pub(crate) mod loser_tree;
 pub(crate) mod memtable;
+pub(crate) mod prefetch;
 pub(crate) mod range_tombstone;
 pub(crate) mod sequence_number;

@@ -39,6 +39,8 @@ mod number;
 #[doc(hidden)]
 pub mod opcode;
 mod overlay;
+#[doc(hidden)]
+pub mod prefetch;
 mod pubsub;
 pub mod rdb;
 mod reply;

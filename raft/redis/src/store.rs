@@ -45,6 +45,10 @@ pub trait Store {
     /// The rows of `span`, which is not empty.
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_>;
 
+    /// Says that `keys` will be read next. A store may load them faster together.
+    #[doc(hidden)]
+    fn prefetch(&self, _keys: &mut dyn Iterator<Item = &[u8]>) {}
+
     /// Appends the values of `span`, which is not empty, in key order. A store can save the cost of the
     /// keys here. `charge` first gets the bytes of each key and value, and its error ends the scan.
     #[doc(hidden)]

@@ -28,6 +28,7 @@ use kelp_storage::StorageError;
 
 use crate::model::DecodeError;
 
+pub(crate) use cached_request::prefetch;
 pub use cached_request::{CachedRequest, NotCached};
 pub use fetch::{Fetcher, Misses};
 pub(crate) use key::{EXPIRY, EXPIRY_DATE, RECORD, REDIS};

@@ -31,6 +31,7 @@ use crate::base::ids::Lsn;
 use crate::entries::batch::{Change, Operation, WriteBatch};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
+use crate::entries::prefetch::Hashes;
 use crate::entries::range_tombstone::RangeVersions;
 use crate::entries::sequence_number::SequenceNumber;
 
@@ -229,6 +230,11 @@ impl Memtable {
             return Some(Change::Delete);
         }
         version.map(|version| Change::from_stored(version.trailer.kind(), version.value.clone()))
+    }
+
+    /// Loads what `get` will need into the CPU cache, and takes out the hashes of the keys it has.
+    pub(crate) fn prefetch(&self, hashes: &mut Hashes) {
+        self.versions.prefetch_lookups(hashes);
     }
 
     /// Whether any value has an expiry time.

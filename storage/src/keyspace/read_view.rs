@@ -25,6 +25,7 @@ use crate::entries::batch::Change;
 use crate::entries::internal_key::Kind;
 use crate::entries::key_hash::HashedKey;
 use crate::entries::key_range::prefix_bounds;
+use crate::entries::prefetch::Hashes;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Sources;
 use crate::tables::pinned::PinnedVersion;
@@ -130,6 +131,25 @@ impl ReadView {
             CachedLookup::Absent if !self.sources.is_dropped() => Cached::Hit(None),
             // `get` reports a dropped keyspace.
             CachedLookup::Absent | CachedLookup::NeedsDisk => Cached::NeedsDisk,
+        }
+    }
+
+    /// Prepares lookups of `keys`, by loading their rows from main memory into the CPU cache.
+    /// It reads no table, and changes no result and no counter.
+    #[doc(hidden)]
+    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = &[u8]>) {
+        loop {
+            let mut hashes: Hashes =
+                std::array::from_fn(|_| Some(HashedKey::new(keys.next()?).hash));
+            if hashes[0].is_none() {
+                return;
+            }
+            for memtable in self.sources.memtables() {
+                memtable.prefetch(&mut hashes);
+            }
+            if let Some(rows) = self.sources.rows() {
+                rows.prefetch(&hashes);
+            }
         }
     }
 

@@ -25,6 +25,7 @@ use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock, lock};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
+use crate::entries::prefetch::Hashes;
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 use deleted::DeletedRanges;
@@ -131,6 +132,19 @@ impl Rows {
         shard.get(key, is_usable).map(Bytes::copy_from_slice)
     }
 
+    /// Loads what `get` will need into the CPU cache. It leaves out the keys of busy shards.
+    pub(crate) fn prefetch(&self, hashes: &Hashes) {
+        // All locks are taken first, because no load overlaps a lock instruction. None is waited
+        // for, so their order does not matter.
+        let locked = hashes.map(|hash| {
+            let (shard, id) = self.place(hash?);
+            Some((shard.try_lock().ok()?, id))
+        });
+        for (shard, id) in locked.iter().flatten() {
+            shard.prefetch(*id);
+        }
+    }
+
     /// Offers the value that such a view found in its tables.
     pub(crate) fn fill(&self, key: HashedKey<'_>, sequence: SequenceNumber, value: &[u8]) {
         let (mut shard, key) = self.lock(key);
@@ -163,14 +177,16 @@ impl Rows {
     }
 
     fn lock<'k>(&self, key: HashedKey<'k>) -> (MutexGuard<'_, Shard>, RowKey<'k>) {
-        // Equal keys of different owners never have the same id, so a row need not name its owner.
-        let id = key
-            .hash
-            .wrapping_add(self.owner.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        let shards = &self.cache.shards;
-        let shard = &shards[index(id >> 32) & (shards.len() - 1)];
-        let bytes = key.bytes;
+        let ((shard, id), bytes) = (self.place(key.hash), key.bytes);
         (lock(shard), RowKey { id, bytes })
+    }
+
+    /// The shard and the id of the row of a key with this hash.
+    fn place(&self, hash: u64) -> (&Mutex<Shard>, u64) {
+        // Equal keys of different owners never have the same id, so a row need not name its owner.
+        let id = hash.wrapping_add(self.owner.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+        let shards = &self.cache.shards;
+        (&shards[index(id >> 32) & (shards.len() - 1)], id)
     }
 }
 

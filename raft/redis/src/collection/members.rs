@@ -298,7 +298,7 @@ impl Collection {
 
 /// What follows the table in the key of a member's row. It is also the key of its entry.
 #[inline]
-fn key_of(name: &[u8]) -> StackKey {
+pub(crate) fn key_of(name: &[u8]) -> StackKey {
     StackKey::join(&[&hash_bytes(hash_of(name)), &short_name(name)])
 }
 

@@ -5,6 +5,9 @@ use kelp_wire::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use super::WORK_MAX;
 use crate::Settings;
 
+/// The most elements in a record. Only tests use another limit.
+pub(super) const INLINE_COUNT_MAX: usize = 128;
+
 /// All inputs of a request besides the store.
 #[derive(Clone, Copy, Debug)]
 pub struct Environment {
@@ -48,7 +51,7 @@ impl Environment {
             key_bytes_max: KEY_BYTES_MAX,
             value_bytes_max: VALUE_BYTES_MAX,
             settings: Settings::default(),
-            inline_count_max: 128,
+            inline_count_max: INLINE_COUNT_MAX,
         }
     }
 }

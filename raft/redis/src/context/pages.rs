@@ -6,6 +6,7 @@
 use bytes::Bytes;
 
 use super::Context;
+use super::environment::INLINE_COUNT_MAX;
 use super::rows::{NEW_BYTE_WORK, WRITE_WORK};
 use crate::Result;
 use crate::overlay::Key;
@@ -18,6 +19,8 @@ const BYTES_PER_WORK: u64 = 8;
 /// The limits of pages are multiples of the most inline elements, so that a test shrinks them all.
 const PAGE_BYTES_PER_INLINE_ELEMENT: usize = 8;
 const PAGED_ELEMENTS_PER_INLINE_ELEMENT: u64 = 512;
+/// [`Context::paged_count_max`] outside of tests.
+pub(crate) const PAGED_COUNT_MAX: u64 = INLINE_COUNT_MAX as u64 * PAGED_ELEMENTS_PER_INLINE_ELEMENT;
 /// A few short entries.
 const PAGE_BYTES_MIN: usize = 64;
 

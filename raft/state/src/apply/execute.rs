@@ -10,6 +10,7 @@ mod expiry;
 mod live_keys;
 mod once;
 mod pending;
+mod prefetch;
 mod range;
 pub(super) mod redis;
 pub(super) mod removals;
@@ -80,7 +81,15 @@ impl Execution<'_> {
         let count = sub_batch.command_count.try_into().unwrap_or(0);
         let mut replies = Vec::with_capacity(count);
         let first = self.next_revision.get();
-        for (position, command) in (0_u64..).zip(Commands::new(&sub_batch.commands).take(count)) {
+        let mut commands = Commands::new(&sub_batch.commands);
+        let mut prefetcher = prefetch::Prefetcher::new(count);
+        for position in 0..count as u64 {
+            let Some(command) = commands.next() else {
+                break;
+            };
+            if let Ok(command) = &command {
+                prefetcher.before(self.view, command, &commands);
+            }
             // Positions have 16 bits of their own: the sum cannot overflow, see `first_revision`.
             self.revision = Revision::new(first + position);
             let command = command.map_err(|_| ReplyStatus::Malformed);

@@ -9,6 +9,7 @@ use std::ops::Bound;
 use bytes::{Bytes, BytesMut};
 use kelp_redis::acl::Rights;
 use kelp_redis::command::{Command, Group};
+use kelp_redis::prefetch::Target;
 use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{
     Direction, Error, Outcome, Overlay, Request, Result, Row, Rows, Settings, Span, Store,
@@ -82,6 +83,12 @@ impl StateView {
         result
     }
 
+    /// Prepares the lookups of the next commands; see [`kelp_redis::prefetch`].
+    #[doc(hidden)]
+    pub fn prefetch<'a>(&self, targets: impl Iterator<Item = Target<'a>>) {
+        prefetch(self.engine(), targets);
+    }
+
     fn execute_on(
         &self,
         store: &CachedStore<'_>,
@@ -105,6 +112,11 @@ impl StateView {
             (outcome, None) => outcome.map_err(|_| NotCached::MayBlock),
         }
     }
+}
+
+/// Like [`StateView::prefetch`], on a view of the engine. It never blocks.
+pub(crate) fn prefetch<'a>(view: &ReadView, targets: impl Iterator<Item = Target<'a>>) {
+    kelp_redis::prefetch::prefetch(&CachedStore::new(view, WORK_MAX), targets);
 }
 
 /// Whether the request is one command that at most copies a value into its reply, such as TTL.
@@ -189,6 +201,10 @@ impl Store for CachedStore<'_> {
             Ok(row) => Some(Ok(row)),
             Err(error) => self.interrupted(&error),
         }))
+    }
+
+    fn prefetch(&self, keys: &mut dyn Iterator<Item = &[u8]>) {
+        self.view.prefetch(keys);
     }
 
     /// Copies the values that the engine lends. The small work budget bounds the copies.

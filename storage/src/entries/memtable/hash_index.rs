@@ -70,6 +70,12 @@ impl HashIndex {
         Some(split(content).1)
     }
 
+    /// The first number under `hash`. It rarely stands for another string.
+    #[inline]
+    pub(super) fn likely(&self, hash: u64) -> Option<u32> {
+        self.get(hash, Some)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }

@@ -19,6 +19,7 @@ use super::key::UserKey;
 use crate::base::sync::atomic::{AtomicU32, Ordering};
 use crate::entries::internal_key::Trailer;
 use crate::entries::key_hash::HashedKey;
+use crate::entries::prefetch::{Hashes, touch};
 use crate::entries::sequence_number::SequenceNumber;
 
 /// The position of no version.
@@ -128,6 +129,20 @@ impl Versions {
             }
         };
         black_box(newest.map(load).map(|first| first.and_then(load)));
+    }
+
+    /// Like `prefetch`, for lookups. It takes out the hashes of the keys that it has found.
+    pub(super) fn prefetch_lookups(&self, hashes: &mut Hashes) {
+        // Whether a key is found cannot be predicted, so the slots are loaded before that is asked.
+        black_box(hashes.map(|hash| self.index.first_candidate(hash?)));
+        let found = hashes.map(|hash| self.all.get(self.index.likely(hash?)? as usize));
+        for (hash, version) in hashes.iter_mut().zip(found) {
+            if let Some(version) = version {
+                black_box(version.key.as_slice().first().copied());
+                touch(&version.value);
+                *hash = None;
+            }
+        }
     }
 
     /// The newest version of `key` at or below `sequence`.

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use crate::entries::key_hash::KeyHashing;
+use crate::entries::prefetch::touch;
 
 /// Longer rows stay in the block cache, which serves them without a copy.
 const ROW_BYTES_MAX: usize = 2 << 10;
@@ -67,6 +68,14 @@ impl Shard {
         row.was_read = true;
         self.hit_count += 1;
         Some(value)
+    }
+
+    /// Loads the row with this id into the CPU cache. That does not count as a read.
+    #[inline]
+    pub(super) fn prefetch(&self, id: u64) {
+        if let Some(data) = self.rows.get(&id).and_then(|row| row.data.as_ref()) {
+            touch(data);
+        }
     }
 
     /// Adds a row if the admission policy allows it.

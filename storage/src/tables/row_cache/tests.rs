@@ -54,6 +54,20 @@ fn a_flush_updates_a_row_for_newer_views_and_hides_it_from_older_ones() {
 }
 
 #[test]
+fn a_prefetch_waits_for_no_shard_and_is_no_hit() {
+    // A small cache has one shard, which the first key locks.
+    let rows = rows(1 << 20);
+    fill(&rows, "key", 1, "value");
+    let hashes = std::array::from_fn(|_| Some(HashedKey::new(b"key").hash));
+    rows.prefetch(&hashes);
+    let busy = rows.lock(HashedKey::new(b"key"));
+    rows.prefetch(&hashes);
+    drop(busy);
+    assert_eq!(rows.cache.hit_count(), 0);
+    assert_eq!(get(&rows, "key", 1).unwrap(), "value");
+}
+
+#[test]
 fn a_view_from_before_a_flush_adds_no_row() {
     let rows = rows(1 << 20);
     flush(&rows, 5, Kind::Put, "new");

@@ -26,6 +26,7 @@ mod pass;
 mod password;
 mod pause;
 mod pops;
+mod prefetch;
 mod reads;
 mod recipient;
 mod recorder;
@@ -318,6 +319,9 @@ impl ProtocolSession for Session {
                     Some(name) => copy_step(consumed, || self.command(name, arguments, consumed)),
                     None => Some(Flow::Continue),
                 };
+                if self.pass.take_prefetch_wish() {
+                    self.prefetch(&input[consumed..]);
+                }
                 self.pops.tries.end_command(input, consumed);
                 self.recorder.activity.input_bytes += flow.as_ref().map_or(0, |_| consumed as u64);
                 flow.map_or(Frame::Later, |flow| Frame::Taken {

@@ -6,6 +6,7 @@
 
 use kelp_raft::StateView;
 use kelp_redis::command::Command;
+use kelp_redis::prefetch::COMMAND_COUNT_MIN;
 use kelp_redis::{Lookups, Reply, Settings};
 use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
@@ -19,6 +20,9 @@ use crate::ports::redis_port::read::cached_value;
 /// The work of a GET besides its reply, as its handler would be charged.
 const GET_WORK: u64 = 400;
 
+/// The shortest input with enough commands for a prefetch: `GET k` has 20 bytes.
+const PIPELINE_BYTES_MIN: usize = 20 * COMMAND_COUNT_MIN;
+
 #[derive(Default)]
 pub(super) struct Pass {
     now: Option<Monotonic>,
@@ -27,6 +31,10 @@ pub(super) struct Pass {
     served_bytes: usize,
     /// The bytes that had arrived behind the last parsed command.
     arrived_bytes: usize,
+    /// The bytes behind the last parsed command whose rows were prefetched.
+    pub(super) prefetched_bytes: usize,
+    /// Whether that command was answered directly.
+    has_answered: bool,
     settings: Option<Settings>,
     pub(super) last_command: Option<&'static Command>,
 }
@@ -42,10 +50,19 @@ impl Pass {
     #[inline]
     pub(super) fn begin_command(&mut self, bytes: usize, input_bytes: usize) {
         self.arrived_bytes = input_bytes - bytes;
+        self.prefetched_bytes = self.prefetched_bytes.saturating_sub(bytes);
         match self.served_bytes.checked_sub(bytes) {
             Some(left) => self.served_bytes = left,
             None => self.view = None,
         }
+    }
+
+    /// Whether a read was just answered, and is followed by a pipeline that is not prefetched.
+    #[inline]
+    pub(super) fn take_prefetch_wish(&mut self) -> bool {
+        std::mem::take(&mut self.has_answered)
+            && self.prefetched_bytes == 0
+            && self.arrived_bytes >= PIPELINE_BYTES_MIN
     }
 
     pub(super) fn arrived(&self) -> Arrived {
@@ -146,7 +163,7 @@ impl Session {
         self.has_memory_for(reply).then_some(())?;
         let started = self.now();
         self.replies.skip();
-        self.pass.last_command = Some(command);
+        (self.pass.last_command, self.pass.has_answered) = (Some(command), true);
         reply.encode_into(self.version, &mut self.memory_use.output.bytes);
         let finished = Finished {
             command: Some(command.index),
