@@ -3,7 +3,8 @@
 //! openraft's state machine worker submits a [`Chunk`] and awaits its ticket. Each step applies one
 //! chunk, then, in this order, wakes readers, notifies the observer, sends the outcomes to the
 //! proposers and completes the ticket. Chunks wait during a write stall. A small chunk that needs no
-//! disk is applied on the submitting thread, which is faster than waking the job.
+//! disk is applied on the submitting thread, which is faster than waking the job. So is a small
+//! entry that a leader has already executed while it waited for the commit ([`speculation`]).
 //!
 //! Snapshots use the same queue: the engine replaces the state, and the job reloads from it.
 //!
@@ -14,10 +15,12 @@ mod chunk;
 pub(crate) mod integrity;
 mod job;
 mod large_replies;
+mod notices;
 pub(crate) mod observer;
 mod published;
 mod read_ahead;
 mod slow_entries;
+mod speculation;
 mod throttle;
 mod unflushed;
 pub(crate) mod write_volume;
@@ -43,6 +46,8 @@ pub(crate) use chunk::Chunk;
 use job::ApplierJob;
 pub(crate) use published::Published;
 pub(crate) use read_ahead::ReadAhead;
+use speculation::Candidates;
+pub(crate) use speculation::Speculator;
 pub(crate) use unflushed::Unflushed;
 
 /// Apply progress, published to waiters.
@@ -85,6 +90,8 @@ enum Task {
 #[derive(Default)]
 struct Inbox {
     waiting: VecDeque<Work>,
+    /// What the job may execute while no work waits.
+    candidates: Candidates,
     /// The engine's result for the running snapshot installation.
     installed: Option<Result<(), StorageError>>,
     /// The job has stopped; new work is dropped.
@@ -132,6 +139,7 @@ pub(crate) struct Applier {
     pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) published: Arc<Published>,
     pub(crate) read_ahead: ReadAhead,
+    pub(crate) speculator: Speculator,
 }
 
 impl Applier {
@@ -155,12 +163,17 @@ impl Applier {
         let unflushed = Arc::clone(&parts.unflushed);
         let clock = Arc::clone(&parts.clock);
         let read_ahead = ReadAhead::spawn(executor, clock, parts.keyspace.clone(), unflushed);
+        let speculator = Speculator {
+            mailbox: Arc::clone(&mailbox),
+            node: parts.node,
+        };
         let job = ApplierJob {
             parts,
             mailbox: Arc::clone(&mailbox),
             published: Arc::clone(&published),
             entries,
             progress: Arc::new(sender),
+            speculation: None,
             installing: None,
             failed: false,
         };
@@ -171,6 +184,7 @@ impl Applier {
             progress,
             published,
             read_ahead,
+            speculator,
         })
     }
 

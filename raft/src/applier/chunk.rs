@@ -1,8 +1,11 @@
 //! The applier's unit of work.
 
+use kelp_storage::LogPosition;
 use openraft::storage::ApplyResponder;
 
-use crate::base::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeConfig};
+use crate::base::type_config::{
+    LogId, LogPayload, RaftEntry, StoredMembership, TypeConfig, position_of,
+};
 
 /// Entries to apply together, with their responders.
 #[derive(Default)]
@@ -28,6 +31,11 @@ impl Chunk {
 
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(super) fn first_position(&self) -> Option<LogPosition> {
+        let (entry, _) = self.entries.first()?;
+        Some(position_of(&entry.log_id))
     }
 
     pub(crate) fn last(&self) -> Option<LogId> {

@@ -4,22 +4,20 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use kelp_redis::{Event, Lookups};
-use kelp_seams::{Completion, Job, Next, Step};
+use bytes::Bytes;
+use kelp_redis::Lookups;
+use kelp_seams::{Completion, Job, Next, Step, mutant};
 use kelp_state::internal::RedisEffects;
-use kelp_state::{
-    AppliedEntry, ApplyError, Changes, EntryApplier, Revision, StateError, StateView,
-    UnknownFeatures,
-};
-use kelp_storage::{IndexedBatch, StagedVersion, StorageError};
-use openraft::storage::ApplyResponder;
+use kelp_state::{ApplyError, EntryApplier, StateError, StateView, UnknownFeatures};
+use kelp_storage::{IndexedBatch, LogPosition, ReadView, StagedVersion, StorageError};
 use tokio::sync::watch;
 
+use super::notices::{Done, Notices};
+use super::speculation::{Candidate, Executed, Speculation};
 use super::{ApplierParts, ApplyMode, Chunk, Mailbox, Progress, Published, Task, Ticket, Work};
-use crate::applier::observer::{ApplyObserver, OwnSubBatch};
 use crate::base::error::chain;
 use crate::base::payload;
-use crate::base::type_config::{LogPayload, TypeConfig, position_of};
+use crate::base::type_config::{LogPayload, position_of};
 
 /// Key and value bytes after which a step ends in the middle of a chunk, so that a write stall can
 /// hold back the rest. That is the smallest memtable of a node with enough memory.
@@ -38,7 +36,9 @@ pub(super) struct ApplierJob {
     pub(super) parts: ApplierParts,
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) published: Arc<Published>,
+    /// It is one entry ahead of the keyspace while there is a speculation.
     pub(super) entries: EntryApplier,
+    pub(super) speculation: Option<Speculation>,
     pub(super) progress: Arc<watch::Sender<Progress>>,
     /// The ticket of the running snapshot installation.
     pub(super) installing: Option<Ticket>,
@@ -58,14 +58,6 @@ enum TaskError {
     Features(#[from] UnknownFeatures),
     #[error("an earlier chunk failed")]
     FailedBefore,
-}
-
-/// An applied entry, with read views for this node's sub-batches.
-struct Done {
-    applied: AppliedEntry,
-    effects: RedisEffects,
-    own: Vec<(usize, StateView)>,
-    responder: Option<ApplyResponder<TypeConfig>>,
 }
 
 impl Job for ApplierJob {
@@ -100,6 +92,7 @@ impl Job for ApplierJob {
             (work, !inbox.waiting.is_empty())
         };
         let Some(Work { task, ticket }) = work else {
+            self.speculate();
             return Step::then(Next::Idle);
         };
         let completion: Completion = match task {
@@ -122,6 +115,8 @@ impl Job for ApplierJob {
                 return Step::then(Next::Again);
             }
         };
+        let applied = self.entries.applied();
+        more = more || (self.mailbox.inbox.lock().candidates).has_successor_of(applied);
         let next = if more { Next::Again } else { Next::Idle };
         Step {
             next,
@@ -132,11 +127,70 @@ impl Job for ApplierJob {
 
 impl ApplierJob {
     fn is_quick(&self, chunk: &Chunk) -> bool {
+        if let Some(speculation) = &self.speculation {
+            return chunk.len() == 1
+                && chunk.first_position() == Some(speculation.position)
+                && speculation.is_small();
+        }
         let state = StateView::new(self.parts.keyspace.view());
         chunk.bytes() <= INLINE_BYTES_MAX
             && chunk.entries.iter().all(|(entry, _)| {
                 matches!(&entry.payload, LogPayload::Normal(entry) if self.entries.is_quick(&entry.0, &state))
             })
+    }
+
+    /// Executes the next entry before its commit, if it is a candidate.
+    fn speculate(&mut self) {
+        if self.failed || self.speculation.is_some() {
+            return;
+        }
+        let applied = self.entries.applied();
+        let candidate = (self.mailbox.inbox.lock().candidates).take_successor_of(applied);
+        if let Some(Candidate { position, payload }) = candidate {
+            let (view, mut batch) = (self.parts.keyspace.view(), IndexedBatch::new());
+            let executed = self.execute(position, &payload, &view, &mut batch);
+            self.speculation = Some(Speculation {
+                position,
+                batch,
+                executed,
+            });
+        }
+    }
+
+    /// Ends the speculation. Returns its writes and its result if `chunk` starts with its entry.
+    fn take_speculation(
+        &mut self,
+        chunk: &Chunk,
+    ) -> Result<(IndexedBatch, Option<Executed>), StateError> {
+        if let Some(speculation) = self.speculation.take() {
+            if chunk.first_position() == Some(speculation.position)
+                || mutant!("keep_lost_speculation")
+            {
+                return Ok((speculation.batch, Some(speculation.executed)));
+            }
+            self.entries = EntryApplier::load(&self.parts.keyspace.view())?;
+        }
+        Ok((IndexedBatch::new(), None))
+    }
+
+    /// Adds the writes of an entry to `batch`. `view` is the state before that batch.
+    fn execute(
+        &mut self,
+        position: LogPosition,
+        payload: &Bytes,
+        view: &ReadView,
+        batch: &mut IndexedBatch,
+    ) -> Executed {
+        let (mut effects, entries) = (RedisEffects::default(), &mut self.entries);
+        let apply = || entries.apply_with_effects(position, payload, view, batch, &mut effects);
+        let slow_entries = &self.published.slow_entries;
+        let (applied, lookups) =
+            Lookups::of(|| slow_entries.measure(position.index, payload, apply));
+        Executed {
+            applied,
+            effects,
+            lookups,
+        }
     }
 
     /// Whether work must wait for a write stall to end. If so, registers a callback.
@@ -158,7 +212,8 @@ impl ApplierJob {
 
     /// Starts replacing the state. The engine calls back once that is durable and visible.
     fn install(&mut self, staged: StagedVersion, ticket: Ticket) {
-        self.installing = Some(ticket);
+        // `installed` loads the cached state again.
+        (self.installing, self.speculation) = (Some(ticket), None);
         let mailbox = Arc::clone(&self.mailbox);
         let done = move |result| {
             mailbox.inbox.lock().installed = Some(result);
@@ -227,31 +282,23 @@ impl ApplierJob {
         let mut done = Vec::with_capacity(chunk.len());
         let mut applied_bytes = 0;
         let mut before = self.parts.keyspace.view();
-        let mut batch = IndexedBatch::new();
+        let (mut batch, mut speculated) = self.take_speculation(chunk)?;
         // The entries in `done` before this position are written.
         let mut written = 0;
         let (mut entries, mut work) = (std::mem::take(&mut chunk.entries).into_iter(), 0);
         // A command may write far more than its own size, so the chunk size is no bound.
-        while work < STEP_WORK_MAX
-            && batch.bytes() < BATCH_BYTES_MAX
+        while (speculated.is_some() || (work < STEP_WORK_MAX && batch.bytes() < BATCH_BYTES_MAX))
             && let Some((entry, responder)) = entries.next()
         {
             let position = position_of(&entry.log_id);
             let bytes = payload::encode(&entry.payload);
             applied_bytes += bytes.len();
-            let mut effects = RedisEffects::default();
-            let slow_entries = &self.published.slow_entries;
-            let (applied, lookups) = Lookups::of(|| {
-                slow_entries.measure(position.index, &bytes, || {
-                    self.entries.apply_with_effects(
-                        position,
-                        &bytes,
-                        &before,
-                        &mut batch,
-                        &mut effects,
-                    )
-                })
-            });
+            let Executed {
+                applied,
+                effects,
+                lookups,
+            } = (speculated.take())
+                .unwrap_or_else(|| self.execute(position, &bytes, &before, &mut batch));
             let applied = applied?;
             if apply_mode == ApplyMode::Running {
                 // The leader counts the reads, so that a sum over all nodes has each once.
@@ -339,82 +386,20 @@ impl ApplierJob {
     }
 
     /// The notifications to send once the chunk is visible.
-    fn completion(&self, mut done: Vec<Done>, ticket: Option<Ticket>) -> Completion {
-        let now = progress_of(&self.entries);
-        let progress = Arc::clone(&self.progress);
-        let observer = Arc::clone(&self.parts.observer);
-        let (changes, through) = (self.parts.changes.clone(), self.entries.last_revision());
-        let (published, listener) = (Arc::clone(&self.published), self.mailbox.listener());
-        Box::new(move || {
-            // Publish hashes and changes before waking waiters.
-            let chain_of = |done: &Done| (done.applied.outcome.index, done.applied.chain);
-            published.chains.extend(done.iter().map(chain_of));
-            if let Some(listener) = listener {
-                for done in &done {
-                    listener.applied(&done.applied.changes, &done.effects.events);
-                }
-            }
-            publish_changes(&changes, &mut done, through);
-            progress.send_replace(now);
-            for done in done {
-                // The observer comes first: only it gets the views, which reads behind a write need.
-                notify_observer(
-                    &*observer,
-                    &done.applied,
-                    done.own,
-                    done.responder.is_some(),
-                );
-                if let Some(responder) = done.responder {
-                    responder.send(done.applied.outcome);
-                }
-            }
-            // The ticket comes last, so openraft reports an entry as applied only after all of the
-            // above. Its worker is gone only when the replica stops.
-            drop(ticket.map(|ticket| ticket.send(Ok(()))));
-        })
+    fn completion(&self, done: Vec<Done>, ticket: Option<Ticket>) -> Completion {
+        let notices = Notices {
+            done,
+            ticket,
+            now: progress_of(&self.entries),
+            through: self.entries.last_revision(),
+            progress: Arc::clone(&self.progress),
+            observer: Arc::clone(&self.parts.observer),
+            changes: self.parts.changes.clone(),
+            published: Arc::clone(&self.published),
+            listener: self.mailbox.listener(),
+        };
+        Box::new(move || notices.send())
     }
-}
-
-/// After a flush that does not list its keys, watchers must scan again.
-fn publish_changes(changes: &Changes, done: &mut [Done], through: Revision) {
-    let unlisted = Event::Flushed { lists_keys: false };
-    let has_unlisted = |done: &Done| done.effects.events.contains(&unlisted);
-    if done.iter().any(has_unlisted) {
-        return changes.restart(through);
-    }
-    let mut typed = Vec::new();
-    for done in done {
-        let first = typed.len();
-        typed.extend(done.applied.changes.drain(..).map(|change| (change, None)));
-        done.effects.add_types(&mut typed[first..]);
-    }
-    changes.push(typed, through);
-}
-
-fn notify_observer(
-    observer: &dyn ApplyObserver,
-    applied: &AppliedEntry,
-    own: Vec<(usize, StateView)>,
-    is_proposed_here: bool,
-) {
-    if own.is_empty() {
-        return;
-    }
-    let own: Vec<OwnSubBatch<'_>> = own
-        .into_iter()
-        .map(|(position, view)| {
-            let id = applied.sub_batches[position].id;
-            let outcome = &applied.outcome.sub_batches[position];
-            OwnSubBatch {
-                boot: id.boot,
-                batch: id.batch,
-                outcome,
-                view,
-                is_proposed_here,
-            }
-        })
-        .collect();
-    observer.applied(applied.outcome.index, &own);
 }
 
 pub(super) fn progress_of(entries: &EntryApplier) -> Progress {

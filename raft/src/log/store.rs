@@ -22,7 +22,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
-use crate::applier::ReadAhead;
+use crate::applier::{ReadAhead, Speculator};
 use crate::base::codec::CodecError;
 use crate::base::payload;
 use crate::base::type_config::{
@@ -31,7 +31,7 @@ use crate::base::type_config::{
 use crate::log::conflict::{CommittedElsewhere, TermBoundaries};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::submitted_vote::SubmittedVote;
-use crate::log::sync_mode::LogSync;
+use crate::log::sync_mode::{LogSync, SyncMode};
 use crate::log::vote_record;
 
 /// Bytes of entries read at once, for replication and for apply. One larger entry is read alone.
@@ -50,8 +50,9 @@ pub(crate) struct LogStore {
     pub(crate) sole_voter: Arc<SoleVoter>,
     pub(crate) term_boundaries: Arc<TermBoundaries>,
     pub(crate) sync: Arc<LogSync>,
-    /// Receives the appended entries.
+    /// These two receive the appended entries.
     pub(crate) read_ahead: Option<ReadAhead>,
+    pub(crate) speculator: Option<Speculator>,
 }
 
 impl LogStore {
@@ -67,6 +68,7 @@ impl LogStore {
             sole_voter: Arc::default(),
             term_boundaries: Arc::default(),
             read_ahead: None,
+            speculator: None,
         }
     }
 
@@ -281,9 +283,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let on_durable = Box::new(move |result: Result<(), StorageError>| {
             callback.io_completed(result.map_err(io::Error::other));
         });
+        // Without a sync, the commit comes before the job would have started.
+        let speculator =
+            (self.speculator.as_ref()).filter(|_| self.sync.mode() == SyncMode::Always);
+        let candidate = |entry: &LogEntry| speculator?.candidate(entry);
+        let candidates: Vec<_> = entries.iter().filter_map(candidate).collect();
         self.sync
             .append(entries, on_durable)
-            .map_err(io::Error::other)
+            .map_err(io::Error::other)?;
+        if let Some(speculator) = speculator {
+            speculator.offer(candidates);
+        }
+        Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {

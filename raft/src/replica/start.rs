@@ -76,6 +76,7 @@ impl Raft {
         let opened = recovery::open_state(&options, &parts, &store, counts, changes.clone());
         let (applier, state, start) = opened.await?;
         store.read_ahead = Some(applier.read_ahead.clone());
+        store.speculator = Some(applier.speculator.clone());
         let progress = applier.progress.clone();
         let keyspace = state.keyspace().clone();
         let executor = Arc::clone(&parts.seams.executor);

@@ -31,6 +31,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "forget_uncertain_copy",
     "join_ridden_batch",
     "keep_flushed_row",
+    "keep_lost_speculation",
     "keep_office",
     "keep_reserve",
     "keep_wrong_address",

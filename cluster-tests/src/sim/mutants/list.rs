@@ -143,6 +143,14 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "chain hashes; log order of reads",
     },
     Mutant {
+        name: "keep_lost_speculation",
+        place: "raft/src/applier/job.rs",
+        bug: "A deposed leader stores the result of an entry that it has executed early, in the \
+              place of the entry that was committed instead.",
+        needs: Faults(&[Halves, Isolation, Partial]),
+        finder: "chain hashes",
+    },
+    Mutant {
         name: "keep_office",
         place: "raft/src/replica.rs",
         bug: "A leader reports a leadership transfer, and keeps leading.",
