@@ -74,7 +74,7 @@ impl Speculator {
         })
     }
 
-    /// Wakes the job. Call it once the sync is under way, which the commit waits for.
+    /// Wakes the job. Call it after the append, so that it does not delay the sync.
     pub(crate) fn offer(&self, candidates: Vec<Candidate>) {
         if candidates.is_empty() {
             return;
