@@ -257,6 +257,18 @@ impl Keyspace {
             || self.check().is_err()
     }
 
+    /// Like `has_room`, for a writer that was not throttled, such as a follower: level 0 may have
+    /// twice its tables. The limits on memory are the same.
+    #[doc(hidden)]
+    pub fn has_room_unthrottled(&self) -> bool {
+        let (shared, sources) = (&self.shared, self.sources());
+        let tables_max = shared.limits.level_0_stop_tables.saturating_mul(2);
+        let has_reserve = sources.version().level(0).len() < tables_max
+            && sources.memtables_fit(&shared.limits)
+            && !shared.control.budget().is_exhausted();
+        has_reserve || self.has_room()
+    }
+
     /// Runs `wake` as soon as there is no write stall, or the database is closed.
     pub fn on_room(&self, wake: Box<dyn FnOnce() + Send>) {
         let wake: Completion = Box::new(|| event::call("on_room", wake));

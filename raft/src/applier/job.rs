@@ -194,9 +194,12 @@ impl ApplierJob {
     }
 
     /// Whether work must wait for a write stall to end. If so, registers a callback.
+    ///
+    /// The leader throttles writes so that its own level 0 just stays within the limit. That of a
+    /// follower is compacted at other moments, and so needs a reserve.
     fn is_write_stalled(&self) -> bool {
         let has_work = !self.mailbox.inbox.lock().waiting.is_empty();
-        if !has_work || self.parts.keyspace.has_room() {
+        if !has_work || self.parts.keyspace.has_room_unthrottled() {
             return false;
         }
         let is_registered = &self.mailbox.waits_for_stall_end;

@@ -146,7 +146,7 @@ impl Sources {
     }
 
     /// One batch can be many times the size of a memtable, so the count alone does not bound memory.
-    fn memtables_fit(&self, limits: &Limits) -> bool {
+    pub(super) fn memtables_fit(&self, limits: &Limits) -> bool {
         let bytes_max = limits.memtable_bytes.saturating_mul(limits.memtables_max);
         self.frozen_weight() < limits.memtables_max
             && self.frozen_bytes < bytes_max.max(STALL_BYTES_MIN)

@@ -103,11 +103,10 @@ fn a_failed_flush_is_tried_again_after_a_pause_that_doubles() {
     }
 }
 
-#[test]
-fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
-    let fixture = Fixture::new();
+/// Flushes tables that cannot be compacted, while `has_room` holds. Returns their number.
+fn fill_level_0(fixture: &Fixture, has_room: impl Fn(&Fixture) -> bool) -> u64 {
     let mut flushes = 0;
-    while fixture.has_room() {
+    while has_room(fixture) {
         fixture.faults.clear();
         fixture.put_one("same key", vec![0; 10]);
         fixture.keyspace.flush();
@@ -122,6 +121,24 @@ fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
         flushes += 1;
         assert!(flushes < 100, "there is always room");
     }
+    flushes
+}
+
+#[test]
+fn an_unthrottled_writer_gets_twice_the_tables_and_no_more_memtables() {
+    let usual = fill_level_0(&Fixture::new(), |fixture| fixture.has_room());
+    let more = fill_level_0(&Fixture::new(), |fixture| fixture.has_room_unthrottled());
+    assert_eq!(more, 2 * usual);
+    let fixture = Fixture::new();
+    refuse_tables(&fixture);
+    fill(&fixture);
+    assert!(!fixture.has_room_unthrottled());
+}
+
+#[test]
+fn too_many_tables_of_level_0_stop_the_writer_until_they_are_compacted() {
+    let fixture = Fixture::new();
+    fill_level_0(&fixture, |fixture| fixture.has_room());
     let woken = wait(&fixture);
     assert_eq!(fixture.metrics().stalls, 1);
     fixture.faults.clear();
