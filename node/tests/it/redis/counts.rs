@@ -172,6 +172,8 @@ fn traffic_is_counted_in_bytes_and_as_a_rate() {
 #[test]
 fn redis_exporter_finds_what_its_dashboard_shows() {
     let (_cluster, mut wire) = alone();
+    let sizes = ["used_memory", "used_memory_dataset"].map(|name| number(&mut wire, name));
+    assert_eq!(sizes, [1, 0]);
     wire.check(
         "SET k v EX 100; GET k; CLIENT SETNAME redis_exporter",
         "OK; v; OK",

@@ -161,7 +161,8 @@ fn memory(context: &RedisContext) -> Vec<String> {
     let settings = context.replica().raft.redis_settings().unwrap_or_default();
     let measured = context.registry().usage.live_bytes.load(Ordering::Relaxed);
     let mut lines = lines!(
-        used_memory: data,
+        // It is never 0 on Redis, so monitors divide by it.
+        used_memory: data.max(1),
         used_memory_human: human(data as u64),
         used_memory_dataset: data,
         used_memory_for_eviction: measured,
