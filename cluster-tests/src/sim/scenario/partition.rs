@@ -40,7 +40,13 @@ pub(super) const PARTIAL: Scenario = Scenario {
 pub(super) const POWER_CUT: Scenario = Scenario {
     name: "power-cut-and-partition",
     about: "power cuts of one node and a partition of another must not lose anything (NATS 2.12.1)",
-    prepare: |plan| plan.knobs.nodes = 3,
+    prepare: |plan| {
+        plan.knobs.nodes = 3;
+        // All its clients write. The only writer of another workload may know only the isolated node.
+        if !plan.workloads.iter().any(|name| name == "register") {
+            plan.workloads.push("register".to_owned());
+        }
+    },
     script: power_cut,
 };
 
