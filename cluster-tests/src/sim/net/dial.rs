@@ -178,9 +178,15 @@ impl State {
     }
 
     pub(super) fn dial_due(&mut self, id: DialId, step: DialStep) {
-        let Some(dial) = self.dials.get(&id) else {
+        let Some(dial) = self.dials.get_mut(&id) else {
             return;
         };
+        // The nodes may have moved since the first packet.
+        if step == DialStep::Arrives
+            && let Some(host) = self.names.host_at(dial.to.address.ip())
+        {
+            dial.to.host = host;
+        }
         let (from, to) = (dial.from.host, dial.to.host);
         let passage = match step {
             DialStep::Arrives => self.routes.passage(from, to),

@@ -145,6 +145,19 @@ fn a_dial_waits_out_a_silent_cut_and_fails_in_the_end() {
 }
 
 #[test]
+fn a_dial_that_is_sent_again_does_not_follow_a_node_to_its_new_address() {
+    let mut world = World::coarse(1);
+    let _listener = listener(&mut world, node(2));
+    world.network.cut(node(1), node(2), Cut::Silent);
+    let dialling = dial(&mut world, "peer2:4801");
+    world.run(Duration::from_millis(500));
+    world.network.move_nodes();
+    world.network.heal_all();
+    let error = world.finish(dialling, TIMEOUT).err().unwrap();
+    assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+}
+
+#[test]
 fn a_reset_cut_breaks_streams_and_refuses_dials_at_once() {
     let mut world = World::new(1);
     let (near, far) = connected(&mut world, node(1), node(2));
