@@ -8,8 +8,9 @@ use std::time::Duration;
 
 /// Timers are no finer than this.
 const PAUSE_NANOS_MIN: u64 = 1_000_000;
-/// A tenth of the time in which Redis clients get their reply.
-const PAUSE_NANOS_MAX: u64 = 250_000_000;
+/// A quarter of the time in which Redis clients get their reply. With entries of 1 MiB, the write
+/// rate can thus fall to about 2 MB/s without a stall.
+const PAUSE_NANOS_MAX: u64 = 600_000_000;
 
 #[derive(Default)]
 pub(crate) struct Throttle {
@@ -48,6 +49,6 @@ mod tests {
             }
             throttle.take().map(|pause| pause.as_micros())
         });
-        assert_eq!(pauses, [None, Some(1_200), Some(250_000), None]);
+        assert_eq!(pauses, [None, Some(1_200), Some(600_000), None]);
     }
 }

@@ -22,6 +22,11 @@ pub(crate) const STOPPED_FROM: Pressure = 1_000;
 /// The largest delay, as a multiple of the background's time for the same bytes.
 const SLOWEST: u64 = 2;
 
+/// The forecast plans without these last tables of L0. It counts whole tables, while the time until
+/// the drain shrinks during each of them, so writers would reach the limit early. Each spare table
+/// cuts the remaining stall to about a third.
+const SPARE_TABLES: u64 = 3;
+
 /// A moving average. A new sample has weight 1/4, since one slow sync means little.
 #[derive(Debug, Default)]
 struct Average(AtomicU64);
@@ -124,8 +129,7 @@ impl L0Forecast {
         let above = (3 * level.tables.min(stop)).saturating_sub(stop);
         let per_table = u128::from(self.nanos_per_table.get());
         let in_the_long_run = per_table * u128::from(above) / u128::from(stop);
-        // The table that is being filled may be the last one.
-        let tables_left = stop.saturating_sub(level.tables).max(1);
+        let tables_left = stop.saturating_sub(level.tables + SPARE_TABLES).max(1);
         let until_drain = until / u128::from(tables_left);
         let per_table = in_the_long_run.max(until_drain);
         // A larger batch has a memtable of its own.
@@ -214,12 +218,30 @@ mod tests {
         assert_eq!(delay(25), 0, "none has to leave");
         l0_forecast.expect_in(Duration::from_secs(1));
         let delays = [0, 10, 15, 20, 25].map(delay);
-        assert_eq!(delays, [33, 50, 150, 300, 450]);
+        assert_eq!(delays, [37, 58, 150, 300, 500]);
         l0_forecast.expect_in(Duration::from_secs(8));
         assert_eq!(
             [0, 25, 29, 30, 40].map(delay),
-            [266, 1_600, 8_000, 8_000, 8_000]
+            [296, 4_000, 8_000, 8_000, 8_000]
         );
+    }
+
+    #[test]
+    fn a_half_full_level_0_lasts_through_a_drain_of_a_minute() {
+        let (l0_forecast, memtable_bytes) = (L0Forecast::default(), 32 << 20);
+        let (mut until_drain, mut written) = (Duration::from_mins(1), 10 * memtable_bytes);
+        while written < 20 * memtable_bytes {
+            l0_forecast.expect_in(until_drain);
+            let level = Level0 {
+                tables: written / memtable_bytes,
+                stop_tables: 20,
+                memtable_bytes,
+            };
+            until_drain -= l0_forecast.delay(1 << 20, level);
+            written += 1 << 20;
+        }
+        let stall = until_drain;
+        assert!(stall < Duration::from_millis(250), "{stall:?}");
     }
 
     #[test]
