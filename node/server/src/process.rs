@@ -10,7 +10,8 @@ use std::time::Duration;
 use background::PriorityExecutor;
 pub use failure::fenced;
 use failure::{end_failure, listen_failure, start_failure};
-use kelp_client::{TokioTransport, Transport as _};
+use faults::Switch;
+use kelp_client::{TokioTransport, Transport};
 use kelp_command::{Exit, Failure, files, progress};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
 use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
@@ -37,6 +38,8 @@ use crate::security::tls::{CertificateFiles, PortTls, TlsMaterial};
 mod background;
 pub mod catch_up;
 mod failure;
+#[doc(hidden)]
+pub mod faults;
 mod hangup;
 pub mod origin;
 pub mod removal;
@@ -84,7 +87,7 @@ pub fn run(
         .enable_all()
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
-    let end = runtime.block_on(serve(process, parent.is_some(), console));
+    let end = runtime.block_on(serve(process, parent, console));
     // Everything essential is closed. Do not let a hung disk block the exit.
     runtime.shutdown_background();
     progress::erase_shown();
@@ -135,17 +138,18 @@ fn die_with(parent: u32) -> Result<(), Failure> {
 
 async fn serve(
     process: &StartSettings,
-    has_parent: bool,
+    parent: Option<u32>,
     console: OpenConsole,
 ) -> Result<Exit, Failure> {
     let settings = &process.node;
-    let mut shutdown = Shutdown::new(has_parent)
+    let switch = parent.and_then(Switch::of);
+    let mut shutdown = Shutdown::new(parent.is_some(), switch.clone())
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     if let Some(failure) = removal::refuse(&settings.directory) {
         return Err(failure);
     }
     origin::refuse_copy(&settings.directory)?;
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+    let (clock, transport) = clock_and_transport(switch.as_ref());
     let options = node_options(process, Arc::clone(&clock))?;
     let (node, cluster) = (options.node, options.cluster);
     let memory_bytes = memory_ceiling(process.memory)?;
@@ -163,7 +167,7 @@ async fn serve(
         frame_time_max: None,
         console: Some(console),
     };
-    let network = NodeNetwork::new(Arc::new(TokioTransport));
+    let network = NodeNetwork::new(transport);
     let running = tokio::select! {
         started = Node::start_with(options, seams, network, extras) => {
             started.map_err(|error| start_failure(&error))?
@@ -224,6 +228,15 @@ async fn serve(
                 (None, None) => failure,
             })
         }
+    }
+}
+
+/// The real ones, behind the switch for faults if there is one.
+fn clock_and_transport(switch: Option<&Switch>) -> (Arc<dyn Clock>, Arc<dyn Transport>) {
+    let (clock, transport) = (Arc::new(SystemClock::new()), Arc::new(TokioTransport));
+    match switch {
+        Some(switch) => (switch.clock(clock), switch.transport(transport)),
+        None => (clock, transport),
     }
 }
 

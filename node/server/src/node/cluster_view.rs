@@ -44,6 +44,7 @@ pub(super) struct NodeView {
     /// Provides the certificate's expiry time.
     pub(super) material: TlsMaterial,
     pub(super) access: Arc<Access>,
+    pub(super) redis_port: Option<u16>,
     /// Cached hints and their Raft status version. Avoids a membership copy per refused request.
     pub(super) hints: Mutex<Option<(u64, Arc<Hints>)>>,
 }
@@ -125,6 +126,7 @@ impl ClusterView for NodeView {
             certificate_lifetime_s: Some(lifetime.as_secs()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             behind: behind.map(|behind| behind.to_string()),
+            redis_port: self.redis_port,
         }
     }
 }

@@ -282,6 +282,10 @@ impl Core {
             clock: Arc::clone(&seams.clock),
             material: options.material.clone(),
             access: Arc::clone(&access),
+            redis_port: options
+                .resp
+                .map(|address| address.port())
+                .filter(|port| *port != 0),
             hints: Mutex::default(),
         }) as Arc<dyn ClusterView>;
         let slow_log = Arc::<SlowLog>::default();

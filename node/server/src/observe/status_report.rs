@@ -219,6 +219,9 @@ pub struct FullStatus {
     /// Why the node is too far behind its leader to answer reads; absent if it is not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<String>,
+    /// The number of its Redis port; absent without one, and in reports of older nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis_port: Option<u16>,
 }
 
 impl FullStatus {

@@ -5,8 +5,16 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use kelp_command::Exit;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{self, SignalKind};
+use tokio::task::JoinHandle;
+
+use super::faults::Switch;
+use crate::base::task;
+
+/// Several times the longest order of a supervisor.
+const LINE_BYTES_MAX: u64 = 4 << 10;
 
 /// The shorter grace period once the supervisor is gone: a leadership transfer is not needed.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_millis(500);
@@ -15,7 +23,8 @@ pub(crate) const ORPHAN_GRACE: Duration = Duration::from_millis(500);
 pub(crate) struct Shutdown {
     terminate: unix::Signal,
     interrupt: unix::Signal,
-    parent: Option<pipe::Receiver>,
+    /// Reads the pipe from the parent, and ends with it.
+    parent: Option<JoinHandle<()>>,
 }
 
 /// The reason for a shutdown.
@@ -50,14 +59,15 @@ const HARMLESS: [SignalKind; 3] = [
 ];
 
 impl Shutdown {
-    pub(crate) fn new(has_parent: bool) -> io::Result<Self> {
+    pub(crate) fn new(has_parent: bool, switch: Option<Switch>) -> io::Result<Self> {
         for kind in HARMLESS {
             // tokio keeps the handler installed after the receiver is dropped.
             drop(unix::signal(kind)?);
         }
         let parent = if has_parent {
             let input = io::stdin().as_fd().try_clone_to_owned()?;
-            Some(pipe::Receiver::from_owned_fd(input)?)
+            let pipe = pipe::Receiver::from_owned_fd(input)?;
+            Some(task::spawn(read_orders(pipe, switch)))
         } else {
             None
         };
@@ -70,10 +80,11 @@ impl Shutdown {
 
     /// Cancel-safe.
     pub(crate) async fn next(&mut self) -> ShutdownCause {
-        let parent = self.parent.as_ref();
+        let parent = self.parent.as_mut();
         let parent_gone = async {
             match parent {
-                Some(pipe) => closed(pipe).await,
+                Some(reader) if reader.is_finished() => {}
+                Some(reader) => drop(reader.await),
                 None => std::future::pending().await,
             }
         };
@@ -92,17 +103,17 @@ impl Shutdown {
     }
 }
 
-/// Waits until the other end of the pipe closes, discarding any data.
-async fn closed(pipe: &pipe::Receiver) {
-    let mut bytes = [0; 64];
-    loop {
-        if pipe.readable().await.is_err() {
-            return;
+/// Reads until the other end of the pipe closes. Without a switch the data is discarded.
+async fn read_orders(pipe: pipe::Receiver, switch: Option<Switch>) {
+    let (mut pipe, mut line) = (BufReader::new(pipe), Vec::new());
+    while let Ok(1..) = (&mut pipe)
+        .take(LINE_BYTES_MAX)
+        .read_until(b'\n', &mut line)
+        .await
+    {
+        if let Some(switch) = &switch {
+            switch.obey(&line);
         }
-        match pipe.try_read(&mut bytes) {
-            Ok(0) => return,
-            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return,
-            Ok(_) | Err(_) => {}
-        }
+        line.clear();
     }
 }

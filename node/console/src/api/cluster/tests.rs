@@ -23,6 +23,7 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
     RecentReport {
         now_ms: second * 1_000 + 400,
         status: FullStatus {
+            redis_port: None,
             report: up(node, Some(1)).report.unwrap(),
             access: None,
             version: None,
