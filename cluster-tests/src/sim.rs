@@ -32,7 +32,6 @@ mod panics;
 pub mod plan;
 pub mod program;
 mod report;
-mod rng;
 pub mod scenario;
 pub mod setup;
 mod states;
@@ -51,10 +50,10 @@ pub use facts::{Fact, Facts};
 pub use failure::Failure;
 pub use host::Host;
 pub use invariants::{CommittedLog, InvariantViolation, Invariants};
+pub use kelp_workloads::Random as SimRng;
 pub use machine::Machine;
 pub use net::{Cut, Death, NetCounters, NetProfile, Network};
 pub use report::{Outcome, Report};
-pub use rng::SimRng;
 pub use trace::Trace;
 
 /// Ignores poison: the run fails with the panic itself, and its report must still be made.

@@ -109,11 +109,11 @@ impl World {
         let clock = Arc::new(cluster.clock().clone()) as Arc<dyn Clock>;
         let is_tls = plan.knobs.client_tls;
         let env = Env::new(EnvParts {
-            transports: Arc::new(move |host| network.transport(host)),
+            transports: Arc::new(move |host| network.transport(Host::Client(host.0))),
             nodes: cluster.ids(),
             clients: plan.clients,
             nodes_leave: plan.faults.contains(&FaultKind::Members),
-            tls: is_tls.then(|| certificates::client_tls(Arc::clone(&clock))),
+            target: workload::target(is_tls.then(|| certificates::client_tls(Arc::clone(&clock)))),
             rng: rng.fork("workload"),
             clock,
             stop: stopped,
@@ -168,7 +168,11 @@ impl World {
 
     /// The machines of all clients so far.
     pub fn client_hosts(&self) -> Vec<Host> {
-        self.env.hosts()
+        self.env
+            .hosts()
+            .into_iter()
+            .map(|host| Host::Client(host.0))
+            .collect()
     }
 
     /// How many operations were acknowledged so far.
@@ -180,7 +184,7 @@ impl World {
     pub fn start(&mut self) {
         self.cluster.start_all();
         for workload in &self.workloads {
-            for client in workload.clients(&self.env.fork(workload.name())) {
+            for client in workload.clients(&self.env.of(&**workload)) {
                 self.cluster.clients().spawn(client);
             }
         }

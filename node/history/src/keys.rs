@@ -10,16 +10,19 @@
 
 mod project;
 mod search;
+mod stale;
 mod step;
 
 #[cfg(test)]
 mod tests;
 
+use bytes::Bytes;
+
 use super::call::Call;
 use super::recorder::History;
-use super::refused::{Anomaly, Refused};
+use super::refused::{Anomaly, Finding, Refused};
 use super::text::{show, show_value};
-use project::{KeyCall, project, sample};
+use project::{Index, KeyCall};
 use search::{Outcome, Stuck, search};
 
 /// A failure message shows this many calls from the end of the longest linearization.
@@ -83,43 +86,112 @@ impl KeysReport {
 /// # Errors
 /// A key is not linearizable, or the search reached its limit.
 pub fn check_keys(history: &History, limits: KeyLimits) -> Result<KeysReport, Refused> {
-    let calls = history.calls();
-    let (keys, beyond_sample) = sample(&calls, limits.keys_max);
-    let mut report = KeysReport {
-        beyond_sample,
-        ..KeysReport::default()
-    };
-    for key in keys {
-        let on_key = project(&calls, &key);
-        let open = on_key.iter().filter(|call| call.ended.is_none()).count();
-        if on_key.len() > limits.calls_max || open > limits.open_max {
-            report.passed_over += 1;
-            continue;
-        }
-        let found = search(&on_key, limits.steps_max);
-        report.keys += 1;
-        report.calls += u64::try_from(on_key.len()).unwrap_or(u64::MAX);
-        report.steps += found.steps;
-        match found.outcome {
-            Outcome::Linearizable => {}
-            Outcome::Stuck(stuck) => return Err(refuse(&calls, &key, &on_key, &stuck)),
-            Outcome::GivenUp => {
-                let reason = format!(
-                    "the {} calls on {}, {open} of them open, are not decided after {} steps",
-                    on_key.len(),
-                    show(&key),
-                    found.steps
-                );
-                return Err(Refused {
-                    anomaly: Anomaly::Undecided,
-                    call: None,
-                    reason,
-                    neighbours: Vec::new(),
-                });
+    history.with_calls(|calls| {
+        let index = Index::of(calls);
+        let (keys, beyond_sample) = index.sample(limits.keys_max);
+        let mut report = KeysReport {
+            beyond_sample,
+            ..KeysReport::default()
+        };
+        for key in keys {
+            let on_key = index.project(key);
+            if !limits.allow(&on_key) {
+                report.passed_over += 1;
+                continue;
+            }
+            let found = search(&on_key, limits.steps_max);
+            report.keys += 1;
+            report.calls += u64::try_from(on_key.len()).unwrap_or(u64::MAX);
+            report.steps += found.steps;
+            match found.outcome {
+                Outcome::Linearizable => {}
+                Outcome::Stuck(stuck) => return Err(refuse(calls, key, &on_key, &stuck)),
+                Outcome::GivenUp => return Err(undecided(key, &on_key).explained(calls)),
             }
         }
+        Ok(report)
+    })
+}
+
+/// What [`check_each_key`] says about one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeyVerdict {
+    /// Its calls have a linearization.
+    Linearizable,
+    /// Skipped, because clients cannot observe when its deadline passed.
+    HasDeadline,
+    /// Skipped, because it has more calls than the limits allow.
+    TooManyCalls,
+    /// It has no linearization, or the search reached its limit.
+    Found(Finding),
+}
+
+/// Checks all keys, in their order, and gives the shortest known proof of each violation.
+/// `limits.keys_max` does not apply.
+pub fn check_each_key(
+    calls: &[Call],
+    limits: KeyLimits,
+    mut visit: impl FnMut(&Bytes, KeyVerdict),
+) {
+    let index = Index::of(calls);
+    for (key, has_deadline) in index.keys() {
+        let verdict = if has_deadline {
+            KeyVerdict::HasDeadline
+        } else {
+            check_key(key, &index.project(key), limits)
+        };
+        visit(key, verdict);
     }
-    Ok(report)
+}
+
+fn check_key(key: &[u8], on_key: &[KeyCall], limits: KeyLimits) -> KeyVerdict {
+    let outcome = limits
+        .allow(on_key)
+        .then(|| search(on_key, limits.steps_max).outcome);
+    if outcome == Some(Outcome::Linearizable) {
+        return KeyVerdict::Linearizable;
+    }
+    // A stale read needs no search, so it also decides a key that is too hard for one.
+    KeyVerdict::Found(match (stale::find(key, on_key), outcome) {
+        (Some(stale), _) => stale,
+        (None, None) => return KeyVerdict::TooManyCalls,
+        (None, Some(Outcome::Stuck(stuck))) => {
+            let last = stuck
+                .order
+                .iter()
+                .skip(stuck.order.len().saturating_sub(ORDER_SHOWN));
+            let pending = stuck
+                .pending
+                .iter()
+                .filter(|place| **place != stuck.refused);
+            let proof = last.chain(pending).chain([&stuck.refused]);
+            let value = show_value(stuck.value.as_deref());
+            let reason = format!(
+                "the calls on {} fit no order: the longest one leaves {value}, which does not \
+                 explain the last of these calls",
+                show(key)
+            );
+            Finding::new(Anomaly::NotLinearizable, reason)
+                .by(proof.map(|place| on_key[*place].call))
+        }
+        (None, Some(_)) => undecided(key, on_key),
+    })
+}
+
+impl KeyLimits {
+    fn allow(self, on_key: &[KeyCall]) -> bool {
+        on_key.len() <= self.calls_max && open_count(on_key) <= self.open_max
+    }
+}
+
+fn open_count(on_key: &[KeyCall]) -> usize {
+    on_key.iter().filter(|call| call.ended.is_none()).count()
+}
+
+fn undecided(key: &[u8], on_key: &[KeyCall]) -> Finding {
+    let (count, open, key) = (on_key.len(), open_count(on_key), show(key));
+    let reason = format!("the search gave up on the {count} calls on {key}, {open} of them open");
+    Finding::new(Anomaly::Undecided, reason)
 }
 
 fn refuse(calls: &[Call], key: &[u8], on_key: &[KeyCall], stuck: &Stuck) -> Refused {

@@ -2,7 +2,7 @@
 //!
 //! A [`History`] is recorded while a real or simulated cluster runs: one event per request and
 //! reply, in order, plus fault markers. It can be saved and loaded as JSON Lines
-//! (`docs/formats/history.md`). This crate does no I/O and does not depend on the simulator.
+//! (`docs/formats/history.md`). This crate opens no files and does not depend on the simulator.
 //!
 //! ```text
 //! clients ─▶ History ─┬─ check_log_order   against the committed log, whole, in linear time
@@ -19,6 +19,7 @@ mod call;
 mod jsonl;
 mod keys;
 mod log_order;
+mod note;
 mod operation;
 mod recorder;
 mod refused;
@@ -27,10 +28,11 @@ mod text;
 mod timeline;
 
 pub use call::{Call, CallId, End, Mark, Moment, NemesisMark, Outcome, ProcessId};
-pub use jsonl::{HISTORY_VERSION, HistoryError};
-pub use keys::{KeyLimits, KeysReport, check_keys};
+pub use jsonl::{HISTORY_VERSION, HistoryError, Saved};
+pub use keys::{KeyLimits, KeyVerdict, KeysReport, check_each_key, check_keys};
 pub use log_order::{LogOrderReport, LoggedEntry, check_log_order};
+pub use note::Note;
 pub use operation::{Change, Condition, Operation, Page, Record, Reply, Seen, Step};
 pub use recorder::History;
-pub use refused::{Anomaly, Refused};
-pub use timeline::timeline;
+pub use refused::{Anomaly, Finding, Refused};
+pub use timeline::{escape_html, timeline};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 pub use kelp_state::Condition;
 use kelp_state::Revision;
 
-/// A request. All requests use the default database.
+/// A request. Keys are given without the prefix and the database of a run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     /// Reads a key; returns [`Seen::Value`].
@@ -86,6 +86,14 @@ pub enum Operation {
         conditions: Vec<(Bytes, Condition)>,
         /// The steps to run.
         steps: Vec<Step>,
+    },
+    /// Redis commands whose meaning only their workload knows; returns [`Seen::Redis`]. The
+    /// checkers of this crate ignore them.
+    Redis {
+        /// The name of the workload.
+        workload: String,
+        /// What was asked, as JSON.
+        request: String,
     },
 }
 
@@ -202,6 +210,8 @@ pub enum Seen {
     Number(i64),
     /// The results of a transaction's reads; `None` if a condition failed.
     Transacted(Option<Vec<Option<Bytes>>>),
+    /// What the workload read from the replies, as JSON.
+    Redis(String),
 }
 
 /// A record of a scan.
@@ -232,21 +242,26 @@ impl Operation {
             Self::Append { .. } => "append",
             Self::Batch(_) => "batch",
             Self::Transact { .. } => "txn",
+            Self::Redis { .. } => "redis",
         }
     }
 
-    /// Whether it may change something.
+    /// Whether it may change one of its [`keys`](Self::keys).
     pub fn is_write(&self) -> bool {
         !matches!(
             self,
-            Self::Read { .. } | Self::StaleRead { .. } | Self::ReadMany { .. } | Self::Scan(_)
+            Self::Read { .. }
+                | Self::StaleRead { .. }
+                | Self::ReadMany { .. }
+                | Self::Scan(_)
+                | Self::Redis { .. }
         )
     }
 
-    /// The keys that it names; of a scan, none.
+    /// The keys that it names; of a scan and of Redis commands, none.
     pub fn keys(&self) -> Vec<&Bytes> {
         match self {
-            Self::Scan(_) => Vec::new(),
+            Self::Scan(_) | Self::Redis { .. } => Vec::new(),
             Self::Read { key }
             | Self::StaleRead { key, .. }
             | Self::Write { key, .. }
@@ -265,6 +280,16 @@ impl Operation {
         }
     }
 
+    /// The workload that sends it, which is the part of its keys before the first `/`.
+    pub fn workload(&self) -> Option<&str> {
+        let key = match self {
+            Self::Redis { workload, .. } => return Some(workload),
+            Self::Scan(page) => &page.start,
+            other => *other.keys().first()?,
+        };
+        std::str::from_utf8(key.split(|byte| *byte == b'/').next()?).ok()
+    }
+
     /// Whether `seen` is a valid type of reply to this request.
     pub fn is_answered_by(&self, seen: &Seen) -> bool {
         match (self, seen) {
@@ -275,6 +300,7 @@ impl Operation {
             | (Self::Delete { .. } | Self::Batch(_), Seen::Deleted(_))
             | (Self::CompareAndSwap { .. } | Self::Expire { .. }, Seen::Applied(_))
             | (Self::Increment { .. } | Self::Append { .. }, Seen::Number(_))
+            | (Self::Redis { .. }, Seen::Redis(_))
             | (Self::Transact { .. }, Seen::Transacted(None)) => true,
             (Self::Transact { steps, .. }, Seen::Transacted(Some(values))) => {
                 let reads = steps

@@ -6,6 +6,7 @@ use kelp_seams::Monotonic;
 use kelp_state::NodeId;
 
 use super::call::{Call, CallId, End, Mark, Moment, NemesisMark, Outcome, ProcessId};
+use super::note::Note;
 use super::operation::{Operation, Reply};
 
 /// A history, possibly still being recorded. Clones share their state.
@@ -35,13 +36,45 @@ pub(super) enum Event {
     },
     /// A fault marker.
     Marked(NemesisMark),
+    /// A fact about the run.
+    Noted(Moment, Note),
 }
 
-impl Event {
-    pub(super) fn at(&self) -> Moment {
+/// Where the recorder keeps an event.
+#[derive(Clone, Copy)]
+enum Place<'a> {
+    Began(&'a Call),
+    Ended(CallId, &'a End),
+    Marked(&'a NemesisMark),
+    Noted(&'a (Moment, Note)),
+}
+
+impl Place<'_> {
+    fn at(self) -> Moment {
         match self {
-            Self::Began { at, .. } | Self::Ended { at, .. } => *at,
+            Self::Began(call) => call.began,
+            Self::Ended(_, end) => end.at,
             Self::Marked(mark) => mark.at,
+            Self::Noted((at, _)) => *at,
+        }
+    }
+
+    fn event(self) -> Event {
+        let at = self.at();
+        match self {
+            Self::Began(call) => Event::Began {
+                at,
+                process: call.process,
+                node: call.node,
+                operation: call.operation.clone(),
+            },
+            Self::Ended(call, end) => Event::Ended {
+                at,
+                call,
+                outcome: end.outcome.clone(),
+            },
+            Self::Marked(mark) => Event::Marked(mark.clone()),
+            Self::Noted((_, note)) => Event::Noted(at, note.clone()),
         }
     }
 }
@@ -50,6 +83,7 @@ impl Event {
 struct Inner {
     calls: Vec<Call>,
     marks: Vec<NemesisMark>,
+    notes: Vec<(Moment, Note)>,
     events: u64,
 }
 
@@ -131,6 +165,19 @@ impl History {
         });
     }
 
+    /// Records a fact about the run.
+    pub fn note(&self, now: Monotonic, note: Note) {
+        let mut inner = self.lock();
+        let at = inner.next(now);
+        inner.notes.push((at, note));
+    }
+
+    /// All notes so far, in order.
+    pub fn notes(&self) -> Vec<Note> {
+        let notes = &self.lock().notes;
+        notes.iter().map(|(_, note)| note.clone()).collect()
+    }
+
     /// All calls so far, in start order.
     pub fn calls(&self) -> Vec<Call> {
         self.lock().calls.clone()
@@ -146,25 +193,20 @@ impl History {
         self.lock().marks.clone()
     }
 
-    /// All events in their order.
-    pub(super) fn events(&self) -> Vec<Event> {
+    /// Passes all events to `visit` in their order, until it fails.
+    pub(super) fn try_for_each_event<E>(
+        &self,
+        visit: impl FnMut(Event) -> Result<(), E>,
+    ) -> Result<(), E> {
         let inner = self.lock();
-        let mut events: Vec<Event> = inner.marks.iter().cloned().map(Event::Marked).collect();
+        let mut places: Vec<_> = inner.marks.iter().map(Place::Marked).collect();
+        places.extend(inner.notes.iter().map(Place::Noted));
         for call in &inner.calls {
-            events.push(Event::Began {
-                at: call.began,
-                process: call.process,
-                node: call.node,
-                operation: call.operation.clone(),
-            });
-            events.extend(call.end.iter().map(|end| Event::Ended {
-                at: end.at,
-                call: call.id,
-                outcome: end.outcome.clone(),
-            }));
+            places.push(Place::Began(call));
+            places.extend(call.end.iter().map(|end| Place::Ended(call.id, end)));
         }
-        events.sort_by_key(Event::at);
-        events
+        places.sort_unstable_by_key(|place| place.at().event);
+        places.into_iter().map(Place::event).try_for_each(visit)
     }
 
     /// Records a parsed event; fails if it is inconsistent with earlier ones.
@@ -194,6 +236,7 @@ impl History {
                 self.finish(call, at.time, outcome);
             }
             Event::Marked(mark) => self.nemesis(mark.at.time, mark.text, mark.mark),
+            Event::Noted(at, note) => self.note(at.time, note),
         }
         Ok(())
     }

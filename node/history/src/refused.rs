@@ -2,19 +2,22 @@
 
 use std::fmt;
 
-use super::call::CallId;
+use serde::{Deserialize, Serialize};
+
+use super::call::{Call, CallId};
 
 /// The kind of violation, under its textbook name where one exists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Anomaly {
-    /// A write was acknowledged and is not in the log.
+    /// A write was acknowledged and has no effect.
     LostWrite,
-    /// A write that definitely failed is in the log.
+    /// A write that definitely failed has an effect.
     FailedWrite,
-    /// The log holds a write more often than it was requested.
+    /// A write took effect more often than it was requested.
     AppliedTwice,
-    /// The log holds a write that no client requested.
+    /// A write that no client requested took effect.
     UnknownWrite,
     /// A write's reply does not match its effect at its log position.
     WrongReply,
@@ -38,10 +41,26 @@ pub enum Anomaly {
     TornRead,
     /// The calls on one key have no linearization.
     NotLinearizable,
-    /// The search reached its step limit.
+    /// The check cannot decide, as when a search reaches its step limit.
     Undecided,
     /// The log itself cannot be replayed.
     BrokenLog,
+    /// Transactions form a cycle of overwrites.
+    G0,
+    /// Transactions form a cycle of overwrites and reads.
+    G1c,
+    /// Transactions form a cycle in which one of them missed a write.
+    GSingle,
+    /// Transactions form a cycle in which several of them missed a write.
+    G2,
+    /// The write of a client that had lost its lock was accepted.
+    BrokenFence,
+    /// A waiting client did not get an element or a message that was there for it.
+    LostDelivery,
+    /// Two replicas have applied the same entries, and differ.
+    Divergence,
+    /// A node panicked or ended by itself.
+    Crash,
 }
 
 impl Anomaly {
@@ -65,6 +84,54 @@ impl Anomaly {
             Self::NotLinearizable => "not linearizable",
             Self::Undecided => "undecided",
             Self::BrokenLog => "broken log",
+            Self::G0 => "G0 (write cycle)",
+            Self::G1c => "G1c (circular information flow)",
+            Self::GSingle => "G-single (read skew)",
+            Self::G2 => "G2 (anti-dependency cycle)",
+            Self::BrokenFence => "broken fence",
+            Self::LostDelivery => "lost delivery",
+            Self::Divergence => "replicas differ",
+            Self::Crash => "crash",
+        }
+    }
+}
+
+/// An anomaly, with the calls that prove it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// The kind of violation.
+    pub anomaly: Anomaly,
+    /// A readable explanation.
+    pub reason: String,
+    /// The calls that together show it; the offending one is last.
+    pub proof: Vec<CallId>,
+}
+
+impl Finding {
+    /// A finding whose proof has no calls yet.
+    pub fn new(anomaly: Anomaly, reason: impl Into<String>) -> Self {
+        Self {
+            anomaly,
+            reason: reason.into(),
+            proof: Vec::new(),
+        }
+    }
+
+    /// Adds calls to the proof.
+    #[must_use]
+    pub fn by(mut self, calls: impl IntoIterator<Item = CallId>) -> Self {
+        self.proof.extend(calls);
+        self
+    }
+
+    /// Spells the proof out. `calls` are all calls of the history.
+    pub fn explained(self, calls: &[Call]) -> Refused {
+        let proof = self.proof.iter().filter_map(|id| calls.get(id.get()));
+        Refused {
+            anomaly: self.anomaly,
+            call: self.proof.last().copied(),
+            reason: self.reason,
+            neighbours: proof.map(ToString::to_string).collect(),
         }
     }
 }

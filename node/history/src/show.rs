@@ -12,6 +12,9 @@ use super::text::{show, show_value};
 /// Messages truncate lists to this many items.
 const LIST_SHOWN_MAX: usize = 6;
 
+/// Messages show this much of each end of a JSON text.
+const END_BYTES_SHOWN: usize = 70;
+
 impl fmt::Display for Operation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.kind())?;
@@ -60,6 +63,7 @@ impl fmt::Display for Operation {
                     Step::Change(change) => change.to_string(),
                 })
             }
+            Self::Redis { request, .. } => write!(formatter, " {}", abridged(request)),
         }
     }
 }
@@ -131,6 +135,7 @@ impl fmt::Display for Seen {
             Self::Applied(false) => formatter.write_str("condition false"),
             Self::Deleted(count) => write!(formatter, "{count} deleted"),
             Self::Number(number) => write!(formatter, "{number}"),
+            Self::Redis(reply) => formatter.write_str(&abridged(reply)),
             Self::Transacted(None) => formatter.write_str("a condition was false"),
             Self::Transacted(Some(values)) => {
                 formatter.write_str("done:")?;
@@ -160,6 +165,16 @@ impl fmt::Display for Call {
             None => formatter.write_str("no end"),
         }
     }
+}
+
+/// Leaves out the middle of a long text, because lists differ at their ends.
+fn abridged(text: &str) -> String {
+    if text.len() <= 2 * END_BYTES_SHOWN {
+        return text.to_owned();
+    }
+    let start = &text[..text.floor_char_boundary(END_BYTES_SHOWN)];
+    let end = &text[text.floor_char_boundary(text.len() - END_BYTES_SHOWN)..];
+    format!("{start} ... {end}")
 }
 
 /// Formats a revision as `index.position`.

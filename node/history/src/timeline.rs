@@ -59,9 +59,9 @@ pub fn timeline(history: &History, title: &str, refused: Option<&Refused>) -> St
     let mut page = String::with_capacity(PAGE.len() + data.len() + verdict.len());
     let mut rest = PAGE;
     for (place, text) in [
-        ("{{title}}", escape(title)),
-        ("{{heading}}", escape(title)),
-        ("{{verdict}}", escape(&verdict)),
+        ("{{title}}", escape_html(title)),
+        ("{{heading}}", escape_html(title)),
+        ("{{verdict}}", escape_html(&verdict)),
         ("{{data}}", data),
     ] {
         let (before, after) = rest.split_once(place).expect("the page has all places");
@@ -121,7 +121,8 @@ fn millis(time: kelp_seams::Monotonic) -> f64 {
     f64::from(micros) / 1_000.0
 }
 
-fn escape(text: &str) -> String {
+/// Escapes text for an element or a quoted attribute.
+pub fn escape_html(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match character {

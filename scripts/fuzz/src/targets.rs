@@ -68,7 +68,7 @@ targets! {
     description: [Files("storage/testdata/v1/description.bin")],
     hard_state: [Files("storage/testdata/v1/HARDSTATE")],
     hash_store: [Files("storage/testdata/v1/hash_seed.bin")],
-    history: [Files("node/history/testdata/v1/*.jsonl")],
+    history: [Files("node/history/testdata/v1/*.jsonl"), Files("node/history/testdata/v2/*.jsonl")],
     identity: [Files("storage/testdata/v1/IDENTITY")],
     manifest: [Files("storage/testdata/v1/MANIFEST-*")],
     peers: [

@@ -9,13 +9,14 @@ use kelp_client::{CallError, Connection};
 use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
 use kelp_wire::Status;
+use kelp_workloads::{ClientHost, Env, RedisConnection, RespValue, put_or_get};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Env, raw, redis};
 use crate::sim::Host;
 
 /// The machine of all probes. No fault slows it down.
-pub(in crate::sim) const HOST: Host = Host::Client(u8::MAX);
+pub(in crate::sim) const HOST: Host = Host::Client(CLIENT_HOST.0);
+const CLIENT_HOST: ClientHost = ClientHost(u8::MAX);
 
 const DATABASE: u8 = 3;
 const KEY: &str = "probe";
@@ -57,7 +58,7 @@ pub(in crate::sim) struct Probe {
     env: Env,
     node: NodeId,
     binary: Option<Connection>,
-    redis: Option<redis::Connection>,
+    redis: Option<RedisConnection>,
 }
 
 enum Missed {
@@ -115,7 +116,7 @@ impl Probe {
             None => self.connect_binary().await?,
         };
         let value = is_write.then_some(KEY.as_bytes());
-        let request = raw::put_or_get(DATABASE, KEY.as_bytes(), value).with_deadline(deadline);
+        let request = put_or_get(DATABASE, KEY.as_bytes(), value).with_deadline(deadline);
         let overdue = self.overdue(if is_write { "a put" } else { "a get" }, deadline);
         let until = Instant::now() + deadline + TRANSIT_MAX;
         let reply = match connection.call(&request, until).await {
@@ -131,7 +132,7 @@ impl Probe {
     }
 
     async fn connect_binary(&mut self) -> Result<Connection, Missed> {
-        let (env, transport) = (&self.env, self.env.transport(HOST));
+        let (env, transport) = (&self.env, self.env.transport(CLIENT_HOST));
         let opened = env.connect(&*transport, self.node, None, CONNECT_TIME_MAX);
         opened
             .await
@@ -153,10 +154,12 @@ impl Probe {
         Ok(())
     }
 
-    async fn connect_redis(&mut self) -> Result<redis::Connection, Missed> {
-        let transport = self.env.secure_transport(HOST);
+    async fn connect_redis(&mut self) -> Result<RedisConnection, Missed> {
+        let transport = self.env.secure_transport(CLIENT_HOST);
         let address = self.env.redis_endpoint(self.node);
-        let dialled = redis::dial(&*transport, &address, Instant::now() + CONNECT_TIME_MAX).await;
+        let deadline = Instant::now() + CONNECT_TIME_MAX;
+        let dialled =
+            RedisConnection::dial(&*transport, &address, self.env.target(), deadline).await;
         let mut connection = dialled.map_err(|error| Missed::Refused(error.text))?;
         let database = DATABASE.to_string();
         self.exchange(&mut connection, &["SELECT", &database])
@@ -166,7 +169,7 @@ impl Probe {
 
     async fn exchange(
         &mut self,
-        connection: &mut redis::Connection,
+        connection: &mut RedisConnection,
         command: &[&str],
     ) -> Result<(), Missed> {
         let overdue = self.overdue(command[0], REDIS_DEADLINE);
@@ -175,7 +178,7 @@ impl Probe {
             connection.reply().await
         };
         match timeout_at(Instant::now() + REDIS_DEADLINE + TRANSIT_MAX, exchanged).await {
-            Ok(Ok(redis::RespValue::Error(text))) => Err(Missed::Refused(text)),
+            Ok(Ok(RespValue::Error(text))) => Err(Missed::Refused(text)),
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(Missed::Refused(error.to_string())),
             Err(_) => Err(overdue),

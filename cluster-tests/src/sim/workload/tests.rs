@@ -1,6 +1,5 @@
 //! Runs the workloads against a single node without faults.
 
-mod findings;
 mod local;
 
 use std::sync::Arc;
@@ -26,13 +25,13 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
         nodes: vec![NodeId::new(1)],
         clients: 5,
         nodes_leave: false,
-        tls: None,
+        target: super::target(None),
         rng: SimRng::new(seed),
         clock,
         stop: stopped,
     });
     let clients: Vec<_> = workload
-        .clients(&env)
+        .clients(&env.of(&*workload))
         .into_iter()
         .map(tokio::spawn)
         .collect();
@@ -44,7 +43,10 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
             .expect("clients end soon")
             .expect("clients do not panic");
     }
-    workload.last_reads(&env).await.expect("the node serves");
+    workload
+        .last_reads(&env.of(&*workload))
+        .await
+        .expect("the node serves");
     node.stop().await;
     env
 }
@@ -54,7 +56,7 @@ async fn every_workload_does_enough_and_finds_nothing_wrong_with_a_node_that_not
     for workload in all().into_iter().step_by(quick_or_full(5, 1)) {
         let env = run(Arc::clone(&workload), 1, Duration::from_secs(6)).await;
         let counts = env.tally().counts();
-        workload.check(&env).expect("nothing is wrong");
+        env.verify(&*workload).expect("nothing is wrong");
         let enough = super::ACKNOWLEDGED_PER_MINUTE_MIN / 10;
         assert!(
             counts.acknowledged >= enough,

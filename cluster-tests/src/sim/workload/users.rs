@@ -15,12 +15,11 @@ use kelp_client::{BoxStream, Client, ClientError, ConnectError, Connection, Logi
 use kelp_raft::NodeId;
 use kelp_server::administration::{AccessRequest, Changed};
 use kelp_wire::Status;
+use kelp_workloads::{ClientFactory, ClientHost, Env, Violation, Workload, put_or_get};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::raw::put_or_get;
-use super::{ClientFactory, Env, Violation, Workload};
-use crate::sim::Host;
+use crate::history::Anomaly;
 
 pub(in crate::sim) const NAME: &str = "users";
 
@@ -63,7 +62,7 @@ impl Workload for Users {
 
 struct Rounds {
     env: Env,
-    host: Host,
+    host: ClientHost,
     administrator: Client,
 }
 
@@ -156,7 +155,7 @@ impl Rounds {
                 "node {node} refuses the login of the new user {}",
                 login.user
             );
-            self.env.record_invalid(text);
+            self.env.report(Anomaly::WrongReply, text);
         }
         (node, opened.unwrap_or(Link::Broken))
     }
@@ -195,7 +194,7 @@ impl Rounds {
                 if decision != expected {
                     let what = if is_write { "write" } else { "read" };
                     let text = format!("a {what} of {key} is {decision:?} by node {node}");
-                    self.env.record_invalid(text);
+                    self.env.report(Anomaly::WrongReply, text);
                 }
             }
         });

@@ -79,7 +79,7 @@ impl World {
         self.note("last reads");
         for workload in self.workloads.clone() {
             let (done, receiver) = std::sync::mpsc::channel();
-            let reads = workload.last_reads(&self.env.fork(workload.name()));
+            let reads = workload.last_reads(&self.env.of(&*workload));
             self.cluster.clients().spawn(async move {
                 drop(done.send(reads.await));
             });
@@ -103,7 +103,7 @@ impl World {
 
     pub(super) fn check(&mut self) -> Result<(), Failure> {
         for workload in &self.workloads {
-            workload.check(&self.env.fork(workload.name()))?;
+            self.env.verify(&**workload)?;
         }
         let history = self.env.history();
         let committed = self.invariants.committed().iter();

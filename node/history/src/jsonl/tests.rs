@@ -177,6 +177,45 @@ proptest! {
     }
 }
 
+/// The lines without the first and the last of version 2.
+fn events(text: &str) -> Vec<&str> {
+    text.lines()
+        .filter(|line| line.starts_with("{\"i\""))
+        .collect()
+}
+
+const RUN: &str = include_str!("../../testdata/v2/run.jsonl");
+
+fn is_whole(text: &str) -> bool {
+    History::read(&mut text.as_bytes()).is_ok_and(|saved| saved.is_whole)
+}
+
+#[test]
+fn version_2_has_redis_calls_notes_and_a_checksum() {
+    let history = History::from_jsonl(RUN).unwrap();
+    assert_eq!((history.calls().len(), history.notes().len()), (2, 4));
+    assert_eq!(history.to_jsonl(), RUN);
+    assert!(is_whole(RUN) && !is_whole(GOLDEN));
+    assert!(is_whole(&format!(
+        "\u{feff}{}\r\n",
+        RUN.replace('\n', "\r\n")
+    )));
+}
+
+#[test]
+fn a_history_that_is_cut_or_changed_anywhere_is_not_whole() {
+    for place in 0..RUN.trim_end().len() {
+        assert!(!is_whole(&RUN[..place]), "cut at {place}");
+        let mut changed = RUN.as_bytes().to_vec();
+        changed[place] ^= 2;
+        assert!(
+            !is_whole(&String::from_utf8(changed).unwrap()),
+            "changed at {place}"
+        );
+    }
+    assert!(!is_whole(&RUN.repeat(2)));
+}
+
 fn clock_part(outcome_kind: u8) -> u32 {
     u32::from(outcome_kind) * 11
 }
@@ -184,7 +223,7 @@ fn clock_part(outcome_kind: u8) -> u32 {
 #[test]
 fn the_lines_are_those_of_the_format_page() {
     let history = History::from_jsonl(GOLDEN).unwrap();
-    assert_eq!(history.to_jsonl(), GOLDEN);
+    assert_eq!(events(&history.to_jsonl()), events(GOLDEN));
     let calls = history.calls();
     assert_eq!(calls.len(), 4);
     assert!(calls[0].precedes(&calls[2]) && !calls[0].precedes(&calls[1]));
@@ -200,7 +239,7 @@ fn the_kept_histories_are_read_and_written_as_they_are() {
         (include_str!("../../testdata/v1/simulated.jsonl"), 8),
     ] {
         let history = History::from_jsonl(kept).unwrap();
-        assert_eq!(history.to_jsonl(), kept);
+        assert_eq!(events(&history.to_jsonl()), events(kept));
         assert_eq!(history.calls().len(), calls);
     }
 }
@@ -219,8 +258,8 @@ fn what_breaks_the_rules_of_a_history_is_refused() {
     check(&[], no_history);
     check(&[begin], no_history);
     check(
-        &[r#"{"history":2}"#],
-        "histories of version 2 are not read, only those of version 1",
+        &[r#"{"history":3}"#],
+        "histories of version 3 are not read, only those up to version 2",
     );
     check(&[head, end], "line 2: its number is not the next");
     check(

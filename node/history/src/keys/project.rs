@@ -1,6 +1,6 @@
 //! Projects calls onto a single key.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -19,36 +19,84 @@ pub(super) struct KeyCall {
     pub(super) ended: Option<u64>,
 }
 
-/// At most `keys_max` of all keys, spread evenly over their order, and how many were left out.
-pub(super) fn sample(calls: &[Call], keys_max: usize) -> (Vec<Bytes>, u64) {
-    let expiring: BTreeSet<&Bytes> = calls
-        .iter()
-        .map(|call| &call.operation)
-        .filter(|operation| {
-            matches!(
-                operation,
-                Operation::Lease { .. } | Operation::Expire { .. }
-            )
-        })
-        .flat_map(Operation::keys)
-        .collect();
-    let named = calls.iter().flat_map(|call| call.operation.keys());
-    let shown = calls.iter().filter_map(Call::reply);
-    let shown = shown.flat_map(|reply| match &reply.seen {
-        Seen::Records { records, .. } => records.as_slice(),
-        _ => &[],
-    });
-    let keys: BTreeSet<&Bytes> = named.chain(shown.map(|record| &record.key)).collect();
-    let keys: Vec<&Bytes> = keys.difference(&expiring).copied().collect();
-    let count = keys.len().min(keys_max);
-    let chosen = (0..count).map(|place| keys[place * keys.len() / count].clone());
-    let left_out = u64::try_from(keys.len() - count).unwrap_or(u64::MAX);
-    (chosen.collect(), left_out)
+/// The calls of a history by key.
+pub(super) struct Index<'a> {
+    by_key: BTreeMap<&'a Bytes, OnKey<'a>>,
 }
 
-/// The calls on `key`, in start order. Omits failed calls, reads without a reply, and writes of
-/// unknown outcome that no client can have observed.
-pub(super) fn project(calls: &[Call], key: &Bytes) -> Vec<KeyCall> {
+#[derive(Default)]
+struct OnKey<'a> {
+    /// In start order: those that name the key, and the scans of its range.
+    calls: Vec<&'a Call>,
+    has_deadline: bool,
+}
+
+impl<'a> Index<'a> {
+    pub(super) fn of(calls: &'a [Call]) -> Self {
+        let mut by_key: BTreeMap<&Bytes, OnKey<'_>> = BTreeMap::new();
+        for call in calls {
+            let has_deadline = matches!(
+                call.operation,
+                Operation::Lease { .. } | Operation::Expire { .. }
+            );
+            let shown = records(call).iter().map(|record| &record.key);
+            for key in call.operation.keys().into_iter().chain(shown) {
+                by_key.entry(key).or_default().has_deadline |= has_deadline;
+            }
+        }
+        for call in calls {
+            let mut keys = call.operation.keys();
+            if let Operation::Scan(page) = &call.operation {
+                let range = by_key
+                    .range::<&Bytes, _>(&page.start..)
+                    .map(|(key, _)| *key);
+                keys.extend(range.take_while(|key| page.contains(key)));
+                let shown = records(call).iter().map(|record| &record.key);
+                keys.extend(shown.filter(|key| !page.contains(key)));
+            }
+            for key in keys {
+                let calls = &mut by_key.entry(key).or_default().calls;
+                if calls.last().is_none_or(|last| last.id != call.id) {
+                    calls.push(call);
+                }
+            }
+        }
+        Self { by_key }
+    }
+
+    /// All keys in their order, and whether each ever got a deadline.
+    pub(super) fn keys(&self) -> impl Iterator<Item = (&'a Bytes, bool)> {
+        self.by_key
+            .iter()
+            .map(|(key, on_key)| (*key, on_key.has_deadline))
+    }
+
+    /// At most `keys_max` of the keys without a deadline, spread evenly over their order, and how
+    /// many were left out.
+    pub(super) fn sample(&self, keys_max: usize) -> (Vec<&'a Bytes>, u64) {
+        let lasting = self.keys().filter(|(_, has_deadline)| !has_deadline);
+        let keys: Vec<&Bytes> = lasting.map(|(key, _)| key).collect();
+        let count = keys.len().min(keys_max);
+        let chosen = (0..count).map(|place| keys[place * keys.len() / count]);
+        let left_out = u64::try_from(keys.len() - count).unwrap_or(u64::MAX);
+        (chosen.collect(), left_out)
+    }
+
+    /// The calls on one of its keys, in start order. Omits failed calls, reads without a reply, and
+    /// writes of unknown outcome that no client can have observed.
+    pub(super) fn project(&self, key: &Bytes) -> Vec<KeyCall> {
+        project(&self.by_key[key].calls, key)
+    }
+}
+
+fn records(call: &Call) -> &[Record] {
+    match call.reply().map(|reply| &reply.seen) {
+        Some(Seen::Records { records, .. }) => records,
+        _ => &[],
+    }
+}
+
+fn project(calls: &[&Call], key: &Bytes) -> Vec<KeyCall> {
     let mut on_key: Vec<KeyCall> = calls
         .iter()
         .filter(|call| !call.has_failed())
@@ -100,7 +148,8 @@ fn step(call: &Call, key: &Bytes) -> Option<Step> {
             | Operation::Scan(_)
             | Operation::StaleRead { .. }
             | Operation::Lease { .. }
-            | Operation::Expire { .. },
+            | Operation::Expire { .. }
+            | Operation::Redis { .. },
             _,
         ) => None,
         (Operation::Write { value, .. }, _) => Some(Step::Put(value.clone())),

@@ -179,7 +179,8 @@ impl<'a> Checker<'a> {
     }
 
     fn end_read(&mut self, call: &'a Call) -> Result<(), Refused> {
-        let Some(reply) = call.reply() else {
+        let is_modelled = !matches!(call.operation, Operation::Redis { .. });
+        let Some(reply) = call.reply().filter(|_| is_modelled) else {
             return Ok(());
         };
         let floor = self.floors[call.id.get()];

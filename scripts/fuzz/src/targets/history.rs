@@ -19,5 +19,6 @@ fn check(text: &str) {
     let again = History::from_jsonl(&printed).expect("what was printed is read");
     assert_eq!(again.calls(), read.calls());
     assert_eq!(again.marks(), read.marks());
+    assert_eq!(again.notes(), read.notes());
     assert_eq!(again.to_jsonl(), printed);
 }

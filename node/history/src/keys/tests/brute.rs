@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use crate::CallId;
 use crate::keys::project::KeyCall;
 use crate::keys::search::{Outcome, search};
+use crate::keys::stale;
 use crate::keys::step::Step;
 use crate::operation::Condition;
 
@@ -90,6 +91,12 @@ fn calls() -> impl Strategy<Value = Vec<KeyCall>> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3_000))]
+
+    #[test]
+    fn a_stale_read_is_found_only_where_there_is_no_order(calls in calls()) {
+        let has_order = is_linearizable(&calls, &mut vec![false; calls.len()], None);
+        prop_assert!(!has_order || stale::find(b"k", &calls).is_none());
+    }
 
     #[test]
     fn the_search_finds_an_order_exactly_when_there_is_one(calls in calls()) {

@@ -2,8 +2,8 @@ use bytes::Bytes;
 use kelp_seams::Monotonic;
 
 use crate::{
-    Anomaly, CallId, Change, Condition, History, KeyLimits, Operation, Page, ProcessId, Record,
-    Reply, Seen, check_keys,
+    Anomaly, CallId, Change, Condition, History, KeyLimits, KeyVerdict, Operation, Page, ProcessId,
+    Record, Reply, Seen, check_each_key, check_keys,
 };
 
 fn own(text: &str) -> Bytes {
@@ -50,6 +50,33 @@ fn check(steps: &[(Operation, Option<Seen>)], refused: Option<usize>) {
             assert!(found.neighbours[0].starts_with("refused: #"), "{found}");
         }
     }
+}
+
+#[test]
+fn the_proof_of_a_stale_read_has_only_the_calls_that_show_it() {
+    let proof = |last: Seen| {
+        let history = History::new();
+        for text in ["0", "1", "2", "3"] {
+            reported(&history, write(text), Some(Seen::Done));
+            reported(&history, read(), Some(value(text)));
+        }
+        reported(&history, read(), Some(last));
+        let mut found = None;
+        check_each_key(&history.calls(), KeyLimits::default(), |_, verdict| {
+            if let KeyVerdict::Found(finding) = verdict {
+                let proof = finding.proof.iter().map(|call| call.get());
+                found = Some((finding.anomaly, proof.collect::<Vec<_>>()));
+            }
+        });
+        found
+    };
+    assert_eq!(proof(value("3")), None);
+    assert_eq!(proof(value("1")), Some((Anomaly::StaleRead, vec![2, 4, 8])));
+    assert_eq!(
+        proof(Seen::Value(None)),
+        Some((Anomaly::StaleRead, vec![7, 8]))
+    );
+    assert_eq!(proof(value("9")).unwrap().0, Anomaly::NotLinearizable);
 }
 
 #[test]
