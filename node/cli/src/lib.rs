@@ -24,6 +24,7 @@ mod host;
 mod man;
 mod shell;
 mod transfer;
+mod verify;
 
 use access::{audit, auth, login, user};
 use base::Context;
@@ -76,6 +77,7 @@ Examples:
   kelp status                           show the leader and replication lag
   kelp shell                            type commands at a prompt
   kelp import packages.tsv              write every line of a file
+  kelp verify                           kill and cut off nodes, and check every reply
 
 Exit codes: 0 done; 1 not found; 2 usage or configuration; 3 unavailable, nothing was executed;
 4 outcome unknown; 5 refused; 130 interrupted; 143 ended by SIGTERM.";
@@ -152,6 +154,8 @@ enum Command {
     Debug(debug::DebugArgs),
     /// Measure throughput and latency
     Bench(bench::BenchArgs),
+    /// Test a cluster under faults, and check every reply
+    Verify(verify::VerifyArgs),
     /// Create certificates for nodes and clients
     Certs(certs::CertsArgs),
     /// Show or check the configuration of a node without starting it
@@ -240,6 +244,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Recover(args) => recover::run(&args),
         Command::Debug(args) => debug::run(&args),
         Command::Bench(args) => bench::run(&args, context),
+        Command::Verify(args) => verify::run(&args, context),
         Command::Certs(args) => certs::run(args, context),
         Command::Config(args) => config::run(args, environment),
         Command::Completion(args) => completion::run(&args),

@@ -53,6 +53,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("redis-cts FILE PORT", "Redis compatibility cases; empties the server at PORT"),
         script("simulator [SEEDS]", "Determinism, all scenarios, and seeds that the commit chooses"),
         script("upgrade [KELP [OLD]]", "A rolling upgrade under load"),
+        script("verify KELP", "`kelp verify` on Redis, and on three hosts through a hook"),
     ],
 };
 

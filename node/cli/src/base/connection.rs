@@ -98,7 +98,7 @@ pub(crate) struct Target {
     /// The timeout of a call, including retries.
     pub(crate) timeout: Duration,
     pub(crate) is_timeout_given: bool,
-    tls: Option<Tls>,
+    pub(crate) tls: Option<Tls>,
     /// The file of the trusted CA.
     pub(crate) ca: Option<PathBuf>,
     pub(crate) login: Option<Login>,
@@ -140,6 +140,29 @@ impl ClientArgs {
         let key = self.key.take().map(PathBuf::into_os_string);
         let key = key.map(OsString::into_string).transpose();
         key.map_err(|_| Failure::usage("--key: the name of a column is text"))
+    }
+
+    /// Whether a flag names endpoints. The environment does not count.
+    pub(crate) fn has_endpoints(&self) -> bool {
+        self.endpoints.is_some()
+    }
+
+    /// Whether a flag is given that applies to requests, apart from the endpoints.
+    pub(crate) fn has_request_flags(&self) -> bool {
+        let files = [
+            &self.ca,
+            &self.cert,
+            &self.key,
+            &self.certs,
+            &self.password_file,
+        ];
+        let texts = [&self.user, &self.timeout, &self.consistency];
+        files.iter().any(|file| file.is_some()) || texts.iter().any(|text| text.is_some())
+    }
+
+    /// The output format that a flag names.
+    pub(crate) fn output(&self) -> Option<OutputFormat> {
+        self.output
     }
 
     /// The endpoints that the options name.

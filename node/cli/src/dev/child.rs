@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 
 use kelp_command::{files, identity};
+use kelp_server::process::faults::Faults;
+use rustix::io::Errno;
 use rustix::process::Signal;
 use serde::Serialize;
 use tokio::process::{Child, Command};
@@ -25,6 +27,8 @@ pub(crate) struct NodeProcess {
     child: Option<Child>,
     /// The state while there is a child.
     state: ProcessState,
+    /// They last through a restart.
+    faults: Faults,
 }
 
 /// What the supervisor has last done to a process. Signals from others do not change it.
@@ -46,6 +50,7 @@ impl NodeProcess {
             log,
             child: None,
             state: ProcessState::Down,
+            faults: Faults::default(),
         }
     }
 
@@ -87,7 +92,30 @@ impl NodeProcess {
         }
         self.child = Some(command.spawn()?);
         self.state = ProcessState::Running;
-        Ok(())
+        if self.faults == Faults::default() {
+            return Ok(());
+        }
+        self.send_faults()
+    }
+
+    /// Replaces the faults of the node's links and clock.
+    pub(crate) fn set_faults(&mut self, faults: Faults) -> io::Result<()> {
+        if std::mem::replace(&mut self.faults, faults) == self.faults {
+            return Ok(());
+        }
+        self.send_faults()
+    }
+
+    /// The pipe does not block, and is full only after a hundred orders to a halted node.
+    fn send_faults(&self) -> io::Result<()> {
+        let Some(pipe) = self.child.as_ref().and_then(|child| child.stdin.as_ref()) else {
+            return Ok(());
+        };
+        match rustix::io::write(pipe, self.faults.to_line().as_bytes()) {
+            // A node that has just ended gets them at its next start.
+            Ok(_) | Err(Errno::PIPE) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Sends a signal if the process runs.

@@ -110,6 +110,40 @@ async fn run_in(
     }
 }
 
+/// Creates a cluster on free ports in the new directory `root`, and returns when it serves.
+pub(crate) async fn start_new(
+    root: &Path,
+    count: u16,
+    signals: &mut Signals,
+) -> Result<Supervisor, Failure> {
+    let options = DevOptions {
+        nodes: Some(count),
+        directory: Some(root.to_owned()),
+        base_port: Some(0),
+        resp_port: None,
+        keep: true,
+        restart: false,
+    };
+    let layout = ClusterDir::open(&options)?.layout;
+    let mut attempts_left = FREE_PORT_ATTEMPTS;
+    loop {
+        attempts_left -= 1;
+        let supervisor = Supervisor::new(create(&layout, &options)?, &layout, false, None);
+        let mut supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
+        let failure = match supervisor.start_all(signals, READY_DEADLINE).await {
+            Ok(Started::Ready { .. }) => return Ok(supervisor),
+            Ok(Started::PortTaken(_)) if attempts_left > 0 => None,
+            Ok(Started::Ended(exit)) => Some(Signals::failure_of(exit)),
+            Ok(Started::PortTaken(failure)) | Err(failure) => Some(failure),
+        };
+        supervisor
+            .stop_all(signals)
+            .await
+            .map_err(|error| io_failure(root, &error))?;
+        failure.map_or_else(|| forget(&layout, count.into()), Err)?;
+    }
+}
+
 /// Removes a cluster that never served, to recreate it on other ports. Its node directories were
 /// new or empty when this process started.
 fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {

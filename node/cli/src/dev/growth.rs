@@ -37,6 +37,16 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     // The supervisor may have another working directory.
     let layout =
         Layout::new(&files::absolute(directory).map_err(|error| io_failure(directory, &error))?);
+    let node = prepare_node(&layout, &cluster).await?;
+    control::deliver(directory, Order::Adopt, node.id).await?;
+    Ok(node)
+}
+
+/// Adds a member, and writes all that the supervisor needs to adopt it.
+pub(crate) async fn prepare_node(
+    layout: &Layout,
+    cluster: &ClusterFile,
+) -> Result<ClusterNode, Failure> {
     if cluster.nodes.len() >= usize::from(NODES_MAX) {
         let message = format!("the cluster has {NODES_MAX} nodes, the most on one machine");
         return Err(Failure::refused(message));
@@ -48,19 +58,18 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     });
     let planned = planned.map_err(|error| Failure::unavailable(error.to_string()))?;
     let ports = planned[0];
-    let id = add_member(&layout, &cluster, ports).await?;
+    let id = add_member(layout, cluster, ports).await?;
     let request = NodeRequest::local(NodeId::new(id));
     Authority::open(&layout.authority())
         .and_then(|authority| authority.issue_node(&request, &SystemClock::new(), &rng))
         .and_then(|bundle| bundle.replace(&layout.node_certs(id)))
         .map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let node = ClusterNode::new(id, ports, &layout);
+    let node = ClusterNode::new(id, ports, layout);
     let path = layout.node(id);
     files::create_directory(&path).map_err(|error| io_failure(&path, &error))?;
     let description = serde_json::to_vec(&node).expect("names, numbers and paths always encode");
     files::write_atomically(&layout.description(id), &description)
         .map_err(|error| io_failure(&path, &error))?;
-    control::deliver(directory, Order::Adopt, id).await?;
     Ok(node)
 }
 

@@ -10,7 +10,10 @@
 //! DIR/n<id>/node.json        what `kelp dev node add` tells the supervisor of it
 //! ```
 
+use std::io;
 use std::path::{Path, PathBuf};
+
+use kelp_command::files;
 
 /// The paths of one development cluster.
 #[derive(Clone, Debug)]
@@ -77,6 +80,15 @@ impl Layout {
     /// The description of an added node, for the supervisor.
     pub(crate) fn description(&self, id: u16) -> PathBuf {
         self.node(id).join("node.json")
+    }
+
+    /// All nodes that have a log, also removed ones.
+    pub(crate) fn ids(&self) -> io::Result<Vec<u16>> {
+        let names = files::list(&self.root)?;
+        let ids = names
+            .iter()
+            .filter_map(|name| name.strip_prefix('n')?.parse().ok());
+        Ok(ids.filter(|id| files::exists(&self.log(*id))).collect())
     }
 
     /// The directory of one node.

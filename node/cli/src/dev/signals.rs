@@ -2,7 +2,7 @@
 
 use std::io;
 
-use kelp_command::Exit;
+use kelp_command::{Exit, Failure, interruption};
 use tokio::signal::unix::{self, SignalKind};
 
 /// The signals that the supervisor handles.
@@ -35,6 +35,23 @@ impl Signals {
             child: unix::signal(SignalKind::child())?,
             control: unix::signal(SignalKind::user_defined1())?,
         })
+    }
+
+    /// Waits for a signal that asks to exit, in a command that it leaves unfinished. Cancel-safe.
+    pub(crate) async fn interruption(&mut self) -> Failure {
+        loop {
+            if let Event::End(exit) = self.next().await {
+                return Self::failure_of(exit);
+            }
+        }
+    }
+
+    /// The failure of a command that [`Event::End`] leaves unfinished.
+    pub(crate) fn failure_of(exit: Exit) -> Failure {
+        match exit {
+            Exit::Interrupted => interruption::interrupted(),
+            _ => Failure::new(Exit::Terminated, "ended by a signal"),
+        }
     }
 
     /// Waits for the next signal. Cancel-safe.

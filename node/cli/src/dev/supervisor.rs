@@ -2,13 +2,16 @@
 //! `kelp dev node`, the console's buttons and signals, and stops all children on exit. It never
 //! restarts a quarantined node.
 
+mod faults;
 mod orders;
 
 use std::io;
 use std::path::PathBuf;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
+use faults::ClusterFaults;
 use kelp_command::{Exit, Failure, files, terminal};
 use kelp_server::process::{fenced, removal};
 pub(crate) use orders::ConsoleOrder;
@@ -51,7 +54,7 @@ struct Supervised {
 pub(crate) struct Supervisor {
     nodes: Vec<Supervised>,
     cluster: ClusterFile,
-    pub(super) layout: Layout,
+    pub(crate) layout: Layout,
     inbox: ControlInbox,
     /// The first port for clients of Redis Cluster, for nodes that are added.
     cluster_port: Option<u16>,
@@ -59,6 +62,7 @@ pub(crate) struct Supervisor {
     pub(super) overview: Arc<Overview>,
     /// The address of the console while it is served.
     console: Option<String>,
+    faults: ClusterFaults,
 }
 
 impl Supervisor {
@@ -80,6 +84,7 @@ impl Supervisor {
             restart,
             overview: Arc::default(),
             console: None,
+            faults: ClusterFaults::default(),
         })
     }
 
@@ -301,6 +306,24 @@ impl Supervisor {
         if changed { self.publish() } else { Ok(()) }
     }
 
+    /// Reaps the children that have ended by themselves, and returns those that are still members.
+    pub(crate) fn take_exits(&mut self) -> io::Result<Vec<(u16, ExitStatus)>> {
+        let (mut exits, mut has_changed) = (Vec::new(), false);
+        for node in &mut self.nodes {
+            if let Some(status) = node.process.poll_exit()? {
+                has_changed = true;
+                exits.extend(
+                    (!removal::is_removed(&node.data)).then_some((node.process.id, status)),
+                );
+            }
+        }
+        if has_changed {
+            self.forget_removed();
+            self.publish()?;
+        }
+        Ok(exits)
+    }
+
     fn restart_due(&mut self) -> io::Result<()> {
         let now = Instant::now();
         let mut changed = false;
@@ -364,7 +387,7 @@ impl Supervised {
 }
 
 /// The last non-blank line of a log.
-fn last_line(log: &std::path::Path) -> Option<String> {
+pub(crate) fn last_line(log: &std::path::Path) -> Option<String> {
     let bytes = files::read_tail(log, LOG_TAIL_BYTES).ok()?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
     let line = text.lines().rev().find(|line| !line.trim().is_empty())?;

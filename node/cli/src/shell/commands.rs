@@ -27,7 +27,10 @@ pub(super) const OWN: [&str; 3] = ["use", "help", "exit"];
 /// The commands that do not run, with the reason.
 const REFUSED: [(&[&str], &str); 6] = [
     (&["shell"], "this is a shell already"),
-    (&["dev", "start"], "it runs or controls nodes on this host"),
+    (
+        &["dev", "start", "verify"],
+        "it runs or controls nodes on this host",
+    ),
     (
         &["restore", "rebuild", "recover", "debug", "health", "config"],
         "it works on the files of a node on this host",

@@ -40,6 +40,8 @@ pub(super) fn add(release: &Release, prefix: &Tree, zsh_folder: &str) -> Result<
     for (source, path) in DEPLOYED {
         prefix.copy(path, release.root.join("deploy").join(source))?;
     }
+    let hook = release.root.join("deploy/verify/ssh-faults.sh");
+    prefix.copy_program("share/kelp/verify/ssh-faults.sh", hook)?;
     let documents = prefix.below("share/doc/kelp")?;
     for path in MANUAL {
         documents.copy(path, release.root.join(path))?;

@@ -45,6 +45,15 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Executes an order of this process.
+    pub(crate) async fn order(&mut self, order: Order, id: u16) -> Result<(), String> {
+        let outcome = self.execute(order, id).await;
+        outcome.and(
+            self.publish()
+                .map_err(|error| self.io_failure(&error).message),
+        )
+    }
+
     async fn execute(&mut self, order: Order, id: u16) -> Result<(), String> {
         let index = match self.nodes.iter().position(|node| node.process.id == id) {
             Some(index) => {

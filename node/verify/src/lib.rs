@@ -1,0 +1,59 @@
+//! `kelp verify`: loads real servers while faults strike them, and checks what the clients saw.
+//!
+//! ```text
+//! Servers ─┐                          ┌─▶ Verdict ─▶ text, JSON, report
+//! Plan    ─┼─▶ run ─▶ History ─▶ file ┤
+//! Nemesis ─┘                          └─▶ files for Elle and Knossos
+//! ```
+//!
+//! The verdict follows from the history alone, so a saved one gives the same. The crate starts no
+//! process and opens no file: a [`Nemesis`] of the caller executes the faults.
+
+mod catalog;
+mod deck;
+mod effect;
+mod elle;
+mod fault;
+mod injector;
+mod pause;
+mod report;
+mod run;
+mod servers;
+mod verdict;
+
+pub use catalog::{Selection, select, workload_names};
+pub use elle::export;
+pub use fault::{Action, FaultKind, Nemesis};
+pub use report::report;
+pub use run::{Plan, run};
+pub use servers::{Node, Servers, SurveyError};
+pub use verdict::{Conclusion, Verdict};
+
+/// Nanoseconds as seconds, exact to a microsecond.
+fn seconds(nanos: u64) -> f64 {
+    std::time::Duration::from_micros(nanos / 1_000).as_secs_f64()
+}
+
+/// Node ids as in `n1, n2`.
+fn names(nodes: &[u16]) -> String {
+    let names: Vec<_> = nodes.iter().map(|node| format!("n{node}")).collect();
+    names.join(", ")
+}
+
+/// As in 12,345.
+fn grouped(count: impl std::fmt::Display) -> String {
+    let mut digits = count.to_string();
+    for place in (1..digits.len()).rev().skip(2).step_by(3) {
+        digits.insert(place, ',');
+    }
+    digits
+}
+
+/// As in "1 fault" and "1,200 calls".
+fn counted(count: usize, noun: &str) -> String {
+    format!(
+        "{} {noun}{}",
+        grouped(count),
+        if count == 1 { "" } else { "s" }
+    )
+}

@@ -1,0 +1,278 @@
+//! One run: load under faults, the last reads, and the comparison of the replicas.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kelp_client::TokioTransport;
+use kelp_history::{Anomaly, History, Note};
+use kelp_seams::SystemClock;
+use kelp_wire::NodeId;
+use kelp_workloads::{Env, EnvParts, Random, Workload};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::catalog::Selection;
+use crate::deck::Deck;
+use crate::effect::report;
+use crate::fault::{FaultKind, Nemesis};
+use crate::injector::Injector;
+use crate::servers::Servers;
+use crate::verdict::{Conclusion, Verdict};
+
+/// The approximate number of clients of each workload. More make the search for an order slow.
+const CLIENTS: u8 = 5;
+
+/// Longer than any call of a client.
+const STOP_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The last reads of the longest run take about a minute.
+const LAST_READS_TIME_MAX: Duration = Duration::from_mins(10);
+
+/// How long the replicas may take to be seen at one log index, and the pause between two looks.
+const COMPARE_TIME_MAX: Duration = Duration::from_secs(10);
+const COMPARE_PAUSE: Duration = Duration::from_millis(20);
+
+/// What a run does.
+pub struct Plan {
+    /// A description of the servers.
+    pub target: String,
+    /// The seed of requests and faults.
+    pub seed: u64,
+    /// How long the load runs.
+    pub time: Duration,
+    /// The most calls per second.
+    pub rate: u32,
+    /// The workloads.
+    pub workloads: Selection,
+    /// The kinds of faults.
+    pub faults: Vec<FaultKind>,
+    /// Whether the run proves nothing unless each of those kinds has struck.
+    pub needs_all_faults: bool,
+    /// Whether the run tests the checks, and so proves nothing unless they find an anomaly.
+    pub needs_anomaly: bool,
+    /// Whether other clients may use the cluster, so that its replicas never rest at one index.
+    pub is_shared: bool,
+}
+
+/// Runs the plan and returns its history. `say` gets a line about each fault. Once `interrupted` is
+/// true, it undoes the current fault and ends.
+///
+/// The clients are tasks of the current runtime.
+pub async fn run(
+    plan: &Plan,
+    servers: &Servers,
+    nemesis: &mut dyn Nemesis,
+    mut interrupted: watch::Receiver<bool>,
+    say: &mut dyn FnMut(&str),
+) -> History {
+    let (rng, (stop, stopped)) = (Random::new(plan.seed), watch::channel(false));
+    let env = Env::new(EnvParts {
+        transports: Arc::new(|_| Arc::new(TokioTransport)),
+        nodes: servers.ids().into_iter().map(NodeId::new).collect(),
+        clients: CLIENTS,
+        nodes_leave: false,
+        target: servers.target.clone(),
+        rng: rng.fork("workloads"),
+        clock: Arc::new(SystemClock::new()),
+        stop: stopped,
+    });
+    let run = Run {
+        plan,
+        servers,
+        env: &env,
+    };
+    run.note_start();
+    let names = plan.workloads.chosen.iter();
+    let workloads: Vec<_> = names
+        .filter_map(|name| kelp_workloads::named(name))
+        .collect();
+    let clients = workloads
+        .iter()
+        .flat_map(|workload| workload.clients(&env.of(&**workload)));
+    let clients: Vec<_> = clients.collect();
+    env.limit_rate(plan.rate, clients.len());
+    let clients: JoinSet<()> = clients.into_iter().collect();
+    let mut injector = Injector {
+        env: &env,
+        servers,
+        nemesis,
+        interrupted: interrupted.clone(),
+        is_broken: false,
+    };
+    let deck = Deck::new(plan.faults.clone(), servers.ids(), rng.fork("faults"));
+    let struck = injector.run(deck, Instant::now() + plan.time, say).await;
+    stop.send_replace(true);
+    let is_broken = injector.is_broken;
+    let finish = async {
+        run.stop(clients).await;
+        if !is_broken {
+            run.note_missing_faults(&struck);
+            run.read_last(&workloads).await;
+            run.compare_replicas().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        Ok(_) = interrupted.wait_for(|is_interrupted| *is_interrupted) => {
+            run.doubt("run", "it was interrupted".to_owned());
+        }
+        () = finish => {}
+    }
+    injector.finish();
+    if plan.needs_anomaly
+        && Verdict::of(env.history(), Vec::new()).conclusion != Conclusion::Invalid
+    {
+        run.doubt(
+            "self-test",
+            "the checks have found no stale read".to_owned(),
+        );
+    }
+    env.history().clone()
+}
+
+struct Run<'a> {
+    plan: &'a Plan,
+    servers: &'a Servers,
+    env: &'a Env,
+}
+
+impl Run<'_> {
+    fn note_start(&self) {
+        let Selection {
+            chosen,
+            lacking_port,
+        } = &self.plan.workloads;
+        self.note(Note::Run {
+            target: self.plan.target.clone(),
+            workloads: chosen.iter().map(|name| (*name).to_owned()).collect(),
+            seed: self.plan.seed,
+        });
+        let mut untested = self.servers.untested.clone();
+        if !lacking_port.is_empty() {
+            untested.push(format!(
+                "Workloads that need the other port: {}.",
+                lacking_port.join(", ")
+            ));
+        }
+        let absent = FaultKind::ALL
+            .into_iter()
+            .filter(|kind| !self.plan.faults.contains(kind));
+        untested
+            .extend(listed(absent).map(|kinds| format!("Faults that were not chosen: {kinds}.")));
+        untested.push("Loss of power and faults of disks. A killed process keeps its writes in the page cache.".to_owned());
+        for text in untested {
+            self.note(Note::Untested(text));
+        }
+    }
+
+    fn note_missing_faults(&self, struck: &[FaultKind]) {
+        let Some(kinds) = listed(
+            self.plan
+                .faults
+                .iter()
+                .copied()
+                .filter(|kind| !struck.contains(kind)),
+        ) else {
+            return;
+        };
+        if self.plan.needs_all_faults {
+            self.doubt("faults", format!("the time was too short for: {kinds}"));
+        } else {
+            self.note(Note::Untested(format!(
+                "Faults for which the time was too short: {kinds}."
+            )));
+        }
+    }
+
+    async fn stop(&self, mut clients: JoinSet<()>) {
+        let ended = async {
+            while let Some(ended) = clients.join_next().await {
+                if let Err(error) = ended {
+                    self.doubt("run", format!("a client has failed: {error}"));
+                }
+            }
+        };
+        if timeout(STOP_TIME_MAX, ended).await.is_err() {
+            self.doubt("run", "a client did not stop".to_owned());
+        }
+    }
+
+    async fn read_last(&self, workloads: &[Arc<dyn Workload>]) {
+        let read = async |workload: &Arc<dyn Workload>| {
+            let reads = workload.last_reads(&self.env.of(&**workload));
+            match timeout(LAST_READS_TIME_MAX, reads).await {
+                Ok(Ok(())) => {}
+                Ok(Err(violation)) => self.doubt(violation.workload, violation.text),
+                Err(_) => self.doubt(workload.name(), "the last reads took too long".to_owned()),
+            }
+        };
+        join_all(workloads.iter().map(read)).await;
+    }
+
+    /// Looks until all nodes were seen at one log index. Their hashes must be equal there.
+    async fn compare_replicas(&self) {
+        let ids = self.servers.ids();
+        if !self.servers.is_kelp() || ids.len() == 1 {
+            return;
+        }
+        let deadline = Instant::now() + COMPARE_TIME_MAX;
+        let mut hashes: BTreeMap<u64, BTreeMap<u16, String>> = BTreeMap::new();
+        while Instant::now() < deadline {
+            let view = self.servers.look().await;
+            for report in ids.iter().filter_map(|id| report(&view, *id)) {
+                let Some(index) = report.applied.filter(|_| !report.chain_hash.is_empty()) else {
+                    continue;
+                };
+                let at_index = hashes.entry(index).or_default();
+                if let Some(other) = at_index
+                    .iter()
+                    .find(|(_, hash)| **hash != report.chain_hash)
+                {
+                    let reason = format!(
+                        "n{} and n{} have different hashes at log index {index}",
+                        other.0, report.node
+                    );
+                    return self.find("replicas", Anomaly::Divergence, reason);
+                }
+                at_index.insert(report.node, report.chain_hash.clone());
+                if at_index.len() == ids.len() {
+                    return;
+                }
+            }
+            sleep(COMPARE_PAUSE).await;
+        }
+        if self.plan.is_shared {
+            self.note(Note::Untested(
+                "The hashes of the replicas, which were never seen at one log index.".to_owned(),
+            ));
+        } else {
+            self.doubt("replicas", "they did not reach one log index".to_owned());
+        }
+    }
+
+    fn doubt(&self, source: &str, reason: String) {
+        self.find(source, Anomaly::Undecided, reason);
+    }
+
+    fn find(&self, source: &str, anomaly: Anomaly, reason: String) {
+        let source = source.to_owned();
+        self.note(Note::Finding {
+            source,
+            anomaly,
+            reason,
+        });
+    }
+
+    fn note(&self, note: Note) {
+        self.env.history().note(self.env.now(), note);
+    }
+}
+
+/// The names of the kinds, unless there are none.
+fn listed(kinds: impl Iterator<Item = FaultKind>) -> Option<String> {
+    let names: Vec<_> = kinds.map(FaultKind::name).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
