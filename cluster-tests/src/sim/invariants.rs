@@ -31,6 +31,7 @@ mod leaders;
 mod majority;
 mod observed;
 mod orders;
+mod proposed;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -39,7 +40,7 @@ mod watched;
 
 use std::collections::BTreeMap;
 
-use kelp_raft::{EntrySource, Inspection, NodeId};
+use kelp_raft::{EntrySource, Inspection, NodeId, Role};
 use kelp_seams::Monotonic;
 use kelp_storage::EntryTerm;
 
@@ -51,6 +52,7 @@ pub use committed::{CommittedEntry, CommittedLog};
 use ids::Ids;
 use leaders::Leaders;
 pub use observed::Observed;
+use proposed::Proposed;
 pub use violation::{InvariantViolation, Mark, Order};
 use watched::Watched;
 
@@ -74,6 +76,7 @@ pub struct Invariants {
     trace: Trace,
     nodes: BTreeMap<NodeId, Watched>,
     committed: CommittedLog,
+    proposed: BTreeMap<NodeId, Proposed>,
     leaders: Leaders,
     chains: Chains,
     clocks: Clocks,
@@ -87,6 +90,7 @@ impl Invariants {
             trace,
             nodes: BTreeMap::new(),
             committed: CommittedLog::default(),
+            proposed: BTreeMap::new(),
             leaders: Leaders::default(),
             chains: Chains::default(),
             clocks: Clocks::default(),
@@ -156,6 +160,11 @@ impl Invariants {
         for (node, replica) in &changed {
             let watched = self.nodes.entry(*node).or_default();
             watched.compare(*node, &self.committed, *replica)?;
+            let leading = watched.seen().filter(|seen| seen.role == Role::Leader);
+            if let Some(last) = leading.and_then(|seen| seen.last) {
+                let proposed = self.proposed.entry(*node).or_default();
+                proposed.follow(*replica, self.committed.end(), last.index.next());
+            }
         }
         suspect.map_or(Ok(()), |node| self.check_majority(node))
     }
@@ -202,13 +211,17 @@ impl Invariants {
         if known <= from.get() {
             return Ok(false);
         }
-        if from < watched.runs().first() {
-            return self.check_gatherable().map(|()| false);
-        }
-        let count = known - from.get();
-        // Unreadable entries are collected later, or from another node.
-        let read = replica.entries(from, count, EntrySource::Disk);
-        let entries = read.ok().flatten().unwrap_or_default();
+        let entries = if from < watched.runs().first() {
+            let mut proposed = self.proposed.values();
+            match proposed.find_map(|proposed| proposed.through(from, seen.purged?)) {
+                Some(entries) => entries.to_vec(),
+                None => return self.check_gatherable().map(|()| false),
+            }
+        } else {
+            // Unreadable entries are collected later, or from another node.
+            let read = replica.entries(from, known - from.get(), EntrySource::Disk);
+            read.ok().flatten().unwrap_or_default()
+        };
         let shown_under = seen.vote.map_or(NO_VOTE, |vote| vote.leader);
         let is_new = !entries.is_empty();
         for entry in entries {

@@ -6,6 +6,7 @@
 //! ```
 
 mod active_faults;
+mod catch_up;
 mod deadlines;
 mod end;
 mod logged;
@@ -50,12 +51,6 @@ const STARVED_AFTER: Duration = Duration::from_secs(10);
 
 /// The length of that pause.
 const FAULT_BREAK: Duration = Duration::from_secs(3);
-
-/// A node that applies an entry later than this after its commit does not keep up with the load.
-const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
-
-/// Enough deadlines for the snapshot in flight and a fresh one, at 30 s each on a slow disk.
-const COPY_PERIODS_MAX: usize = 4;
 
 /// A running simulation.
 pub struct World {
@@ -407,72 +402,6 @@ impl World {
             }
         }
         Ok(None)
-    }
-
-    /// Like `pass_until`, for a condition that needs nodes to catch up. If the load is too much for
-    /// one, they get the same time again with the clients paused.
-    ///
-    /// Most plans keep so little log for a transfer that steady writes outdate each snapshot before
-    /// it is installed. That is the documented limit of `LogRetention`. And with tiny memtables on a slow
-    /// disk, a follower can apply more slowly than the majority commits; it then says it is not ready.
-    fn pass_until_caught_up(
-        &mut self,
-        deadline: Duration,
-        mut done: impl FnMut(&Self) -> bool,
-    ) -> Result<bool, Failure> {
-        let installed = self.count(Fact::SnapshotInstalled);
-        let (before, received) = (self.cluster.statuses(), self.snapshot_bytes_received());
-        if self.pass_until(deadline.saturating_sub(APPLY_LAG_MAX), &mut done)? {
-            return Ok(true);
-        }
-        let committed = self.committed().end();
-        if self.pass_until(APPLY_LAG_MAX, &mut done)? {
-            return Ok(true);
-        }
-        // A node that has applied nothing in all that time is stuck, not slow.
-        let is_outrun = self.cluster.statuses().iter().any(|(node, status)| {
-            let advances = before
-                .get(node)
-                .is_none_or(|old| old.applied < status.applied);
-            advances
-                && status
-                    .applied
-                    .is_some_and(|applied| applied.next() < committed)
-        });
-        let is_copying = self.count(Fact::SnapshotInstalled) != installed
-            || self.snapshot_bytes_received() > received;
-        if !is_outrun && !is_copying {
-            return Ok(false);
-        }
-        self.note("clients pause");
-        self.env.set_paused(true);
-        let is_done = self.pass_while_copying(deadline, done);
-        self.env.set_paused(false);
-        is_done
-    }
-
-    /// Like `pass_until`, and repeats the time while a snapshot keeps arriving: its receiver syncs
-    /// each table, and a plan with tiny tables has hundreds.
-    fn pass_while_copying(
-        &mut self,
-        deadline: Duration,
-        mut done: impl FnMut(&Self) -> bool,
-    ) -> Result<bool, Failure> {
-        for _ in 0..COPY_PERIODS_MAX {
-            let received = self.snapshot_bytes_received();
-            if self.pass_until(deadline, &mut done)? {
-                return Ok(true);
-            }
-            if self.snapshot_bytes_received() <= received {
-                break;
-            }
-        }
-        Ok(false)
-    }
-
-    fn snapshot_bytes_received(&self) -> u64 {
-        let statuses = self.cluster.statuses().into_values();
-        statuses.map(|status| status.snapshots.received_bytes).sum()
     }
 
     fn end_faults(&mut self) {

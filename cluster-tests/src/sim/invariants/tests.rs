@@ -461,3 +461,18 @@ fn entries_that_nobody_shows_any_more_are_an_error_of_the_harness() {
     let expected = InvariantViolation::NotGathered { index: index(2) };
     assert_eq!(fixture.check(), Err(expected));
 }
+
+#[test]
+fn entries_that_are_committed_and_discarded_within_one_tick_are_gathered() {
+    let mut fixture = Fixture::new();
+    for bytes in [&b"one"[..], b"two"] {
+        fixture.append(&[1, 2, 3], FIRST, bytes);
+        fixture.check().unwrap();
+    }
+    fixture.commit(&[1, 2, 3], 3);
+    for id in 1..=3 {
+        fixture.fake(id).purge(2);
+    }
+    fixture.check().unwrap();
+    assert_eq!(fixture.invariants.committed().end(), index(4));
+}
