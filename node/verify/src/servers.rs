@@ -252,11 +252,10 @@ impl Servers {
                 request: self.options(),
                 ..ScanOptions::default()
             });
-            while let Some(page) = scan.next_page().await? {
+            while let Some(page) = scan.next_typed_page().await? {
                 let deletes: Vec<_> = page
-                    .records
                     .iter()
-                    .map(|record| Operation::delete(&record.key))
+                    .map(|(record, _)| Operation::delete(&record.key))
                     .collect();
                 if !deletes.is_empty() {
                     client.batch_with(&deletes, &self.options()).await?;

@@ -17,7 +17,8 @@ use crate::text::{show, show_value};
 
 /// The first stale read of `key`, if there is one with such a proof.
 pub(super) fn find(key: &[u8], calls: &[KeyCall]) -> Option<Finding> {
-    calls.iter().find_map(|read| {
+    let mut answered = calls.iter().filter(|call| call.ended.is_some());
+    answered.find_map(|read| {
         let Step::Read(value) = &read.step else {
             return None;
         };

@@ -15,6 +15,7 @@ use crate::RespValue;
 /// The bytes of a large value, the milliseconds between two, and how many there are.
 type Ballast = (usize, u64, u64);
 
+const NONE: Ballast = (0, 0, 0);
 const USUAL: Ballast = (512 << 10, 1_000, u64::MAX);
 
 /// For several servers that may replicate in the background. It exceeds the socket buffers of Linux.
@@ -36,13 +37,17 @@ impl Traffic for Fresh {
     type Request = Request;
 
     const NAME: &'static str = "redis-fresh";
-    const CLIENTS: usize = 1;
+    const CLIENTS: usize = 3;
 
-    async fn client(_: &Shared<Self>, mut session: Session, _: usize) {
+    async fn client(_: &Shared<Self>, mut session: Session, client: usize) {
         let nodes = session.env.nodes().iter();
         let mut readers: Vec<_> = nodes.map(|node| session.sibling_at(*node)).collect();
         let is_heavy = !session.env.target().is_kelp() && readers.len() > 1;
-        let (bytes, interval_millis, mut left) = if is_heavy { HEAVY } else { USUAL };
+        let (bytes, interval_millis, mut left) = match client {
+            0 if is_heavy => HEAVY,
+            0 => USUAL,
+            _ => NONE,
+        };
         let mut due = 0;
         while session.pause().await {
             // An open connection has taken the last write.
