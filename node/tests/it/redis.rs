@@ -19,6 +19,7 @@ mod opcodes;
 mod order;
 mod outage;
 mod outcomes;
+mod own_commands;
 mod peer_message;
 mod pipelines;
 mod pops;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::acl::KeyUse;
 use crate::keys::staging::ResultSource;
 use crate::keys::transfer::Verb;
+use crate::own::KeyRange;
 use crate::route::{DirectCommand, NodeCommand, Opcode, Pop, Route, TransactionCommand};
 use crate::table::{Flag, Spec};
 use crate::{Context, Reply, Result, arguments};
@@ -33,6 +34,10 @@ pub struct Command {
 pub(crate) struct Extras {
     /// Whether a call has an option that needs [`crate::RELEASE_0_3_FEATURES`].
     pub(crate) has_option_of_0_3: Option<fn(&[Bytes]) -> bool>,
+    /// Whether a call has the option IFREV, which needs [`crate::OWN_COMMANDS_FEATURES`].
+    pub(crate) compares_revision: Option<fn(&[Bytes]) -> bool>,
+    /// The keys that a call reads, all of which need read access.
+    pub(crate) covered_range: Option<CoveredRange>,
     /// What scripts run in the place of a node's command. It is part of the log format.
     pub(crate) in_script: Option<WithState<Result<Reply>>>,
     /// Whether a call of a scripting command promises that it changes no key.
@@ -53,12 +58,16 @@ pub(crate) struct Extras {
 pub(crate) type RemovalStep =
     fn(&mut Context<'_>, &[Bytes], u64) -> Result<ControlFlow<Reply, u64>>;
 
+type CoveredRange = fn(&[Bytes]) -> Option<KeyRange>;
+
 /// A function of the state and of a command's name and arguments.
 type WithState<T> = fn(&Context<'_>, &[Bytes]) -> T;
 
 impl Extras {
     pub(crate) const NONE: Self = Self {
         has_option_of_0_3: None,
+        compares_revision: None,
+        covered_range: None,
         in_script: None,
         declares_no_writes: None,
         right_of: None,
@@ -97,6 +106,10 @@ pub enum Property {
     NewIn0_3,
     /// Scripts see it only from [`crate::RELEASE_0_3_FEATURES`] on.
     NewInScriptsIn0_3,
+    /// Apply and scripts know it only from [`crate::OWN_COMMANDS_FEATURES`] on.
+    NewInVersion13,
+    /// A transaction refuses it, because it would not see the transaction's state.
+    OutsideTransactions,
     /// Its reply shows the table itself, which may differ between the versions of replicas.
     DescribesTable,
     /// It takes at most one argument more than its arity demands.
@@ -188,6 +201,20 @@ impl Command {
             Route::Pop(pop) | Route::Blocking(pop) => Some(pop),
             _ => None,
         }
+    }
+
+    /// The command that it wraps, with its arguments, unless that is invalid or wraps another.
+    pub fn wrapped<'a>(&self, arguments: &'a [Bytes]) -> Option<(&'static Self, &'a [Bytes])> {
+        let arguments = arguments
+            .get(2..)
+            .filter(|_| self.is(Property::WrapsCommand))?;
+        let command = Self::resolve(arguments).ok()?;
+        (!command.is(Property::WrapsCommand)).then_some((command, arguments))
+    }
+
+    /// Like `wrapped`, or else the call itself.
+    pub fn innermost<'a>(&'static self, arguments: &'a [Bytes]) -> (&'static Self, &'a [Bytes]) {
+        self.wrapped(arguments).unwrap_or((self, arguments))
     }
 
     /// The database that it chooses, if it is a valid SELECT. The arity was checked.

@@ -21,8 +21,7 @@ use crate::command::Command;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result,
-    SIZES_FEATURES, Store,
+    Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request, Result, Store,
 };
 
 use budget::Budget;
@@ -53,6 +52,8 @@ pub struct Context<'a> {
     pub(crate) environment: Environment,
     /// The cluster's feature version.
     features: u32,
+    /// The user whose ids KELP.ONCE sees.
+    pub(crate) user_id: u32,
     pub(crate) database: u8,
     pub(crate) version: RespVersion,
     /// Whether the command runs within a transaction or a script, where nothing blocks.
@@ -91,7 +92,8 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: SIZES_FEATURES,
+            features: OWN_COMMANDS_FEATURES,
+            user_id: 0,
             database,
             version: RespVersion::V2,
             is_nested: false,
@@ -117,6 +119,14 @@ impl<'a> Context<'a> {
     #[inline]
     pub fn at_features(mut self, features: u32) -> Self {
         self.features = features;
+        self
+    }
+
+    /// Names the user, which apply must do: each user has its own ids for KELP.ONCE.
+    #[must_use]
+    #[inline]
+    pub fn of_user(mut self, user_id: u32) -> Self {
+        self.user_id = user_id;
         self
     }
 
@@ -146,11 +156,11 @@ impl<'a> Context<'a> {
 
     /// Whether the feature version is too low for this command, which must then look unknown.
     pub(crate) fn lacks_command(&self, command: &[Bytes]) -> bool {
-        !self.has_features(RELEASE_0_3_FEATURES)
+        !self.has_features(OWN_COMMANDS_FEATURES)
             && command
                 .first()
                 .and_then(|name| table::find(name))
-                .is_some_and(Spec::is_new_in_0_3)
+                .is_some_and(|spec| !self.has_features(spec.first_features()))
     }
 
     /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and

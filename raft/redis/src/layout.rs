@@ -150,6 +150,8 @@ pub(crate) enum Global {
     Cursor = 2,
     Script = 3,
     Function = 4,
+    /// The replies of KELP.ONCE.
+    Once = 5,
     /// The counts of subscribers.
     Subscribers = 0x20,
 }

@@ -40,6 +40,8 @@ mod number;
 pub mod opcode;
 mod overlay;
 #[doc(hidden)]
+pub mod own;
+#[doc(hidden)]
 pub mod prefetch;
 mod pubsub;
 pub mod rdb;
@@ -96,3 +98,6 @@ pub const PAGES_FEATURES: u32 = 11;
 
 /// The feature version that adds values of 16 MiB, requests of 32 MiB and a larger budget for time.
 pub const SIZES_FEATURES: u32 = 12;
+
+/// The feature version that adds KELP.GET, KELP.ONCE and conditions on a revision.
+pub const OWN_COMMANDS_FEATURES: u32 = 13;

@@ -75,6 +75,8 @@ pub enum DirectCommand {
     DatabaseSize,
     Keys,
     ObjectFrequency,
+    /// KELP.ONCE.
+    Once,
     Ping,
     Publish(Topic),
     Scan,
@@ -86,9 +88,13 @@ pub enum DirectCommand {
 pub enum NodeCommand {
     Acl(AclCommand),
     AllNodes(AllNodesCommand),
+    /// KELP.CHANGES.
+    Changes,
     Client(ClientCommand),
     Cluster(ClusterCommand),
     Connection(ConnectionCommand),
+    /// KELP.RANGE.
+    Range,
     Server(ServerCommand),
     Slow(SlowCommand),
     Subscribe(Topic),

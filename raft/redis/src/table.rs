@@ -15,8 +15,8 @@ use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
-    Context, Error, Reply, Result, acl, cluster, connection, eviction, keys, pubsub, rdb, script,
-    server, sort, types,
+    Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, acl, cluster,
+    connection, eviction, keys, own, pubsub, rdb, script, server, sort, types,
 };
 
 pub(crate) use rows::commands;
@@ -29,6 +29,7 @@ const PARTS: &[&[Command]] = &[
     eviction::COMMANDS,
     keys::COMMANDS,
     keys::database::COMMANDS,
+    own::COMMANDS,
     pubsub::COMMANDS,
     rdb::COMMANDS,
     script::COMMANDS,
@@ -148,6 +149,26 @@ impl Spec {
     pub fn needs_0_3(&self, arguments: &[Bytes]) -> bool {
         let has_option = self.command().extras.has_option_of_0_3;
         self.is_new_in_0_3() || has_option.is_some_and(|has_option| has_option(arguments))
+    }
+
+    /// The feature version from which apply knows its name; 0 for a command of release 0.2.0.
+    pub(crate) fn first_features(&self) -> u32 {
+        match self.command() {
+            command if command.is(Property::NewInVersion13) => OWN_COMMANDS_FEATURES,
+            command if command.is(Property::NewIn0_3) => RELEASE_0_3_FEATURES,
+            _ => 0,
+        }
+    }
+
+    /// The feature version from which apply knows the command with these options; 0 if release
+    /// 0.2.0 does. The arity was checked.
+    pub fn needed_features(&self, arguments: &[Bytes]) -> u32 {
+        let compares = self.command().extras.compares_revision;
+        if compares.is_some_and(|compares| compares(arguments)) {
+            return OWN_COMMANDS_FEATURES;
+        }
+        let by_options = u32::from(self.needs_0_3(arguments)) * RELEASE_0_3_FEATURES;
+        self.first_features().max(by_options)
     }
 
     /// Checks the arity. `count` includes the name.

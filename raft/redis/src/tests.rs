@@ -22,7 +22,8 @@ const NEW_EXAMPLES: &str = include_str!("../testdata/examples_0_3.txt");
 /// At least one call of each data command, on the keys of [`fixture`].
 fn examples() -> impl Iterator<Item = Vec<Bytes>> {
     let lines = include_str!("../testdata/examples.txt").lines();
-    lines.chain(NEW_EXAMPLES.lines()).map(split)
+    let own = include_str!("../testdata/examples_own.txt").lines();
+    lines.chain(NEW_EXAMPLES.lines()).chain(own).map(split)
 }
 
 fn fixture(inline_count_max: usize) -> Server {

@@ -15,6 +15,8 @@
 //! before any change is. Only the watchers that need these values get [`Trimmed`].
 
 pub(crate) mod in_segments;
+mod waiter;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -23,6 +25,8 @@ use kelp_redis::Kind;
 use tokio::sync::oneshot;
 
 use crate::model::{LARGE_COMMAND_BYTES_MAX, Revision, VALUE_BYTES_MAX};
+
+pub use waiter::Waiter;
 
 /// Memory of a change besides its key and value.
 const CHANGE_OVERHEAD_BYTES: usize = 96;
@@ -106,7 +110,7 @@ struct State {
     /// Changes up to this revision were published.
     through: Revision,
     /// The waiters, by watched key or prefix.
-    waiting: BTreeMap<Watched, BTreeMap<u64, oneshot::Sender<()>>>,
+    waiting: BTreeMap<Watched, BTreeMap<u64, oneshot::Sender<Revision>>>,
     /// The number of the newest waiter.
     waiter_last: u64,
     is_closed: bool,
@@ -226,6 +230,12 @@ impl Changes {
     /// Resolves at the next change to the watched keys. Resolves immediately if the replica is
     /// already past `after` or the node is stopping.
     pub fn wait(&self, watched: &Watched, after: Revision) -> impl Future<Output = ()> + use<> {
+        let mut waiter = self.waiter(watched, after);
+        async move { waiter.changed().await }
+    }
+
+    /// Like [`Changes::wait`], and the waiter also tells how long the keys have stayed unchanged.
+    pub fn waiter(&self, watched: &Watched, after: Revision) -> Waiter {
         let (waker, woken) = oneshot::channel();
         let mut state = self.lock();
         state.waiter_last += 1;
@@ -238,15 +248,12 @@ impl Changes {
                 .insert(number, waker);
         }
         drop(state);
-        let waiter = Waiter {
+        Waiter {
             changes: self.clone(),
             watched: watched.clone(),
             number,
-        };
-        async move {
-            let _waiter = waiter;
-            // Woken, or there is nothing to wait for.
-            let _ = woken.await;
+            woken,
+            unchanged_through: after,
         }
     }
 
@@ -271,10 +278,10 @@ impl Changes {
     #[doc(hidden)]
     pub fn push(&self, changes: Vec<TypedChange>, through: Revision) {
         let mut state = self.lock();
-        state.through = through;
+        let before = std::mem::replace(&mut state.through, through);
         if !state.waiting.is_empty() {
             for (change, _) in &changes {
-                state.wake(change);
+                state.wake(change, before);
             }
         }
         let bytes: usize = changes.iter().map(|(change, _)| bytes_of(change)).sum();
@@ -322,34 +329,15 @@ impl Changes {
     }
 }
 
-/// Unregisters a waiter on drop. Most waits end by a timeout, not by a change.
-struct Waiter {
-    changes: Changes,
-    watched: Watched,
-    number: u64,
-}
-
-impl Drop for Waiter {
-    fn drop(&mut self) {
-        let mut state = self.changes.lock();
-        if let Some(waiters) = state.waiting.get_mut(&self.watched) {
-            waiters.remove(&self.number);
-            if waiters.is_empty() {
-                state.waiting.remove(&self.watched);
-            }
-        }
-    }
-}
-
 impl State {
-    /// Wakes the waiters for this key and for its prefixes.
-    fn wake(&mut self, change: &Change) {
+    /// Wakes the waiters for this key and for its prefixes. Its entry follows the revision `before`.
+    fn wake(&mut self, change: &Change, before: Revision) {
         let exact = Watched {
             database: change.database,
             key: change.key.clone(),
             is_prefix: false,
         };
-        self.waiting.remove(&exact);
+        self.wake_exactly(&exact, before);
         // A key's prefixes sort before it; the nearest watched key bounds the next length to try.
         let mut length = change.key.len();
         loop {
@@ -358,9 +346,9 @@ impl State {
                 is_prefix: true,
                 ..exact
             };
-            self.waiting.remove(&prefix);
-            let before = self.waiting.range(..prefix).next_back();
-            let shared = before.map(|(watched, _)| {
+            self.wake_exactly(&prefix, before);
+            let nearest = self.waiting.range(..prefix).next_back();
+            let shared = nearest.map(|(watched, _)| {
                 let pairs = watched.key.iter().zip(&change.key);
                 (watched.database, pairs.take_while(|(a, b)| a == b).count())
             });
@@ -370,6 +358,18 @@ impl State {
                 }
                 _ => return,
             }
+        }
+    }
+
+    fn wake_exactly(&mut self, watched: &Watched, before: Revision) {
+        for waker in self
+            .waiting
+            .remove(watched)
+            .unwrap_or_default()
+            .into_values()
+        {
+            // A waiter that has ended needs no news.
+            let _ = waker.send(before);
         }
     }
 

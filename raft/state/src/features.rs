@@ -19,6 +19,7 @@
 //! | 10 | limits on the bytes that a Redis request and an entry hold (`docs/formats/entry.md`) |
 //! | 11 | collections in pages, strings in segments, and the other changes that `docs/formats/redis.md` lists for it |
 //! | 12 | values of 16 MiB, commands of 32 MiB, and separate budgets for time and memory (`docs/formats/entry.md`) |
+//! | 13 | KELP.GET, KELP.ONCE and conditions on a revision (`docs/formats/redis.md`); increments in transactions |
 
 use kelp_storage::SstableFormat;
 
@@ -106,6 +107,9 @@ pub const PAGES_FEATURES: u32 = kelp_redis::PAGES_FEATURES;
 
 /// The feature version that adds large values and commands.
 pub const SIZES_FEATURES: u32 = kelp_redis::SIZES_FEATURES;
+
+/// The feature version that adds Kelp's own Redis commands, and increments in transactions.
+pub const OWN_COMMANDS_FEATURES: u32 = kelp_redis::OWN_COMMANDS_FEATURES;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

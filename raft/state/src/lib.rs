@@ -29,14 +29,14 @@ pub mod testing;
 pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use changes::in_segments::WholeChanges;
-pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
+pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Waiter, Watched};
 #[doc(hidden)]
 pub use counts::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
 pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
 };
-pub use features::{SIZES_FEATURES, command_bytes_max, value_bytes_max};
+pub use features::{OWN_COMMANDS_FEATURES, SIZES_FEATURES, command_bytes_max, value_bytes_max};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
     COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,

@@ -43,6 +43,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("fuzz [--seconds N] [TARGET...]", "The fuzz targets under libFuzzer"),
         script("grafana KELP|--redraw|--docs", "Draws the dashboards with Grafana's components"),
         script("install", "`cargo install` from a folder and from git"),
+        script("kelp-commands KELP", "The examples of the KELP. commands while nodes are killed"),
         script("orders [TEST]", "Thread interleavings of the storage engine"),
         script("packages KELP", "The archive and the Debian package, under systemd"),
         script("planted-bugs [OPTIONS]", "The simulator must find each planted bug"),

@@ -38,9 +38,9 @@ use crate::observe::{MemoryMetrics, Observer, log_leaders};
 use crate::peer::heartbeat::{Heartbeats, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
-use crate::ports::client_port::ScanSnapshots;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::disk_read::DiskReads;
+use crate::ports::connections::scan::ScanSnapshots;
 use crate::ports::connections::{
     Budget, ClusterView, ConnectionSlots, NodeReports, PortContext, SlowLog,
 };

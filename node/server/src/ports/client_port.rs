@@ -11,7 +11,6 @@ mod answer;
 mod in_process;
 mod needs;
 mod read;
-mod scan_snapshots;
 mod session;
 mod watching;
 
@@ -37,7 +36,6 @@ use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
 
 pub use in_process::with_client;
-pub(crate) use scan_snapshots::ScanSnapshots;
 
 use session::Session;
 

@@ -4,6 +4,7 @@ mod backlog;
 mod budget;
 pub(crate) mod bulk_delete;
 pub(crate) mod caller;
+pub(crate) mod change_reader;
 pub(crate) mod client_timeouts;
 pub(crate) mod connection;
 pub(crate) mod connection_slots;
@@ -16,6 +17,7 @@ pub(crate) mod mailbox;
 pub(crate) mod memory_use;
 pub(crate) mod output;
 pub(crate) mod reclaim;
+pub(crate) mod scan;
 mod slow_log;
 
 use tokio::task::JoinError;
@@ -27,6 +29,9 @@ pub use context::PortContext;
 pub(crate) use context::{ClusterView, Hints, NodeReports};
 pub use slow_log::KeyStart;
 pub(crate) use slow_log::{Answered, SlowLog};
+
+/// The epoch of every session token and scan cursor.
+pub(crate) const EPOCH: u64 = 0;
 
 pub(crate) fn log_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended

@@ -1,5 +1,6 @@
 //! Deletes the rows of collections that no record names, such as one that SET has replaced, and logs
-//! the maintenance of the others: their conversion to pages, and the rest of a large removal.
+//! the maintenance of the others: their conversion to pages, and the rest of a large removal. It also
+//! deletes the old replies of KELP.ONCE.
 //!
 //! The leader walks slowly from collection to collection, and proposes only when it finds work.
 
@@ -7,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_redis::{PAGES_FEATURES, Reply, inspect_collections};
+use kelp_redis::own::once;
+use kelp_redis::{OWN_COMMANDS_FEATURES, PAGES_FEATURES, Reply, inspect_collections};
 use kelp_seams::Executor;
 
 use super::disk_space::DiskSpace;
@@ -26,6 +28,7 @@ const MAINTENANCE_PAUSE: Duration = Duration::from_millis(10);
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, disk: Arc<DiskSpace>) {
     loop {
         tokio::time::sleep(WALK_PAUSE).await;
+        forget_old_replies(&replica, &*executor).await;
         let mut from = Bytes::new();
         while replica.leads()
             && replica.raft.redis_settings().is_some()
@@ -33,6 +36,21 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>, disk
         {
             from = next;
         }
+    }
+}
+
+async fn forget_old_replies(replica: &Replica, executor: &dyn Executor) {
+    if !replica.leads() || replica.raft.features() < OWN_COMMANDS_FEATURES {
+        return;
+    }
+    let view = replica.raft.state().view();
+    let find = move || {
+        let clock = view.clock()?.get();
+        view.redis(0)?
+            .read(|store| once::has_old_replies(store, clock))
+    };
+    if maintenance::read(executor, find).await == Some(true) {
+        maintenance::propose(replica, command("kelp.forget", &[])).await;
     }
 }
 

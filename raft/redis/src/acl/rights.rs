@@ -276,10 +276,21 @@ impl Rights {
         if !self.commands.has_row(spec) {
             return Err(Denial::Command(spec.name));
         }
+        let command = spec.command();
+        if command.is(Property::WrapsCommand) {
+            let wrapped = command.wrapped(arguments);
+            return wrapped.map_or(Ok(()), |(spec, wrapped)| self.check_command(spec, wrapped));
+        }
         if self.keys.allow_all(KeyAccess::ReadWrite) {
             return Ok(());
         }
-        let command = spec.command();
+        if let Some((start, end)) = command.extras.covered_range.and_then(|of| of(arguments))
+            && !self
+                .keys
+                .allow_range(&start, end.as_deref(), KeyAccess::Read)
+        {
+            return Err(Denial::Range);
+        }
         if reads_by_pattern(command, arguments) && !self.keys.allow_all(KeyAccess::Read) {
             return Err(Denial::Range);
         }
@@ -303,6 +314,8 @@ impl Rights {
     #[inline]
     pub fn surely_allow(&self, spec: &Spec, first_argument: &[u8]) -> bool {
         self.commands.has_row(spec)
+            // Such a command may wrap another, which needs its own right.
+            && !matches!(spec.keys, Keys::Found(_))
             && (self.keys.allow_all(KeyAccess::ReadWrite)
                 || (matches!(spec.keys, Keys::OneKey)
                     && !matches!(spec.group, "generic")
@@ -325,7 +338,7 @@ impl Rights {
         let Ok(command) = Command::resolve_any(arguments) else {
             return Ok(());
         };
-        if command.is(Property::WrapsCommand) {
+        if command.is(Property::WrapsCommand) && command.has(Flag::Internal) {
             let wrapped = &arguments[2..];
             table::resolve(wrapped).map_or(Ok(()), |spec| self.check_command(spec, wrapped))
         } else if let Some(name) = command.extras.right_of {

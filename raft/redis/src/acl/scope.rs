@@ -92,6 +92,14 @@ impl Scope {
 
     /// Checks a call, and takes the work of matching from `steps`.
     pub(super) fn check(&self, call: ScopedCall<'_>, steps: &mut u64) -> Result<(), MissingRight> {
+        if let Some((command, arguments)) = call.command.wrapped(call.arguments) {
+            let wrapped = ScopedCall {
+                command,
+                arguments,
+                ..call
+            };
+            return self.check(wrapped, steps);
+        }
         if call.command.has(Flag::PubSub) {
             return self.check_channels(call, steps);
         }

@@ -10,11 +10,11 @@ use super::cache::Digest;
 use super::convert::{error_table, record, to_argument, to_value};
 use super::register::{self, Registry};
 use super::visible::{asks_for_help, find, is_refused};
-use crate::arguments::is;
 use crate::command::{Command, Property};
 use crate::context::caught;
 use crate::route::{DirectCommand, Route};
 use crate::table::Flag;
+use crate::types::stream::has_block_option;
 use crate::{Context, Error, Reply, Result};
 
 /// The steps of `redis.call`, besides the work that the command charges.
@@ -212,17 +212,6 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
 fn writes_in_redis(command: &Command) -> bool {
     command.is(Property::WritesInRedis)
         || matches!(command.route, Route::Direct(DirectCommand::Publish(_)))
-}
-
-fn has_block_option(mut options: &[Bytes]) -> bool {
-    loop {
-        options = match options {
-            [word, _, _, rest @ ..] if is(word, "group") => rest,
-            [word, _, ..] if is(word, "block") => return true,
-            [word, rest @ ..] if !is(word, "streams") => rest,
-            _ => return false,
-        };
-    }
 }
 
 /// The arguments of the running function as a command, or why they are none.

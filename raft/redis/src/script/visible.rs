@@ -34,8 +34,8 @@ pub(super) fn find(context: &Context<'_>, arguments: &[Bytes]) -> Option<&'stati
     let is_data = matches!(command.handler, Handler::Data(_))
         && !command.has(Flag::Internal)
         && !command.is(Property::DescribesTable);
-    let is_new = command.is(Property::NewIn0_3) || command.is(Property::NewInScriptsIn0_3);
-    let is_known = !is_new || context.has_features(RELEASE_0_3_FEATURES);
+    let is_known = context.has_features(command.first_features())
+        && (!command.is(Property::NewInScriptsIn0_3) || context.has_features(RELEASE_0_3_FEATURES));
     (is_known && (is_data || command.extras.in_script.is_some())).then_some(command)
 }
 

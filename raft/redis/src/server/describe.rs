@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::arguments::{is, keyword};
+use crate::command::Property;
 use crate::table::{self, Flag, Keys, Spec};
 use crate::{Context, Error, Glob, Reply, Result};
 
@@ -137,7 +138,9 @@ fn access(spec: &Spec) -> Reply {
 fn description(spec: &Spec) -> Reply {
     let (first, last, step) = match spec.keys {
         Keys::OneKey | Keys::StoreCounted => (1, 1, 1),
-        Keys::Found(_) if spec.group != "stream" => (1, 1, 1),
+        Keys::Found(_) if spec.group != "stream" && !spec.command().is(Property::WrapsCommand) => {
+            (1, 1, 1)
+        }
         Keys::Range(first, last, step) => (first, last, step),
         _ => (0, 0, 0),
     };

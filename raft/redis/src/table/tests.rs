@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::acl::{KeyAccess, KeyUse};
-use crate::route::{Opcode, Route};
+use crate::route::{NodeCommand, Opcode, Route};
 
 #[test]
 fn the_route_of_each_command_agrees_with_its_flags() {
@@ -24,7 +24,10 @@ fn the_route_of_each_command_agrees_with_its_flags() {
             Route::Container => matches!(command.handler, Handler::Container),
         };
         assert!(agrees, "{}", command.name);
-        let may_block = matches!(command.route, Route::Blocking(_) | Route::BlockingIfAsked);
+        let may_block = matches!(
+            command.route,
+            Route::Blocking(_) | Route::BlockingIfAsked | Route::Node(NodeCommand::Changes)
+        );
         assert_eq!(may_block, blocks, "{}", command.name);
         let is_staged = command.route == Route::Staged;
         let has_parts = command.extras.staged_result.is_some();

@@ -22,7 +22,10 @@ mod tests;
 mod transfer;
 mod trim;
 
+use bytes::Bytes;
+
 use crate::arguments::integer;
+use crate::arguments::is;
 use crate::collection::Collection;
 use crate::table::{self, commands};
 use crate::{Direction, Error, Result};
@@ -90,4 +93,16 @@ fn count_or_all(count: i64) -> usize {
 /// An integer argument. A negative one is the error `text`.
 fn unsigned(argument: &[u8], text: &'static str) -> Result<u64> {
     u64::try_from(integer(argument)?).map_err(|_| Error::of(text))
+}
+
+/// Whether the options of XREAD or XREADGROUP ask to wait.
+pub(crate) fn has_block_option(mut options: &[Bytes]) -> bool {
+    loop {
+        options = match options {
+            [word, _, _, rest @ ..] if is(word, "group") => rest,
+            [word, _, ..] if is(word, "block") => return true,
+            [word, rest @ ..] if !is(word, "streams") => rest,
+            _ => return false,
+        };
+    }
 }

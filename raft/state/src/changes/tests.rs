@@ -219,3 +219,22 @@ fn an_older_large_revision_keeps_its_values_while_they_fit() {
     assert!(read(0).is_err());
     assert_eq!(read(1).unwrap().0.len(), 2);
 }
+
+#[test]
+fn a_waiter_knows_that_dropped_changes_were_of_other_keys() {
+    let changes = Changes::new(1_000);
+    let [woken, idle] = [b"a", b"b"].map(|key| changes.waiter(&prefix(key), Revision::ABSENT));
+    for revision in 1..=100 {
+        push(&changes, [change(revision, b"other")], revision);
+    }
+    push(&changes, [change(101, b"a")], 101);
+    assert!(read(&changes, &prefix(b"a"), 0, 1).is_err());
+    assert_eq!(woken.unchanged_through().get(), 100);
+    assert_eq!(read(&changes, &prefix(b"a"), 100, 1), Ok((vec![101], 101)));
+    assert_eq!(idle.unchanged_through().get(), 101);
+
+    // A snapshot may have changed any key.
+    let replaced = changes.waiter(&prefix(b"b"), Revision::new(101));
+    changes.restart(Revision::new(200));
+    assert_eq!(replaced.unchanged_through().get(), 101);
+}

@@ -10,8 +10,9 @@ use kelp_wire::{
     ResponseFields, SessionToken, Status, TransactionReply, encode_error, encode_response,
 };
 
-use super::read::{EPOCH, FRAME_BYTES_TARGET};
+use super::read::FRAME_BYTES_TARGET;
 use super::session::RequestMark;
+use crate::ports::connections::EPOCH;
 use crate::ports::connections::PortContext;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 

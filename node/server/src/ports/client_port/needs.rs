@@ -7,11 +7,11 @@ use kelp_raft::access::check_operation;
 use kelp_redis::acl::{Action, Denial, KeyAccess, MissingRight, Rights};
 use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
 
-use super::read::check_scan;
 use super::session::translate;
 use crate::access::RightsCheck;
 use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::ports::administration::AccessRequest;
+use crate::ports::connections::scan::check_scan;
 
 /// Checks a request. One that is invalid passes, and is refused by the code that reads it.
 #[inline]
@@ -135,7 +135,7 @@ pub(super) fn check_backup(rights: &Rights) -> Result<(), Denial> {
 }
 
 fn check_steps(rights: &Rights, steps: Operations<'_>) -> Result<(), Denial> {
-    let mut steps = steps.iter();
+    let mut steps = steps.steps();
     steps.try_for_each(|step| check_operation(rights, &translate::operation(step)))
 }
 

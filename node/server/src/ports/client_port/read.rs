@@ -3,53 +3,27 @@
 //! A page is sent as several frames to limit memory use on both sides. The key field of the last
 //! frame holds the cursor for the next page; it is empty at the end of the range.
 
-mod bounds;
-mod cursor;
-
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::access::check_operation;
 use kelp_raft::{
-    CachedRecord, NodeId, OperationRef, Record, ReplyStatus, ScanRange, ScanStep, ScanSteps,
-    StateError, StateView, Transaction,
+    CachedRecord, OperationRef, Record, ReplyStatus, StateError, StateView, Transaction,
 };
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
-use kelp_seams::Monotonic;
-use kelp_wire::{
-    CollectionType, Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanEntry,
-    SessionToken, Status, encode_response,
-};
+use kelp_wire::{Response, ResponseFields, Revision, SessionToken, Status, encode_response};
 
 use super::answer;
-use super::scan_snapshots::{ScanSnapshots, TooMany};
 use super::session::RequestMark;
-use crate::ports::connections::PortContext;
+use crate::ports::connections::EPOCH;
 use crate::ports::connections::disk_read::{ReadLimit, Tried};
 use crate::ports::connections::lane::footprint::Footprint;
-
-pub(super) use bounds::check_scan;
-use bounds::{Bounds, check_range};
-use cursor::Cursor;
+use crate::ports::connections::scan::{
+    PageEnd, PageReader, Place, ScanJob, TOO_MANY_SNAPSHOTS, check_range,
+};
 
 /// Entries are collected into frames of about this size.
 pub(super) const FRAME_BYTES_TARGET: usize = 256 << 10;
-
-/// Approximate maximum of deleted keys that a page skips (0.1 s). After a mass delete there may be
-/// millions between two live keys, and the page must meet its deadline.
-const SKIPPED_MAX: usize = 1 << 16;
-
-/// The same limit on the connection's task. Beyond it the page is read on a blocking thread.
-const SKIPPED_INLINE_MAX: usize = 1 << 11;
-
-/// The limit is checked after this many consecutive deleted keys.
-const SKIPPED_STEP: usize = 64;
-
-/// A value that is left out for its length counts as this many deleted keys: it takes as long to read.
-const SKIPPED_PER_LONG_VALUE: usize = SKIPPED_MAX / 8;
-
-/// The epoch of every session token.
-pub(super) const EPOCH: u64 = 0;
 
 /// A read request.
 pub(super) enum Read {
@@ -77,33 +51,6 @@ pub(super) enum Read {
         /// They decide what a listing shows.
         rights: Arc<Rights>,
     },
-}
-
-/// One page of a scan.
-pub(super) struct ScanJob {
-    range: ScanRange,
-    entry_count_max: usize,
-    bytes_max: usize,
-    keys_only: bool,
-    /// The length of the common prefix of the range.
-    prefix_bytes: u16,
-    snapshot: Option<Snapshot>,
-}
-
-/// The state of a snapshot scan.
-struct Snapshot {
-    node: NodeId,
-    scan_snapshots: Arc<ScanSnapshots>,
-    /// The snapshot's number, from the second page on.
-    held: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ScanFault {
-    /// The request is invalid.
-    Bad(&'static str),
-    /// The snapshot has expired or is on another node.
-    Gone,
 }
 
 impl Read {
@@ -170,7 +117,7 @@ impl Read {
                 Err(error) => Err(error),
             },
             Self::Scan(job) if view.is_in_memory() && job.bytes_max <= bytes_max => {
-                job.serve(view, mark, out, SKIPPED_INLINE_MAX, false)
+                scan(job, view, mark, Place::Connection, out)
             }
             Self::Transaction { .. }
                 if view.is_in_memory() && mark.value_bytes_max() <= bytes_max =>
@@ -209,7 +156,7 @@ impl Read {
                 }
                 get(view, record, *without_value, mark, out).map(Some)
             }
-            Self::Scan(job) => job.serve(view, mark, out, SKIPPED_MAX, true),
+            Self::Scan(job) => scan(job, view, mark, Place::Thread, out),
             Self::Transaction {
                 database,
                 transaction,
@@ -287,195 +234,38 @@ fn get(
     Ok(Status::Ok)
 }
 
-impl ScanJob {
-    /// Turns the request into a range of the state.
-    ///
-    /// # Errors
-    /// The cursor or the bounds are invalid, or the snapshot is on another node.
-    pub(super) fn new(scan: &Scan<'_>, port: &PortContext) -> Result<Self, ScanFault> {
-        let Bounds {
-            start,
-            end,
-            prefix_bytes,
-            snapshot_id,
-        } = Bounds::of(scan).map_err(ScanFault::Bad)?;
-        let snapshot = match snapshot_id {
-            Some((node, _)) if node != port.node => return Err(ScanFault::Gone),
-            snapshot_id => (scan.snapshot || snapshot_id.is_some()).then(|| Snapshot {
-                node: port.node,
-                scan_snapshots: Arc::clone(&port.scan_snapshots),
-                held: snapshot_id.map(|(_, number)| number),
-            }),
-        };
-        Ok(Self {
-            snapshot,
-            range: ScanRange {
-                database: scan.database,
-                start,
-                end,
-                reverse: scan.reverse,
-            },
-            entry_count_max: scan.page_entries_max(),
-            bytes_max: scan.page_bytes_max(),
-            keys_only: scan.keys_only,
-            prefix_bytes,
-        })
-    }
-
-    /// The snapshot that an earlier page pinned, if any.
-    pub(super) fn view(&self, now: Monotonic) -> Result<Option<StateView>, ScanFault> {
-        let Some((snapshot, held)) = self.snapshot.as_ref().and_then(|it| Some((it, it.held?)))
-        else {
-            return Ok(None);
-        };
-        let view = snapshot.scan_snapshots.find(held, now);
-        view.map(Some).ok_or(ScanFault::Gone)
-    }
-
-    /// Serves a page. After `passed_max` deleted keys it ends early if allowed, or returns `None`.
-    fn serve(
-        &self,
-        view: &StateView,
-        mark: RequestMark,
-        out: &mut BytesMut,
-        passed_max: usize,
-        may_end_early: bool,
-    ) -> Tried {
-        let start = out.len();
-        let served = self.stream(view, mark, out, passed_max, may_end_early);
-        if !matches!(served, Ok(Some(Status::Ok))) {
-            out.truncate(start);
+/// Appends a page of a scan, or nothing and `None` if it needs a thread that may block.
+fn scan(
+    job: &ScanJob,
+    view: &StateView,
+    mark: RequestMark,
+    place: Place,
+    out: &mut BytesMut,
+) -> Tried {
+    let reader = PageReader {
+        started: mark.started,
+        lists_collections: mark.is_redis,
+        value_bytes_max: mark.value_bytes_max(),
+        reply_bytes_max: usize::MAX,
+        place,
+    };
+    let (start, mut frame) = (out.len(), BytesMut::new());
+    let end = job.page(view, reader, &mut |entry, collection| {
+        if !frame.is_empty() && frame.len() + entry.encoded_bytes() > FRAME_BYTES_TARGET {
+            put_frame(out, mark, &frame, None);
+            frame.clear();
         }
-        if let Ok(Some(Status::Overloaded)) = served {
-            let text = "this node has reached its limit of open snapshot scans; try again later";
-            answer::plain_refusal(out, mark, Status::Overloaded, text);
-        }
-        served
+        entry.encode_typed(collection, &mut frame);
+    });
+    if let Ok(PageEnd::Complete { cursor, revision }) = &end {
+        put_frame(out, mark, &frame, Some((cursor, *revision)));
+        return Ok(Some(Status::Ok));
     }
-
-    fn stream(
-        &self,
-        view: &StateView,
-        mark: RequestMark,
-        out: &mut BytesMut,
-        passed_max: usize,
-        may_end_early: bool,
-    ) -> Tried {
-        let mut frame = BytesMut::new();
-        let mut last_key = Bytes::new();
-        let (mut entry_count, mut bytes, mut passed) = (0, 0, 0);
-        let mut cursor = Bytes::new();
-        let mut steps = self.steps(view, mark);
-        while let Some(found) = steps.next() {
-            let found = match found? {
-                ScanStep::Record(key, record) if self.omits(&record, mark) => {
-                    ScanStep::Passed(SKIPPED_PER_LONG_VALUE, key)
-                }
-                found => found,
-            };
-            let (key, record) = match found {
-                ScanStep::Record(key, record) => (key, record),
-                ScanStep::Passed(count, through) => {
-                    passed += count;
-                    last_key = through;
-                    let is_full = entry_count > 0 && entry_count >= self.entry_count_max;
-                    if passed < passed_max && !is_full {
-                        continue;
-                    }
-                    if !may_end_early && !is_full {
-                        return Ok(None);
-                    }
-                    let Ok(next) = self.cursor(view, mark, &last_key) else {
-                        return Ok(Some(Status::Overloaded));
-                    };
-                    cursor = next;
-                    break;
-                }
-            };
-            let collection = CollectionType::from_byte(steps.kind() as u8);
-            let has_value = !self.keys_only && collection.is_none();
-            let entry = ScanEntry {
-                key: &key,
-                value: if has_value { &record.value } else { &[] },
-                revision: record.revision,
-            };
-            let full = entry_count >= self.entry_count_max
-                || bytes + entry.encoded_bytes() > self.bytes_max;
-            if full && entry_count > 0 {
-                let Ok(next) = self.cursor(view, mark, &last_key) else {
-                    return Ok(Some(Status::Overloaded));
-                };
-                cursor = next;
-                break;
-            }
-            if !frame.is_empty() && frame.len() + entry.encoded_bytes() > FRAME_BYTES_TARGET {
-                put_frame(out, mark, &frame, None);
-                frame.clear();
-            }
-            entry.encode_typed(collection, &mut frame);
-            entry_count += 1;
-            bytes += SCAN_ENTRY_HEADER_BYTES + key.len() + entry.value.len();
-            last_key = key;
-        }
-        if cursor.is_empty() {
-            self.release();
-        }
-        let revision = view.revision()?;
-        put_frame(out, mark, &frame, Some((&cursor, revision)));
-        Ok(Some(Status::Ok))
-    }
-
-    /// Whether the page leaves out a key because the client does not take its value.
-    fn omits(&self, record: &Record, mark: RequestMark) -> bool {
-        !self.keys_only && record.value.len() > mark.value_bytes_max()
-    }
-
-    fn steps(&self, view: &StateView, mark: RequestMark) -> ScanSteps {
-        let mut scan = view.scan(self.range.clone());
-        if mark.is_redis {
-            scan = scan.with_collections();
-        }
-        if self.keys_only {
-            scan = scan.keys_only();
-        }
-        scan.steps(SKIPPED_STEP)
-    }
-
-    /// Releases the view that an earlier page pinned.
-    fn release(&self) {
-        if let Some(snapshot) = &self.snapshot
-            && let Some(held) = snapshot.held
-        {
-            snapshot.scan_snapshots.release(held);
-        }
-    }
-
-    /// The cursor for the page after `last_key`.
-    fn cursor(
-        &self,
-        view: &StateView,
-        mark: RequestMark,
-        last_key: &[u8],
-    ) -> Result<Bytes, TooMany> {
-        let cursor = Cursor {
-            prefix_bytes: self.prefix_bytes,
-            snapshot_id: self.hold(view, mark.started)?,
-            last_key,
-        };
-        Ok(cursor.encode())
-    }
-
-    /// Pins the view for the next page of a snapshot scan.
-    fn hold(&self, view: &StateView, now: Monotonic) -> Result<Option<(NodeId, u64)>, TooMany> {
-        let Some(snapshot) = &self.snapshot else {
-            return Ok(None);
-        };
-        let held = match snapshot.held {
-            Some(held) => held,
-            None => snapshot.scan_snapshots.hold(view, now)?,
-        };
-        Ok(Some((snapshot.node, held)))
-    }
+    out.truncate(start);
+    Ok(matches!(end?, PageEnd::TooManySnapshots).then(|| {
+        answer::plain_refusal(out, mark, Status::Overloaded, TOO_MANY_SNAPSHOTS);
+        Status::Overloaded
+    }))
 }
 
 /// Appends one frame of a page of entries or changes. The last one has a cursor, which is empty if

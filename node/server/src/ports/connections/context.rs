@@ -14,7 +14,7 @@ use crate::observe::reports::{ReportKind, Reports};
 use crate::observe::status_report::FullStatus;
 use crate::observe::{Observer, RequestMetrics};
 use crate::ports::backup::BackupService;
-use crate::ports::client_port::ScanSnapshots;
+use crate::ports::connections::scan::ScanSnapshots;
 use crate::ports::members::MemberService;
 use crate::replica::Replica;
 use crate::replica::disk_space::DiskSpace;

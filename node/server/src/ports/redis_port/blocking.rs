@@ -77,16 +77,15 @@ impl RedisContext {
         match (served.await, ending, timed_out) {
             (Ok(result), ..) => result.map(Some),
             (_, None, _) => Ok(None),
-            (_, Some(Interrupt::Error), _) => {
-                Err(Error::of("UNBLOCKED client unblocked via CLIENT UNBLOCK"))
+            (_, Some(ending), Some(reply)) => {
+                ending.into_result().map(|()| Some(call.answered(&reply)))
             }
-            (_, Some(Interrupt::Refused(error)), _) => Err(error),
-            (.., Some(reply)) => Ok(Some(call.answered(&reply))),
             // It never saw the keys empty, so it may not say that they were.
-            (.., None) => self
-                .execute_for(call, purpose(call, client))
-                .await
-                .map(Some),
+            (_, Some(ending), None) => {
+                ending.into_result()?;
+                let executed = self.execute_for(call, purpose(call, client)).await;
+                executed.map(Some)
+            }
         }
     }
 }

@@ -97,6 +97,17 @@ pub(super) enum Interrupt {
     Refused(Error),
 }
 
+impl Interrupt {
+    /// The error of the command, unless it only ends as at its timeout.
+    pub(super) fn into_result(self) -> Result<(), Error> {
+        match self {
+            Self::Timeout => Ok(()),
+            Self::Error => Err(Error::of("UNBLOCKED client unblocked via CLIENT UNBLOCK")),
+            Self::Refused(error) => Err(error),
+        }
+    }
+}
+
 /// Output that answers no command.
 pub(super) enum Delivery {
     Message(Arc<SharedMessage>),

@@ -46,6 +46,10 @@ const ROWS: &[(&str, &str, &str)] = &[
         "exists lcs mget pfcount sdiff sinter sunion touch",
     ),
     ("read", "2 r r", "sintercard zdiff zinter zintercard zunion"),
+    ("read", "r", "kelp.get"),
+    ("read", "*r a z", "kelp.range"),
+    ("read", "*r p", "kelp.changes"),
+    ("write", "id rename x w", "kelp.once"),
     ("read", "streams r r 0 0", "xread"),
     ("read", "*r k by w_*", "sort_ro"),
     (
@@ -217,4 +221,36 @@ fn each_command_needs_its_access_to_each_key() {
             }
         }
     }
+}
+
+#[test]
+fn ranges_and_wrapped_commands_stay_within_the_rules() {
+    let (cluster, mut admin) = closed();
+    let rules = "~app:* &app db=0 +@all -flushall -decr";
+    let wire = user(&mut admin, &cluster, "app", rules);
+    let mut app = LoggedIn { name: "app", wire };
+    for (command, is_allowed) in [
+        ("kelp.range app:a app:z", true),
+        ("kelp.range a z prefix app:", true),
+        ("kelp.range app: b", false),
+        ("kelp.changes app:x", true),
+        ("kelp.changes app", false),
+        ("kelp.once a incr app:n", true),
+        ("kelp.once a incr n", false),
+        ("kelp.once a decr app:n", false),
+        ("kelp.once a flushall", false),
+        ("kelp.once a move app:n 1", false),
+        ("kelp.once a publish app m", true),
+        ("kelp.once a publish other m", false),
+    ] {
+        let words: Vec<_> = command.split(' ').collect();
+        check(&mut admin, &mut app, &words, is_allowed);
+    }
+    admin.check("KELP.ONCE a INCR app:n", ":1");
+    app.wire.check("KELP.ONCE a INCR app:n", ":2");
+
+    app.wire.start("KELP.CHANGES app: BLOCK 0");
+    admin.until("CLIENT LIST", "flags=b");
+    admin.check("ACL SETUSER app resetkeys; SET app:secret 1", "OK; OK");
+    app.wire.expect_start("-NOPERM");
 }

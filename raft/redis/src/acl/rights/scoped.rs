@@ -6,8 +6,8 @@ use super::Rights;
 use crate::Request;
 use crate::acl::scope::{CHECK_STEPS_MAX, ScopedCall};
 use crate::acl::{Denial, MissingRight, RuleError};
-use crate::command::{Command, Property};
-use crate::table::{self, Spec};
+use crate::command::Command;
+use crate::table::{self, Flag, Spec};
 
 impl Rights {
     /// The rules that limit channels and databases; none for a user who has all.
@@ -113,12 +113,12 @@ impl Rights {
             self.check_database(watch.database)?;
         }
         for logged in &request.commands {
-            let is_wrapped = Command::resolve_any(logged)
-                .is_ok_and(|command| command.is(Property::WrapsCommand));
-            let arguments = &logged[if is_wrapped { 2 } else { 0 }..];
-            let Ok(command) = Command::resolve(arguments) else {
+            let (Ok(command), arguments) = (Command::resolve_any(logged), &logged[..]) else {
                 continue;
             };
+            if command.has(Flag::Internal) && command.wrapped(arguments).is_none() {
+                continue;
+            }
             let call = ScopedCall {
                 database,
                 command,

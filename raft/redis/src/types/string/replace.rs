@@ -8,13 +8,25 @@ use crate::keys::expiry::{TimeForm, change_deadline};
 use crate::keys::{del, delete};
 use crate::number::parse_integer;
 use crate::opcode::{KeyWrite, Ttl};
+use crate::own::parse_revision;
 use crate::segments::Text;
 use crate::stored::Stored;
-use crate::{Class, Context, Deadline, Error, Kind, Reply, Result};
+use crate::{Class, Context, Deadline, Error, Kind, OWN_COMMANDS_FEATURES, Reply, Result};
 
 pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let options = Options::of_set(slices(&arguments[3..]))?;
+    if options.compares_revision() && !context.has_features(OWN_COMMANDS_FEATURES) {
+        return Err(Error::syntax());
+    }
     options.store(context, arguments, &arguments[2])
+}
+
+pub(super) fn set_compares_revision(arguments: &[Bytes]) -> bool {
+    Options::of_set(slices(&arguments[3..])).is_ok_and(|options| options.compares_revision())
+}
+
+pub(super) fn delex_compares_revision(arguments: &[Bytes]) -> bool {
+    matches!(arguments, [_, _, word, _] if Condition::named(word) == Some(Condition::Revision))
 }
 
 pub(super) fn setex(
@@ -134,6 +146,9 @@ pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         [_, key, word, operand] => (key, word, operand),
         _ => return Err(Error::arity("delex")),
     };
+    if delex_compares_revision(arguments) && context.has_features(OWN_COMMANDS_FEATURES) {
+        return delete_at_revision(context, key, parse_revision(operand)?);
+    }
     let Some(value) = context.lookup_stored(key)? else {
         return Ok(Reply::Integer(0));
     };
@@ -143,7 +158,7 @@ pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         ));
     }
     let condition = Condition::named(word)
-        .filter(|condition| condition.has_operand())
+        .filter(|condition| matches!(condition, Condition::Equals(_) | Condition::DigestEquals(_)))
         .ok_or(Error::of(
             "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE",
         ))?;
@@ -152,6 +167,14 @@ pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
         delete(context, key, &value)?;
     }
     Ok(Reply::count(holds))
+}
+
+fn delete_at_revision(context: &mut Context<'_>, key: &[u8], revision: u64) -> Result<Reply> {
+    let found = context.lookup_stored(key)?;
+    let Some(value) = found.filter(|value| value.revision == revision) else {
+        return Ok(Reply::Integer(0));
+    };
+    delete(context, key, &value).map(|()| Reply::Integer(1))
 }
 
 /// The keys and values of MSET, all of which fit.
@@ -217,6 +240,10 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
+    fn compares_revision(&self) -> bool {
+        matches!(self.condition, Some((Condition::Revision, _)))
+    }
+
     pub(crate) fn timed(form: TimeForm, time: &'a [u8]) -> Self {
         Self {
             time: Some((form, time)),
@@ -231,7 +258,7 @@ impl<'a> Options<'a> {
             _ if self.returns_old => return None,
             None => None,
             Some((Condition::Exists(wanted), _)) => Some(wanted),
-            Some((Condition::Equals(_) | Condition::DigestEquals(_), _)) => return None,
+            Some(_) => return None,
         };
         let ttl = match self.time {
             Some((form, time)) => Ttl::of(form, parse_integer(time)?)?,
@@ -300,6 +327,8 @@ enum Condition {
     Exists(bool),
     Equals(bool),
     DigestEquals(bool),
+    /// An absent key has revision 0.
+    Revision,
 }
 
 impl Condition {
@@ -311,6 +340,7 @@ impl Condition {
             ("ifne", Self::Equals(false)),
             ("ifdeq", Self::DigestEquals(true)),
             ("ifdne", Self::DigestEquals(false)),
+            ("ifrev", Self::Revision),
         ];
         conditions
             .into_iter()
@@ -328,7 +358,10 @@ impl Condition {
         found: Option<&Stored>,
         operand: &[u8],
     ) -> Result<bool> {
-        let (Self::Exists(wanted) | Self::Equals(wanted) | Self::DigestEquals(wanted)) = self;
+        let (Self::Exists(wanted) | Self::Equals(wanted) | Self::DigestEquals(wanted)) = self
+        else {
+            return Ok(found.map_or(0, |value| value.revision) == parse_revision(operand)?);
+        };
         let Some(value) = found else {
             return Ok(!wanted);
         };
@@ -336,10 +369,10 @@ impl Condition {
             (Self::Exists(_), _) => Ok(wanted),
             (_, Err(error)) => Err(error),
             (Self::Equals(_), Ok(text)) => Ok(text.equals(context, operand)? == wanted),
-            (Self::DigestEquals(_), _) if operand.len() != 16 => {
+            _ if operand.len() != 16 => {
                 Err(Error::of("ERR must be exactly 16 hexadecimal characters"))
             }
-            (Self::DigestEquals(_), Ok(text)) => {
+            (_, Ok(text)) => {
                 let digest = digest_of(&text.read(context, 0..text.length())?);
                 Ok(digest.eq_ignore_ascii_case(operand) == wanted)
             }

@@ -89,7 +89,7 @@ impl Execution<'_> {
         self.sessions.belongs_to(session, self.user_id())
     }
 
-    fn user_id(&self) -> UserId {
+    pub(super) fn user_id(&self) -> UserId {
         self.access.user().map_or(UserId::DEFAULT, |user| user.id)
     }
 

@@ -168,11 +168,12 @@ impl Execution<'_> {
         let older = older.and_then(Rights::as_in_release_0_2);
         let rights = older.as_ref().or(rights);
         let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
+        let user_id = self.user_id().0;
         let outcome = self.run_redis(database, |mut context| {
             if limits_bytes {
                 context = context.with_held_bytes_max(HELD_BYTES_MAX);
             }
-            context.execute_as(request, rights)
+            context.of_user(user_id).execute_as(request, rights)
         })?;
         let mut value = self.redis.buffers.encode(&outcome.reply, request.version);
         if limits_bytes {

@@ -11,8 +11,13 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::redis::{LARGE, filled, sweeps};
 use super::*;
-use crate::features::SIZES_FEATURES;
+use crate::features::{OWN_COMMANDS_FEATURES, SIZES_FEATURES};
 use crate::testing::redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture};
+
+const LATER_COMMANDS: [&str; 4] = ["kelp.maintain", "kelp.forget", "kelp.get", "kelp.once"];
+
+/// The commands and options of feature version 13.
+const OWN_EXAMPLES: &str = include_str!("../../../../redis/testdata/examples_own.txt");
 
 fn hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
     parts
@@ -46,7 +51,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
     for spec in table::all()
         .iter()
         .filter(|spec| matches!(spec.handler, Handler::Data(_)) && !spec.describes_table())
-        .filter(|spec| !spec.is_new_in_0_3() && spec.name != "kelp.maintain")
+        .filter(|spec| !spec.is_new_in_0_3() && !LATER_COMMANDS.contains(&spec.name))
     {
         let flags = [Flag::Write, Flag::DenyOom, Flag::NoScript, Flag::Internal];
         let flags: Vec<_> = flags.into_iter().filter(|flag| spec.has(*flag)).collect();
@@ -102,6 +107,25 @@ fn version_9_has_its_golden_replies_work_and_writes() {
         }
     }
     crate::testing::golden::check_text("applied_redis_9.txt", &golden);
+}
+
+/// Each line has the results below feature version 13, and at it.
+#[test]
+fn version_13_has_its_golden_replies_work_and_writes() {
+    let replicas = [SIZES_FEATURES, OWN_COMMANDS_FEATURES].map(|version| {
+        let mut replica = filled(Replica::new(), LARGE);
+        replica.run_at(NOW, &[raise(version)]);
+        replica
+    });
+    let mut golden = String::new();
+    for line in OWN_EXAMPLES.lines() {
+        writeln!(golden, "{line}").unwrap();
+        for replica in &replicas {
+            let (replies, batch, effects) = replica.trial(&[redis(line)]);
+            golden += &result_line(writes_hash(&batch), effects.work, &replies[0].value);
+        }
+    }
+    crate::testing::golden::check_text("applied_redis_13.txt", &golden);
 }
 
 #[test]
@@ -182,7 +206,7 @@ fn logged_examples() -> impl Iterator<Item = Operation> {
 #[test]
 fn replicas_agree_however_entries_are_batched_and_flushed() {
     let mut operations: Vec<_> = logged_examples().collect();
-    operations.extend(NEW_EXAMPLES.lines().map(redis));
+    operations.extend(NEW_EXAMPLES.lines().chain(OWN_EXAMPLES.lines()).map(redis));
     operations.extend([
         set("k", "blind"),
         delete_range(100, "x", "z"),
@@ -192,12 +216,13 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     operations.extend([sweeps(), sweeps(), sweeps()].concat());
     let mut draws = (0_u64..).map(|count| xxh3_64(&count.to_be_bytes()));
     let mut below = |end: usize| usize::try_from(draws.next().unwrap() % end as u64).unwrap();
-    let log: Vec<_> = (0..560)
+    let log: Vec<_> = (0..640)
         .map(|index| {
             let commands = match index % 80 {
                 _ if index == 200 => vec![raise(RELEASE_0_3_FEATURES)],
                 _ if index == 330 => vec![raise(PAGES_FEATURES)],
                 _ if index == 450 => vec![raise(SIZES_FEATURES)],
+                _ if index == 550 => vec![raise(OWN_COMMANDS_FEATURES)],
                 0 => vec![redis("flushall")],
                 1 => fixture(LARGE),
                 _ => (0..below(8))

@@ -3,13 +3,15 @@
 use std::ops::Bound;
 use std::path::Path;
 
-use kelp_raft::{GroupId, StateKey, StateReader};
-use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
+use kelp_raft::{GroupId, ScanRange, StateKey, StateReader};
+use kelp_seams::{Monotonic, SeededRng, SystemClock, ThreadExecutor};
 use kelp_storage::{Database, DatabaseOptions, MemFs, Seams, WriteBatch};
 use kelp_wire::{DecodeResponse, FrameLimits, Opcode, RequestId, ScanEntries, decode_response};
 
 use super::*;
 use crate::ports::connections::KeyStart;
+use crate::ports::connections::scan::cursor::Cursor;
+use crate::ports::connections::scan::{SKIPPED_MAX, SKIPPED_STEP};
 
 fn user_key(number: usize) -> Bytes {
     format!("{number:08}").into()

@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::CREDENTIAL_BYTES;
 use kelp_raft::{
-    CommandHead, LogIndex, OperationRef, REDIS_FEATURES, SIZES_FEATURES, command_bytes_max,
+    CommandHead, LogIndex, OWN_COMMANDS_FEATURES, OperationRef, REDIS_FEATURES, SIZES_FEATURES,
+    command_bytes_max,
 };
 use kelp_wire::{
     Consistency, ExtendedRequest, KEY_BYTES_MAX, Opcode, ReadOptions, Request, RequestError,
@@ -19,11 +20,13 @@ use crate::base::task;
 use crate::observe::RequestKind;
 use crate::observe::reports::ReportKind;
 use crate::ports::client_port::needs;
-use crate::ports::client_port::read::{EPOCH, Read, ScanFault, ScanJob};
+use crate::ports::client_port::read::Read;
 use crate::ports::client_port::watching::WatchJob;
+use crate::ports::connections::EPOCH;
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::lane::footprint::Footprint;
+use crate::ports::connections::scan::{ScanFault, ScanJob};
 
 /// Deadline of a request that names none.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
@@ -293,6 +296,14 @@ impl Session {
                 transaction,
             };
             return self.read(mark, read, options);
+        }
+        if self.lane.replica().raft.features() < OWN_COMMANDS_FEATURES
+            && transaction.borrow().has_increment()
+        {
+            let text = format!(
+                "an increment in a transaction needs feature version {OWN_COMMANDS_FEATURES}, which starts once all members are upgraded and reachable"
+            );
+            return self.refuse(mark, Status::Unavailable, &text);
         }
         let operation = OperationRef::Transaction(transaction.borrow());
         self.write(mark, database, operation, options);

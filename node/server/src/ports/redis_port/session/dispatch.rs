@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_redis::command::{Command, Property};
+use kelp_redis::own::once;
 use kelp_redis::route::{
     ConnectionCommand, DirectCommand, NodeCommand, Opcode, Route, ServerCommand, TransactionCommand,
 };
@@ -195,12 +196,7 @@ impl Session {
         {
             return self.reject(mark, Error::new(format!("OOM {reason}")));
         }
-        if self.is_cluster
-            && let Some(error) = cluster_refusal(command, &arguments)
-        {
-            return self.reject(mark, error);
-        }
-        if let Some(error) = upgrade_refusal(&self.context, command, &arguments) {
+        if let Some(error) = self.refusal(command, &arguments) {
             return self.reject(mark, error);
         }
         // The pause comes last: a command that is refused anyway does not wait for it.
@@ -208,6 +204,26 @@ impl Session {
             return self.wait_for_pause(mark, command, arguments);
         }
         self.queue_or_run(mark, command, arguments);
+    }
+
+    /// The error for a command that this port, the cluster or an open transaction does not take.
+    fn refusal(&self, command: &'static Command, arguments: &[Bytes]) -> Option<Error> {
+        let is_queued = self.transaction.is_open();
+        if is_queued && command.is(Property::OutsideTransactions) {
+            return Some(Error::of("ERR Command not allowed inside a transaction"));
+        }
+        if command.route == Route::Direct(DirectCommand::Once)
+            && let Err(error) = once::wrapped(arguments)
+        {
+            return Some(error);
+        }
+        let (inner, inner_arguments) = command.innermost(arguments);
+        if self.is_cluster
+            && let Some(error) = cluster_refusal(inner, inner_arguments)
+        {
+            return Some(error);
+        }
+        upgrade_refusal(&self.context, command, arguments, is_queued)
     }
 
     pub(super) fn queue_or_run(
@@ -260,7 +276,9 @@ impl Session {
             Route::BlockingIfAsked if !command.has(Flag::Write) => {
                 self.run_on_view(mark, arguments);
             }
-            Route::Blocking(_) => self.run_blocking(mark, command, self.single_call(arguments)),
+            Route::Blocking(_) | Route::Node(NodeCommand::Changes) => {
+                self.run_blocking(mark, command, self.single_call(arguments));
+            }
             Route::Pop(_) if self.is_pop(mark) => self.pop(mark, self.single_call(arguments)),
             Route::Opcode(_)
             | Route::Log
@@ -332,6 +350,15 @@ impl Session {
                 let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
                 let frequency = async move { context.frequency(&call).await };
                 self.reply_alone(mark, frequency, Self::answer);
+            }
+            DirectCommand::Once => {
+                let (wrapped, words) = command.innermost(&arguments);
+                let (key_count, database) = (words.len() - 1, self.database);
+                let is_major = deletes_much(wrapped, key_count);
+                if is_major {
+                    audit_deletion(&self.context, &self.login, wrapped, key_count, database);
+                }
+                self.propose(Mark { is_major, ..mark }, self.single_call(arguments));
             }
             DirectCommand::Ping if self.only_receives() && arguments.len() <= 2 => {
                 let text = arguments.get(1).cloned().unwrap_or_default();

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{OperationRef, RELEASE_0_3_FEATURES};
+use kelp_raft::{OWN_COMMANDS_FEATURES, OperationRef, RELEASE_0_3_FEATURES};
 use kelp_redis::Request;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::Route;
@@ -30,8 +30,8 @@ pub(super) struct Requests {
     encoded: Vec<u8>,
     /// Its slot, if there is no other copy from which to repeat it.
     slot: Option<u64>,
-    /// Whether the cluster was seen to know all commands. That never ends.
-    is_upgraded: bool,
+    /// The cluster's feature version when it was last seen. It never falls.
+    features: u32,
 }
 
 impl Requests {
@@ -66,7 +66,7 @@ impl Session {
             && mark.bytes <= GROUPED_BYTES_MAX
             && self.context.port.disk_space.refusal().is_none()
             && (!self.is_cluster || has_one_key(command))
-            && self.is_upgraded();
+            && self.has_features(OWN_COMMANDS_FEATURES);
         is_usual.then_some(())?;
         let key = arguments.get(1).filter(|_| has_one_key(command));
         let settings = self.settings()?;
@@ -162,12 +162,16 @@ impl Session {
             })
     }
 
-    /// Whether apply knows all commands, and keeps the order of those that it defers.
+    /// Whether apply keeps the order of the commands that it defers.
     pub(super) fn is_upgraded(&mut self) -> bool {
-        if !self.requests.is_upgraded {
-            self.requests.is_upgraded = self.lane.replica().raft.features() >= RELEASE_0_3_FEATURES;
+        self.has_features(RELEASE_0_3_FEATURES)
+    }
+
+    fn has_features(&mut self, features: u32) -> bool {
+        if self.requests.features < features {
+            self.requests.features = self.lane.replica().raft.features();
         }
-        self.requests.is_upgraded
+        self.requests.features >= features
     }
 }
 

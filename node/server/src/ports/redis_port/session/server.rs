@@ -48,6 +48,11 @@ impl Session {
             NodeCommand::Server(server) => {
                 return encoded(self.node_call(command, arguments).server(server), version);
             }
+            NodeCommand::Range => {
+                let call = self.node_call(command, arguments);
+                return encoded(call.range(self.database), version);
+            }
+            NodeCommand::Changes => unreachable!("it blocks, and no transaction queues it"),
             NodeCommand::Slow(slow) => {
                 // Like the others, it runs when its turn in a transaction has come.
                 let context = Arc::clone(&self.context);

@@ -112,5 +112,7 @@ impl Session {
 /// Whether the request has a script or a PUBLISH, whose messages apply delivers.
 pub(super) fn may_publish(call: &Call) -> bool {
     let mut commands = call.request.commands.iter();
-    commands.any(|words| Command::resolve(words).is_ok_and(|command| command.has(Flag::MayWrite)))
+    commands.any(|words| {
+        Command::resolve(words).is_ok_and(|command| command.innermost(words).0.has(Flag::MayWrite))
+    })
 }

@@ -172,6 +172,7 @@ impl Session {
         } in queue
         {
             database = command.selected_database(arguments).unwrap_or(database);
+            let (command, arguments) = command.innermost(arguments);
             if deletes_much(command, arguments.len() - 1) {
                 let key_count = arguments.len() - 1;
                 audit_deletion(&self.context, &self.login, command, key_count, database);

@@ -1,24 +1,29 @@
 //! The answer to commands that a cluster cannot run until all its members are upgraded.
 
 use bytes::Bytes;
-use kelp_raft::{REDIS_FEATURES, RELEASE_0_3_FEATURES};
+use kelp_raft::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
 use kelp_redis::Error;
 use kelp_redis::command::Command;
 
 use crate::ports::redis_port::RedisContext;
 
-/// The error for a command that apply would not know yet.
+/// The error for a command that apply would not know yet. A read gets there only if it `is_queued`.
 pub(super) fn upgrade_refusal(
     context: &RedisContext,
     command: &Command,
     arguments: &[Bytes],
+    is_queued: bool,
 ) -> Option<Error> {
-    // A new cluster starts below both versions. Its commands wait for the first raise.
-    let is_upgrading =
-        || (REDIS_FEATURES..RELEASE_0_3_FEATURES).contains(&context.replica().raft.features());
-    (command.needs_0_3(arguments) && is_upgrading()).then(|| {
+    let features = context.replica().raft.features();
+    // A new cluster starts below all these versions. Its commands wait for the first raise.
+    if !(REDIS_FEATURES..OWN_COMMANDS_FEATURES).contains(&features) {
+        return None;
+    }
+    let needed = command.needed_features(arguments);
+    let is_read = needed == OWN_COMMANDS_FEATURES && !command.may_write() && !is_queued;
+    (features < needed && !is_read).then(|| {
         Error::new(format!(
-            "TRYAGAIN this command needs feature version {RELEASE_0_3_FEATURES}, which starts once all members are upgraded and reachable; not executed"
+            "TRYAGAIN this command needs feature version {needed}, which starts once all members are upgraded and reachable; not executed"
         ))
     })
 }

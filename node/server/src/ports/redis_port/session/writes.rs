@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use kelp_raft::{ReplyStatus, is_digest};
 use kelp_redis::Result;
+use kelp_redis::route::{NodeCommand, Route};
 use tokio::sync::oneshot;
 
 use super::sizes::needs_large_sizes;
@@ -115,11 +116,15 @@ impl Session {
             .tracking
             .is_on()
             .then(|| call.request.commands[0].clone());
+        let route = mark.command.map(|command| command.route);
+        let is_watch = route == Some(Route::Node(NodeCommand::Changes));
         let work = async move {
-            let reply = context
-                .block(&client, &call, interrupted)
-                .await?
-                .map(|executed| executed.reply);
+            let executed = if is_watch {
+                context.changes(&client, &call, interrupted).await?
+            } else {
+                context.block(&client, &call, interrupted).await?
+            };
+            let reply = executed.map(|executed| executed.reply);
             Ok(PutBack {
                 context,
                 call,

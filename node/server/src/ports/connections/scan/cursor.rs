@@ -15,7 +15,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::NodeId;
 
-use super::EPOCH;
+use crate::ports::connections::EPOCH;
 
 const CURSOR_VERSION: u8 = 1;
 const CURSOR_VERSION_SNAPSHOT: u8 = 2;
@@ -24,15 +24,15 @@ const CURSOR_VERSION_SNAPSHOT: u8 = 2;
 const GROUP: u32 = 0;
 
 /// Invariants: `prefix_bytes` is at most the length of `last_key`, which is not empty.
-pub(super) struct Cursor<'a> {
-    pub(super) prefix_bytes: u16,
+pub(crate) struct Cursor<'a> {
+    pub(crate) prefix_bytes: u16,
     /// The node that holds the scan snapshot, and the snapshot's number.
-    pub(super) snapshot_id: Option<(NodeId, u64)>,
-    pub(super) last_key: &'a [u8],
+    pub(crate) snapshot_id: Option<(NodeId, u64)>,
+    pub(crate) last_key: &'a [u8],
 }
 
 impl<'a> Cursor<'a> {
-    pub(super) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(32 + self.last_key.len());
         bytes.put_u8(
             self.snapshot_id
@@ -49,7 +49,7 @@ impl<'a> Cursor<'a> {
         bytes.freeze()
     }
 
-    pub(super) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
         let version = bytes.try_get_u8().ok()?;
         let history = (bytes.try_get_u32().ok()?, bytes.try_get_u64().ok()?);
         let prefix_bytes = bytes.try_get_u16().ok()?;

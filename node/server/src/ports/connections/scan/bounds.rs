@@ -77,7 +77,7 @@ pub(crate) fn check_scan(rights: &Rights, scan: &Scan<'_>) -> Result<(), Denial>
     Bounds::of(scan).map_or(Ok(()), |own| check_range(rights, &own.start, &own.end))
 }
 
-pub(super) fn check_range(
+pub(crate) fn check_range(
     rights: &Rights,
     start: &Bound<Bytes>,
     end: &Bound<Bytes>,

@@ -1,0 +1,114 @@
+//! KELP.CHANGES: a watch of the client port, which waits as a blocking command does.
+
+use std::time::Duration;
+
+use kelp_raft::{Revision, Trimmed, TypedChange, Watched};
+use kelp_redis::own::changes::ChangesQuery;
+use kelp_redis::own::{KeyState, revision_reply};
+use kelp_redis::{Error, Kind, Reply, Result};
+use kelp_wire::Watch;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::RedisContext;
+use super::answer::BROKEN_READ;
+use super::clients::{Client, Interrupt};
+use super::execute::{Call, Executed};
+use super::long_trial::shortage_error;
+use super::registry::WAIT_MAX;
+use crate::ports::connections::change_reader::{ChangeFailure, ChangeReader};
+use crate::ports::connections::disk_read::Shortage;
+
+/// How often a majority confirms that nothing has changed. A node that is cut off then returns an
+/// error, so its client can continue on another.
+const CONFIRM_PERIOD: Duration = Duration::from_secs(2);
+
+impl RedisContext {
+    /// Returns `None` if `interrupt` is dropped first.
+    pub(super) async fn changes(
+        &self,
+        client: &Client,
+        call: &Call,
+        interrupt: oneshot::Receiver<Interrupt>,
+    ) -> Result<Option<Executed>> {
+        let query = ChangesQuery::parse(&call.request.commands[0])?;
+        let end = Instant::now() + query.wait.min(WAIT_MAX);
+        let watched = Watched {
+            database: call.database,
+            key: query.prefix,
+            is_prefix: true,
+        };
+        // The reply then includes the writes that were acknowledged before the call.
+        let newest = self.catch_up().await?;
+        let mut reader = ChangeReader {
+            port: &self.port,
+            watched: &watched,
+            after: query.after.map_or(newest, Revision::new),
+            bytes_max: Watch::default().page_bytes_max(),
+            takes_large: true,
+        };
+        if !query.wait.is_zero() {
+            client.details().is_blocked = true;
+            tokio::select! {
+                biased;
+                waited = self.wait_for_change(&mut reader, end) => waited?,
+                ending = interrupt => match ending {
+                    Ok(ending) => ending.into_result()?,
+                    Err(_) => return Ok(None),
+                },
+            }
+        }
+        let mut share = None;
+        let (changes, through) = reader.page(&mut share).await.map_err(error_of)?;
+        // The users are published before the changes of their entry, so this sees every earlier one.
+        let rights = self.rights_of(call.credential)?;
+        let checked = rights.check_request_in(call.database, &call.request);
+        checked.map_err(|missing| missing.error(rights.user()))?;
+        let entries = Reply::Array(changes.into_iter().map(entry).collect());
+        let mut executed =
+            call.answered(&Reply::Array(vec![revision_reply(through.get()), entries]));
+        if let Some(share) = share {
+            executed.reply = share.attach(executed.reply);
+        }
+        Ok(Some(executed))
+    }
+
+    async fn wait_for_change(&self, reader: &mut ChangeReader<'_>, end: Instant) -> Result<()> {
+        loop {
+            let left = end.saturating_duration_since(Instant::now());
+            if reader
+                .wait(left.min(CONFIRM_PERIOD))
+                .await
+                .map_err(error_of)?
+            {
+                return Ok(());
+            }
+            self.catch_up().await?;
+            if left <= CONFIRM_PERIOD {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn entry((change, kind): TypedChange) -> Reply {
+    let state = KeyState {
+        kind: kind.or(change.value.is_some().then_some(Kind::String)),
+        revision: change.revision.get(),
+        value: change.value,
+    };
+    state.entry(change.key)
+}
+
+fn error_of(failure: ChangeFailure) -> Error {
+    match failure {
+        ChangeFailure::Trimmed(Trimmed { kept_from }) => Error::new(format!(
+            "TRIMMED changes are kept from revision {kept_from} on; read the keys again with KELP.RANGE, and continue from its revision"
+        )),
+        ChangeFailure::NoMemory | ChangeFailure::Abandoned => shortage_error(Shortage::Busy),
+        ChangeFailure::Unreadable(error) => {
+            tracing::error!(%error, "a watch cannot read the state");
+            Error::of(BROKEN_READ)
+        }
+    }
+}

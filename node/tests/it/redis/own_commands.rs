@@ -1,0 +1,203 @@
+//! KELP.RANGE, KELP.GET, KELP.CHANGES, KELP.ONCE and conditions on a revision.
+
+use kelp_raft::OWN_COMMANDS_FEATURES;
+
+use super::*;
+
+/// The words of a reply, without brackets and quotes.
+fn words(wire: &mut Wire, line: &str) -> Vec<String> {
+    let reply = wire.ask(line).replace(['[', ']', '"'], "");
+    reply.split_whitespace().map(str::to_owned).collect()
+}
+
+fn revision(wire: &mut Wire, key: &str) -> String {
+    words(wire, &format!("KELP.GET {key}")).swap_remove(1)
+}
+
+/// The cursor of a page, and its entries without their revisions.
+fn page(wire: &mut Wire, arguments: &str) -> (String, String) {
+    let words = words(wire, &format!("KELP.RANGE {arguments}"));
+    let entries = words[2..].chunks(4);
+    let entries: Vec<_> = entries
+        .map(|entry| format!("{}={}:{}", entry[0], entry[1], entry[3]))
+        .collect();
+    (words[0].clone(), entries.join(" "))
+}
+
+#[test]
+fn a_range_has_bounds_an_order_and_pages() {
+    let (_cluster, mut wire) = alone();
+    wire.check("MSET a 1 b1 2 b3 4 c 5; SADD b2 m", "OK; :1");
+    for protocol in [2, 3] {
+        wire.ask(&format!("HELLO {protocol}"));
+        let whole = page(&mut wire, "a c WITHVALUES");
+        assert_eq!(whole.0, "nil");
+        assert_eq!(whole.1, "a=1:string b1=2:string b2=nil:set b3=4:string");
+        let arguments = "  PREFIX b REV LIMIT 2";
+        let (cursor, first) = page(&mut wire, arguments);
+        assert_eq!(first, "b3=nil:string b2=nil:set");
+        let second = page(&mut wire, &format!("{arguments} CURSOR {cursor}"));
+        assert_eq!(second, ("nil".to_owned(), "b1=nil:string".to_owned()));
+        wire.check_start(
+            &format!("KELP.RANGE c d CURSOR {cursor}"),
+            "-ERR invalid cursor",
+        );
+        wire.check_start(
+            &format!("KELP.RANGE a b REV CURSOR {cursor}"),
+            "-ERR invalid cursor",
+        );
+    }
+    assert_eq!(
+        words(&mut wire, "KELP.RANGE c d")[4],
+        revision(&mut wire, "c")
+    );
+    wire.check_start("KELP.RANGE c a", "-ERR the end is before the start");
+    wire.check_start("KELP.RANGE a c LIMIT 0", "-ERR LIMIT is from 1 to 10000");
+    wire.check_start("KELP.RANGE a c CURSOR 0", "-ERR invalid cursor");
+    wire.check("SELECT 1", "OK");
+    assert_eq!(page(&mut wire, "a z").1, "");
+}
+
+#[test]
+fn a_snapshot_keeps_its_state_on_its_node() {
+    let (_cluster, [mut wire, mut other, _]) = three();
+    wire.check("MSET a 1 b 2", "OK");
+    let arguments = "a z WITHVALUES SNAPSHOT LIMIT 1";
+    let next = format!("{arguments} CURSOR {}", page(&mut wire, arguments).0);
+    other.check("MSET b new c new", "OK");
+    other.check_start(&format!("KELP.RANGE {next}"), "-NOSNAPSHOT");
+    assert_eq!(
+        page(&mut wire, &next),
+        ("nil".to_owned(), "b=2:string".to_owned())
+    );
+    wire.check_start(&format!("KELP.RANGE {next}"), "-NOSNAPSHOT");
+}
+
+#[test]
+fn changes_continue_on_any_node() {
+    let (_cluster, [mut first, mut second, mut writer]) = three();
+    let start = words(&mut first, "KELP.CHANGES p/").swap_remove(0);
+    first.start(&format!("KELP.CHANGES p/ AFTER {start} BLOCK 0"));
+    writer.until("CLIENT LIST", "flags=b");
+    writer.check("SET other 1; SET p/a 1", "OK; OK");
+    let written = revision(&mut writer, "p/a");
+    let reply = first.next().unwrap().replace('"', "");
+    assert!(
+        reply.ends_with(&format!(" [[p/a 1 {written} string]]]")),
+        "{reply}"
+    );
+
+    writer.check("DEL p/a; RPUSH p/l x", ":1; :1");
+    let later = words(&mut second, &format!("KELP.CHANGES p/ AFTER {written}"));
+    let shown: Vec<_> = later[1..]
+        .chunks(4)
+        .map(|change| [&change[0], &change[1], &change[3]])
+        .collect();
+    assert_eq!(shown, [["p/a", "nil", "none"], ["p/l", "nil", "list"]]);
+    let quiet = words(
+        &mut first,
+        &format!("KELP.CHANGES p/ AFTER {} BLOCK 20", later[0]),
+    );
+    assert_eq!(quiet.len(), 1, "{quiet:?}");
+}
+
+#[test]
+fn a_wait_outlasts_the_changes_of_other_keys_and_a_late_reader_is_told() {
+    let (cluster, mut wire) = alone();
+    let start = words(&mut wire, "KELP.CHANGES p/").swap_remove(0);
+    wire.start(&format!("KELP.CHANGES p/ AFTER {start} BLOCK 0"));
+    let mut writer = cluster.wire(0);
+    writer.until("CLIENT LIST", "flags=b");
+    let value = vec![b'v'; 1 << 20];
+    for _ in 0..40 {
+        writer.send_words(&[b"SET", b"other", &value]);
+        writer.expect("OK");
+    }
+    writer.check("SET p/a 1", "OK");
+    assert!(wire.next().unwrap().contains("p/a"));
+    wire.check_start(
+        &format!("KELP.CHANGES p/ AFTER {start}"),
+        "-TRIMMED changes are kept from",
+    );
+}
+
+#[test]
+fn a_wait_ends_like_that_of_a_blocking_command() {
+    let (mut cluster, mut wires) = three();
+    let leader = cluster.wait_for_leader();
+    let (mut wire, admin) = (cluster.wire(leader), &mut wires[leader]);
+    let id = wire.ask("CLIENT ID").replace(':', "");
+    wire.start("KELP.CHANGES p/ BLOCK 0");
+    admin.until("CLIENT LIST", "flags=b");
+    admin.check(&format!("CLIENT UNBLOCK {id} ERROR"), ":1");
+    wire.expect_start("-UNBLOCKED");
+
+    wire.start("KELP.CHANGES p/ BLOCK 0");
+    admin.until("CLIENT LIST", "flags=b");
+    for other in (0..3).filter(|at| *at != leader) {
+        cluster.kill(other);
+    }
+    let reply = wire.next().unwrap();
+    assert!(
+        reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-TRYAGAIN"),
+        "{reply}"
+    );
+}
+
+#[test]
+fn a_write_runs_once_through_any_node_and_after_a_restart() {
+    let (mut cluster, mut old) = three();
+    for wire in &mut old {
+        wire.check("KELP.ONCE a INCR n; KELP.ONCE b HINCRBY h f 5", ":1; :5");
+    }
+    cluster.stop_all();
+    cluster.start_all();
+    for wire in &mut wires(&cluster) {
+        wire.check("KELP.ONCE a INCR n; GET n", ":1; 1");
+    }
+}
+
+#[test]
+fn a_revision_is_the_same_on_both_ports() {
+    let (cluster, mut wire) = alone();
+    let written = block_on(async { cluster.client(0).put("k", "one").await })
+        .unwrap()
+        .revision;
+    wire.check("KELP.GET k", &format!("[one {written} string]"));
+    let swap = format!("SET k two IFREV {written}");
+    wire.check(
+        &format!("{swap}; {swap}; DELEX k IFREV {written}"),
+        "OK; nil; :0",
+    );
+}
+
+#[test]
+fn a_transaction_refuses_what_it_cannot_contain() {
+    let (_cluster, mut wire) = alone();
+    for command in ["KELP.RANGE a z", "KELP.CHANGES p", "KELP.ONCE a CLIENT ID"] {
+        wire.check("MULTI; SET k v", "OK; QUEUED");
+        wire.check_start(command, "-ERR ");
+        wire.check_start("EXEC", "-EXECABORT");
+    }
+    wire.check("EXISTS k", ":0");
+}
+
+#[test]
+fn during_an_upgrade_reads_work_and_writes_wait() {
+    let features = KnownFeatures {
+        oldest: 1,
+        newest: OWN_COMMANDS_FEATURES - 1,
+    };
+    let (_cluster, mut wire) = alone_with(ClusterOptions::with(|options| {
+        options.features = Some(features);
+    }));
+    wire.until("CONFIG SET maxmemory 0", "OK");
+    let refusal = "-TRYAGAIN this command needs feature version 13";
+    for line in ["SET k v IFREV 0", "DELEX k IFREV 1", "KELP.ONCE a INCR n"] {
+        wire.check_start(line, refusal);
+    }
+    wire.check("KELP.GET k; SET k ifrev", "[nil 0 none]; OK");
+    assert_eq!(page(&mut wire, "a z").1, "k=nil:string");
+    wire.check("MULTI", "OK");
+    wire.check_start("KELP.GET k", refusal);
+}
