@@ -3,15 +3,12 @@
 //! `cargo run --example lock -- 127.0.0.1:4800`, while `cargo run --release -- dev` runs.
 //!
 //! The lock is a key with a TTL, so it is released when its holder dies. A holder that was only
-//! paused may still write after that. Each write is therefore conditional on the lock's revision
-//! (the *fencing token*), and a late write has no effect.
+//! paused may still write after that. Each write is therefore conditional on the lock, and a
+//! late write has no effect.
 
 use std::time::Duration;
 
-use kelp_client::{
-    Client, ClientError, Condition, Operation, RequestOptions, Revision, Swapped, Transaction,
-    WatchOptions,
-};
+use kelp_client::{Client, ClientError, Lock, Operation};
 
 const LOCK: &str = "example/lock";
 const BALANCE: &str = "example/balance";
@@ -19,57 +16,14 @@ const BALANCE: &str = "example/balance";
 /// Long enough to do something, and short enough to wait for when a holder dies.
 const TTL: Duration = Duration::from_secs(5);
 
-/// A lock that is held, as far as its holder knows.
-struct Lock {
-    client: Client,
-    token: Revision,
-}
-
-impl Lock {
-    /// Waits until the lock is free, and takes it.
-    async fn acquire(client: &Client, holder: &str) -> Result<Self, ClientError> {
-        let options = RequestOptions::ttl(TTL);
-        loop {
-            let value = Some(holder.as_bytes());
-            let taken = client.swap(LOCK.as_bytes(), Condition::Absent, value, &options);
-            match taken.await? {
-                Swapped::Done(written) => {
-                    return Ok(Self {
-                        client: client.clone(),
-                        token: written.revision,
-                    });
-                }
-                Swapped::NotMet { revision } => {
-                    // The watch reports every change after this revision, so none is missed.
-                    let mut watch = client.watch(WatchOptions::key(LOCK).after(revision));
-                    watch.next().await?;
-                }
-            }
-        }
-    }
-
-    /// Writes if the lock is still held; false when it was lost.
-    async fn write(&self, key: &str, value: &str) -> Result<bool, ClientError> {
-        let transaction = Transaction::new()
-            .when(LOCK, Condition::Revision(self.token))
-            .then(Operation::put(key, value));
-        Ok(self.client.transact(&transaction).await?.succeeded)
-    }
-
-    async fn release(self) -> Result<(), ClientError> {
-        let held = Condition::Revision(self.token);
-        self.client.delete_if(LOCK, held).await?;
-        Ok(())
-    }
-}
-
 /// A read-modify-write of the balance, which is correct only under the lock.
-async fn deposit(client: &Client, holder: &str, times: u32) -> Result<(), ClientError> {
+async fn deposit(client: &Client, times: u32) -> Result<(), ClientError> {
     let mut done = 0;
     while done < times {
-        let lock = Lock::acquire(client, holder).await?;
-        let before = balance(client).await?;
-        if lock.write(BALANCE, &(before + 1).to_string()).await? {
+        let lock = Lock::acquire(client, LOCK, TTL).await?;
+        let after = (balance(client).await? + 1).to_string();
+        let write = lock.transaction().then(Operation::put(BALANCE, &after));
+        if client.transact(&write).await?.succeeded {
             done += 1;
         }
         lock.release().await?;
@@ -86,12 +40,12 @@ async fn balance(client: &Client) -> Result<u32, ClientError> {
 /// Three holders, ten deposits each. Returns the balance: 30.
 pub(crate) async fn run(client: Client) -> Result<u32, ClientError> {
     client.delete(BALANCE).await?;
-    let (ann, ben, eve) = tokio::join!(
-        deposit(&client, "ann", 10),
-        deposit(&client, "ben", 10),
-        deposit(&client, "eve", 10),
+    let (first, second, third) = tokio::join!(
+        deposit(&client, 10),
+        deposit(&client, 10),
+        deposit(&client, 10),
     );
-    ann.and(ben).and(eve)?;
+    first.and(second).and(third)?;
     balance(&client).await
 }
 

@@ -233,6 +233,15 @@ impl Client {
         self.expire_with(key, &options).await
     }
 
+    /// As [`Client::expire`], with a TTL.
+    pub async fn expire_after(
+        &self,
+        key: impl AsRef<[u8]>,
+        ttl: Duration,
+    ) -> Result<bool, ClientError> {
+        self.expire(key, Expiry::After(ttl)).await
+    }
+
     /// As [`Client::expire`], with options that include the expiry.
     pub async fn expire_with(
         &self,
@@ -257,9 +266,26 @@ impl Client {
         Scan::new(self.clone(), options)
     }
 
-    /// Creates a watch. Nothing is sent until the first changes are requested.
+    /// Creates a watch. Nothing is sent until the first changes are requested; see [`Watch::begin`].
     pub fn watch(&self, options: WatchOptions) -> Watch {
         Watch::new(self.clone(), options)
+    }
+
+    /// Watches a key. Every write after this call is reported.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn watch_key(&self, key: impl AsRef<[u8]>) -> Result<Watch, ClientError> {
+        self.watch(WatchOptions::of_key(key)).begin().await
+    }
+
+    /// As [`Client::watch_key`], for the keys that begin with `prefix`.
+    pub async fn watch_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, ClientError> {
+        self.watch(WatchOptions::of_prefix(prefix)).begin().await
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        self.inner.rng.next_u64()
     }
 
     /// One node's view of the cluster, as JSON text.

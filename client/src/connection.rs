@@ -21,6 +21,8 @@ mod in_flight;
 mod liveness;
 mod reply;
 mod shared;
+#[cfg_attr(not(feature = "tls"), path = "connection/without_tls.rs")]
+mod tls;
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -31,8 +33,6 @@ use std::time::Duration;
 use kelp_wire::{
     ClusterId, Executed, ExtendedRequest, FrameError, HelloReply, Request, RequestError,
 };
-use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
 use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
 
@@ -40,6 +40,7 @@ use crate::transport::Transport;
 use shared::Shared;
 
 pub use reply::{LeaderAddress, Reply};
+pub use tls::Tls;
 
 /// How a connection is opened and bounded.
 #[derive(Clone, Debug)]
@@ -72,15 +73,6 @@ impl Default for ConnectionOptions {
             silence_max: Duration::from_secs(5),
         }
     }
-}
-
-/// TLS for a connection.
-#[derive(Clone, Debug)]
-pub struct Tls {
-    /// Trusted roots, identity and versions; made by the caller.
-    pub config: Arc<ClientConfig>,
-    /// The name that the node's certificate must carry; the host of the endpoint by default.
-    pub server_name: Option<ServerName<'static>>,
 }
 
 /// A name and its password. It is sent only over TLS or to a loopback address; see
@@ -370,7 +362,7 @@ pub enum ConnectError {
         source: std::io::Error,
     },
     /// The TLS handshake failed.
-    #[error("TLS with {address} failed: {}", tls_text(source))]
+    #[error("TLS with {address} failed: {}", tls::text(source))]
     Tls {
         /// The "host:port" dialled.
         address: String,
@@ -423,9 +415,7 @@ impl ConnectError {
                 reason: CloseReason::Tls { .. },
                 ..
             } => Some(kelp_wire::Status::Refused),
-            Self::Tls { source, .. } if tls_fault(source).is_some() => {
-                Some(kelp_wire::Status::Refused)
-            }
+            Self::Tls { source, .. } if tls::is_fault(source) => Some(kelp_wire::Status::Refused),
             Self::Unreachable { .. }
             | Self::Tls { .. }
             | Self::TimedOut { .. }
@@ -434,27 +424,4 @@ impl ConnectError {
             | Self::WrongPort { .. } => None,
         }
     }
-}
-
-/// A TLS error in plain words.
-fn tls_text(error: &std::io::Error) -> String {
-    use rustls::CertificateError::{BadSignature, Other, UnknownIssuer};
-    match tls_fault(error) {
-        // Two CAs of a cluster have the same name, so the certificate of the unknown one fails
-        // with a bad signature.
-        Some(rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer)) => format!(
-            "no CA that this client trusts has signed the node's certificate (if the cluster has a \
-             new CA, add it to the client's ca.crt): {error}"
-        ),
-        // rustls prints the error of a custom verifier in its debug form.
-        Some(rustls::Error::InvalidCertificate(Other(other))) => {
-            format!("invalid peer certificate: {other}")
-        }
-        _ => error.to_string(),
-    }
-}
-
-/// The TLS error inside `error`; `None` for a failure of the underlying socket.
-fn tls_fault(error: &std::io::Error) -> Option<&rustls::Error> {
-    error.get_ref()?.downcast_ref()
 }

@@ -24,6 +24,9 @@
 //! # }
 //! ```
 //!
+//! [`Lock`] and [`Election`] coordinate processes. [`Client::command`] runs Redis commands. The
+//! default feature `tls` can be turned off.
+//!
 //! Each call is a debug-level `tracing` span, with an event for each retryable failure.
 //!
 //! Each connection runs as one task on the tokio runtime that opened it.
@@ -32,13 +35,18 @@
 
 mod client;
 mod connection;
+mod election;
 mod endpoint;
+mod entry;
 mod error;
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "tls"))]
 mod guide;
+mod lock;
 mod options;
 mod race;
+mod redis;
 mod scan;
+#[cfg(feature = "tls")]
 mod tls_files;
 mod transaction;
 mod transport;
@@ -51,14 +59,18 @@ pub use connection::{
     CallError, CloseReason, ConnectError, Connection, ConnectionOptions, LeaderAddress, Login,
     NOT_THE_CLIENT_PORT, PendingReply, Reply, Tls,
 };
+pub use election::{Election, Leader};
+pub use entry::{Content, Entry, Event, Events};
 pub use error::ClientError;
 pub use kelp_wire as wire;
 pub use kelp_wire::{
     ClusterId, CollectionType, Condition, Consistency, Executed, Expiry, NodeId, Operation,
-    Revision, SessionToken, Status, Typed,
+    Revision, SessionToken, Status, Step, Typed,
 };
+pub use lock::{Lock, LockOptions};
 pub use options::{RequestOptions, ScanOptions, ScanRange, WatchOptions, WatchedKeys};
+pub use redis::{FromRedis, RedisError, RedisValue};
 pub use scan::{Scan, ScanPage, ScanRecord};
-pub use transaction::Transaction;
+pub use transaction::{OwnedTransaction, Transaction};
 pub use transport::{BoxStream, ByteStream, Datagrams, Listener, TokioTransport, Transport};
 pub use watch::{Change, Changes, Watch};

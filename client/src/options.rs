@@ -95,6 +95,16 @@ impl WatchOptions {
         }
     }
 
+    /// As [`WatchOptions::key`], with a copy of the key.
+    pub fn of_key(key: impl AsRef<[u8]>) -> Self {
+        Self::key(Bytes::copy_from_slice(key.as_ref()))
+    }
+
+    /// As [`WatchOptions::prefix`], with a copy of the prefix.
+    pub fn of_prefix(prefix: impl AsRef<[u8]>) -> Self {
+        Self::prefix(Bytes::copy_from_slice(prefix.as_ref()))
+    }
+
     /// Starts the watch after this revision.
     #[must_use]
     pub fn after(self, revision: Revision) -> Self {
@@ -125,4 +135,25 @@ pub struct ScanOptions {
     pub snapshot: bool,
     /// Options of the request for each page; the timeout is per page.
     pub request: RequestOptions,
+}
+
+impl ScanOptions {
+    /// The keys that begin with `prefix`.
+    pub fn prefix(prefix: impl AsRef<[u8]>) -> Self {
+        Self {
+            range: ScanRange::Prefix(Bytes::copy_from_slice(prefix.as_ref())),
+            ..Self::default()
+        }
+    }
+
+    /// The keys from `start` up to `end`, which is excluded.
+    pub fn between(start: impl AsRef<[u8]>, end: impl AsRef<[u8]>) -> Self {
+        Self {
+            range: ScanRange::Between {
+                start: Bytes::copy_from_slice(start.as_ref()),
+                end: Some(Bytes::copy_from_slice(end.as_ref())),
+            },
+            ..Self::default()
+        }
+    }
 }

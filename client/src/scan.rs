@@ -15,6 +15,7 @@ use kelp_wire::{
 
 use crate::client::{Client, PrivateLane};
 use crate::connection::Reply;
+use crate::entry::Entry;
 use crate::error::{ClientError, unexpected};
 use crate::options::{ScanOptions, ScanRange};
 
@@ -64,7 +65,28 @@ impl Scan {
     }
 
     /// Reads the next page; `None` after the last. May be called again after an error. Cancel-safe:
-    /// a page that was not returned is read again. Collections are skipped.
+    /// a page that was not returned is read again.
+    ///
+    /// # Errors
+    /// As for any read; see [`ClientError`].
+    pub async fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, ClientError> {
+        let page = self.advance(true).await?;
+        Ok(page.map(|page| page.into_iter().map(Entry::from).collect()))
+    }
+
+    /// Reads all remaining pages.
+    ///
+    /// # Errors
+    /// As for any read; see [`ClientError`]. The pages before the error are lost.
+    pub async fn entries(&mut self) -> Result<Vec<Entry>, ClientError> {
+        let mut entries = Vec::new();
+        while let Some(page) = self.next_entries().await? {
+            entries.extend(page);
+        }
+        Ok(entries)
+    }
+
+    /// As [`Scan::next_entries`], but it skips collections.
     ///
     /// # Errors
     /// As for any read; see [`ClientError`].

@@ -13,6 +13,7 @@ use kelp_wire::{ExtendedRequest, Revision, Status, Typed, Watch as WireWatch, Wa
 use tokio::time::sleep;
 
 use crate::client::Client;
+use crate::entry::{Event, Events};
 use crate::error::{ClientError, unexpected};
 use crate::options::{RequestOptions, WatchOptions, WatchedKeys};
 
@@ -72,8 +73,38 @@ impl Watch {
     /// are not kept any more: read everything again, as with [`Scan::revision`](crate::Scan::revision). After any
     /// other error the same changes may be asked for again.
     pub async fn next(&mut self) -> Result<Changes, ClientError> {
+        self.next_typed().await.map(without_types)
+    }
+
+    /// Waits for the next changes, also through outages. Unlike [`Watch::next`], it tells a
+    /// collection from a deletion, and returns only once there is a change. Cancel-safe.
+    ///
+    /// # Errors
+    /// As [`Watch::next`].
+    pub async fn next_events(&mut self) -> Result<Events, ClientError> {
         loop {
-            match self.try_next().await {
+            let (changes, revision) = self.next_typed().await?;
+            if !changes.is_empty() {
+                let events = changes.into_iter().map(Event::from).collect();
+                return Ok(Events { events, revision });
+            }
+        }
+    }
+
+    /// Fixes the start of a watch that has no start revision, so that it reports every later write.
+    ///
+    /// # Errors
+    /// As for any read; see [`ClientError`].
+    pub async fn begin(mut self) -> Result<Self, ClientError> {
+        if self.options.after.is_none() {
+            self.try_next_typed().await?;
+        }
+        Ok(self)
+    }
+
+    async fn next_typed(&mut self) -> Result<(Vec<Typed<Change>>, Revision), ClientError> {
+        loop {
+            match self.try_next_typed().await {
                 Err(ClientError::Unavailable { reason, .. }) if self.has_begun => {
                     tracing::debug!(%reason, "the watch waits for a node");
                     sleep(PAUSE).await;
@@ -89,9 +120,7 @@ impl Watch {
     /// # Errors
     /// As [`Watch::next`].
     pub async fn try_next(&mut self) -> Result<Changes, ClientError> {
-        let (changes, revision) = self.try_next_typed().await?;
-        let changes = changes.into_iter().map(|(change, _)| change).collect();
-        Ok(Changes { changes, revision })
+        self.try_next_typed().await.map(without_types)
     }
 
     /// As [`Watch::try_next`], with the type of each key that now holds a collection. Also returns
@@ -146,4 +175,9 @@ impl Watch {
             Some((next, watch))
         })
     }
+}
+
+fn without_types((changes, revision): (Vec<Typed<Change>>, Revision)) -> Changes {
+    let changes = changes.into_iter().map(|(change, _)| change).collect();
+    Changes { changes, revision }
 }

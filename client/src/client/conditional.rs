@@ -10,7 +10,7 @@ use crate::connection::Reply;
 use crate::error::ClientError;
 use crate::options::RequestOptions;
 use crate::transaction::Transaction;
-use crate::{Condition, Operation};
+use crate::{Condition, Operation, Step};
 
 /// The result of a conditional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub struct Transacted {
 pub enum Outcome {
     /// The key was set.
     Put,
-    /// The result of a get.
+    /// The result of a get, or the record that an increment leaves.
     Found(Option<Record>),
     /// The result of a delete.
     Deleted {
@@ -84,6 +84,18 @@ impl Client {
             .await
     }
 
+    /// As [`Client::put_if`], with options.
+    pub async fn put_if_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        condition: Condition<'_>,
+        value: impl AsRef<[u8]>,
+        options: &RequestOptions,
+    ) -> Result<Swapped, ClientError> {
+        self.swap(key.as_ref(), condition, Some(value.as_ref()), options)
+            .await
+    }
+
     /// Removes a key if `condition` holds. An already absent key counts as removed.
     ///
     /// # Errors
@@ -95,6 +107,16 @@ impl Client {
     ) -> Result<Swapped, ClientError> {
         let options = RequestOptions::default();
         self.swap(key.as_ref(), condition, None, &options).await
+    }
+
+    /// As [`Client::delete_if`], with options.
+    pub async fn delete_if_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        condition: Condition<'_>,
+        options: &RequestOptions,
+    ) -> Result<Swapped, ClientError> {
+        self.swap(key.as_ref(), condition, None, options).await
     }
 
     /// If `condition` holds, sets a key, or removes it when `value` is `None`.
@@ -209,9 +231,10 @@ impl Client {
         options: &RequestOptions,
     ) -> Result<Transacted, ClientError> {
         let body = transaction.encode().map_err(ClientError::Invalid)?;
+        let transaction = kelp_wire::Transaction::new(&body).expect("it was encoded just now");
         let request = Request::Txn {
             database: options.database,
-            transaction: kelp_wire::Transaction::new(&body).expect("it was encoded just now"),
+            transaction,
             options: WriteOptions::default(),
         };
         let reply = self.call(request, options).await?;
@@ -219,24 +242,33 @@ impl Client {
     }
 }
 
-fn transacted(reply: &Reply, transaction: &Transaction<'_>) -> Option<Transacted> {
+fn transacted(reply: &Reply, transaction: kelp_wire::Transaction<'_>) -> Option<Transacted> {
     let answer = TransactionReply::decode(&reply.value)?;
-    let operations = transaction.operations(answer.succeeded);
-    if reply.status != Status::Ok || operations.len() != answer.results.len() {
+    let steps = if answer.succeeded {
+        transaction.then
+    } else {
+        transaction.otherwise
+    };
+    if reply.status != Status::Ok || steps.count() != answer.results.len() {
         return None;
     }
-    let results = operations.iter().zip(&answer.results);
-    let results = results.map(|(operation, result)| {
+    let results = steps.steps().zip(&answer.results).map(|(step, result)| {
         let existed = result.status == Status::Ok;
-        Some(match operation {
-            Operation::Put { .. } => Outcome::Put,
-            Operation::Delete { .. } => Outcome::Deleted { existed },
-            Operation::Get { .. } => Outcome::Found(existed.then(|| Record {
+        let found = || {
+            Outcome::Found(existed.then(|| Record {
                 value: owned(&reply.value, result.value),
                 revision: result.revision,
                 time_left: None,
                 token: reply.token,
-            })),
+            }))
+        };
+        let Step::Operation(operation) = step else {
+            return Some(found());
+        };
+        Some(match operation {
+            Operation::Put { .. } => Outcome::Put,
+            Operation::Delete { .. } => Outcome::Deleted { existed },
+            Operation::Get { .. } => found(),
             Operation::Expire { .. } => Outcome::Expired { existed },
             Operation::DeleteRange { .. } => Outcome::RangeDeleted {
                 keys: u32::from_be_bytes(result.value.try_into().ok()?),

@@ -7,9 +7,7 @@ use kelp_wire::{
     ExtendedRequest, FEATURE_LARGE_VALUES, FEATURE_REDIS, FEATURE_STOP_NOTICE, FrameFault,
     HELLO_VERSION, Hello, HelloReply, Request, Status,
 };
-use rustls::pki_types::ServerName;
 use tokio::time::{Instant, timeout_at};
-use tokio_rustls::TlsConnector;
 
 use super::driver::Driver;
 use super::shared::Shared;
@@ -174,23 +172,9 @@ async fn dial(
     let Some(tls) = &options.tls else {
         return Ok(stream);
     };
-    let failed = |source| ConnectError::Tls {
+    let secured = tls.connect(address, stream).await;
+    secured.map_err(|source| ConnectError::Tls {
         address: address.to_owned(),
         source,
-    };
-    let name = match &tls.server_name {
-        Some(name) => name.clone(),
-        None => host_of(address).map_err(failed)?,
-    };
-    let connector = TlsConnector::from(Arc::clone(&tls.config));
-    let stream = connector.connect(name, stream).await.map_err(failed)?;
-    Ok(Box::new(stream))
-}
-
-/// The host part of "host:port", also of "[v6]:port".
-fn host_of(address: &str) -> std::io::Result<ServerName<'static>> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    ServerName::try_from(host.to_owned())
-        .map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidInput, error))
+    })
 }

@@ -1,6 +1,6 @@
 //! Key expiry: a TTL or an absolute time.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::{EXPIRY_MILLIS_MAX, RequestError};
 
@@ -28,6 +28,16 @@ pub enum Expiry {
 }
 
 impl Expiry {
+    /// Expires at this time, rounded up to a millisecond.
+    pub fn at(time: SystemTime) -> Self {
+        let since = time
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        // The wire has no deadline of 0.
+        let millis = since.as_nanos().div_ceil(1_000_000).max(1);
+        Self::At(u64::try_from(millis).unwrap_or(u64::MAX))
+    }
+
     /// The wire value in milliseconds, if any.
     fn millis(self) -> Option<u64> {
         match self {

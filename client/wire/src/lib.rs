@@ -71,7 +71,7 @@ pub use limits::{
     SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, VALUE_BYTES_MAX,
 };
 pub use opcode::Opcode;
-pub use operation::{Operation, Operations};
+pub use operation::{Operation, Operations, Step};
 pub use options::{Consistency, ReadOptions, Session, WriteOptions};
 pub use redis_commands::RedisCommands;
 pub use request::{

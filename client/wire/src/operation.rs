@@ -10,6 +10,7 @@ const PUT: u8 = 0x02;
 const GET: u8 = 0x03;
 const DELETE: u8 = 0x04;
 const EXPIRE: u8 = 0x0C;
+const INCREMENT: u8 = 0x0D;
 const DELETE_RANGE: u8 = 0x12;
 
 /// One operation. A batch allows only puts and deletes; a transaction allows all.
@@ -84,6 +85,13 @@ impl<'a> Operation<'a> {
     }
 
     /// The encoded expiry, which is the only item value that cannot be borrowed.
+    /// Adds to the decimal integer in a key; an absent key counts as 0. Only a transaction takes it:
+    /// in `kelp-client`, that is an `OwnedTransaction`.
+    pub fn increment(key: &'a (impl AsRef<[u8]> + ?Sized), delta: i64) -> Step<'a> {
+        let key = key.as_ref();
+        Step::Increment { key, delta }
+    }
+
     fn operand(&self) -> [u8; EXPIRY_BYTES] {
         match self {
             Self::Expire { expiry, .. } => expiry.to_operand(),
@@ -132,6 +140,98 @@ impl<'a> Operation<'a> {
     }
 }
 
+/// One step of a transaction. It includes those that [`Operation`] lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Step<'a> {
+    /// A step that every release knows.
+    Operation(Operation<'a>),
+    /// Adds to a number. It needs feature version 13.
+    Increment {
+        /// The key.
+        key: &'a [u8],
+        /// The amount to add.
+        delta: i64,
+    },
+}
+
+impl<'a> From<Operation<'a>> for Step<'a> {
+    fn from(operation: Operation<'a>) -> Self {
+        Self::Operation(operation)
+    }
+}
+
+impl<'a> Step<'a> {
+    /// Its key and its value, or the two ends of its range.
+    #[doc(hidden)]
+    pub fn bytes(self) -> (&'a [u8], &'a [u8]) {
+        match self {
+            Self::Operation(Operation::Put { key, value }) => (key, value),
+            Self::Operation(Operation::DeleteRange { start, end }) => (start, end),
+            _ => (self.key().unwrap_or_default(), &[]),
+        }
+    }
+
+    /// The same step with other [`Step::bytes`].
+    #[doc(hidden)]
+    pub fn with_bytes<'b>(self, key: &'b [u8], value: &'b [u8]) -> Step<'b> {
+        Step::Operation(match self {
+            Self::Increment { delta, .. } => return Step::Increment { key, delta },
+            Self::Operation(Operation::Put { .. }) => Operation::Put { key, value },
+            Self::Operation(Operation::Get { .. }) => Operation::Get { key },
+            Self::Operation(Operation::Delete { .. }) => Operation::Delete { key },
+            Self::Operation(Operation::Expire { expiry, .. }) => Operation::Expire { key, expiry },
+            Self::Operation(Operation::DeleteRange { .. }) => Operation::delete_range(key, value),
+        })
+    }
+
+    /// Appends a list of steps.
+    pub(crate) fn encode_list(steps: &[Step<'_>], out: &mut BytesMut) -> Result<(), RequestError> {
+        let operands: Vec<_> = steps.iter().map(Step::operand).collect();
+        let items = steps
+            .iter()
+            .zip(&operands)
+            .map(|(step, operand)| match step {
+                Step::Operation(operation) => operation.item(operand),
+                Step::Increment { key, .. } => Item {
+                    kind: INCREMENT,
+                    key,
+                    value: &operand[..size_of::<i64>()],
+                },
+            });
+        encode_items(items, out)
+    }
+
+    pub(crate) fn key(&self) -> Option<&'a [u8]> {
+        match self {
+            Self::Operation(operation) => operation.key(),
+            Self::Increment { key, .. } => Some(key),
+        }
+    }
+
+    fn operand(&self) -> [u8; EXPIRY_BYTES] {
+        match self {
+            Self::Operation(operation) => operation.operand(),
+            Self::Increment { delta, .. } => {
+                let mut operand = [0; EXPIRY_BYTES];
+                operand[..size_of::<i64>()].copy_from_slice(&delta.to_be_bytes());
+                operand
+            }
+        }
+    }
+
+    fn read(item: Item<'a>) -> Option<Self> {
+        if item.kind != INCREMENT {
+            return Operation::read(item).map(Self::Operation);
+        }
+        let delta = i64::from_be_bytes(item.value.try_into().ok()?);
+        Some(Self::Increment {
+            key: item.key,
+            delta,
+        })
+    }
+}
+
 /// An encoded list of operations. Invariant: every operation decodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operations<'a> {
@@ -143,7 +243,7 @@ impl<'a> Operations<'a> {
     /// Reads a list that takes up all of `bytes`; `None` when it is malformed.
     pub fn new(bytes: &'a [u8]) -> Option<Self> {
         let (operations, rest) = Self::split(bytes)?;
-        rest.is_empty().then_some(operations)
+        (rest.is_empty() && operations.iter().count() == operations.count()).then_some(operations)
     }
 
     /// Appends the encoded list of `operations`.
@@ -174,10 +274,15 @@ impl<'a> Operations<'a> {
         self.items.iter().filter_map(Operation::read)
     }
 
+    /// Like [`Operations::iter`], which leaves out the increments of a transaction.
+    pub fn steps(&self) -> impl Iterator<Item = Step<'a>> + use<'a> {
+        self.items.iter().filter_map(Step::read)
+    }
+
     /// Splits a list off the start of `bytes`.
     pub(crate) fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (items, rest) = Items::split(bytes)?;
-        let are_known = items.iter().all(|item| Operation::read(item).is_some());
+        let are_known = items.iter().all(|item| Step::read(item).is_some());
         let bytes = &bytes[..bytes.len() - rest.len()];
         are_known.then_some((Self { bytes, items }, rest))
     }

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 
 use crate::condition::{Comparison, Operand};
 use crate::item::{Item, Items, encode_items};
-use crate::{Operation, Operations, RequestError, Revision, Status};
+use crate::{Operation, Operations, RequestError, Revision, Status, Step};
 
 const OTHERWISE: u8 = 0;
 const THEN: u8 = 1;
@@ -52,6 +52,30 @@ impl<'a> Transaction<'a> {
         otherwise: &[Operation<'_>],
         out: &mut BytesMut,
     ) -> Result<(), RequestError> {
+        Self::encode_comparisons(comparisons, out)?;
+        Operations::encode(then, out)?;
+        Operations::encode(otherwise, out)
+    }
+
+    /// Like [`Transaction::encode`], with any steps.
+    ///
+    /// # Errors
+    /// As [`Transaction::encode`].
+    pub fn encode_steps(
+        comparisons: &[Comparison<'_>],
+        then: &[Step<'_>],
+        otherwise: &[Step<'_>],
+        out: &mut BytesMut,
+    ) -> Result<(), RequestError> {
+        Self::encode_comparisons(comparisons, out)?;
+        Step::encode_list(then, out)?;
+        Step::encode_list(otherwise, out)
+    }
+
+    fn encode_comparisons(
+        comparisons: &[Comparison<'_>],
+        out: &mut BytesMut,
+    ) -> Result<(), RequestError> {
         let operands: Vec<_> = comparisons
             .iter()
             .map(|comparison| Operand::of(&comparison.condition))
@@ -62,9 +86,7 @@ impl<'a> Transaction<'a> {
             key: comparison.key,
             value: operand.as_bytes(),
         });
-        encode_items(items, out)?;
-        Operations::encode(then, out)?;
-        Operations::encode(otherwise, out)
+        encode_items(items, out)
     }
 
     /// The encoded transaction.
@@ -84,8 +106,8 @@ impl<'a> Transaction<'a> {
 
     /// Whether both branches only read.
     pub fn is_read_only(&self) -> bool {
-        let mut operations = self.then.iter().chain(self.otherwise.iter());
-        operations.all(|operation| matches!(operation, Operation::Get { .. }))
+        let mut operations = self.then.steps().chain(self.otherwise.steps());
+        operations.all(|step| matches!(step, Step::Operation(Operation::Get { .. })))
     }
 }
 

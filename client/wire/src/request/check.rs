@@ -6,7 +6,7 @@ use super::Request;
 use crate::options::{RawOptions, tag};
 use crate::{
     CURSOR_BYTES_MAX, FrameLimits, ITEM_COUNT_MAX, LARGE_VALUE_BYTES_MAX, Opcode, Operation,
-    Operations, OptionFault, RequestError, Transaction,
+    Operations, OptionFault, RequestError, Step, Transaction,
 };
 
 /// Checks the lengths of key and value.
@@ -100,11 +100,11 @@ pub(super) fn check_request(
 
 fn check_operations(operations: &Operations<'_>, limits: &FrameLimits) -> Result<(), RequestError> {
     check_count(operations.count())?;
-    for operation in operations.iter() {
-        if let Operation::Expire { expiry, .. } = operation {
+    for operation in operations.steps() {
+        if let Step::Operation(Operation::Expire { expiry, .. }) = operation {
             expiry.check()?;
         }
-        if let Operation::DeleteRange { start, end } = operation {
+        if let Step::Operation(Operation::DeleteRange { start, end }) = operation {
             check_key_length(start, limits.key_bytes_max)?;
             check_key_length(end, limits.key_bytes_max)?;
             // An empty end means the end of the database. An empty range is allowed.

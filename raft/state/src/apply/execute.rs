@@ -26,6 +26,7 @@ use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
 use crate::access::is_allowed;
 use crate::changes::Change;
+use crate::features::OWN_COMMANDS_FEATURES;
 use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by};
 use crate::model::{
     CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
@@ -152,6 +153,11 @@ impl Execution<'_> {
             Ok(operation) => operation,
             Err(error) => return Ok(CommandReply::of(refusal(error))),
         };
+        if self.features < OWN_COMMANDS_FEATURES
+            && matches!(operation, OperationRef::Transaction(steps) if steps.has_increment())
+        {
+            return Ok(CommandReply::of(ReplyStatus::Malformed));
+        }
         if let Some(user) = self.access.restricted_user()
             && !is_allowed(&user.rights, command.head.database, &operation)
         {

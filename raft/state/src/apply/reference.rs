@@ -252,6 +252,11 @@ impl ReferenceModel {
         let Ok(operation) = OperationRef::decode(command) else {
             return CommandReply::of(ReplyStatus::UnknownOpcode);
         };
+        if self.features < 13
+            && matches!(operation, OperationRef::Transaction(steps) if steps.has_increment())
+        {
+            return CommandReply::of(ReplyStatus::Malformed);
+        }
         let needs_dates = matches!(
             operation,
             OperationRef::SetUnixOffset { .. }

@@ -46,7 +46,7 @@ impl TransactionBuilder {
         Ok(())
     }
 
-    /// Adds a get, put, delete, expire or range delete to run if all comparisons hold.
+    /// Adds a get, put, delete, increment, expire or range delete to run if all comparisons hold.
     ///
     /// # Errors
     /// See [`compare`](Self::compare), and for panics.
@@ -123,6 +123,12 @@ impl<'a> TransactionRef<'a> {
         parts.iter()
     }
 
+    /// Whether it has a step that needs [`crate::OWN_COMMANDS_FEATURES`].
+    pub fn has_increment(&self) -> bool {
+        let mut steps = self.operations(true).chain(self.operations(false));
+        steps.any(|step| matches!(step, OperationRef::Increment { .. }))
+    }
+
     /// Reads the body of a command, to the end.
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, OperationError> {
         let mut reader = SliceReader::new(bytes, "transaction");
@@ -152,6 +158,7 @@ fn is_allowed(opcode: CommandOpcode) -> bool {
         CommandOpcode::GET
             | CommandOpcode::PUT
             | CommandOpcode::DELETE
+            | CommandOpcode::INCREMENT
             | CommandOpcode::EXPIRE
             | CommandOpcode::DELETE_RANGE
     )

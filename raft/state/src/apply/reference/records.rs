@@ -166,24 +166,33 @@ impl ReferenceModel {
         let holds = transaction
             .comparisons()
             .all(|(key, condition)| self.meets(database, key, condition));
-        // Only a range can fail midway. A copy for every transaction would be slow on long logs.
-        let is_range = |step| matches!(step, OperationRef::DeleteRange { .. });
-        let has_range = transaction.operations(holds).any(is_range);
-        let before = has_range.then(|| (self.records.clone(), self.visits.clone()));
+        // Only these can fail midway. A copy for every transaction would be slow on long logs.
+        let may_fail = |step| {
+            matches!(
+                step,
+                OperationRef::DeleteRange { .. } | OperationRef::Increment { .. }
+            )
+        };
+        let needs_copy = transaction.operations(holds).any(may_fail);
+        let before = needs_copy.then(|| (self.records.clone(), self.visits.clone()));
         let mut value = vec![u8::from(holds)];
         for operation in transaction.operations(holds) {
             let reply = match operation {
                 OperationRef::DeleteRange { first, end, .. } => {
                     let reply = self.delete_range(database, 1_000, first, end, revision);
                     if reply.value.len() > 4 {
-                        (self.records, self.visits) = before.expect("it has a range");
-                        self.changes.clear();
-                        return CommandReply::of(ReplyStatus::TransactionTooLarge);
+                        CommandReply::of(ReplyStatus::TransactionTooLarge)
+                    } else {
+                        reply
                     }
-                    reply
                 }
                 operation => self.change(database, &operation, revision),
             };
+            if !matches!(reply.status, ReplyStatus::Ok | ReplyStatus::NotFound) {
+                (self.records, self.visits) = before.expect("this step may fail");
+                self.changes.clear();
+                return CommandReply::of(reply.status);
+            }
             value.push(reply.status.get());
             value.extend(reply.revision.get().to_be_bytes());
             let length = u32::try_from(reply.value.len()).expect("a value is small");

@@ -106,6 +106,7 @@ fn transactions(
         }),
         key.clone().prop_map(|key| Operation::Get { key }),
         key.clone().prop_map(|key| Operation::Delete { key }),
+        key.clone().prop_map(|key| increment(key, 1, Expiry::Never)),
         range,
     ];
     let operations = vec((any::<bool>(), operation), 0..5);
@@ -153,7 +154,7 @@ proptest! {
 
     #[test]
     fn outcomes_and_states_equal_the_model_after_each_sub_batch(
-        version in prop_oneof![Just(1_u32), Just(5), Just(PAGES_FEATURES)],
+        version in prop_oneof![Just(1_u32), Just(5), Just(PAGES_FEATURES), Just(crate::OWN_COMMANDS_FEATURES)],
         entries in entries(),
     ) {
         let mut replica = Replica::new();

@@ -6,7 +6,7 @@ use kelp_raft::{
     Batch, BatchBuilder, CommandIdentity, Expiry, OperationRef, StampMillis,
     TRANSACTION_RANGE_KEYS_MAX, Transaction, TransactionBuilder,
 };
-use kelp_wire::{Operation, Operations};
+use kelp_wire::{Operation, Operations, Step};
 
 const FITS: &str = "a request has fewer items than the log can count";
 
@@ -51,16 +51,24 @@ pub(super) fn transaction(transaction: kelp_wire::Transaction<'_>) -> Transactio
             .compare(comparison.key, &comparison.condition)
             .expect(FITS);
     }
-    for step in transaction.then.iter() {
+    for step in transaction.then.steps() {
         builder.then(&operation(step)).expect(FITS);
     }
-    for step in transaction.otherwise.iter() {
+    for step in transaction.otherwise.steps() {
         builder.otherwise(&operation(step)).expect(FITS);
     }
     builder.finish()
 }
 
-pub(crate) fn operation(operation: Operation<'_>) -> OperationRef<'_> {
+pub(crate) fn operation(step: Step<'_>) -> OperationRef<'_> {
+    let operation = match step {
+        Step::Operation(operation) => operation,
+        Step::Increment { key, delta } => {
+            let expiry = Expiry::Never;
+            return OperationRef::Increment { key, delta, expiry };
+        }
+        _ => unreachable!("a node decodes only the steps that it knows"),
+    };
     match operation {
         Operation::Put { key, value } => OperationRef::put(key, value),
         Operation::Get { key } => OperationRef::Get { key },
