@@ -12,8 +12,8 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Command};
 
 /// The commands whose arguments are keys and values.
-pub(super) const COMMANDS: [&str; 10] = [
-    "put", "get", "del", "cas", "incr", "expire", "ttl", "persist", "scan", "watch",
+pub(super) const COMMANDS: [&str; 11] = [
+    "put", "get", "del", "cas", "incr", "expire", "ttl", "persist", "scan", "watch", "redis",
 ];
 
 const HINT: &str =

@@ -20,6 +20,7 @@ pub(crate) mod layout;
 pub(crate) mod overview;
 pub(crate) mod ports;
 pub(crate) mod readiness;
+mod running;
 pub(crate) mod signals;
 pub(crate) mod supervisor;
 pub(crate) mod test_writes;
@@ -77,13 +78,13 @@ Examples:
   kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
   kelp dev --dir ./demo                     the same, kept in ./demo and resumed the next time
   kelp dev --nodes 5 --base-port 0          five nodes on any free ports
-  kelp dev node kill 2 --dir ./demo         kill -9 node 2; see what `kelp status` says
-  kelp dev node start 2 --dir ./demo        bring it back
-  kelp dev node add --dir ./demo            one more node";
+  kelp dev node kill 2                      kill -9 node 2; see what `kelp status` says
+  kelp dev node start 2                     bring it back
+  kelp dev node add --dir ./demo            one more node, if several clusters run";
 
 #[derive(Debug, Subcommand)]
 enum DevCommand {
-    /// Start, stop, kill, halt or add a node in a running development cluster
+    /// Start, stop, kill, halt, cut off or add a node in a running development cluster
     Node {
         #[command(subcommand)]
         action: NodeAction,
@@ -104,15 +105,20 @@ enum NodeAction {
     Resume(NodeArgs),
     /// Stop a node gracefully and start it again
     Restart(NodeArgs),
+    /// Cut a node off from the other nodes; clients still reach it
+    Cut(NodeArgs),
+    /// Connect a node that is cut off
+    Heal(NodeArgs),
     /// Add a node, which becomes a voter once it has caught up; `kelp member remove` removes one
     Add(AddArgs),
 }
 
 #[derive(Debug, Args)]
 struct AddArgs {
-    /// The directory of the running cluster, as `kelp dev` printed it
+    /// The directory of the cluster, as `kelp dev` printed it [default: that of the only one that
+    /// you run]
     #[arg(long, value_name = "DIR")]
-    dir: PathBuf,
+    dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -120,9 +126,10 @@ struct NodeArgs {
     /// Node id, starting at 1
     #[arg(value_name = "N")]
     node: u16,
-    /// The directory of the running cluster, as `kelp dev` printed it
+    /// The directory of the cluster, as `kelp dev` printed it [default: that of the only one that
+    /// you run]
     #[arg(long, value_name = "DIR")]
-    dir: PathBuf,
+    dir: Option<PathBuf>,
 }
 
 pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
@@ -136,8 +143,11 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                 NodeAction::Halt(args) => (Order::Halt, args),
                 NodeAction::Resume(args) => (Order::Resume, args),
                 NodeAction::Restart(args) => (Order::Restart, args),
+                NodeAction::Cut(args) => (Order::Cut, args),
+                NodeAction::Heal(args) => (Order::Heal, args),
                 NodeAction::Add(args) => {
-                    let node = block_on(add_node(&args.dir))?;
+                    let directory = args.dir.map_or_else(running::only_directory, Ok)?;
+                    let node = block_on(add_node(&directory))?;
                     let text = format!(
                         "node {} runs: client {}, redis {}\n",
                         node.id,
@@ -145,11 +155,12 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                         node.resp.as_deref().unwrap_or("-")
                     );
                     terminal::data(text.as_bytes())?;
-                    block_on(growth::show_join(&args.dir, &node))?;
+                    block_on(growth::show_join(&directory, &node))?;
                     return Ok(Exit::Done);
                 }
             };
-            block_on(control::send(&args.dir, order, args.node))?;
+            let directory = args.dir.map_or_else(running::only_directory, Ok)?;
+            block_on(control::send(&directory, order, args.node))?;
             Ok(Exit::Done)
         }
         None => block_on(cluster::run_with_cluster_port(

@@ -20,6 +20,7 @@ mod data;
 mod dev;
 #[doc(hidden)]
 pub mod fuzzing;
+mod help;
 mod host;
 mod man;
 mod shell;
@@ -31,7 +32,7 @@ use base::Context;
 pub use base::{ClientArgs, OutputFormat};
 use cluster::{doctor, leader, member, slowlog, status, top};
 use dashes::ParseError;
-use data::{batch, cas, del, expire, get, incr, persist, put, scan, ttl, txn, watch};
+use data::{batch, cas, del, expire, get, incr, persist, put, redis, scan, ttl, txn, watch};
 use host::{certs, config, debug, health, rebuild, recover, restore, start};
 use kelp_command::{Environment, Exit, Failure, terminal};
 pub use transfer::record;
@@ -92,7 +93,7 @@ enum Command {
     Put(put::PutArgs),
     /// Read a key
     Get(get::GetArgs),
-    /// Delete a key
+    /// Delete a key, or all with a prefix
     Del(del::DelArgs),
     /// Write or delete a key if a condition holds
     Cas(cas::CasArgs),
@@ -112,6 +113,8 @@ enum Command {
     Scan(scan::ScanArgs),
     /// Print changes of keys as they happen
     Watch(watch::WatchArgs),
+    /// Run a Redis command
+    Redis(redis::RedisArgs),
     /// Run commands at a prompt, with history and completion
     Shell(shell::ShellArgs),
     /// Show the role, lag and health of each node
@@ -200,7 +203,7 @@ fn report(failure: Failure) -> Exit {
 
 /// The whole grammar, for parsing, completion scripts and man pages.
 fn command() -> clap::Command {
-    Cli::command()
+    help::with_topics(Cli::command())
 }
 
 fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
@@ -223,6 +226,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Txn(args) => txn::run(args, context),
         Command::Scan(args) => scan::run(args, context),
         Command::Watch(args) => watch::run(args, context),
+        Command::Redis(args) => redis::run(args, context),
         Command::Shell(args) => shell::run(args, context),
         Command::Status(args) => status::run(args, context),
         Command::Member(args) => member::run(args, context),
@@ -267,7 +271,7 @@ fn refuse(refusal: &ParseError) -> Exit {
         }
         _ => {
             let hint = refusal.hint.map(|hint| format!("; {hint}"));
-            let line = usage_line(&error.to_string());
+            let line = help::other_name(error).unwrap_or_else(|| usage_line(&error.to_string()));
             terminal::message(format!("{line}{}", hint.unwrap_or_default()));
             Exit::Usage
         }

@@ -10,9 +10,9 @@ pub(crate) mod history;
 mod input;
 mod prompt;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
-use std::os::unix::ffi::OsStringExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 
 use clap::{Args, FromArgMatches};
@@ -25,6 +25,7 @@ use prompt::Prompt;
 use super::base::connection::Target;
 use super::base::{ClientArgs, Context};
 use super::dashes::{self, ParseError};
+use super::data::redis;
 use super::{Cli, Command, command, dispatch, refuse, report};
 
 #[derive(Debug, Args)]
@@ -149,6 +150,13 @@ impl Shell<'_> {
             }
             [b"use", ref rest @ ..] => return database(rest).map(Request::Use),
             [name, ..] => commands::check_allowed(&String::from_utf8_lossy(name))?,
+        }
+        let is_own = self
+            .grammar
+            .find_subcommand(OsStr::from_bytes(&words[0]))
+            .is_some();
+        if !is_own && redis::is_command(&words) {
+            words.splice(..0, ["redis", "--"].map(Vec::from));
         }
         let arguments = words.into_iter().map(OsString::from_vec);
         let arguments: Vec<_> = ["kelp".into()].into_iter().chain(arguments).collect();

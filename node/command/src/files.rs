@@ -159,6 +159,11 @@ pub fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Whether it exists and belongs to the user of this process.
+pub fn is_owned(path: &Path) -> bool {
+    rustix::fs::stat(path).is_ok_and(|status| status.st_uid == rustix::process::geteuid().as_raw())
+}
+
 pub fn exists(path: &Path) -> bool {
     path.exists()
 }

@@ -13,6 +13,7 @@ pub mod identity;
 pub mod interruption;
 #[doc(hidden)]
 pub mod json_bytes;
+pub mod keyboard;
 #[doc(hidden)]
 pub mod mode;
 #[doc(hidden)]

@@ -182,27 +182,31 @@ function showCluster() {
 }
 
 /** A button for the first of `actions` that applies. It keeps its place, and so the focus. */
-function actionButton({ id, actions: possible }, actions) {
+function actionButton({ id, actions: ofProcess, cut_off }, actions) {
+  const possible = [...ofProcess, cut_off ? "heal" : "cut"];
   const action = actions.find((name) => possible.includes(name)) ?? actions[0];
   const path = `nodes/${id}/${action}`;
-  const style = { kill: ".bad", start: ".solid.good", resume: ".solid.good" }[action] ?? "";
+  const good = ".solid.good";
+  const style = { kill: ".bad", start: good, resume: good, heal: good }[action] ?? "";
+  const label = action === "cut" ? "Cut off" : capital(action);
   return el(`button${style}`, {
     "data-post": path,
-    "aria-label": `${capital(action)} ${nameOf(id)}`,
+    "aria-label": `${label} ${nameOf(id)}`,
     "aria-disabled": !possible.includes(action) || pending.has(path),
-  }, capital(action));
+  }, label);
 }
 
 function nodeCard(node) {
   const process = dev?.nodes.find(({ id }) => id === node.id);
   let state = node.state === "up" ? node.role : node.state;
+  if (process?.cut_off) state = "cut off";
   if (process && process.state !== "running") state = process.state;
   const tone = { leader: "good", follower: "plain", learner: "plain", down: "bad" }[state];
   const fell = state === "down" && [...events.values()]
     .findLast((event) => event.node === node.id && ["down", "up"].includes(event.kind));
   const seconds = fell?.kind === "down" && Math.round((cluster.now_ms - fell.at_ms) / 1000);
   const syncs = memberOf(node.id)?.samples?.series.sync_p99_us;
-  const slots = [["kill", "start"], ["halt", "resume"], ["stop"], ["restart"]];
+  const slots = [["kill", "start"], ["halt", "resume"], ["cut", "heal"], ["stop"], ["restart"]];
   return el(`section.card.stack.${tone ?? "warn"}`, { "data-key": node.id },
     el("div.row", el("h3", nameOf(node.id)), el("span.dim.small.grow", node.client),
       el("span.pill", capital(state), seconds > 0 && ` for ${micros(seconds * 1e6)}`)),
@@ -329,7 +333,7 @@ async function poll() {
 }
 
 function showView() {
-  const view = needsLogin ? "login" : location.hash === "#keys" ? "keys" : "overview";
+  const view = needsLogin ? "login" : /^#keys(\/|$)/.test(location.hash) ? "keys" : "overview";
   for (const name of ["login", "overview", "keys"]) $(`${name}-view`).hidden = name !== view;
   for (const link of document.querySelectorAll("nav a")) {
     link.hidden = needsLogin;

@@ -17,6 +17,7 @@ let listTurn = 0;
 let readTurn = 0;
 let isBusy = false;
 let typingTimer;
+let wasOpen = false;
 
 /** The bytes as a string with one character for each. */
 const binaryOf = (bytes) => typeof bytes === "string"
@@ -40,7 +41,20 @@ function printable(bytes) {
   return bytes.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (found) => escape(binaryOf(found)));
 }
 
-const titleOf = ({ key }) => printable(key) || "(empty name)";
+// A backslash, and what has no shape of its own: invisible characters, and spaces that could be missed.
+const AMBIGUOUS = /\\|[\p{C}\p{Default_Ignorable_Code_Point}]|(?! )\p{Z}|^ | $|(?<= ) /gu;
+const SCRIPTS = [/\p{sc=Latin}/u, /\p{sc=Cyrillic}/u, /\p{sc=Greek}/u];
+
+/** The name of a key, with escapes for all that could make it look like another. */
+function titleOf({ key }) {
+  const escape = (binary) => Array.from(binary, (byte) => `\\x${hexOf(byte)}`).join("");
+  const hasTwins = (word) => word !== word.normalize("NFKC")
+    || SCRIPTS.filter((script) => script.test(word)).length > 1;
+  if (typeof key !== "string" || key.match(/[\p{L}\p{M}]+/gu)?.some(hasTwins)) {
+    return binaryOf(key).replace(/[^ -~]|\\|^ | $|(?<= ) /g, escape);
+  }
+  return key.replace(AMBIGUOUS, (found) => escape(binaryOf(found))) || "(empty name)";
+}
 
 /** Works on tokens, because parsing would round large numbers. Throws if `text` is not JSON. */
 function layOutJson(text, isIndented) {
@@ -169,6 +183,7 @@ function show(key) {
   $("key").hidden = !key;
   $("no-key").hidden = !!key;
   showNames();
+  if (wasOpen) history.replaceState(null, "", key?.revision ? `#keys/${key.db}/${key.key64}` : "#keys");
   if (!key) return;
   const { revision, type, value, rows } = key;
   const isEditable = value != null;
@@ -345,13 +360,22 @@ $("filter").oninput = () => {
   typingTimer = setTimeout(() => $("filter").checkValidity() && list(), TYPING_PAUSE_MS);
 };
 
-let wasOpen = false;
+/** Lists the keys, and shows the one that the address names. */
+async function open() {
+  const [, db, key64] = location.hash.match(/^#keys\/(\d+)\/([\w-]+)$/) ?? [];
+  const isLinked = key64 && (Number(db) !== shown?.db || key64 !== shown.key64);
+  if (isLinked) $("database").value = db;
+  await list(isLinked ? [] : listing?.cursors);
+  if (isLinked && listing && await mayLeave()) await read({ db: Number(db), key64 });
+}
+
+addEventListener("hashchange", () => wasOpen && /^#keys\//.test(location.hash) && open());
 updates.addEventListener("view", ({ detail }) => {
   may = detail.may;
   $("browser").hidden = !may.read;
   $("no-keys").hidden = may.read;
   $("new").hidden = !may.read || !may.write;
   const isOpen = detail.view === "keys" && may.read;
-  if (isOpen && !wasOpen) list(listing?.cursors);
+  if (isOpen && !wasOpen) open();
   wasOpen = isOpen;
 });

@@ -12,6 +12,7 @@ mod certificates;
 mod client_calls;
 mod cluster;
 mod collections;
+mod commands_on_collections;
 mod conditional;
 mod counting;
 mod disk;

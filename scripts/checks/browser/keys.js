@@ -46,6 +46,20 @@ async function remove(tab, name) {
   await tab.press(tab.page.locator("dialog").getByRole("button", { name: "Delete" }));
 }
 
+exports["similar keys look different, and each has a link"] = async (cluster, browser) => {
+  // A byte and its escape, spaces, a zero-width space, two forms of é, and a Cyrillic a.
+  const ends = ["a", "\\xff", "\\\\xff", "a ", "a  ", "a\\xe2\\x80\\x8b", "\\xc3\\xa9", "e\\xcc\\x81", "ba", "b\\xd0\\xb0"];
+  await cluster.redis(...ends.map((end, index) => `SET "twin/${end}" ${index}`));
+  const tab = await openKeys(cluster, browser, "twin/");
+  const shown = await names(tab);
+  assert.equal(new Set(shown).size, ends.length);
+  assert.deepEqual(shown.filter((name) => !/^[!-~]+$|^twin\/a \\x20$/.test(name)), ["twin/é"]);
+
+  await select(tab, "twin/a\\x20");
+  await tab.page.reload();
+  await until("the linked key", async () => (await value(tab)) === "3");
+};
+
 exports["a key of every type is shown"] = async (cluster, browser) => {
   await cluster.redis(
     'SET forest/text "grows in rafts" EX 7200',

@@ -81,6 +81,18 @@ exports["a halted leader is replaced, and resumes"] = async (cluster, browser) =
   await awaitHealthy(tab, 3);
 };
 
+exports["a leader that is cut off is replaced, and heals"] = async (cluster, browser) => {
+  const tab = await browser.open(cluster.console, UNAVAILABLE);
+  await awaitHealthy(tab, 3);
+  const cut = await leaderOtherThan(tab);
+  await tab.press(`Cut off ${cut}`);
+  await tab.sees(`${card(cut)} .pill`, "Cut off");
+  await leaderOtherThan(tab, cut);
+  await tab.sees("#events", `node ${cut.slice(1)} was cut off`);
+  await tab.press(`Heal ${cut}`);
+  await awaitHealthy(tab, 3);
+};
+
 exports["the page of a stopped node links to the others"] = async (cluster, browser) => {
   const [node, other] = cluster.nodes;
   const tab = await browser.open(`http://${node.http}/`, /net::ERR_(CONNECTION|EMPTY|SOCKET)/);

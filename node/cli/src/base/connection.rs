@@ -104,7 +104,7 @@ pub(crate) struct Target {
     pub(crate) login: Option<Login>,
     /// The cluster that a saved login or a shell is for.
     pub(crate) cluster: Option<ClusterId>,
-    /// Only the shell selects another database than 0.
+    /// Only the shell and the commands about keys select another database than 0.
     pub(crate) database: u8,
     pub(crate) consistency: Consistency,
     /// Whether the consistency is `stale:MS`, and not `stale` with the default age.

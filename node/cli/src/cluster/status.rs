@@ -1,9 +1,10 @@
 //! `kelp status`: queries every node and shows the combined view of the cluster.
 
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, block_on};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::cluster_view::{ClusterView, Health};
 use tokio::time::{Instant, sleep};
 
@@ -25,7 +26,7 @@ pub(crate) struct StatusArgs {
 const EXAMPLES: &str = "\
 Discovers all nodes from any endpoint and queries each, directly or through another node. LAG is
 the number of log entries not yet applied. SERVES shows which requests the node can serve.
-VERSION is the release that it runs.
+VERSION is the release that it runs. A narrow terminal gets fewer columns.
 `can lose N more` is the number of nodes that can fail without stopping writes.
 Exit codes: 0 healthy; 1 degraded but serving; 2 no quorum, writes are refused; 3 no node
 answered.
@@ -40,7 +41,12 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
     let view = block_on(query(&target))?;
-    print(target.output, &view, || view.table())?;
+    let width = if io::stdout().is_terminal() {
+        terminal::columns()
+    } else {
+        usize::MAX
+    };
+    print(target.output, &view, || view.table_within(width))?;
     Ok(exit(view.health()))
 }
 

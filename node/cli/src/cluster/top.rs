@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Table, presets};
 use indicatif::HumanBytes;
-use kelp_command::{Exit, Failure, block_on, terminal};
+use kelp_command::{Exit, Failure, block_on, keyboard, terminal};
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::observe::cluster_view::Answer;
 use kelp_server::observe::metrics::{
@@ -30,7 +30,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Shows each reachable node's activity per interval, until Ctrl-C. Reads, writes and errors are
+Shows each reachable node's activity per interval, until q or Ctrl-C. Reads, writes and errors are
 those of both ports; REDIS/S counts all Redis commands. P99 is the 99th percentile of the latency
 of reads and writes, and SYNC that of log syncs. Watches and blocking commands have no latency.
 FAILED/S counts the errors that are the cluster's fault, and ERRORS/S all errors by cause.
@@ -75,7 +75,12 @@ pub(crate) fn run(args: TopArgs, context: Context<'_>) -> Result<Exit, Failure> 
         return Err(Failure::usage(text));
     }
     let target = args.client.resolve(context)?;
-    block_on(watch(&target, args.every, args.times))?;
+    block_on(async {
+        tokio::select! {
+            shown = watch(&target, args.every, args.times) => shown,
+            () = keyboard::pressed(b'q') => Ok(()),
+        }
+    })?;
     Ok(Exit::Done)
 }
 

@@ -6,9 +6,10 @@ use clap::Args;
 use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
+use super::DataArgs;
 use super::txn::script;
 use super::txn::script::Script;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -26,7 +27,7 @@ pub(crate) struct BatchArgs {
     #[arg(skip)]
     pub(crate) lines: Option<Vec<u8>>,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 pub(crate) fn run(args: BatchArgs, context: Context<'_>) -> Result<Exit, Failure> {

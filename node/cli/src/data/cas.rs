@@ -9,9 +9,10 @@ use kelp_command::{Exit, Failure, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
+use super::DataArgs;
 use super::expire::TtlArgs;
 use super::txn::script::{Expected, Test};
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -37,7 +38,7 @@ pub(crate) struct CasArgs {
     #[command(flatten)]
     ttl: TtlArgs,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 const EXAMPLES: &str = "\

@@ -9,9 +9,10 @@ use kelp_client::Expiry;
 use kelp_command::{Exit, Failure};
 use kelp_server::config::quantity::{QuantityError, parse_duration};
 
+use super::DataArgs;
 use super::get::absent;
+use crate::base::Context;
 use crate::base::connection::Target;
-use crate::base::{ClientArgs, Context};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -29,7 +30,7 @@ pub(crate) struct ExpireArgs {
     #[arg(value_parser = parse_ttl, allow_hyphen_values = true)]
     duration: Duration,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 /// The option of commands that write a key.

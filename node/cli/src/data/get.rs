@@ -10,8 +10,10 @@ use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
+use super::DataArgs;
+use super::collection::Collection;
 use super::ttl::millis;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -20,13 +22,13 @@ pub(crate) struct GetArgs {
     #[arg(allow_negative_numbers = true)]
     key: OsString,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 const EXAMPLES: &str = "\
 Prints the exact bytes of the value and a line feed; -o raw omits the line feed.
 Exit code 1: no such key. By default the read sees every acknowledged write, on any node.
-For a Redis collection, the error names its type and the command that reads it.
+A Redis collection is shown with one line for each element, and tabs between its columns.
 
 Examples:
   kelp get greeting
@@ -37,15 +39,32 @@ pub(crate) fn run(args: GetArgs, context: Context<'_>) -> Result<Exit, Failure> 
     let target = args.client.resolve(context)?;
     let key = args.key.into_vec();
     let options = target.request_options();
-    let record = block_on(async {
-        let record = target.client()?.get_with(&key, &options).await;
-        record.map_err(|error| match error.wrong_type() {
-            Some(kind) => not_plain(&key, kind),
-            None => error.into(),
-        })
+    block_on(async {
+        let (client, key, options) = (&target.client()?, &key[..], &options);
+        let kind = match client.get_with(key, options).await {
+            Ok(record) => {
+                let record = record.ok_or_else(|| absent(key))?;
+                return terminal::data(&printed(key, &record, target.output));
+            }
+            Err(error) => error.wrong_type().ok_or(error)?,
+        };
+        let collection = Collection {
+            client,
+            options,
+            key,
+            kind,
+        };
+        match target.output {
+            OutputFormat::Table => collection.print_lines().await,
+            OutputFormat::Json => {
+                let head = client.head(key, options).await?;
+                collection
+                    .print_json(&head.ok_or_else(|| absent(key))?)
+                    .await
+            }
+            OutputFormat::Raw => Err(not_plain(key, kind)),
+        }
     })?;
-    let record = record.ok_or_else(|| absent(&key))?;
-    terminal::data(&printed(&key, &record, target.output))?;
     Ok(Exit::Done)
 }
 
@@ -54,25 +73,13 @@ pub(crate) fn absent(key: &[u8]) -> Failure {
     Failure::new(Exit::Negative, format!("no key '{}'", escape(key)))
 }
 
-/// The error for a collection, with the Redis command that reads it.
 fn not_plain(key: &[u8], kind: CollectionType) -> Failure {
-    let key = escape(key);
-    let (name, range) = match kind {
-        CollectionType::Hash => ("HGETALL", ""),
-        CollectionType::List => ("LRANGE", " 0 -1"),
-        CollectionType::Set => ("SMEMBERS", ""),
-        CollectionType::SortedSet => ("ZRANGE", " 0 -1 WITHSCORES"),
-        CollectionType::Stream => ("XRANGE", " - +"),
-        _ => ("DUMP", ""),
-    };
-    Failure::usage(format!(
-        "'{key}' holds a {}, not a plain value",
+    let text = format!(
+        "'{}' holds a {}, not a plain value",
+        escape(key),
         kind.name()
-    ))
-    .hint(format!(
-        "read it on the Redis port with `{name} '{key}'{range}`, \
-         or with `kelp export --format jsonl --prefix '{key}'`"
-    ))
+    );
+    Failure::usage(text).hint("without `-o raw`, its elements are shown")
 }
 
 fn printed(key: &[u8], record: &Record, output: OutputFormat) -> Vec<u8> {

@@ -7,8 +7,9 @@ use clap::Args;
 use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
+use super::DataArgs;
 use super::expire::TtlArgs;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -29,7 +30,7 @@ pub(crate) struct IncrArgs {
     #[command(flatten)]
     ttl: TtlArgs,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 pub(crate) fn run(args: IncrArgs, context: Context<'_>) -> Result<Exit, Failure> {

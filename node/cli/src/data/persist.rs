@@ -6,8 +6,9 @@ use clap::Args;
 use kelp_client::Expiry;
 use kelp_command::{Exit, Failure};
 
+use super::DataArgs;
 use super::expire;
-use crate::base::{ClientArgs, Context};
+use crate::base::Context;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -20,7 +21,7 @@ pub(crate) struct PersistArgs {
     #[arg(allow_negative_numbers = true)]
     key: OsString,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 pub(crate) fn run(args: PersistArgs, context: Context<'_>) -> Result<Exit, Failure> {

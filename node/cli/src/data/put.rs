@@ -9,8 +9,9 @@ use kelp_command::{Exit, Failure, terminal};
 use kelp_wire::LARGE_VALUE_BYTES_MAX;
 use serde_json::json;
 
+use super::DataArgs;
 use super::expire::TtlArgs;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -24,7 +25,7 @@ pub(crate) struct PutArgs {
     #[command(flatten)]
     ttl: TtlArgs,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 const EXAMPLES: &str = "\

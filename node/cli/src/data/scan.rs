@@ -14,7 +14,8 @@ use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
-use crate::base::{ClientArgs, Context, OutputFormat};
+use super::DataArgs;
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -46,7 +47,7 @@ pub(crate) struct ScanArgs {
     #[arg(long)]
     snapshot: bool,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 const EXAMPLES: &str = "\

@@ -9,8 +9,9 @@ use kelp_command::json_bytes::JsonBytes;
 use kelp_command::{Exit, Failure, terminal};
 use serde_json::json;
 
+use super::DataArgs;
 use super::get::absent;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -24,7 +25,7 @@ pub(crate) struct TtlArgs {
     #[arg(allow_negative_numbers = true)]
     key: OsString,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 pub(crate) fn run(args: TtlArgs, context: Context<'_>) -> Result<Exit, Failure> {

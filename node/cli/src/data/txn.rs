@@ -12,7 +12,8 @@ use kelp_transfer::record::{Format, encode};
 use script::Script;
 use serde_json::{Value, json};
 
-use crate::base::{ClientArgs, Context, OutputFormat};
+use super::DataArgs;
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -24,7 +25,7 @@ pub(crate) struct TxnArgs {
     #[arg(skip)]
     pub(crate) lines: Option<Vec<u8>>,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 const EXAMPLES: &str = "\

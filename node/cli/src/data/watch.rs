@@ -14,8 +14,9 @@ use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
 
+use super::DataArgs;
 use super::scan::collection_json;
-use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::base::{Context, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -33,7 +34,7 @@ pub(crate) struct WatchArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
-    client: ClientArgs,
+    client: DataArgs,
 }
 
 const EXAMPLES: &str = "\

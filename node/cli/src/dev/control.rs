@@ -39,10 +39,12 @@ pub(crate) enum Order {
     Halt,
     Resume,
     Restart,
+    Cut,
+    Heal,
 }
 
 impl Order {
-    /// Those for a node that the supervisor has, as the console lists them.
+    /// Those for the process of a node that the supervisor has, as the console lists them.
     pub(crate) const OF_NODES: [Self; 6] = [
         Self::Start,
         Self::Kill,
@@ -61,11 +63,15 @@ impl Order {
             Self::Halt => "halt",
             Self::Resume => "resume",
             Self::Restart => "restart",
+            Self::Cut => "cut",
+            Self::Heal => "heal",
         }
     }
 
     pub(crate) fn parse(word: &str) -> Option<Self> {
-        let mut all = Self::OF_NODES.into_iter().chain([Self::Adopt]);
+        let mut all = Self::OF_NODES
+            .into_iter()
+            .chain([Self::Adopt, Self::Cut, Self::Heal]);
         all.find(|order| order.word() == word)
     }
 
@@ -197,7 +203,7 @@ fn internal(error: &io::Error) -> Failure {
 }
 
 /// The supervisor that runs now, if one does.
-fn read_supervisor(layout: &Layout) -> Option<ProcessIdentity> {
+pub(super) fn read_supervisor(layout: &Layout) -> Option<ProcessIdentity> {
     let bytes = files::read(&layout.supervisor(), MESSAGE_BYTES_MAX).ok()?;
     let identity: ProcessIdentity = serde_json::from_slice(&bytes).ok()?;
     identity.is_alive().then_some(identity)

@@ -52,12 +52,11 @@ pub(crate) async fn prepare_node(
         return Err(Failure::refused(message));
     }
     let rng = rng()?;
-    let planned = ports::any_free(1, &rng).and_then(|mut ports| {
-        ports::add_resp(&mut ports, 0, &rng)?;
-        Ok(ports)
+    let planned = next_ports(cluster).ok_or(()).or_else(|()| {
+        let mut ports = ports::any_free(1, &rng)?;
+        ports::add_resp(&mut ports, 0, &rng).map(|()| ports[0])
     });
-    let planned = planned.map_err(|error| Failure::unavailable(error.to_string()))?;
-    let ports = planned[0];
+    let ports = planned.map_err(|error| Failure::unavailable(error.to_string()))?;
     let id = add_member(layout, cluster, ports).await?;
     let request = NodeRequest::local(NodeId::new(id));
     Authority::open(&layout.authority())
@@ -71,6 +70,27 @@ pub(crate) async fn prepare_node(
     files::write_atomically(&layout.description(id), &description)
         .map_err(|error| io_failure(&path, &error))?;
     Ok(node)
+}
+
+/// The ports that follow those of the nodes, if they are free and no node that is down has them.
+fn next_ports(cluster: &ClusterFile) -> Option<NodePorts> {
+    let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
+    let first = cluster.nodes.first()?;
+    let steps = cluster.nodes.iter().map(|node| node.id).max()? + 1 - first.id;
+    let mut ports = ports::from_base(port(&first.client)?, steps + 1)
+        .ok()?
+        .pop()?;
+    ports.resp = Some(port(first.resp.as_deref()?)?.checked_add(steps)?);
+    let used = cluster.nodes.iter().flat_map(|node| {
+        [&node.client, &node.peer, &node.http]
+            .into_iter()
+            .chain(&node.resp)
+    });
+    let is_unused = used
+        .filter_map(|address| port(address))
+        .all(|used| !ports.all().any(|own| own == used));
+    (is_unused && ports::are_distinct(&[ports]) && ports::check_free(&[ports]).is_ok())
+        .then_some(ports)
 }
 
 /// On a terminal, shows how far an added node has caught up, until it is a voter.

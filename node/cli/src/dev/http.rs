@@ -210,7 +210,7 @@ impl Server {
         // Without a node to ask, only what does no harm is allowed by an earlier answer.
         let (right, is_harmless) = match route {
             Route::State => (Right::Status, true),
-            Route::Node(Order::Start | Order::Resume, _) => (Right::Operate, true),
+            Route::Node(Order::Start | Order::Resume | Order::Heal, _) => (Right::Operate, true),
             Route::Node(..) | Route::Add => (Right::Operate, false),
             Route::StartWrites => (Right::Write, false),
             Route::StopWrites => (Right::Write, true),

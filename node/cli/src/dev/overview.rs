@@ -29,6 +29,8 @@ pub(crate) struct NodeView {
     pub(crate) state: ProcessState,
     pub(crate) pid: Option<u32>,
     pub(crate) actions: Vec<&'static str>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) cut_off: bool,
     #[serde(skip)]
     pub(crate) client: String,
     #[serde(skip)]
@@ -93,6 +95,7 @@ impl NodeView {
             state,
             pid: process.pid(),
             actions: orders.map(Order::word).collect(),
+            cut_off: false,
             client: node.client.clone(),
             http: node.http.clone(),
         }

@@ -37,7 +37,7 @@ pub(crate) struct NodePorts {
 
 impl NodePorts {
     /// All ports of the node.
-    fn all(&self) -> impl Iterator<Item = u16> + use<> {
+    pub(super) fn all(&self) -> impl Iterator<Item = u16> + use<> {
         [self.client, self.peer, self.http]
             .into_iter()
             .chain(self.resp)
@@ -147,7 +147,7 @@ pub(crate) fn are_as_wanted(ports: &[NodePorts], base: Option<u16>, resp: Option
 }
 
 /// Whether no port is used twice.
-fn are_distinct(ports: &[NodePorts]) -> bool {
+pub(super) fn are_distinct(ports: &[NodePorts]) -> bool {
     let all: Vec<u16> = ports.iter().flat_map(NodePorts::all).collect();
     let distinct: BTreeSet<&u16> = all.iter().collect();
     distinct.len() == all.len()

@@ -241,7 +241,10 @@ impl Supervisor {
 
     fn show(&self) {
         let nodes = self.cluster.nodes.iter().zip(&self.nodes);
-        let views = nodes.map(|(node, own)| NodeView::new(node, &own.process));
+        let views = nodes.map(|(node, own)| NodeView {
+            cut_off: self.faults.isolated.contains(&node.id),
+            ..NodeView::new(node, &own.process)
+        });
         self.overview.set_nodes(views.collect());
     }
 

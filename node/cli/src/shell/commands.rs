@@ -10,7 +10,7 @@ const TOPICS: [(&str, &[&str]); 4] = [
         "Keys",
         &[
             "put", "get", "del", "cas", "incr", "expire", "ttl", "persist", "batch", "txn", "scan",
-            "watch",
+            "watch", "redis",
         ],
     ),
     (
@@ -52,6 +52,7 @@ Shell
 Quote words with spaces: 'as it is', or \"with \\\" \\t \\n \\xHH\".
 Tab completes commands, flags and keys. Ctrl-C cancels the line or the command.
 `batch` and `txn` read the next lines, up to `end`.
+Other words are Redis commands, such as HGETALL. Where both have a name, Redis' is in capitals.
 ";
 
 /// The names of the client commands that run.
@@ -92,7 +93,7 @@ pub(super) fn may_change(name: &str) -> bool {
 pub(super) fn governs_later_lines(line: &[u8]) -> bool {
     let line = String::from_utf8_lossy(line).to_lowercase();
     let mut words = line.split_whitespace().skip_while(|word| *word == "kelp");
-    let is_block = |word: &str| matches!(word, "batch" | "txn");
+    let is_block = |word: &str| matches!(word, "batch" | "txn" | "multi");
     let first = words.next().unwrap_or_default();
     let is_of_shell = matches!(first, "use" | "select" | "exit" | "quit");
     is_of_shell || is_block(first) || first.starts_with('-') && words.any(is_block)

@@ -233,7 +233,7 @@ mod tests {
             ("kelp member ", "add list promote remove "),
             (
                 "put k v --",
-                "--consistency --help --output --timeout --ttl ",
+                "--consistency --database --help --output --timeout --ttl ",
             ),
             ("get k -o ", "json raw table "),
             ("put --ttl 5s ", "Key { needs_dashes: true }"),

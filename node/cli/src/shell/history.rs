@@ -97,7 +97,8 @@ impl Retention {
                 .split_once("://")
                 .is_some_and(|(_, rest)| rest.contains('@'))
             || lower.contains("--rules") && lower.contains(['>', '<', '#', '!', '\\'])
-            || !is_valid && has_word(&["auth", "login", "user", "acl", "hello"]);
+            || (!is_valid || has_word(&["redis"]))
+                && has_word(&["auth", "login", "user", "acl", "hello"]);
         if is_secret || line.is_empty() || line.starts_with(char::is_whitespace) {
             Self::Nowhere
         } else if is_valid && is_storable(line) {

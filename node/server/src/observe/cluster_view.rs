@@ -5,10 +5,10 @@
 mod access;
 mod checker;
 mod explain;
+mod table;
 
 use std::collections::BTreeMap;
 
-use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use crate::observe::status_report::{
@@ -205,49 +205,6 @@ impl ClusterView {
     pub fn json(&self) -> String {
         let text = serde_json::to_string(self).expect("numbers and texts always encode");
         format!("{text}\n")
-    }
-
-    /// A table with a one-line summary above it.
-    pub fn table(&self) -> String {
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING).set_header([
-            "NODE",
-            "ROLE",
-            "STATE",
-            "CLIENT",
-            "LAST LOG",
-            "APPLIED",
-            "LAG",
-            "HEARTBEAT",
-            "RTT",
-            "LOST",
-            "CLOCK",
-            "SERVES",
-            "VERSION",
-        ]);
-        for node in &self.nodes {
-            table.add_row([
-                node.id.to_string(),
-                node.role.to_owned(),
-                node.state.to_owned(),
-                node.client.clone(),
-                or_dash(node.last_log),
-                or_dash(node.applied),
-                or_dash(node.lag),
-                node.heartbeat(),
-                or_dash(node.round_trip_us.map(milliseconds)),
-                or_dash(node.lost_permille.map(percent)),
-                or_dash(node.clock_offset_ms.map(|offset| format!("{offset:+} ms"))),
-                node.serves().to_owned(),
-                or_dash(node.version.as_ref()),
-            ]);
-        }
-        let lines: Vec<String> = table
-            .lines()
-            .map(|line| line.trim_end().to_owned())
-            .collect();
-        let notes = self.notes();
-        format!("{}\n{notes}{}\n", self.headline(), lines.join("\n"))
     }
 
     /// Warnings for the operator, one per line.

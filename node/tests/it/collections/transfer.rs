@@ -80,8 +80,7 @@ fn commands_name_the_type_of_a_collection() {
     let setup = Setup::new();
     assert_eq!(setup.export(""), GOLDEN);
     for (line, expected) in [
-        ("get hash", "'hash' holds a hash"),
-        ("get list", "LRANGE 'list' 0 -1"),
+        ("get hash -o raw", "'hash' holds a hash"),
         ("incr set", "holds a set"),
         ("export", "the zset 'zset' is omitted"),
         ("export", "plain\tv\n"),

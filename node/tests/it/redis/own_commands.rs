@@ -183,7 +183,7 @@ fn a_transaction_refuses_what_it_cannot_contain() {
 }
 
 #[test]
-fn during_an_upgrade_reads_work_and_writes_wait() {
+fn during_an_upgrade_only_the_commands_that_need_no_log_work() {
     let features = KnownFeatures {
         oldest: 1,
         newest: OWN_COMMANDS_FEATURES - 1,
@@ -193,11 +193,26 @@ fn during_an_upgrade_reads_work_and_writes_wait() {
     }));
     wire.until("CONFIG SET maxmemory 0", "OK");
     let refusal = "-TRYAGAIN this command needs feature version 13";
-    for line in ["SET k v IFREV 0", "DELEX k IFREV 1", "KELP.ONCE a INCR n"] {
+    for line in [
+        "SET k v IFREV 0",
+        "DELEX k IFREV 1",
+        "KELP.ONCE a INCR n",
+        "KELP.GET k",
+    ] {
         wire.check_start(line, refusal);
     }
-    wire.check("KELP.GET k; SET k ifrev", "[nil 0 none]; OK");
+    wire.check("SET k ifrev", "OK");
     assert_eq!(page(&mut wire, "a z").1, "k=nil:string");
-    wire.check("MULTI", "OK");
-    wire.check_start("KELP.GET k", refusal);
+}
+
+#[test]
+fn a_new_cluster_takes_them_from_its_start() {
+    for (line, reply) in [
+        ("KELP.GET k", "[nil 0 none]"),
+        ("KELP.ONCE a INCR n", ":1"),
+        ("SET k v IFREV 0", "OK"),
+    ] {
+        let (_cluster, mut wire) = alone();
+        wire.check(line, reply);
+    }
 }

@@ -149,6 +149,9 @@ fn check(server: &mut Server, command: &[Bytes]) {
         return;
     };
     assert!(spec.keys_of(command).len() < command.len());
+    if server.features < spec.first_features() {
+        return;
+    }
     let may_write = spec.has(Flag::Write) || spec.has(Flag::MayWrite);
     server.environment.is_replicated = may_write;
     let outcome = server.call(command.to_vec());
@@ -159,8 +162,9 @@ fn check(server: &mut Server, command: &[Bytes]) {
         "a read changed data"
     );
     assert!(!outcome.is_over_budget || writes == 0, "no rollback");
-    // As in Redis, a script that fails keeps its source and its earlier writes.
-    if matches!(outcome.reply, Reply::Error(_)) && !spec.name.starts_with("eval") {
+    // As in Redis, a script that fails keeps its source and its earlier writes. KELP.ONCE keeps the error.
+    let may_write_first = spec.name.starts_with("eval") || spec.name == "kelp.once";
+    if matches!(outcome.reply, Reply::Error(_)) && !may_write_first {
         assert!(!outcome.needs_log, "a write before {:?}", outcome.reply);
     }
     assert!(

@@ -14,7 +14,7 @@ use kelp_redis::{
 use kelp_storage::{Cached, ReadView, StorageError};
 
 use super::{StateError, StateView};
-use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
 use crate::model::{DecodeError, ReplicatedTime};
 
 /// The work budget of a request that needs only point reads: about a thousand lookups.
@@ -158,7 +158,7 @@ impl<'a> RedisView<'a> {
 pub(super) fn features_of_reads(features: u32) -> u32 {
     match features {
         // A new cluster is about to be raised, and its writes wait for that.
-        ..REDIS_FEATURES => RELEASE_0_3_FEATURES,
+        ..REDIS_FEATURES => OWN_COMMANDS_FEATURES,
         features => features,
     }
 }

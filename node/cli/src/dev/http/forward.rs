@@ -79,6 +79,10 @@ impl Forwarder {
         let last = self.last.load(Ordering::Relaxed);
         let mut nodes = self.overview.nodes();
         nodes.retain(|node| node.state == ProcessState::Running);
+        // A node that is cut off would show the cluster as down.
+        if nodes.iter().any(|node| !node.cut_off) {
+            nodes.retain(|node| !node.cut_off);
+        }
         let has_last = nodes.iter().any(|node| node.id == last);
         let probes = nodes.into_iter().map(|node| async move {
             if has_last && node.id != last {

@@ -11,6 +11,8 @@ use super::Supervisor;
 pub(crate) struct ClusterFaults {
     /// The sender and the receiver of each cut direction.
     pub(crate) cuts: BTreeSet<(u16, u16)>,
+    /// The nodes that are cut off from all others, also from those that are added later.
+    pub(crate) isolated: BTreeSet<u16>,
     /// The delay of all links of a node.
     pub(crate) delay_millis: BTreeMap<u16, u16>,
     pub(crate) clock_millis: BTreeMap<u16, i64>,
@@ -20,14 +22,16 @@ impl ClusterFaults {
     /// Ends the cuts and the delay of a node's links.
     pub(crate) fn heal(&mut self, node: u16) {
         self.cuts.retain(|(from, to)| ![*from, *to].contains(&node));
+        self.isolated.remove(&node);
         self.delay_millis.remove(&node);
     }
 
     fn link(&self, node: u16, peer: u16) -> LinkFault {
         let delay = |node| self.delay_millis.get(&node).copied().unwrap_or_default();
+        let is_cut = self.isolated.contains(&node) || self.isolated.contains(&peer);
         LinkFault {
-            cuts_output: self.cuts.contains(&(node, peer)),
-            cuts_input: self.cuts.contains(&(peer, node)),
+            cuts_output: is_cut || self.cuts.contains(&(node, peer)),
+            cuts_input: is_cut || self.cuts.contains(&(peer, node)),
             delay_millis: delay(node).max(delay(peer)),
         }
     }

@@ -64,8 +64,10 @@ impl Supervisor {
             None => return Err(format!("no node {id}")),
         };
         let outcome = self.apply(order, index).await;
-        self.nodes[index].restart_at =
-            (order == Order::Kill && self.restart).then(|| Instant::now() + RESTART_DELAY);
+        if !matches!(order, Order::Cut | Order::Heal) {
+            self.nodes[index].restart_at =
+                (order == Order::Kill && self.restart).then(|| Instant::now() + RESTART_DELAY);
+        }
         let event = outcome.map_err(|error| format!("node {id}: {error}"))?;
         self.overview.note(Some(id), event);
         Ok(())
@@ -76,6 +78,11 @@ impl Supervisor {
         let id = node.process.id;
         if let Some(obstacle) = order.obstacle(node.process.state()) {
             return Err(format!("node {id} {obstacle}"));
+        }
+        match (order, self.faults.isolated.contains(&id)) {
+            (Order::Cut, true) => return Err(format!("node {id} is cut off already")),
+            (Order::Heal, false) => return Err(format!("node {id} is not cut off")),
+            _ => {}
         }
         match fenced(&node.data) {
             Some(failure) if matches!(order, Order::Start | Order::Restart) => {
@@ -94,7 +101,18 @@ impl Supervisor {
             self.nodes[index].process.wait_or_kill(deadline).await?;
         }
         let node = &mut self.nodes[index];
+        let id = node.process.id;
         match order {
+            Order::Cut => {
+                let cut = self.change_faults(|faults| faults.isolated.extend([id]));
+                cut.map(|()| "was cut off").map_err(io::Error::other)
+            }
+            Order::Heal => {
+                let healed = self.change_faults(|faults| faults.heal(id));
+                healed
+                    .map(|()| "was connected again")
+                    .map_err(io::Error::other)
+            }
             Order::Start => node.start().map(|()| "was started"),
             Order::Adopt => node.start().map(|()| "was added"),
             Order::Restart => node.start().map(|()| "was restarted"),
@@ -111,6 +129,7 @@ impl Supervisor {
         self.cluster.nodes.push(node.clone());
         let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.cluster_port);
         self.nodes.push(Supervised::new(&node, arguments));
+        self.change_faults(|_| ())?;
         Ok(self.nodes.len() - 1)
     }
 }

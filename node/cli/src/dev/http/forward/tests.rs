@@ -32,6 +32,7 @@ async fn cluster(behaviours: &[Behaviour]) -> (Forwarder, Received) {
             state: ProcessState::Running,
             pid: Some(id.into()),
             actions: Vec::new(),
+            cut_off: false,
             client: String::new(),
             http: listener.local_addr().unwrap().to_string(),
         });

@@ -179,7 +179,7 @@ impl Session {
     }
 
     fn answer_loaded(&mut self, command: &'static Command) -> Option<()> {
-        if upgrade_refusal(&self.context, command, self.cached_reads.arguments(), false).is_some() {
+        if upgrade_refusal(&self.context, command, self.cached_reads.arguments()).is_some() {
             return None;
         }
         let place = Place {

@@ -208,8 +208,7 @@ impl Session {
 
     /// The error for a command that this port, the cluster or an open transaction does not take.
     fn refusal(&self, command: &'static Command, arguments: &[Bytes]) -> Option<Error> {
-        let is_queued = self.transaction.is_open();
-        if is_queued && command.is(Property::OutsideTransactions) {
+        if self.transaction.is_open() && command.is(Property::OutsideTransactions) {
             return Some(Error::of("ERR Command not allowed inside a transaction"));
         }
         if command.route == Route::Direct(DirectCommand::Once)
@@ -223,7 +222,7 @@ impl Session {
         {
             return Some(error);
         }
-        upgrade_refusal(&self.context, command, arguments, is_queued)
+        upgrade_refusal(&self.context, command, arguments)
     }
 
     pub(super) fn queue_or_run(

@@ -7,12 +7,11 @@ use kelp_redis::command::Command;
 
 use crate::ports::redis_port::RedisContext;
 
-/// The error for a command that apply would not know yet. A read gets there only if it `is_queued`.
+/// The error for a command that apply would not know yet.
 pub(super) fn upgrade_refusal(
     context: &RedisContext,
     command: &Command,
     arguments: &[Bytes],
-    is_queued: bool,
 ) -> Option<Error> {
     let features = context.replica().raft.features();
     // A new cluster starts below all these versions. Its commands wait for the first raise.
@@ -20,8 +19,7 @@ pub(super) fn upgrade_refusal(
         return None;
     }
     let needed = command.needed_features(arguments);
-    let is_read = needed == OWN_COMMANDS_FEATURES && !command.may_write() && !is_queued;
-    (features < needed && !is_read).then(|| {
+    (features < needed).then(|| {
         Error::new(format!(
             "TRYAGAIN this command needs feature version {needed}, which starts once all members are upgraded and reachable; not executed"
         ))

@@ -1,0 +1,155 @@
+//! `kelp redis`: runs a Redis command through the client port.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
+use bytes::Bytes;
+use clap::Args;
+use kelp_client::{RedisError, RedisValue};
+use kelp_command::json_bytes::JsonBytes;
+use kelp_command::{Exit, Failure, block_on, terminal};
+use kelp_redis::table::{self, Handler};
+use kelp_transfer::record::escape;
+use serde_json::{Value, json};
+
+use super::DataArgs;
+use crate::base::{Context, OutputFormat};
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Runs a command about data, or a script, exactly once. It does not block. Commands about a connection
+or a node, such as SUBSCRIBE and INFO, need the Redis port. In `kelp shell`, omit the word `redis`.
+
+Examples:
+  kelp redis HSET user:1 name Ann
+  kelp redis LRANGE jobs 0 -1 -o json
+  kelp redis -- ZRANGEBYSCORE scores -inf 10")]
+pub(crate) struct RedisArgs {
+    /// The command and its arguments
+    #[arg(required = true, allow_negative_numbers = true, value_name = "WORD")]
+    words: Vec<OsString>,
+    #[command(flatten)]
+    client: DataArgs,
+}
+
+pub(crate) fn run(args: RedisArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let target = args.client.resolve(context)?;
+    let words = args.words.iter().map(|word| word.as_bytes());
+    let reply: RedisValue = block_on(async {
+        let client = target.client_with_session()?;
+        let reply = client.command_with(words, &target.request_options()).await;
+        reply.map_err(failure_of)
+    })?;
+    match target.output {
+        OutputFormat::Table => terminal::line(lines_of(&reply).join("\n"))?,
+        OutputFormat::Json => terminal::line(json_of(&reply))?,
+        OutputFormat::Raw => terminal::data(&raw_of(&reply))?,
+    }
+    Ok(Exit::Done)
+}
+
+/// Whether the words start a command that `kelp redis` can run.
+pub(crate) fn is_command(words: &[Vec<u8>]) -> bool {
+    let start: Vec<_> = words
+        .iter()
+        .take(2)
+        .map(|word| Bytes::copy_from_slice(word))
+        .collect();
+    let row = match start.first().and_then(|name| table::find(name)) {
+        Some(row) if matches!(row.handler, Handler::Container) => table::find(&start.join(&b'|')),
+        row => row,
+    };
+    row.is_some_and(|row| matches!(row.handler, Handler::Data(_)) && row.name != "select")
+}
+
+pub(super) fn failure_of(error: RedisError) -> Failure {
+    // The text of an error may quote a key or come from a script.
+    let text = escape(error.to_string().as_bytes());
+    match error {
+        RedisError::Client(error) => error.into(),
+        RedisError::Command { code, .. } if code != "NOPERM" && code != "OOM" => {
+            Failure::usage(text)
+        }
+        _ => Failure::refused(text),
+    }
+}
+
+/// The items of an array are numbered, so that nested ones can be told apart.
+fn lines_of(reply: &RedisValue) -> Vec<String> {
+    let line = match reply {
+        RedisValue::Array(items) if !items.is_empty() => {
+            let width = items.len().to_string().len();
+            let numbered = |(item, number): (&RedisValue, usize)| {
+                let starts = std::iter::once(format!("{number:>width$}) "));
+                let starts = starts.chain(std::iter::repeat(" ".repeat(width + 2)));
+                starts
+                    .zip(lines_of(item))
+                    .map(|(start, line)| start + &line)
+            };
+            return items.iter().zip(1..).flat_map(numbered).collect();
+        }
+        RedisValue::Array(_) => "(empty)".to_owned(),
+        RedisValue::Bytes(bytes) => escape(bytes),
+        RedisValue::Integer(number) => number.to_string(),
+        RedisValue::Error(text) => format!("(error) {}", escape(text.as_bytes())),
+        _ => "(null)".to_owned(),
+    };
+    vec![line]
+}
+
+fn json_of(reply: &RedisValue) -> Value {
+    match reply {
+        RedisValue::Array(items) => items.iter().map(json_of).collect(),
+        RedisValue::Bytes(bytes) => json!(JsonBytes::of(bytes)),
+        RedisValue::Integer(number) => json!(number),
+        RedisValue::Error(text) => json!({ "error": text }),
+        _ => Value::Null,
+    }
+}
+
+/// A line feed separates the items of an array.
+fn raw_of(reply: &RedisValue) -> Vec<u8> {
+    match reply {
+        RedisValue::Array(items) => items.iter().map(raw_of).collect::<Vec<_>>().join(&b'\n'),
+        RedisValue::Bytes(bytes) => bytes.to_vec(),
+        RedisValue::Integer(number) => number.to_string().into_bytes(),
+        RedisValue::Error(text) => text.clone().into_bytes(),
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_nested_reply_keeps_its_shape_and_shows_no_control_character() {
+        let inner = RedisValue::Array(vec![RedisValue::Bytes("a\nb".into()), RedisValue::Null]);
+        let reply = RedisValue::Array(vec![RedisValue::Integer(7), inner]);
+        assert_eq!(lines_of(&reply), ["1) 7", "2) 1) a\\nb", "   2) (null)"]);
+        assert_eq!(json_of(&reply), json!([7, ["a\nb", null]]));
+        assert_eq!(raw_of(&reply), b"7\na\nb\n");
+    }
+
+    #[test]
+    fn only_commands_about_data_count() {
+        let counts = |line: &str| is_command(&line.split(' ').map(Vec::from).collect::<Vec<_>>());
+        assert!(
+            ["HGETALL", "hset k f v", "xinfo stream s"]
+                .into_iter()
+                .all(counts)
+        );
+        assert!(
+            ![
+                "AUTH secret",
+                "acl setuser",
+                "select 1",
+                "multi",
+                "xinfo",
+                "x"
+            ]
+            .into_iter()
+            .any(counts)
+        );
+    }
+}
