@@ -26,8 +26,8 @@ const OUTCOMES: [&str; 3] = ["ok", "fail", "info"];
 /// The most points of a line.
 const BUCKETS_MAX: f64 = 150.0;
 
-/// The width of a letter of a label.
-const LETTER_WIDTH: f64 = 5.8;
+/// The mean width of a letter of a label, in a wide font.
+const LETTER_WIDTH: f64 = 6.8;
 
 pub(super) struct Plots<'a> {
     calls: &'a [Call],
