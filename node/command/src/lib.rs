@@ -22,6 +22,8 @@ pub mod proc;
 pub mod progress;
 #[doc(hidden)]
 pub mod refusal;
+#[doc(hidden)]
+pub mod reply;
 mod runtime;
 #[doc(hidden)]
 pub mod terminal;

@@ -1,6 +1,6 @@
 // The charts of the overview: keeps 15 minutes of samples and draws them as SVG and as tables.
 
-import { $, clock, count, el, micros, nameOf, render, table, updates } from "./console.js";
+import { $, clock, count, el, micros, nameOf, render, size, table, updates } from "./console.js";
 
 const HISTORY_S = 900;
 // The samples of the last seconds may not have arrived from all nodes yet.
@@ -17,6 +17,8 @@ let pointed = null; // The pointer's place on the time axis, from 0 to 1.
 const sum = (values) => values.reduce((total, value) => total + value);
 const highest = (values) => Math.max(...values);
 const short = new Intl.NumberFormat("en", { notation: "compact" }).format;
+const percent = (ms) => ms == null ? "–" : `${count(ms < 100 ? ms / 10 : Math.round(ms / 10))} %`;
+const mebibytes = (value) => size(value == null ? null : value * 2 ** 20);
 
 /** A line that combines a series of all nodes. `at` gives its value in a second, or null. */
 const combined = (name, style, series, combine) => ({
@@ -55,6 +57,11 @@ const charts = () => [
     combined("other", "plain", "errors_other", sum)] },
   { title: "Log sync, p99", format: micros, floor: 1000, lines: perNode("sync_p99_us") },
   { title: "Lag in log entries", format: count, axis: short, floor: 10, lines: perNode("lag") },
+  { title: "Processor, of one core", format: percent, floor: 100, lines: perNode("cpu_ms") },
+  { title: "Memory", format: mebibytes, floor: 10, lines: perNode("memory_mib") },
+  { title: "Connections", format: count, axis: short, floor: 10, lines: perNode("connections") },
+  { title: "Keys", format: count, axis: short, floor: 10, lines: [
+    combined("all databases", "s0", "keys", highest)] },
 ];
 
 /** The next round number from `value` up whose half is round too. */

@@ -1,6 +1,8 @@
 // The page's frame and overview: DOM and API functions, polling, login, nodes and events.
-// charts.js and keys.js import from here and listen to `updates`. Data enters the page only as
-// text nodes and attributes, never as markup.
+// The modules of the charts and the other views import from here and listen to `updates`. Data
+// enters the page only as text nodes and attributes, never as markup.
+
+import { inOrder } from "./events.js";
 
 const POLL_MS = 1000;
 const POLLS_PER_SLOW_LOG = 5;
@@ -11,7 +13,7 @@ const TOAST_MS = 10000;
 const EVENTS_MAX = 256;
 const SERIES = "requests,reads,writes,read_p50_us,read_p99_us,write_p50_us,write_p99_us,"
   + "errors_no_leader,errors_overloaded,errors_unavailable,errors_outcome_unknown,errors_other,"
-  + "sync_p99_us,lag";
+  + "sync_p99_us,lag,cpu_ms,memory_mib,connections,keys";
 
 /** Emits "cluster" with each answer of that path, and "view" with the view's name and rights. */
 export const updates = new EventTarget();
@@ -110,7 +112,7 @@ export async function api(method, path, request) {
 }
 
 /** A storage of the browser. If the user has blocked it, nothing outlives the page. */
-function stored(name) {
+export function stored(name) {
   try {
     return window[name];
   } catch {
@@ -136,7 +138,8 @@ let isStale = false; // The last poll has failed.
 let needsLogin = false;
 let polls = 0;
 let pollTimer;
-const events = new Map();
+const events = new Map(); // By id.
+let story = []; // The events as they are listed, the oldest first.
 const pending = new Set(); // Paths of the dev actions in flight.
 
 const HEALTH = {
@@ -202,7 +205,7 @@ function nodeCard(node) {
   if (process?.cut_off) state = "cut off";
   if (process && process.state !== "running") state = process.state;
   const tone = { leader: "good", follower: "plain", learner: "plain", down: "bad" }[state];
-  const fell = state === "down" && [...events.values()]
+  const fell = state === "down" && story
     .findLast((event) => event.node === node.id && ["down", "up"].includes(event.kind));
   const seconds = fell?.kind === "down" && Math.round((cluster.now_ms - fell.at_ms) / 1000);
   const syncs = memberOf(node.id)?.samples?.series.sync_p99_us;
@@ -257,15 +260,20 @@ function showNodes() {
 }
 
 function showEvents(received) {
-  for (const event of received) events.set(event.id, event);
-  const newest = [...events].sort(([, a], [, b]) => a.at_ms - b.at_ms).reverse();
-  for (const [id] of newest.splice(EVENTS_MAX)) events.delete(id);
+  // A node that was down has a later time for the same event.
+  for (const event of received) {
+    if (!(events.get(event.id)?.at_ms <= event.at_ms)) events.set(event.id, event);
+  }
+  const newest = [...events.values()].sort((a, b) => b.at_ms - a.at_ms);
+  for (const { id } of newest.splice(EVENTS_MAX)) events.delete(id);
+  story = inOrder(newest.reverse());
   const tones = {
     leader: "good", up: "good", resolved: "good", warning: "warn", down: "bad", no_leader: "bad",
   };
-  render($("events"), newest.map(([id, { at_ms, kind, text }]) => el("li", { "data-key": id },
-    el("time", clock(at_ms)), el(`span.dot.${tones[kind] ?? "plain"}`, text))),
-  !newest.length && el("li.empty", "No events yet."));
+  render($("events"), story.toReversed().map(({ id, at_ms, kind, text }) =>
+    el("li", { "data-key": id },
+      el("time", clock(at_ms)), el(`span.dot.${tones[kind] ?? "plain"}`, text))),
+  !story.length && el("li.empty", "No events yet."));
 }
 
 async function showSlowRequests() {
@@ -332,9 +340,20 @@ async function poll() {
   showView();
 }
 
+const loaded = new Set(["login", "overview"]);
+
+/** The other views are modules that are loaded when they are first opened. */
 function showView() {
-  const view = needsLogin ? "login" : /^#keys(\/|$)/.test(location.hash) ? "keys" : "overview";
-  for (const name of ["login", "overview", "keys"]) $(`${name}-view`).hidden = name !== view;
+  const view = needsLogin ? "login"
+    : location.hash.match(/^#(keys|commands)(\/|$)/)?.[1] ?? "overview";
+  if (!loaded.has(view)) {
+    import(`./${view}.js`).then(() => loaded.add(view) && showView(),
+      () => toast("bad", "This view could not be loaded. Reload the page."));
+    return;
+  }
+  for (const name of ["login", "overview", "keys", "commands"]) {
+    $(`${name}-view`).hidden = name !== view;
+  }
   for (const link of document.querySelectorAll("nav a")) {
     link.hidden = needsLogin;
     link.ariaCurrent = link.hash === `#${view}` ? "page" : null;

@@ -6,6 +6,7 @@
 //! ```
 
 pub(crate) mod cluster;
+pub(crate) mod databases;
 pub(crate) mod keys;
 pub(crate) mod login;
 mod rounds;

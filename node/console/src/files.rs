@@ -25,7 +25,13 @@ const FILES: &[(&str, &str, &str)] = &[
     file!("console.css", "text/css; charset=utf-8"),
     file!("console.js", SCRIPT),
     file!("charts.js", SCRIPT),
+    file!("events.js", SCRIPT),
     file!("keys.js", SCRIPT),
+    file!("bytes.js", SCRIPT),
+    file!("controls.js", SCRIPT),
+    file!("names.js", SCRIPT),
+    file!("items.js", SCRIPT),
+    file!("commands.js", SCRIPT),
     file!("icon.svg", "image/svg+xml"),
 ];
 

@@ -5,7 +5,7 @@
 use axum::http::Method;
 use kelp_redis::acl::Action;
 
-use crate::api::{Endpoint, Precondition, cluster, keys, login, slow};
+use crate::api::{Endpoint, Precondition, cluster, databases, keys, login, slow};
 
 /// The JSON API. Its requests pass the guard first.
 pub(crate) static ENDPOINTS: &[Endpoint] = &[
@@ -58,6 +58,12 @@ pub(crate) static ENDPOINTS: &[Endpoint] = &[
         handler: |call| Box::pin(keys::put(call)),
     },
     Endpoint {
+        method: Method::PATCH,
+        path: "/api/v1/key",
+        needs: Precondition::Keys,
+        handler: |call| Box::pin(keys::patch(call)),
+    },
+    Endpoint {
         method: Method::DELETE,
         path: "/api/v1/key",
         needs: Precondition::Keys,
@@ -68,5 +74,17 @@ pub(crate) static ENDPOINTS: &[Endpoint] = &[
         path: "/api/v1/key/download",
         needs: Precondition::Keys,
         handler: |call| Box::pin(keys::download(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/databases",
+        needs: Precondition::Right(Action::Scan),
+        handler: |call| Box::pin(std::future::ready(databases::get(&call))),
+    },
+    Endpoint {
+        method: Method::POST,
+        path: "/api/v1/command",
+        needs: Precondition::Keys,
+        handler: |call| Box::pin(keys::command(call)),
     },
 ];

@@ -96,6 +96,8 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn slow_applies(&self) -> u64;
     /// The size of the data, and what apply has removed.
     fn data(&self) -> (Estimate, AppliedTotals);
+    /// The keys of all databases, if that is known without a walk over the state.
+    fn key_count(&self) -> Option<u64>;
     /// Results of the comparison with the other replicas.
     fn compared(&self) -> Compared;
     /// Free bytes on the data disk. Must not block.
@@ -201,6 +203,10 @@ impl Sources for NodeSources {
     fn data(&self) -> (Estimate, AppliedTotals) {
         let counts = self.raft.counts();
         (counts.estimate(self.raft.now()), counts.totals())
+    }
+
+    fn key_count(&self) -> Option<u64> {
+        self.raft.counts().known_key_count()
     }
 
     fn compared(&self) -> Compared {

@@ -105,14 +105,15 @@ class Tab {
 
   rows(selector) {
     return this.page.locator(`${selector} tbody tr`)
-      .evaluateAll((rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent)));
+      .evaluateAll((rows) => rows.map((row) => [...row.cells]
+        .filter((cell) => !cell.querySelector("button")).map((cell) => cell.textContent)));
   }
 
   hasFocus(target) {
     return target.evaluate((element) => element === document.activeElement);
   }
 
-  /** Moves the focus to an element with the Tab key, or the arrow keys in the list of keys. */
+  /** Moves the focus to an element with the Tab key, or the arrow keys in a list of keys or items. */
   async reach(target) {
     await target.waitFor();
     const handle = await target.elementHandle();
@@ -121,7 +122,8 @@ class Tab {
         const focused = document.activeElement;
         if (element === focused) return null;
         const isAhead = focused.compareDocumentPosition(element) & Node.DOCUMENT_POSITION_FOLLOWING;
-        if (element.closest("#names")?.contains(focused)) return isAhead ? "ArrowDown" : "ArrowUp";
+        const list = element.closest("#names, #items tbody");
+        if (list?.contains(focused)) return isAhead ? "ArrowDown" : "ArrowUp";
         return isAhead ? "Tab" : "Shift+Tab";
       });
       if (!key) return handle;

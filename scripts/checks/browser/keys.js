@@ -4,39 +4,10 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 
+const { MARKUP, confirmed, names, numbered, openKeys, select } = require("./tests/key_view");
 const { until } = require("./until");
 
-const MARKUP = "<img src=/stored onerror=document.title=1><b>&amp;</b>";
-const numbered = (count) => Array.from({ length: count }, (_, index) => 1000 + index);
-
-async function openKeys(cluster, browser, prefix, expected) {
-  const tab = await browser.open(cluster.console, expected);
-  await tab.press("Keys", "link");
-  await tab.type("#prefix", prefix);
-  await tab.page.keyboard.press("Enter");
-  await until(`the keys of ${prefix}`, async () => {
-    const listed = await names(tab);
-    return listed.length > 0 && listed.every((name) => name.startsWith(prefix));
-  });
-  return tab;
-}
-
-const names = (tab) => tab.page.locator("#names .mono").allTextContents();
 const value = (tab) => tab.page.locator("#value").inputValue();
-
-async function select(tab, name) {
-  const label = tab.page.getByText(name, { exact: true });
-  await tab.press(tab.page.locator("#names button", { has: label }));
-  await until(`${name} is shown`, async () =>
-    (await tab.text("#name")) === name && tab.hasFocus(tab.page.locator("#name")));
-}
-
-/** Runs the steps, and waits for the message that follows them. */
-async function confirmed(tab, message, steps) {
-  await tab.page.locator("#toast").evaluate((toast) => toast.replaceChildren());
-  await steps();
-  await tab.sees("#toast", message);
-}
 
 const save = (tab) => confirmed(tab, "Saved", () => tab.press("Save"));
 

@@ -8,8 +8,10 @@ const { Browser } = require("./browser");
 const { Cluster } = require("./cluster");
 
 // The logins come last, because they turn authentication on.
-const CHECKS = ["./loading", "./keys", "./other_sites", "./nodes", "./logins"]
-  .flatMap((file) => Object.entries(require(file)));
+const CHECKS = [
+  "./loading", "./keys", "./tests/tree", "./tests/items", "./tests/commands", "./other_sites",
+  "./nodes", "./tests/events", "./logins",
+].flatMap((file) => Object.entries(require(file)));
 
 async function main() {
   const { values, positionals } = parseArgs({

@@ -54,7 +54,7 @@ exports["a failover loses no acknowledged write"] = async (cluster, browser) => 
   await until("lines in all charts", async () => {
     // The test writes read too rarely for a line of read latency.
     await cluster.redis("GET absent");
-    return (await tab.page.locator('#charts svg:has(.line[d*="L"])').count()) === 6;
+    return (await tab.page.locator('#charts svg:has(.line[d*="L"])').count()) === 10;
   });
   await tab.audit("failover");
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use kelp_client::{RedisError, RedisValue};
 use kelp_command::json_bytes::JsonBytes;
+use kelp_command::reply::reply_lines;
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_redis::table::{self, Handler};
 use kelp_transfer::record::escape;
@@ -41,7 +42,7 @@ pub(crate) fn run(args: RedisArgs, context: Context<'_>) -> Result<Exit, Failure
         reply.map_err(failure_of)
     })?;
     match target.output {
-        OutputFormat::Table => terminal::line(lines_of(&reply).join("\n"))?,
+        OutputFormat::Table => terminal::line(reply_lines(&reply, escape).join("\n"))?,
         OutputFormat::Json => terminal::line(json_of(&reply))?,
         OutputFormat::Raw => terminal::data(&raw_of(&reply))?,
     }
@@ -74,29 +75,6 @@ pub(super) fn failure_of(error: RedisError) -> Failure {
     }
 }
 
-/// The items of an array are numbered, so that nested ones can be told apart.
-fn lines_of(reply: &RedisValue) -> Vec<String> {
-    let line = match reply {
-        RedisValue::Array(items) if !items.is_empty() => {
-            let width = items.len().to_string().len();
-            let numbered = |(item, number): (&RedisValue, usize)| {
-                let starts = std::iter::once(format!("{number:>width$}) "));
-                let starts = starts.chain(std::iter::repeat(" ".repeat(width + 2)));
-                starts
-                    .zip(lines_of(item))
-                    .map(|(start, line)| start + &line)
-            };
-            return items.iter().zip(1..).flat_map(numbered).collect();
-        }
-        RedisValue::Array(_) => "(empty)".to_owned(),
-        RedisValue::Bytes(bytes) => escape(bytes),
-        RedisValue::Integer(number) => number.to_string(),
-        RedisValue::Error(text) => format!("(error) {}", escape(text.as_bytes())),
-        _ => "(null)".to_owned(),
-    };
-    vec![line]
-}
-
 fn json_of(reply: &RedisValue) -> Value {
     match reply {
         RedisValue::Array(items) => items.iter().map(json_of).collect(),
@@ -126,7 +104,10 @@ mod tests {
     fn a_nested_reply_keeps_its_shape_and_shows_no_control_character() {
         let inner = RedisValue::Array(vec![RedisValue::Bytes("a\nb".into()), RedisValue::Null]);
         let reply = RedisValue::Array(vec![RedisValue::Integer(7), inner]);
-        assert_eq!(lines_of(&reply), ["1) 7", "2) 1) a\\nb", "   2) (null)"]);
+        assert_eq!(
+            reply_lines(&reply, escape),
+            ["1) 7", "2) 1) a\\nb", "   2) (null)"]
+        );
         assert_eq!(json_of(&reply), json!([7, ["a\nb", null]]));
         assert_eq!(raw_of(&reply), b"7\na\nb\n");
     }

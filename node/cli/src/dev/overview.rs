@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
-use kelp_seams::{Clock, SystemClock};
+use kelp_seams::{Clock, SystemClock, WallMillis};
 use kelp_server::base::lock::lock;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -65,6 +65,11 @@ impl Overview {
 
     /// Adds an event. With a node, `text` continues the words "node N".
     pub(crate) fn note(&self, node: Option<u16>, text: &str) {
+        self.note_at(SystemClock::new().wall(), node, text);
+    }
+
+    /// Adds an event that began `at` an earlier time, so that its effects are listed after it.
+    pub(crate) fn note_at(&self, at: WallMillis, node: Option<u16>, text: &str) {
         let (count, events) = &mut *lock(&self.events);
         *count += 1;
         if events.len() == EVENTS_MAX {
@@ -72,7 +77,7 @@ impl Overview {
         }
         events.push_back(DevEvent {
             id: format!("dev-{count}"),
-            at_ms: SystemClock::new().wall().get(),
+            at_ms: at.get(),
             kind: "dev",
             node,
             text: node.map_or_else(|| text.to_owned(), |id| format!("node {id} {text}")),

@@ -1,11 +1,13 @@
-//! The paths that list, read, write and delete keys. Format: docs/operations/http-keys.md.
+//! The paths that list, read, write and delete keys, and run commands. Format: docs/operations/http-keys.md.
 //!
 //! Each handler reads its parameters, then works through a [`Database`]: a client of this node
 //! that has the caller's rights.
 
 mod change;
 mod database;
+mod item;
 mod list;
+mod prompt;
 mod read;
 mod rows;
 #[cfg(test)]
@@ -17,10 +19,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use change::{Deletion, Write};
 use database::Database;
+use item::ItemChange;
 use kelp_command::json_bytes::JsonBytes;
 use kelp_server::access::RightsCheck;
 use kelp_server::ports::client_port::with_client;
 use kelp_wire::{CollectionType, Revision};
+use list::Listing;
+use prompt::Line;
 use rows::Position;
 use serde::Serialize;
 
@@ -32,11 +37,10 @@ type Answer = Result<Response, ApiError>;
 /// `GET /api/v1/keys`
 pub(crate) async fn list(call: Call) -> Answer {
     let mut query = call.request.query()?;
-    let prefix = bytes(&mut query, "prefix")?.unwrap_or_default();
+    let listing = Listing::of(&mut query)?;
     let cursor = base64url(&mut query, "cursor")?.unwrap_or_default();
     as_caller(call, query, |database| async move {
-        let page = list::page(&database, &prefix, &cursor).await?;
-        Ok(json_response(&page))
+        Ok(json_response(&listing.page(&database, &cursor).await?))
     })
     .await
 }
@@ -68,6 +72,26 @@ pub(crate) async fn put(call: Call) -> Answer {
     let write: Write = call.request.json(Write::SHAPE)?;
     as_caller(call, query, |database| async move {
         Ok(json_response(&write.run(&database, &key).await?))
+    })
+    .await
+}
+
+/// `PATCH /api/v1/key`
+pub(crate) async fn patch(call: Call) -> Answer {
+    let (key, query) = key(&call)?;
+    let change: ItemChange = call.request.json(ItemChange::SHAPE)?;
+    as_caller(call, query, |database| async move {
+        Ok(json_response(&change.run(&database, &key).await?))
+    })
+    .await
+}
+
+/// `POST /api/v1/command`
+pub(crate) async fn command(call: Call) -> Answer {
+    let query = call.request.query()?;
+    let line: Line = call.request.json(Line::SHAPE)?;
+    as_caller(call, query, |database| async move {
+        Ok(json_response(&line.run(&database).await?))
     })
     .await
 }
@@ -143,16 +167,24 @@ impl Named {
         Self {
             key: JsonBytes::of(key),
             key64: URL_SAFE_NO_PAD.encode(key),
-            r#type: collection.map_or("string", CollectionType::name),
+            r#type: type_name(collection),
             revision: revision.get().to_string(),
         }
     }
+}
+
+fn type_name(collection: Option<CollectionType>) -> &'static str {
+    collection.map_or("string", CollectionType::name)
 }
 
 /// Reads `bytes` as the body of a change and as a cursor, for fuzzing.
 pub(crate) fn read_any_change(bytes: &[u8]) {
     drop(serde_json::from_slice::<Write>(bytes));
     drop(serde_json::from_slice::<Deletion>(bytes));
+    if let Ok(change) = serde_json::from_slice::<ItemChange>(bytes) {
+        drop(change.commands());
+    }
+    drop(serde_json::from_slice::<Line>(bytes));
     if let Some(position) = Position::of(bytes) {
         assert_eq!(position.to_string().parse(), Ok(position));
     }

@@ -328,7 +328,7 @@ fn seconds_of_exponent(exponent: u32) -> f64 {
     Duration::from_nanos(1 << exponent).as_secs_f64()
 }
 
-fn cpu_time() -> Duration {
+pub(super) fn cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     let nanos = u32::try_from(time.tv_nsec).unwrap_or(0);

@@ -94,6 +94,8 @@ impl History {
             free_bytes: sources.disk_free(),
             full: status.report.disk_full,
         };
+        // The sampler starts no walk over the state, so a node that nobody watches makes none.
+        drop(sources.data());
         let samples = lock(&self.samples).after(after, &SERIES);
         RecentReport {
             now_ms,

@@ -122,7 +122,7 @@ fn only_own_hosts_and_origins_get_the_page_and_the_api() {
     }
     for (request, allowed) in [
         ("GET /api/v1/login", "POST"),
-        ("POST /api/v1/key", "GET, HEAD, PUT, DELETE"),
+        ("POST /api/v1/key", "GET, HEAD, PUT, PATCH, DELETE"),
         ("POST /", "GET, HEAD"),
     ] {
         let answer = send(request, PAGE);

@@ -156,6 +156,13 @@ impl StateCounts {
         lock(&self.estimates).samples.key_count(database)
     }
 
+    /// The keys of all databases, if the state was read. It starts no walk.
+    pub fn known_key_count(&self) -> Option<u64> {
+        let estimates = lock(&self.estimates);
+        let counts = (0..=u8::MAX).map(|database| estimates.samples.key_count(database));
+        estimates.is_complete.then(|| counts.sum())
+    }
+
     /// Lets the background work read the state, if that was not done since the last start or snapshot.
     pub fn complete_estimates(&self) {
         let mut estimates = lock(&self.estimates);

@@ -3,6 +3,7 @@
 use std::io;
 
 use kelp_command::Failure;
+use kelp_seams::{Clock, SystemClock};
 use kelp_server::process::fenced;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -63,13 +64,14 @@ impl Supervisor {
             None if order == Order::Adopt => self.adopt(id)?,
             None => return Err(format!("no node {id}")),
         };
+        let began = SystemClock::new().wall();
         let outcome = self.apply(order, index).await;
         if !matches!(order, Order::Cut | Order::Heal) {
             self.nodes[index].restart_at =
                 (order == Order::Kill && self.restart).then(|| Instant::now() + RESTART_DELAY);
         }
         let event = outcome.map_err(|error| format!("node {id}: {error}"))?;
-        self.overview.note(Some(id), event);
+        self.overview.note_at(began, Some(id), event);
         Ok(())
     }
 
@@ -113,8 +115,7 @@ impl Supervisor {
                     .map(|()| "was connected again")
                     .map_err(io::Error::other)
             }
-            Order::Start => node.start().map(|()| "was started"),
-            Order::Adopt => node.start().map(|()| "was added"),
+            Order::Start | Order::Adopt => node.start().map(|()| "was started"),
             Order::Restart => node.start().map(|()| "was restarted"),
             Order::Stop => Ok("was stopped"),
             Order::Kill => node.process.kill().await.map(|()| "was killed"),

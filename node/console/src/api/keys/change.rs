@@ -14,7 +14,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
-use super::database::{StoredKey, command, malformed};
+use super::database::{StoredKey, command, malformed, refusal};
 use super::rows::{self, Position};
 use super::{ApiError, Database, JsonBytes, read};
 use crate::guard::BODY_BYTES_MAX;
@@ -23,8 +23,8 @@ use crate::guard::BODY_BYTES_MAX;
 const UNDO_ELEMENTS_MAX: i64 = 200_000;
 
 const TOO_LARGE: &str = "the key is too large to be written back by one request of 1 MiB";
-const CHANGED: &str = "the key was changed or deleted since that revision";
-const EXISTS: &str = "the key exists";
+pub(super) const CHANGED: &str = "the key was changed or deleted since that revision";
+pub(super) const EXISTS: &str = "the key exists";
 const UNCONDITIONAL: &str = "a change needs the key's revision, or absent for a new key";
 
 /// The body of a PUT.
@@ -202,21 +202,16 @@ async fn restore(
     };
     let mut restore = command("RESTORE", key, &[&ttl_ms.to_string()]);
     restore.push(payload.into());
-    let text = match database.run([restore]).await? {
-        [Reply::Simple(_)] => return Ok(true),
-        [Reply::Error(text)] => String::from_utf8_lossy(&text).into_owned(),
-        _ => return Err(malformed(Executed::Yes).into()),
-    };
-    match text.split(' ').next() {
-        Some("BUSYKEY") => Ok(false),
-        Some("NOPERM") => Err(ApiError::forbidden("denied", text)),
-        Some("OOM") => Err(ApiError::unavailable(text)),
-        _ => Err(ApiError::bad_request(text)),
+    match database.run([restore]).await? {
+        [Reply::Simple(_)] => Ok(true),
+        [Reply::Error(text)] if text.starts_with(b"BUSYKEY ") => Ok(false),
+        [Reply::Error(text)] => Err(refusal(&text)),
+        _ => Err(malformed(Executed::Yes).into()),
     }
 }
 
 /// The refusal of a change, with the key as it is now; or the error of reading that.
-async fn conflict(database: &Database, key: &Bytes, message: &str) -> ApiError {
+pub(super) async fn conflict(database: &Database, key: &Bytes, message: &str) -> ApiError {
     match read::show(database, key, Position::default()).await {
         Ok(current) => {
             let mut error = ApiError::new(StatusCode::CONFLICT, "conflict", message);
@@ -227,13 +222,15 @@ async fn conflict(database: &Database, key: &Bytes, message: &str) -> ApiError {
     }
 }
 
-fn decode(bytes: JsonBytes) -> Result<Vec<u8>, ApiError> {
+pub(super) fn decode(bytes: JsonBytes) -> Result<Vec<u8>, ApiError> {
     let invalid = |_| ApiError::bad_request("b64 is not base64 with padding");
     bytes.decode().map_err(invalid)
 }
 
 /// A number is refused: its sender may have rounded it.
-fn revision<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Revision>, D::Error> {
+pub(super) fn revision<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Revision>, D::Error> {
     let digits = Option::<String>::deserialize(deserializer)?;
     let number = digits.map(|digits| digits.parse()).transpose();
     Ok(number.map_err(D::Error::custom)?.map(Revision::new))

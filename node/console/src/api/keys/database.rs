@@ -86,6 +86,16 @@ pub(super) fn command(name: &'static str, key: &Bytes, arguments: &[&str]) -> Ve
     [name.into(), key.clone()].into_iter().chain(rest).collect()
 }
 
+/// The error of a Redis command that has changed nothing.
+pub(super) fn refusal(text: &[u8]) -> ApiError {
+    let text = String::from_utf8_lossy(text).into_owned();
+    match text.split(' ').next() {
+        Some("NOPERM") => ApiError::forbidden("denied", text),
+        Some("OOM") => ApiError::unavailable(text),
+        _ => ApiError::bad_request(text),
+    }
+}
+
 pub(super) fn malformed(executed: Executed) -> ClientError {
     ClientError::UnexpectedReply {
         problem: "a Redis reply has the wrong form",

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::SERIES;
 
-/// 15 minutes show an incident and the time before it, in 126 KB.
+/// 15 minutes show an incident and the time before it, in 133 KB.
 const SECONDS_MAX: usize = 900;
 
 /// Stands for no value.

@@ -10,6 +10,7 @@ use kelp_wire::Status;
 use super::quantile::quantile_us;
 use super::ring::Row;
 use crate::observe::Observer;
+use crate::observe::collect::cpu_time;
 use crate::observe::requests::EXPONENT_MIN;
 use crate::observe::traffic::{FAILURES, RequestKind, Traffic};
 use crate::peer::heartbeat::PeerLiveness;
@@ -19,7 +20,7 @@ macro_rules! series {
     (|$now:ident, $between:ident| $($name:ident: $value:expr,)*) => {
         /// The names of all series. Format: docs/operations/http.md.
         #[doc(hidden)]
-        pub const SERIES: [&str; 35] = [$(stringify!($name)),*];
+        pub const SERIES: [&str; 37] = [$(stringify!($name)),*];
 
         fn row($now: &Reading, $between: &Interval<'_>) -> Row {
             [$($value.into()),*]
@@ -63,6 +64,8 @@ series! { |now, between|
     cache_misses: between.rate(|at| at.storage.block_cache_misses),
     peer_sent_kib: kib(between.rate(|at| at.peer_sent_bytes)),
     peer_received_kib: kib(between.rate(|at| at.peer_received_bytes)),
+    cpu_ms: between.rate(|at| at.cpu_ms),
+    keys: now.keys,
 }
 
 /// The node's counters and gauges at one time.
@@ -85,6 +88,8 @@ pub(super) struct Reading {
     disk_free_bytes: Option<u64>,
     peer_sent_bytes: u64,
     peer_received_bytes: u64,
+    cpu_ms: u64,
+    keys: Option<u64>,
 }
 
 impl Reading {
@@ -112,6 +117,8 @@ impl Reading {
             disk_free_bytes: sources.disk_free(),
             peer_sent_bytes: peers.iter().map(|peer| peer.sent_bytes).sum(),
             peer_received_bytes: peers.iter().map(|peer| peer.received_bytes).sum(),
+            cpu_ms: u64::try_from(cpu_time().as_millis()).unwrap_or(u64::MAX),
+            keys: sources.key_count(),
         }
     }
 
@@ -243,6 +250,7 @@ mod tests {
         }
         let row = Reading::of(&observer).since(&before);
         for (name, expected) in [
+            ("keys", 7),
             ("reads", 1),
             ("writes", 3),
             ("errors_no_leader", 2),

@@ -85,6 +85,10 @@ impl Sources for Busy {
         0
     }
 
+    fn key_count(&self) -> Option<u64> {
+        Some(7)
+    }
+
     fn memory(&self) -> Option<u64> {
         None
     }

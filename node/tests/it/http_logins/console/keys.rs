@@ -136,6 +136,106 @@ fn the_answers_are_those_of_the_golden_file() {
 }
 
 #[test]
+fn the_answers_about_items_and_commands_are_those_of_the_golden_file() {
+    let site = Site::without_users();
+    site.redis(
+        SAMPLES
+            .into_iter()
+            .chain(["SET a:text:1 v EX 3600", "SET b v"]),
+    );
+    let mut text = String::new();
+    let mut send = |request: &str, body: Value| {
+        let answer = site.api(request, &body);
+        let (status, answer) = (answer.status, answer.body);
+        let line = format!("{request} {body}\n{status} {answer}\n");
+        text += &steady(&line, &["\"revision\":\""]);
+    };
+    for path in [
+        "databases",
+        "keys?separators=:/",
+        "keys?prefix=a:&separators=:&type=string",
+        "keys?match=*s[e]t",
+        "keys?prefix=b&match=a*",
+        "keys?type=text",
+        "keys?separators=%C3%A9",
+    ] {
+        send(&format!("GET {path}"), Value::Null);
+    }
+    for (kind, changes) in [
+        (
+            "hash",
+            "add name X,add age 7,set name Bo,remove age,remove age",
+        ),
+        ("list", "add first,set 1 two,remove 2,set 9 x,add a b"),
+        (
+            "set",
+            "add other,set other member,set member new,remove other",
+        ),
+        (
+            "zset",
+            "add low 1,add mid 1,set mid 2.5,set mid x,remove high",
+        ),
+        (
+            "stream",
+            "add 1-1 f v,set 1-1 f v,remove 18446744073709551615-1",
+        ),
+    ] {
+        let path = format!("key?key=a:{kind}");
+        for change in changes.split(',') {
+            let words: Vec<_> = change.split(' ').collect();
+            let revision = site.read(&path)["revision"].take();
+            let body =
+                json!({"type": kind, "action": words[0], "item": words[1..], "revision": revision});
+            send(&format!("PATCH {path}"), body);
+        }
+        send(&format!("GET {path}"), Value::Null);
+    }
+    let add = |condition: &str, value: Value| json!({"type": "set", "action": "add", "item": [{"b64": "/w=="}], condition: value});
+    send("PATCH key?key=c", add("absent", json!(true)));
+    send("PATCH key?key=c", add("absent", json!(true)));
+    send("PATCH key?key=c", add("revision", json!("1")));
+    send("PATCH key?key=c", add("absent", json!(false)));
+    for line in [
+        r#"RPUSH "a b" "\xff\n" 7"#,
+        "LRANGE 'a b' 0 -1",
+        "GET 'a b'",
+        "GET absent",
+        "SUBSCRIBE news",
+        "GET 'a",
+        " ",
+    ] {
+        send("POST command?db=2", json!({ "line": line }));
+    }
+    kelp_server::golden::check("http_items.txt", text.as_bytes());
+}
+
+#[test]
+fn folders_and_searches_go_on_over_pages() {
+    let site = Site::without_users();
+    for folder in 100..220 {
+        let pairs: Vec<_> = (0..450).map(|key| format!("t/{folder}/{key} v")).collect();
+        site.redis([format!("MSET {}", pairs.join(" "))]);
+    }
+    site.redis(["SADD t/last member"]);
+    let names = |path: &str, list: &str, field: &str| -> Vec<Vec<Value>> {
+        let of_page = |page: &Vec<Value>| page.iter().map(|it| it[field].clone()).collect();
+        site.pages(path, list).iter().map(of_page).collect()
+    };
+    let folders = names("keys?prefix=t/&separators=/", "folders", "prefix");
+    assert_eq!(folders.iter().map(Vec::len).collect::<Vec<_>>(), [100, 20]);
+    let expected: Vec<_> = (100..220).map(|at| json!(format!("t/{at}/"))).collect();
+    assert_eq!(folders.concat(), expected);
+    // The first page ends at the limit of keys that do not match.
+    for search in ["keys?type=set", "keys?match=*last"] {
+        assert_eq!(
+            names(search, "keys", "key"),
+            [vec![], vec![json!("t/last")]]
+        );
+    }
+    assert_eq!(names("keys?match=t/l*", "keys", "key"), [["t/last"]]);
+}
+
+#[test]
 fn pages_have_each_key_of_the_prefix_once_also_the_longest() {
     let site = Site::without_users();
     let names = (0..200).map(|number| format!("p/{number:03}"));
@@ -271,6 +371,7 @@ fn each_user_gets_its_keys_by_password_session_and_certificate() {
     site.enable();
     let (write, delete) = (r#"{"value":"v","revision":"1"}"#, r#"{"revision":"1"}"#);
     let restore = r#"{"dump":"x","absent":true}"#;
+    let add = r#"{"type":"set","action":"add","item":["x"],"absent":true}"#;
     // The users that have the right, and their status. No change meets its condition.
     let matrix = [
         ("GET caller", "", "rwmoa", 200),
@@ -290,6 +391,11 @@ fn each_user_gets_its_keys_by_password_session_and_certificate() {
         ("PUT key?key=b:c", restore, "a", 409),
         ("PUT key?key=b:s", r#"{"value":"v"}"#, "a", 409),
         ("DELETE key?key=b:c", delete, "a", 409),
+        ("PATCH key?key=a:c", add, "wa", 409),
+        ("PATCH key?key=b:c", add, "a", 409),
+        ("GET keys?match=a:*", "", "rwa", 200),
+        ("GET keys?match=*", "", "a", 200),
+        ("GET databases", "", "rwa", 200),
     ];
     let matrix = matrix.map(|(request, body, users, status)| {
         (request.replacen(' ', " /api/v1/", 1), body, users, status)
@@ -310,6 +416,13 @@ fn each_user_gets_its_keys_by_password_session_and_certificate() {
     for (request, body, ..) in &matrix {
         let answer = site.tls(None).send(request, PAGE, body);
         assert_eq!(answer.outcome(), "401 login_required", "{request}");
+    }
+    for (user, is_allowed) in [("r", false), ("w", false), ("m", false), ("a", true)] {
+        let send = |request, body| site.tls(None).send(request, &basic(user), body).body;
+        let reply = send("POST /api/v1/command", r#"{"line":"GET b:s"}"#);
+        assert_eq!(reply.contains("secret"), is_allowed, "{user} {reply}");
+        let counts = send("GET /api/v1/databases", "");
+        assert_eq!(counts.contains("\"keys\":4"), is_allowed, "{user} {counts}");
     }
     let send = |method, user, body: &str| {
         let request = format!("{method} /api/v1/key?key=a:c");
