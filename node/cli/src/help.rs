@@ -39,7 +39,8 @@ pub(super) fn other_name(error: &clap::Error) -> Option<String> {
     };
     // The commands of `kelp user` and others have their own similar names.
     let usage = error.get(ContextKind::Usage)?.to_string();
-    usage.contains("kelp [OPTIONS] <COMMAND>").then_some(())?;
+    // "Usage:" and the name of the program, which may be any, come first.
+    usage.split(' ').nth(2)?.starts_with('[').then_some(())?;
     let advice = match &name.to_lowercase()[..] {
         "set" => "`kelp put KEY VALUE` writes a key",
         "ls" | "list" | "keys" => "`kelp scan --keys-only` lists the keys, also with --prefix",
@@ -83,7 +84,7 @@ mod tests {
             ("rm", "del"),
             ("version", "--version"),
         ] {
-            let hint = hint(&format!("kelp {name} x")).unwrap();
+            let hint = hint(&format!("kelp-0.3 {name} x")).unwrap();
             assert!(hint.contains(&format!("`kelp {command}")), "{hint}");
         }
         assert_eq!(hint("kelp member rm"), None);
