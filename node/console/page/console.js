@@ -205,8 +205,8 @@ function nodeCard(node) {
   if (process?.cut_off) state = "cut off";
   if (process && process.state !== "running") state = process.state;
   const tone = { leader: "good", follower: "plain", learner: "plain", down: "bad" }[state];
-  const fell = state === "down" && story
-    .findLast((event) => event.node === node.id && ["down", "up"].includes(event.kind));
+  const fell = state === "down" && story.findLast((event) =>
+    event.node === node.id && ["down", "up", "started", "dev"].includes(event.kind));
   const seconds = fell?.kind === "down" && Math.round((cluster.now_ms - fell.at_ms) / 1000);
   const syncs = memberOf(node.id)?.samples?.series.sync_p99_us;
   const slots = [["kill", "start"], ["halt", "resume"], ["cut", "heal"], ["stop"], ["restart"]];

@@ -14,7 +14,7 @@ exports["a kill is listed before its effects, and each effect once"] = async (cl
     const since = async () => {
       const texts = await story(tab);
       return texts.slice(texts.lastIndexOf(`node ${id} was killed`))
-        .filter((text) => text.startsWith(`node ${id} `) && !text.includes("lead"));
+        .filter((text) => text.startsWith(`node ${id} `) && /killed|started|answer/.test(text));
     };
     await tab.press(`Kill n${id}`);
     await tab.sees("h1", "Degraded");

@@ -33,8 +33,11 @@ impl Line {
     pub(super) async fn run(self, database: &Database) -> Result<Printed, ApiError> {
         let words = words::split(self.line.as_bytes());
         let words = words.map_err(|error| ApiError::bad_request(error.to_string()))?;
-        if words.is_empty() {
-            return Err(ApiError::bad_request("the line has no command"));
+        let name = words.first();
+        let name = name.ok_or_else(|| ApiError::bad_request("the line has no command"))?;
+        if name.eq_ignore_ascii_case(b"select") {
+            let message = "SELECT would end with this line; choose the database beside it";
+            return Err(ApiError::bad_request(message));
         }
         let reply = database.client.command_with(words, &database.options);
         let (mut reply, failed) = match reply.await {

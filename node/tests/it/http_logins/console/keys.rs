@@ -201,6 +201,7 @@ fn the_answers_about_items_and_commands_are_those_of_the_golden_file() {
         "GET 'a b'",
         "GET absent",
         "SUBSCRIBE news",
+        "select 1",
         "GET 'a",
         " ",
     ] {
