@@ -66,7 +66,7 @@ impl Model for Key {
 /// Returns the reply and the new value. A failed increment has no reply in a history.
 ///
 /// # Panics
-/// On operations that are never generated: multi-key, revision-based or time-based ones.
+/// On operations that are never generated: those on several keys, revisions, time or collections.
 pub fn execute(held: Option<&Bytes>, operation: &Operation) -> (Option<Seen>, Option<Bytes>) {
     let held = held.cloned();
     match operation {
@@ -107,6 +107,7 @@ pub fn execute(held: Option<&Bytes>, operation: &Operation) -> (Option<Seen>, Op
         Operation::StaleRead { .. } | Operation::Lease { .. } | Operation::Expire { .. } => {
             panic!("a scenario knows no time")
         }
+        Operation::Redis { .. } => panic!("a scenario knows no collections"),
     }
 }
 

@@ -90,7 +90,11 @@ impl Scenario {
                 Seen::Applied(applied) => Seen::Applied(!*applied),
                 Seen::Deleted(count) => Seen::Deleted(1 - *count),
                 Seen::Number(number) => Seen::Number(*number + if up { 1 } else { -1 }),
-                Seen::Done | Seen::Values(_) | Seen::Records { .. } | Seen::Transacted(_) => {
+                Seen::Done
+                | Seen::Values(_)
+                | Seen::Records { .. }
+                | Seen::Transacted(_)
+                | Seen::Redis(_) => {
                     unreachable!("no scenario holds such an answer here")
                 }
             };
