@@ -84,7 +84,8 @@ install_tools() {
     # The package lists are also the data of the README's import example.
     apt-get update -qq
     apt_install curl haproxy prometheus docker.io docker-compose busybox-static iproute2 iptables nftables openssl systemd \
-        systemd-container python3-venv redis-server redis-tools mmdebstrap binutils openssh-client chromium shellcheck
+        systemd-container python3-venv redis-server redis-tools mmdebstrap binutils openssh-client chromium shellcheck \
+        ruby-sidekiq
     # Debian 12 has Node.js 18, which Playwright refuses.
     if ! node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then
         echo "Node.js 20 or later is needed" >&2

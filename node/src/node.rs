@@ -7,9 +7,9 @@ use kelp_raft::Raft;
 use kelp_server::http::ReadinessSource;
 #[doc(inline)]
 pub use kelp_server::node::{
-    EntryLimits, NodeAddresses, NodeEnd, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, Port,
-    RedisListener, Refusal, ReplicaWatcher, RespOutage, StartError, TelemetryMode,
-    database_options, resident_memory,
+    Endpoint, EntryLimits, NodeAddresses, NodeEnd, NodeExtras, NodeLimits, NodeNetwork,
+    NodeOptions, Port, RedisListener, Refusal, ReplicaWatcher, RespOutage, StartError,
+    TelemetryMode, database_options, resident_memory,
 };
 use kelp_storage::{Damage, Database, Seams};
 use tokio::sync::watch;

@@ -71,8 +71,8 @@ pub use kelp_state::{
 #[doc(hidden)]
 pub use kelp_state::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
 pub use kelp_state::{
-    CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OWN_COMMANDS_FEATURES, SIZES_FEATURES,
-    command_bytes_max, value_bytes_max,
+    CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
+    SIZES_FEATURES, command_bytes_max, value_bytes_max,
 };
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{

@@ -53,7 +53,7 @@ use self::core::Core;
 use vital::VitalTasks;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
-pub use crate::ports::redis_port::{RedisListener, RespOutage};
+pub use crate::ports::redis_port::{Endpoint, RedisListener, RespOutage};
 pub use crate::replica::discovery::Refusal;
 pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
@@ -123,6 +123,12 @@ pub struct NodeOptions {
 pub struct NodeExtras {
     /// A port for clients of Redis Cluster.
     pub resp_cluster: Option<RedisListener>,
+    /// A Unix socket for Redis clients.
+    pub resp_socket: Option<RedisListener>,
+    /// Where clients of Sentinel are sent, if that is not [`NodeOptions::resp`].
+    pub resp_announce: Option<Endpoint>,
+    /// The names that SENTINEL MASTERS lists.
+    pub sentinel_names: Vec<String>,
     /// What Redis clients see while the cluster stalls.
     pub resp_outage: RespOutage,
     /// Turns authentication on unless the cluster has ever done so, and is closed until then.

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use background::PriorityExecutor;
 pub use failure::fenced;
-use failure::{end_failure, listen_failure, start_failure};
+use failure::{end_failure, start_failure};
 use faults::Switch;
 use kelp_client::{TokioTransport, Transport};
 use kelp_command::{Exit, Failure, files, progress};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
 use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
+use ports::port_tls;
 use rustix::process::Signal;
 use shutdown::Shutdown;
 use tokio::runtime::Builder;
@@ -23,17 +23,19 @@ use tokio::time::timeout;
 
 use crate::base::descriptors;
 use crate::base::read_threads::ReadThreads;
-use crate::config::{MemberSettings, NodeSettings, StartSettings, memory, variables};
+use crate::config::{
+    MemberSettings, NodeSettings, RedisSettings, StartSettings, memory, variables,
+};
 use crate::node::{
-    EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
-    database_options, resident_memory,
+    EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, Refusal, database_options,
+    resident_memory,
 };
 use crate::observe::logs;
-use crate::ports::http::{HealthPort, OpenConsole};
+use crate::ports::http::OpenConsole;
 use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::quarantine::replacement_text;
 use crate::security::certs::Identity;
-use crate::security::tls::{CertificateFiles, PortTls, TlsMaterial};
+use crate::security::tls::{CertificateFiles, TlsMaterial};
 
 mod background;
 pub mod catch_up;
@@ -42,6 +44,7 @@ mod failure;
 pub mod faults;
 mod hangup;
 pub mod origin;
+mod ports;
 pub mod removal;
 mod shutdown;
 
@@ -109,6 +112,7 @@ pub fn default_settings(node: &NodeSettings) -> StartSettings {
         max_clients: NodeLimits::default().connection_count_max,
         memory: None,
         http_names: Vec::new(),
+        redis: RedisSettings::default(),
     }
 }
 
@@ -157,9 +161,12 @@ async fn serve(
     let _hangups = hangup::reload_on_hangup(&options.material)
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
-    let health = open_health(process.health).await?;
+    let health = ports::open_health(process.health).await?;
     let extras = NodeExtras {
-        resp_cluster: open_cluster_port(process, &options.material).await?,
+        resp_cluster: ports::open_cluster_port(process, &options.material).await?,
+        resp_socket: ports::open_socket(process, &options.material).await?,
+        resp_announce: process.redis.announce.clone(),
+        sentinel_names: process.redis.sentinel_names.clone(),
         resp_outage: process.resp_outage,
         is_auth_required: process.auth,
         http_names: process.http_names.clone(),
@@ -266,17 +273,6 @@ fn sync_failure(mode: SyncMode, error: &SyncModeError) -> Failure {
     Failure::new(exit, format!("--sync {mode}: {error}"))
 }
 
-/// Opens the health port, which needs no certificate, if one is configured.
-async fn open_health(address: Option<SocketAddr>) -> Result<Option<HealthPort>, Failure> {
-    let Some(address) = address else {
-        return Ok(None);
-    };
-    let port = HealthPort::open(address, &TokioTransport).await;
-    let port = port.map_err(|error| listen_failure("health", error.source.kind(), &error))?;
-    tracing::info!(health = %port.address(), "plaintext health port is open");
-    Ok(Some(port))
-}
-
 /// The real disk, threads and randomness.
 pub fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
     seams_with(clock, ReadThreads::default())
@@ -319,36 +315,6 @@ fn open_certificates(
         )));
     };
     Ok((material, node, cluster))
-}
-
-/// Opens the port for clients of Redis Cluster, if one is configured.
-async fn open_cluster_port(
-    settings: &StartSettings,
-    material: &TlsMaterial,
-) -> Result<Option<RedisListener>, Failure> {
-    let Some(address) = settings.resp_cluster else {
-        return Ok(None);
-    };
-    let tls = port_tls(&settings.node, material, address, &[])?.with_tls12();
-    let listener = TokioTransport.listen(address).await;
-    listener
-        .and_then(|listener| RedisListener::cluster_mode(listener, tls))
-        .map(Some)
-        .map_err(|error| {
-            let named = io::Error::other(format!("cannot listen on {address}: {error}"));
-            listen_failure("resp-cluster", error.kind(), &named)
-        })
-}
-
-fn port_tls(
-    settings: &NodeSettings,
-    material: &TlsMaterial,
-    listener: SocketAddr,
-    alpn: &[&[u8]],
-) -> Result<PortTls, Failure> {
-    let plaintext = settings.allows_plaintext(listener);
-    PortTls::with_logins(material, alpn, plaintext)
-        .map_err(|error| Failure::caused(Exit::Usage, &error))
 }
 
 /// Builds the node's options from the settings and the identity in its certificate.

@@ -26,6 +26,7 @@ mod pops;
 mod pubsub;
 mod replicated;
 mod scan;
+mod sentinel;
 mod sizes;
 mod stuck;
 mod subscriber_counts;

@@ -53,6 +53,7 @@ mod scan_cache;
 mod script;
 #[doc(hidden)]
 pub mod segments;
+mod sentinel;
 mod server;
 pub mod settings;
 mod sort;

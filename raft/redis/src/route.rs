@@ -95,6 +95,7 @@ pub enum NodeCommand {
     Connection(ConnectionCommand),
     /// KELP.RANGE.
     Range,
+    Sentinel(SentinelCommand),
     Server(ServerCommand),
     Slow(SlowCommand),
     Subscribe(Topic),
@@ -173,6 +174,17 @@ pub enum ConnectionCommand {
     Quit,
     Reset,
     WhoAmI,
+}
+
+/// The subcommands of SENTINEL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SentinelCommand {
+    Master,
+    MasterAddress,
+    Masters,
+    /// REPLICAS and SLAVES.
+    Replicas,
+    Sentinels,
 }
 
 /// The commands that describe or configure the node.

@@ -16,7 +16,7 @@ use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
     Context, Error, OWN_COMMANDS_FEATURES, RELEASE_0_3_FEATURES, Reply, Result, acl, cluster,
-    connection, eviction, keys, own, pubsub, rdb, script, server, sort, types,
+    connection, eviction, keys, own, pubsub, rdb, script, sentinel, server, sort, types,
 };
 
 pub(crate) use rows::commands;
@@ -33,6 +33,7 @@ const PARTS: &[&[Command]] = &[
     pubsub::COMMANDS,
     rdb::COMMANDS,
     script::COMMANDS,
+    sentinel::COMMANDS,
     server::COMMANDS,
     sort::COMMANDS,
     types::bitmap::COMMANDS,

@@ -20,6 +20,7 @@
 //! | 11 | collections in pages, strings in segments, and the other changes that `docs/formats/redis.md` lists for it |
 //! | 12 | values of 16 MiB, commands of 32 MiB, and separate budgets for time and memory (`docs/formats/entry.md`) |
 //! | 13 | KELP.GET, KELP.ONCE and conditions on a revision (`docs/formats/redis.md`); increments in transactions |
+//! | 14 | revisions in the audit records of deletions (`docs/formats/access.md`); the peer messages of Sentinel and of scheduled backups, sent to any peer that supports them |
 
 use kelp_storage::SstableFormat;
 
@@ -110,6 +111,9 @@ pub const SIZES_FEATURES: u32 = kelp_redis::SIZES_FEATURES;
 
 /// The feature version that adds Kelp's own Redis commands, and increments in transactions.
 pub const OWN_COMMANDS_FEATURES: u32 = kelp_redis::OWN_COMMANDS_FEATURES;
+
+/// The feature version that adds revisions to audit records, Sentinel and scheduled backups.
+pub const OPERATION_FEATURES: u32 = 14;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

@@ -36,7 +36,9 @@ pub use features::{
     ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, PAGES_FEATURES, REDIS_FEATURES,
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
 };
-pub use features::{OWN_COMMANDS_FEATURES, SIZES_FEATURES, command_bytes_max, value_bytes_max};
+pub use features::{
+    OPERATION_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES, command_bytes_max, value_bytes_max,
+};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
     COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,

@@ -35,6 +35,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
     scripts: &[
         script("api [COMMIT]", "The public API of all crates beside that of the last release"),
         script("chaos [OPTIONS]", "Kills real nodes under load; no acknowledged write may be lost"),
+        script("client-failover KELP [OPTIONS]", "Redis clients while their node is killed, frozen or cut off"),
         script("clocks [KELP]", "Times to live while the wall clocks jump"),
         script("console [KELP] [OPTIONS]", "The console in a browser"),
         script("containers [IMAGE]", "The image and the Compose cluster"),

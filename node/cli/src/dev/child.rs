@@ -12,8 +12,15 @@ use serde::Serialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, timeout_at};
 
-/// Environment variables that would conflict with the supervisor's arguments.
-const VARIABLES_WITHHELD: [&str; 3] = ["KELP_CONFIG", "KELP_JOIN", "KELP_MEMBER"];
+/// Environment variables that would conflict with the supervisor's arguments, or between nodes.
+const VARIABLES_WITHHELD: [&str; 6] = [
+    "KELP_CONFIG",
+    "KELP_JOIN",
+    "KELP_MEMBER",
+    "KELP_RESP_ANNOUNCE",
+    "KELP_RESP_CLUSTER_ANNOUNCE",
+    "KELP_RESP_SOCKET",
+];
 
 /// A node that this process starts, signals and waits for.
 ///

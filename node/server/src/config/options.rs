@@ -164,6 +164,37 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "resp-socket",
+        value: "PATH",
+        help: "Unix socket for Redis clients on this host, open to the user and the group of \
+               the node. Disabled by default",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "resp-announce",
+        value: "HOST:PORT",
+        help: "Address to which Sentinel sends clients, if it is not that of --resp, as behind \
+               port mapping",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "resp-cluster-announce",
+        value: "HOST:PORT",
+        help: "Address to which cluster mode sends clients, if it is not that of --resp-cluster",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "sentinel-names",
+        value: "NAME,...",
+        help: "Master names that SENTINEL MASTERS lists, which redis-py and Celery need; other \
+               clients may use any name",
+        default: Some("mymaster"),
+        shape: Shape::List(','),
+    },
+    OptionSpec {
         name: "resp-outage",
         value: "MODE",
         help: "What Redis clients see while the cluster stalls: errors (a reply within 2.5 s) or \

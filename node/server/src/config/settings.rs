@@ -14,11 +14,13 @@ use super::memory;
 use crate::node::{RespOutage, TelemetryMode};
 use crate::observe::logs::LogFormat;
 use crate::security::tls::CertificateFiles;
+pub use redis_ports::RedisSettings;
 use values::ValueReader;
 
 mod certificates;
 mod features;
 mod http_names;
+mod redis_ports;
 mod relations;
 mod values;
 
@@ -117,6 +119,8 @@ pub struct StartSettings {
     pub memory: Option<u64>,
     /// Further hosts by which browsers reach the HTTP port.
     pub http_names: Vec<String>,
+    /// How Redis clients find the node.
+    pub redis: RedisSettings,
 }
 
 /// The lowest rate of a scrub: below it, a gigabyte would take more than four hours.
@@ -191,6 +195,7 @@ impl StartSettings {
         let (auth, max_clients) = (values.switch("auth"), values.max_clients());
         let features = features::read(values, auth == Some(true));
         let http_names = http_names::read(values);
+        let redis = redis_ports::read(values);
         let memory = values.parse("memory", memory::parse).flatten();
         let node = NodeSettings {
             directory: directory?.into(),
@@ -230,6 +235,7 @@ impl StartSettings {
             max_clients: max_clients?,
             memory,
             http_names,
+            redis,
             health: match health {
                 Some(address) => Some(address?),
                 None => None,

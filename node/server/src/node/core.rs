@@ -370,15 +370,18 @@ impl Core {
                 .map(|open| open(self.console_parts(&port, history, extras.http_names, &seams))),
         };
         let (stop_ports, stop) = watch::channel(false);
+        let resp = self
+            .resp
+            .zip(self.addresses.resp)
+            .map(|(listener, address)| {
+                RedisListener::standalone(listener, options.resp_tls, address)
+                    .announcing(extras.resp_announce)
+            });
+        let resp = [resp, extras.resp_cluster, extras.resp_socket];
         let client_ports = ClientPorts {
             client: (self.client, options.client_tls),
-            resp: self
-                .resp
-                .zip(self.addresses.resp)
-                .map(|(listener, address)| {
-                    RedisListener::standalone(listener, options.resp_tls, address)
-                }),
-            resp_cluster: extras.resp_cluster,
+            resp: resp.into_iter().flatten().collect(),
+            sentinel_names: extras.sentinel_names,
             outage: Outage::new(extras.resp_outage, Arc::clone(&readiness)),
             context: port,
             database: self.database.clone(),

@@ -20,6 +20,7 @@ mod clients;
 mod cluster;
 mod commands;
 mod cursors;
+mod endpoint;
 mod execute;
 mod info;
 mod key_count;
@@ -36,8 +37,10 @@ mod range;
 mod read;
 mod registry;
 mod samples;
+mod sentinel;
 mod session;
 mod slow_commands;
+mod socket;
 mod state;
 mod statistics;
 mod subscriptions;
@@ -77,11 +80,13 @@ use crate::security::tls::{Accepted, PortTls};
 
 pub(crate) use commands::command_names;
 pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
+pub use endpoint::Endpoint;
 pub use listener::RedisListener;
 pub(crate) use outage::Outage;
 pub use outage::RespOutage;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
+pub(crate) use sentinel::check_master_name;
 
 use answer::FULL;
 use listener::{PORT, PortMode};
@@ -134,6 +139,8 @@ pub(crate) struct RedisContext {
     runs_scripts_on_tasks: bool,
     outage: Outage,
     put_backs: pops::PutBacks,
+    /// The names that SENTINEL MASTERS lists.
+    pub(crate) master_names: Vec<String>,
 }
 
 /// The parts needed to work with the other nodes.
@@ -172,6 +179,7 @@ impl RedisContext {
                 >= tokio::runtime::Handle::current().metrics().num_workers(),
             outage,
             put_backs: pops::PutBacks::default(),
+            master_names: Vec::new(),
             started: port.clock.monotonic(),
             port,
             database,
@@ -240,14 +248,19 @@ pub(crate) async fn run(
     ))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
-    if let Some(port) = listeners.iter().find(|port| port.mode.is_cluster) {
-        context
-            .registry()
-            .topology
-            .own
-            .get_or_init(|| port.mode.address);
+    let announced = |is_cluster: bool| {
+        let mut ports = listeners
+            .iter()
+            .filter(|port| port.mode.is_cluster == is_cluster);
+        ports.find_map(|port| Some((port.mode.address, port.endpoint.clone()?)))
+    };
+    if let Some(own) = announced(true) {
+        context.registry().topology.own.get_or_init(|| own);
         services.spawn(task::boxed(cluster::follow_peers(Arc::clone(&context))));
     }
+    let endpoint = announced(false).map(|(_, endpoint)| endpoint);
+    let sentinel = sentinel::run(Arc::clone(&context), endpoint, stop.clone());
+    services.spawn(task::boxed(sentinel));
     let ports = listeners
         .into_iter()
         .map(|port| accept(port, Arc::clone(&context), stop.clone()));
@@ -267,6 +280,7 @@ async fn accept(
         listener,
         tls,
         mode,
+        ..
     }: RedisListener,
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,

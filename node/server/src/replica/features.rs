@@ -7,7 +7,7 @@
 mod message;
 mod raise;
 
-use kelp_raft::{KnownFeatures, OWN_COMMANDS_FEATURES, sstable_format};
+use kelp_raft::{KnownFeatures, OPERATION_FEATURES, sstable_format};
 use kelp_storage::DatabaseOptions;
 
 pub(crate) use message::{FEATURES, encode_reply};
@@ -16,7 +16,7 @@ pub(crate) use raise::{answers, members_below, raise};
 /// The feature versions that this binary supports.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
-    newest: OWN_COMMANDS_FEATURES,
+    newest: OPERATION_FEATURES,
 };
 
 /// `options` with formats that every binary reads, until the cluster's feature version is known.

@@ -18,9 +18,9 @@ use crate::security::tls::PortTls;
 
 pub(crate) struct ClientPorts {
     pub(crate) client: (Box<dyn Listener>, PortTls),
-    /// The Redis port, if enabled.
-    pub(crate) resp: Option<RedisListener>,
-    pub(crate) resp_cluster: Option<RedisListener>,
+    /// The Redis ports that are enabled. INFO shows the first.
+    pub(crate) resp: Vec<RedisListener>,
+    pub(crate) sentinel_names: Vec<String>,
     pub(crate) outage: Outage,
     pub(crate) context: Arc<PortContext>,
     pub(crate) database: Database,
@@ -37,7 +37,7 @@ impl ClientPorts {
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
         let mut ports = Vec::new();
-        let listeners: Vec<_> = self.resp.into_iter().chain(self.resp_cluster).collect();
+        let listeners = self.resp;
         if let Some(address) = listeners.first().map(|first| first.mode.address) {
             let peers = RedisPeers {
                 links: self.links,
@@ -46,8 +46,9 @@ impl ClientPorts {
             };
             let context = Arc::clone(&self.context);
             let metrics = self.resp_metrics;
-            let context =
+            let mut context =
                 RedisContext::new(context, self.database, peers, metrics, address, self.outage);
+            context.master_names = self.sentinel_names;
             let port = redis_port::run(listeners, Arc::new(context), stop.clone());
             ports.push(vitals.spawn("redis port", port));
         }

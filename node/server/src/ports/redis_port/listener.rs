@@ -2,9 +2,12 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 
 use kelp_client::Listener;
 
+use super::Endpoint;
+use super::socket::UnixSocket;
 use crate::security::tls::PortTls;
 
 /// The name of the port in logs.
@@ -15,6 +18,8 @@ pub struct RedisListener {
     pub(crate) listener: Box<dyn Listener>,
     pub(crate) tls: PortTls,
     pub(crate) mode: PortMode,
+    /// Where clients are sent; `None` for a Unix socket.
+    pub(crate) endpoint: Option<Endpoint>,
 }
 
 /// What a connection knows about its port.
@@ -38,7 +43,28 @@ impl RedisListener {
             listener,
             tls,
             mode,
+            endpoint: Some(mode.address.into()),
         })
+    }
+
+    /// A Unix socket with the commands of the ordinary port.
+    ///
+    /// # Errors
+    /// If the path is in use, is another kind of file, or cannot be created.
+    pub async fn unix(path: &Path, tls: PortTls) -> io::Result<Self> {
+        let socket = UnixSocket::bind(path).await?;
+        let address = socket.local_addr()?;
+        Ok(Self {
+            endpoint: None,
+            ..Self::standalone(Box::new(socket), tls, address)
+        })
+    }
+
+    /// Sends clients to `endpoint`, if there is one, instead of the listen address.
+    #[must_use]
+    pub fn announcing(mut self, endpoint: Option<Endpoint>) -> Self {
+        self.endpoint = endpoint.or(self.endpoint);
+        self
     }
 
     pub(crate) fn standalone(
@@ -53,6 +79,7 @@ impl RedisListener {
                 address,
                 is_cluster: false,
             },
+            endpoint: Some(address.into()),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::{
-    HandleError, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply, PeerRequest,
+    BusError, HandleError, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply, PeerRequest,
     REDIS_FEATURES, SendPermit,
 };
 use kelp_redis::{Error, Reply, Result};
@@ -38,6 +38,16 @@ impl RedisContext {
 
     /// `None` if the node does not answer, or runs a version without this message.
     pub(super) async fn call(&self, node: NodeId, body: &Reply) -> Option<Reply> {
+        self.call_since(REDIS_FEATURES, node, body).await.ok()
+    }
+
+    /// Like `call`, for an operation that peers know from the feature version `features` on.
+    pub(super) async fn call_since(
+        &self,
+        features: u32,
+        node: NodeId,
+        body: &Reply,
+    ) -> std::result::Result<Reply, BusError> {
         let body = body.encode(RespVersion::V3).freeze();
         let request = PeerRequest {
             kind: REDIS,
@@ -45,7 +55,7 @@ impl RedisContext {
             body,
         }
         .encode();
-        let permit = SendPermit::for_features(REDIS_FEATURES);
+        let permit = SendPermit::for_features(features);
         let called = self
             .peers
             .links
@@ -59,10 +69,10 @@ impl RedisContext {
             .await;
         // A request that still waits for a connection must not arrive much later.
         permit.withdraw();
-        let mut reply = PeerReply::decode(called.ok()?)
-            .ok()
-            .filter(|reply| reply.kind == REDIS)?;
-        Reply::decode(&mut reply.body)
+        let reply = PeerReply::decode(called?).ok();
+        let reply = reply.filter(|reply| reply.kind == REDIS);
+        let answer = reply.and_then(|mut reply| Reply::decode(&mut reply.body));
+        answer.ok_or_else(|| BusError::Lost("its reply is malformed".to_owned()))
     }
 
     /// Runs [`Registry::answer`] on this node and all that are reachable, and joins their arrays.
@@ -122,7 +132,15 @@ impl Registry {
                 self.take_samples(report)
             }
             [Reply::Simple(name), address] if name == "port" => {
-                self.topology.exchange(from, address)
+                self.topology.note(from, address)?;
+                Some(self.topology.own_address())
+            }
+            [Reply::Simple(name), endpoint] if name == "endpoint" => {
+                self.topology.note(from, endpoint)?;
+                Some(self.topology.own_endpoint())
+            }
+            [Reply::Simple(name), report] if name == "sentinel" => {
+                self.sentinel.exchange(from, report, self.clock.monotonic())
             }
             [Reply::Simple(name), batch @ ..] if name == "publish" => {
                 lock(&self.received).deliver(self, from, batch)

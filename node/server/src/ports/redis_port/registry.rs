@@ -21,6 +21,7 @@ use super::cluster::Topology;
 use super::cursors::Cursors;
 use super::publish::Received;
 use super::samples::Samples;
+use super::sentinel::Sentinel;
 use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;
@@ -51,6 +52,7 @@ pub(crate) struct Registry {
     pub(crate) usage: Arc<Usage>,
     pub(super) samples: Samples,
     pub(super) topology: Topology,
+    pub(super) sentinel: Sentinel,
     /// Until when reads and writes are paused.
     pause: watch::Sender<[Monotonic; 2]>,
     may_be_paused: AtomicBool,
@@ -72,6 +74,7 @@ impl Registry {
             usage: Arc::default(),
             samples: Samples::default(),
             topology: Topology::default(),
+            sentinel: Sentinel::new(node),
             pause: watch::Sender::new([Monotonic::from_nanos(0); 2]),
             may_be_paused: AtomicBool::new(false),
         }

@@ -5,7 +5,7 @@ use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::{Error, Reply, Result};
 use sha2::{Digest, Sha256};
 
-use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::{Endpoint, RedisContext};
 
 /// A node as cluster clients see it.
 struct Shard {
@@ -60,14 +60,15 @@ impl RedisContext {
     }
 
     /// Forty hexadecimal digits that survive restarts.
-    pub(super) fn cluster_id_of(&self, node: NodeId) -> String {
+    pub(in crate::ports::redis_port) fn cluster_id_of(&self, node: NodeId) -> String {
         let digest = Sha256::digest(format!("{} {node}", self.port.cluster));
         format!("{digest:x}")[..40].to_owned()
     }
 
     /// Replaces the lines of INFO that depend on the port.
     pub(in crate::ports::redis_port) fn with_cluster_mode(&self, info: Reply) -> Reply {
-        let (Reply::Verbatim(_, text), Some(address)) = (&info, self.registry().topology.own.get())
+        let (Reply::Verbatim(_, text), Some((address, _))) =
+            (&info, self.registry().topology.own.get())
         else {
             return info;
         };
@@ -84,24 +85,15 @@ impl RedisContext {
         Reply::text(lines.collect::<Vec<_>>().join("\r\n"))
     }
 
-    /// A port that listens on all interfaces gets the host of its node's client address.
     fn shards(&self) -> Vec<Shard> {
         let members = self.replica().raft.status().members;
-        let shards = self.slot_owners().map(|(node, address, slots)| {
-            let host = match members
-                .get(&node)
-                .and_then(|member| member.client.rsplit_once(':'))
-            {
-                Some((host, _)) if address.ip().is_unspecified() => {
-                    host.trim_matches(['[', ']']).to_owned()
-                }
-                _ => address.ip().to_string(),
-            };
+        let shards = self.slot_owners().map(|(node, endpoint, slots)| {
+            let Endpoint { host, port } = endpoint.reaching(members.get(&node));
             Shard {
                 node,
                 id: self.cluster_id_of(node),
                 host,
-                port: address.port(),
+                port,
                 slots: [slots.start, slots.end - 1],
             }
         });

@@ -9,13 +9,13 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use kelp_raft::NodeId;
+use kelp_raft::{BusError, NodeId, OPERATION_FEATURES};
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
 
 use crate::base::lock::lock;
 use crate::base::task;
-use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::{Endpoint, RedisContext};
 
 /// The pause between calls, so that slots move in about the time of an election.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -24,26 +24,31 @@ const FAILURES_MAX: u8 = 1;
 
 #[derive(Default)]
 pub(crate) struct Topology {
-    /// The address of this node's cluster-mode port.
-    pub(crate) own: OnceLock<SocketAddr>,
-    /// The address of each peer's port, and its failed calls in a row.
-    peers: Mutex<BTreeMap<NodeId, (Option<SocketAddr>, u8)>>,
+    /// The listen address of this node's cluster-mode port, and what it announces.
+    pub(crate) own: OnceLock<(SocketAddr, Endpoint)>,
+    /// The endpoint of each peer's port, and its failed calls in a row.
+    peers: Mutex<BTreeMap<NodeId, (Option<Endpoint>, u8)>>,
 }
 
 impl Topology {
-    /// Notes the address of a peer and returns this node's; `None` if it is malformed.
-    pub(crate) fn exchange(&self, peer: NodeId, address: &Reply) -> Option<Reply> {
-        let address = match address {
-            Reply::Null => None,
-            Reply::Bulk(text) => Some(str::from_utf8(text).ok()?.parse().ok()?),
-            _ => return None,
-        };
-        lock(&self.peers).insert(peer, (address, 0));
-        Some(self.own_address())
+    /// Notes the endpoint of a peer; `None` if it is malformed.
+    pub(crate) fn note(&self, peer: NodeId, endpoint: &Reply) -> Option<()> {
+        let endpoint = Endpoint::from_reply(endpoint).ok()?;
+        lock(&self.peers).insert(peer, (endpoint, 0));
+        Some(())
     }
 
-    fn own_address(&self) -> Reply {
-        Reply::optional(self.own.get().map(|address| address.to_string().into()))
+    pub(crate) fn own_endpoint(&self) -> Reply {
+        Endpoint::to_reply(self.own.get().map(|(_, endpoint)| endpoint))
+    }
+
+    /// For a peer of release 0.2.0, which reads no host names.
+    pub(crate) fn own_address(&self) -> Reply {
+        Reply::optional(
+            self.own
+                .get()
+                .map(|(address, _)| address.to_string().into()),
+        )
     }
 }
 
@@ -54,13 +59,18 @@ impl RedisContext {
     }
 
     /// Equal ranges in the order of node ids.
-    pub(super) fn slot_owners(&self) -> impl Iterator<Item = (NodeId, SocketAddr, Range<usize>)> {
+    pub(super) fn slot_owners(&self) -> impl Iterator<Item = (NodeId, Endpoint, Range<usize>)> {
         let topology = &self.registry().topology;
         let live: BTreeMap<_, _> = lock(&topology.peers)
             .iter()
             .filter(|(_, (_, failures))| *failures <= FAILURES_MAX)
-            .filter_map(|(node, (address, _))| Some((*node, (*address)?)))
-            .chain(topology.own.get().map(|address| (self.node(), *address)))
+            .filter_map(|(node, (address, _))| Some((*node, address.clone()?)))
+            .chain(
+                topology
+                    .own
+                    .get()
+                    .map(|(_, own)| (self.node(), own.clone())),
+            )
             .collect();
         let count = live.len();
         live.into_iter()
@@ -83,10 +93,16 @@ impl RedisContext {
 
     async fn ask_for_port(&self, node: NodeId) {
         let topology = &self.registry().topology;
-        let body = Reply::Array(vec![Reply::simple("port"), topology.own_address()]);
-        let answer = self.call(node, &body).await;
+        let body = Reply::Array(vec![Reply::simple("endpoint"), topology.own_endpoint()]);
+        let answer = match self.call_since(OPERATION_FEATURES, node, &body).await {
+            Err(BusError::Outdated) => {
+                let body = Reply::Array(vec![Reply::simple("port"), topology.own_address()]);
+                self.call(node, &body).await
+            }
+            answer => answer.ok(),
+        };
         if answer
-            .and_then(|address| topology.exchange(node, &address))
+            .and_then(|address| topology.note(node, &address))
             .is_none()
         {
             let mut peers = lock(&topology.peers);

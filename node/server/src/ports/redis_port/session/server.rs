@@ -45,6 +45,10 @@ impl Session {
             NodeCommand::Cluster(cluster) => {
                 return encoded(self.node_call(command, arguments).cluster(cluster), version);
             }
+            NodeCommand::Sentinel(sentinel) => {
+                let call = self.node_call(command, arguments);
+                return encoded(call.sentinel(sentinel), version);
+            }
             NodeCommand::Server(server) => {
                 return encoded(self.node_call(command, arguments).server(server), version);
             }

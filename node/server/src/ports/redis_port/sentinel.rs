@@ -1,0 +1,213 @@
+//! Answers as Redis Sentinel does, so that a client with Sentinel settings finds a node (ADR 56).
+//!
+//! Every node takes writes, so the "master" is only a recommendation, and no read or write depends
+//! on it. The nodes exchange reports about themselves, and `choice` picks one node from them.
+//! Nothing is sent before a client's first SENTINEL command to some node.
+
+mod choice;
+mod commands;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::{NodeId, OPERATION_FEATURES};
+use kelp_redis::Reply;
+use kelp_seams::Monotonic;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use super::subscriptions::Message;
+use super::{Endpoint, RedisContext};
+use crate::base::lock::lock;
+use crate::replica::leadership::Route;
+use choice::{Health, Report, View};
+
+pub(crate) use commands::check_master_name;
+
+/// The interval of the reports. A dead node is noticed within it, if no client asks earlier.
+const PERIOD: Duration = Duration::from_millis(200);
+
+/// The least pause between two rounds of reports, however many clients ask.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// A node keeps its health through a fault of this length, which an election does not exceed.
+const GRACE: Duration = Duration::from_millis(750);
+
+/// The channel on which Sentinel reports a new master.
+const SWITCH_CHANNEL: &str = "+switch-master";
+
+pub(crate) struct Sentinel {
+    view: Mutex<View>,
+    /// The names that clients have asked for, newest last.
+    asked_names: Mutex<Vec<String>>,
+    /// Asks for a round of reports now. The first notification starts them.
+    wanted: Notify,
+    /// Changes when a report has arrived, or this node has checked itself.
+    updates: watch::Sender<()>,
+}
+
+impl Sentinel {
+    pub(super) fn new(node: NodeId) -> Self {
+        Self {
+            view: Mutex::new(View::new(node)),
+            asked_names: Mutex::default(),
+            wanted: Notify::new(),
+            updates: watch::Sender::new(()),
+        }
+    }
+
+    /// Takes a peer's report and returns this node's; `None` if it is malformed.
+    pub(super) fn exchange(&self, peer: NodeId, report: &Reply, now: Monotonic) -> Option<Reply> {
+        let mut view = lock(&self.view);
+        if view.hear(peer, Report::decode(report)?, now) {
+            self.wanted.notify_one();
+        }
+        Some(view.report().encode())
+    }
+}
+
+/// Exchanges reports until the port closes. `endpoint` is that of the ordinary port.
+pub(super) async fn run(
+    context: Arc<RedisContext>,
+    endpoint: Option<Endpoint>,
+    stop: watch::Receiver<bool>,
+) {
+    let sentinel = &context.registry().sentinel;
+    sentinel.wanted.notified().await;
+    let mut monitor = Monitor {
+        context: &context,
+        endpoint,
+        ready_at: None,
+        named: None,
+    };
+    let (mut calls, mut called) = (JoinSet::new(), BTreeSet::new());
+    let mut leadership = context.replica().leadership.changes();
+    let mut ticks = interval(PERIOD);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let is_round = tokio::select! {
+            biased;
+            Some(Ok(node)) = calls.join_next() => !called.remove(&node),
+            _ = ticks.tick() => true,
+            () = sentinel.wanted.notified() => true,
+            Ok(()) = leadership.changed() => true,
+        };
+        let is_stopping = *stop.borrow();
+        if monitor.check(is_stopping) || is_round {
+            for node in context.other_members() {
+                if called.insert(node) {
+                    calls.spawn(call(Arc::clone(&context), node));
+                }
+            }
+            sleep(PAUSE_MIN).await;
+        }
+    }
+}
+
+async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
+    let view = &context.registry().sentinel.view;
+    let body = Reply::Array(vec![
+        Reply::simple("sentinel"),
+        lock(view).report().encode(),
+    ]);
+    let answer = context.call_since(OPERATION_FEATURES, node, &body).await;
+    let now = context.port.clock.monotonic();
+    match answer.ok().and_then(|answer| Report::decode(&answer)) {
+        Some(report) => drop(lock(view).hear(node, report, now)),
+        None => lock(view).miss(node, now),
+    }
+    node
+}
+
+/// Keeps this node's report current, and acts on a change of the chosen node.
+struct Monitor<'a> {
+    context: &'a RedisContext,
+    endpoint: Option<Endpoint>,
+    /// When this node was last ready.
+    ready_at: Option<Monotonic>,
+    /// The node that clients were last sent to.
+    named: Option<(NodeId, Endpoint)>,
+}
+
+impl Monitor<'_> {
+    /// Returns whether this node's report has changed.
+    fn check(&mut self, is_stopping: bool) -> bool {
+        let context = self.context;
+        let (sentinel, now) = (&context.registry().sentinel, context.port.clock.monotonic());
+        let members = context.replica().raft.status().members;
+        let own = self.endpoint.clone();
+        let own = own.map(|own| own.reaching(members.get(&context.node())));
+        let is_isolated = context.replica().leadership.leaderless_for() > GRACE;
+        let health = self.health(is_stopping || is_isolated, now);
+        let leader = context
+            .replica()
+            .leadership
+            .route()
+            .map(|route| match route {
+                Route::Here => context.node(),
+                Route::Peer(leader) => leader,
+            });
+        let mut view = lock(&sentinel.view);
+        let before = view.report();
+        view.update(own, health, &members.into_keys().collect::<Vec<_>>());
+        view.decide(leader, now);
+        let (after, named) = (view.report(), view.named(now));
+        drop(view);
+        sentinel.updates.send_replace(());
+        let was_named = matches!(self.named, Some((node, _)) if node == context.node());
+        if was_named && is_isolated && before.health != Health::Down {
+            // As Sentinel does with a former master. Most clients ask again only when they connect.
+            let count = context.registry().clients.kill_where(|_, _| true);
+            tracing::warn!(
+                count,
+                "closing Redis clients, so that they ask for another node"
+            );
+        }
+        if let Some(new) = named
+            && let Some(old) = self.named.replace(new.clone())
+            && old.1 != new.1
+        {
+            tracing::info!(node = %new.0, "sentinel names another node");
+            self.publish_switch(&old.1, &new.1);
+        }
+        before != after
+    }
+
+    fn health(&mut self, is_down: bool, now: Monotonic) -> Health {
+        if self.context.outage.can_serve() {
+            self.ready_at = Some(now);
+        }
+        match self.ready_at {
+            _ if is_down => Health::Down,
+            Some(at) if now <= at + GRACE => Health::Ready,
+            _ => Health::Behind,
+        }
+    }
+
+    /// Only to this node's subscribers: each node reports a change once, as each sentinel does.
+    fn publish_switch(&self, old: &Endpoint, new: &Endpoint) {
+        let registry = self.context.registry();
+        let mut names = BTreeSet::from_iter(lock(&registry.sentinel.asked_names).clone());
+        names.extend(self.context.master_names.iter().cloned());
+        for name in names {
+            let text = format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port);
+            lock(&registry.subscriptions).deliver(&Message {
+                channel: Bytes::from_static(SWITCH_CHANNEL.as_bytes()),
+                payload: text.into(),
+                is_sharded: false,
+                sent: registry.clock.monotonic(),
+            });
+        }
+    }
+}
+
+impl Drop for Monitor<'_> {
+    /// The node still answers its peers after its port has closed.
+    fn drop(&mut self) {
+        let view = &self.context.registry().sentinel.view;
+        lock(view).update(None, Health::Down, &[]);
+    }
+}

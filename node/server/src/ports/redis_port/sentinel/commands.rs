@@ -1,0 +1,158 @@
+//! The replies to the subcommands of SENTINEL.
+
+use std::time::Duration;
+
+use kelp_raft::NodeId;
+use kelp_redis::route::SentinelCommand;
+use kelp_redis::{Error, Reply, Result};
+use tokio::time::timeout;
+
+use crate::base::lock::lock;
+use crate::ports::redis_port::node_call::NodeCall;
+use crate::ports::redis_port::{Endpoint, RedisContext};
+
+/// How long a command waits for a node that can serve: longer than it takes to replace a frozen one.
+const WAIT_MAX: Duration = Duration::from_millis(1_500);
+
+/// While a command waits, it asks for new reports this often.
+const ASK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The names that get a message on a switch, beside the configured ones. The oldest is dropped.
+const ASKED_NAMES_MAX: usize = 256;
+
+const NAME_BYTES_MAX: usize = 200;
+
+/// Checks a master name. As in Redis, it must fit into the line of a message.
+pub(crate) fn check_master_name(name: &[u8]) -> std::result::Result<&str, String> {
+    let text = str::from_utf8(name).ok();
+    let text = text.filter(|text| (1..=NAME_BYTES_MAX).contains(&text.len()));
+    text.filter(|text| !text.contains(char::is_control))
+        .ok_or_else(|| format!("a master name has 1 to {NAME_BYTES_MAX} bytes of printable text"))
+}
+
+impl NodeCall {
+    pub(in crate::ports::redis_port) async fn sentinel(
+        self,
+        command: SentinelCommand,
+    ) -> Result<Reply> {
+        if self.is_cluster {
+            return Err(Error::of("ERR SENTINEL is not allowed in cluster mode"));
+        }
+        let context = &self.context;
+        let name = self.arguments.get(2).map(|name| check_master_name(name));
+        let name = name
+            .transpose()
+            .map_err(|text| Error::new(format!("ERR {text}")))?;
+        name.inspect(|name| context.remember_name(name));
+        let named = context.named_node().await;
+        let view = lock(&context.registry().sentinel.view);
+        let (others, number) = (
+            view.others(context.port.clock.monotonic()),
+            view.choice_number(),
+        );
+        drop(view);
+        let master = |name: &str| context.describe_master(name, named.as_ref(), &others, number);
+        Ok(match command {
+            SentinelCommand::MasterAddress => named.map_or(Reply::NullArray, |(_, endpoint)| {
+                Reply::bulks([endpoint.host.into(), endpoint.port.to_string().into()])
+            }),
+            SentinelCommand::Master => master(name.unwrap_or_default()),
+            SentinelCommand::Masters => Reply::Array(
+                context
+                    .master_names
+                    .iter()
+                    .map(|name| master(name))
+                    .collect(),
+            ),
+            SentinelCommand::Replicas => Reply::Array(Vec::new()),
+            SentinelCommand::Sentinels => {
+                let sentinels = others.iter().map(|other| {
+                    let name = context.cluster_id_of(other.0);
+                    texts(context.describe(&name, Some(other), "sentinel"))
+                });
+                Reply::Array(sentinels.collect())
+            }
+        })
+    }
+}
+
+impl RedisContext {
+    /// The chosen node, once it has shown that it is alive. A client that has just lost its
+    /// connection must not be sent back to the same node.
+    async fn named_node(&self) -> Option<(NodeId, Endpoint)> {
+        let (sentinel, clock) = (&self.registry().sentinel, &self.port.clock);
+        let (since, mut updates) = (clock.monotonic(), sentinel.updates.subscribe());
+        // `Some(None)`: this node is down, so the client should ask the next one.
+        let answer = || {
+            let view = lock(&sentinel.view);
+            let named = view.confirmed(since, clock.monotonic());
+            (named.is_some() || view.is_down()).then_some(named)
+        };
+        let wait = async {
+            loop {
+                sentinel.wanted.notify_one();
+                let answered = timeout(ASK_INTERVAL, updates.wait_for(|()| answer().is_some()));
+                if answered.await.is_ok()
+                    && let Some(named) = answer()
+                {
+                    return named;
+                }
+            }
+        };
+        timeout(WAIT_MAX, wait).await.ok()?
+    }
+
+    fn remember_name(&self, name: &str) {
+        let mut names = lock(&self.registry().sentinel.asked_names);
+        names.retain(|known| known != name);
+        if names.len() == ASKED_NAMES_MAX {
+            names.remove(0);
+        }
+        names.push(name.to_owned());
+    }
+
+    fn describe_master(
+        &self,
+        name: &str,
+        named: Option<&(NodeId, Endpoint)>,
+        others: &[(NodeId, Endpoint)],
+        choice_number: u32,
+    ) -> Reply {
+        let flags = named.map_or("s_down,o_down,master,disconnected", |_| "master");
+        let members = self.replica().raft.status().members;
+        let voter_count = members.values().filter(|member| member.voter).count();
+        let mut fields = self.describe(name, named, flags);
+        fields.extend([
+            ("role-reported", "master".to_owned()),
+            ("config-epoch", choice_number.to_string()),
+            ("num-slaves", "0".to_owned()),
+            ("num-other-sentinels", others.len().to_string()),
+            ("quorum", (voter_count / 2 + 1).to_string()),
+        ]);
+        texts(fields)
+    }
+
+    /// Clients parse the address also of a master that is down.
+    fn describe(
+        &self,
+        name: &str,
+        node: Option<&(NodeId, Endpoint)>,
+        flags: &str,
+    ) -> Vec<(&'static str, String)> {
+        let (id, host, port) = node.map_or((String::new(), "0.0.0.0", 0), |(node, endpoint)| {
+            (self.cluster_id_of(*node), &endpoint.host, endpoint.port)
+        });
+        vec![
+            ("name", name.to_owned()),
+            ("ip", host.to_owned()),
+            ("port", port.to_string()),
+            ("runid", id),
+            ("flags", flags.to_owned()),
+        ]
+    }
+}
+
+fn texts(fields: Vec<(&'static str, String)>) -> Reply {
+    let fields = fields.into_iter();
+    Reply::fields(fields.map(|(name, text)| (name, Reply::bulk(text))))
+}

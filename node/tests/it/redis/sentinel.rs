@@ -1,0 +1,66 @@
+//! The nodes as the sentinels of a client.
+
+use super::*;
+
+/// The node that `wire` names, by its position.
+fn named(cluster: &TestCluster, wire: &mut Wire) -> Option<usize> {
+    let reply = wire.ask("SENTINEL GET-MASTER-ADDR-BY-NAME orders");
+    let mut addresses = cluster
+        .nodes
+        .iter()
+        .map(|node| node.resp.replace(':', "\" \""));
+    addresses.position(|address| reply == format!("[\"{address}\"]"))
+}
+
+/// Waits until all of `wires` name one node.
+fn agreed(cluster: &TestCluster, wires: &mut [Wire]) -> usize {
+    eventually(|| {
+        let mut all = wires.iter_mut().map(|wire| named(cluster, wire));
+        let first = all.next().flatten()?;
+        all.all(|other| other == Some(first)).then_some(first)
+    })
+}
+
+#[test]
+fn a_dead_node_is_replaced_and_subscribers_hear_of_it() {
+    let (mut cluster, wires) = three();
+    let mut wires = Vec::from(wires);
+    let old = agreed(&cluster, &mut wires);
+    wires.remove(old);
+    wires[0].until("SENTINEL MASTER any", "\"num-other-sentinels\" \"2\"");
+    wires[0].check_part("SENTINEL SENTINELS any", "\"flags\" \"sentinel\"");
+    wires[0].check("SENTINEL REPLICAS any", "[]");
+    let mut subscriber = cluster.wire(usize::from(old == 0));
+    subscriber.check("SUBSCRIBE +switch-master", "[subscribe +switch-master :1]");
+
+    cluster.kill(old);
+    assert_ne!(named(&cluster, &mut wires[0]), Some(old));
+    let new = agreed(&cluster, &mut wires);
+    cluster.wire(new).until("SET key value", "OK");
+    let from = cluster.nodes[old].resp.replace(':', " ");
+    let switched = format!("[\"message\" \"+switch-master\" \"orders {from} ");
+    let mut messages = std::iter::from_fn(|| subscriber.next());
+    assert!(messages.any(|message| message.starts_with(&switched)));
+}
+
+#[test]
+fn a_named_node_without_a_majority_closes_its_clients_and_names_none() {
+    let (mut cluster, mut wires) = three();
+    let at = agreed(&cluster, &mut wires);
+    for other in (0..3).filter(|other| *other != at) {
+        cluster.kill(other);
+    }
+    assert_eq!(wires[at].next(), None);
+    let mut wire = cluster.wire(at);
+    wire.check("SENTINEL GET-MASTER-ADDR-BY-NAME orders", "nil");
+    wire.check_part("SENTINEL MASTER orders", "s_down,o_down");
+}
+
+#[test]
+fn a_name_must_fit_into_a_message() {
+    let (_cluster, mut wire) = alone();
+    for name in ["a\nb", &"n".repeat(201)] {
+        wire.check_start(&format!("SENTINEL MASTER {name}"), "-ERR a master name has");
+    }
+    wire.check_start("SENTINEL FAILOVER any", "-ERR unknown subcommand");
+}
