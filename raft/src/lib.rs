@@ -81,11 +81,11 @@ pub use replica::inspection::{
 };
 pub use replica::member_change::{MemberChange, MemberChanged, MemberError};
 pub use replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts};
-pub use replica::restore::{NewCluster, RestoreError, restore, restore_without_users};
-pub use replica::survivor::{RecoverError, Survivor, recover, survivor};
+pub use replica::restore::{NewCluster, Restoration, RestoreError, restore, restore_without_users};
+pub use replica::survivor::{RecoverError, Survivor, recover, survivor, vote_for_leader};
 pub use replica::{
-    DiskEnd, FormerLeader, PinError, PinnedState, Proposal, Raft, RaftStatus, Role, SnapshotStatus,
-    StopReason, owner_of,
+    ArchiveError, ArchivedEntries, DiskEnd, ENTRY_REVISIONS, FormerLeader, PinError, PinnedState,
+    Proposal, Raft, RaftStatus, Replay, Role, SnapshotStatus, StopReason, Until, owner_of,
 };
 pub use rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 pub use rpc::message::{

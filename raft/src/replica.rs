@@ -1,6 +1,7 @@
 //! The handle to a replica: the Raft API for the rest of Kelp.
 
 mod access;
+mod archive;
 mod backup;
 mod core_shutdown;
 mod disk_end;
@@ -15,6 +16,7 @@ mod owner;
 mod propose;
 mod recovery;
 mod redis;
+mod replay;
 pub(crate) mod restore;
 mod start;
 mod status;
@@ -51,11 +53,13 @@ use crate::rpc::message::ReadPoint;
 use crate::snapshot::Shipping;
 use crate::snapshot::state_machine::OpenRaft;
 
+pub use archive::{ArchiveError, ArchivedEntries, ENTRY_REVISIONS};
 pub use backup::{PinError, PinnedState};
 pub use disk_end::DiskEnd;
 pub use owner::owner_of;
 pub(crate) use owner::{decode_owner, encode_owner};
 pub use propose::Proposal;
+pub use replay::{Replay, Until};
 pub use status::{FormerLeader, RaftStatus, Role, SnapshotStatus, StopReason};
 
 /// A replica of one Raft group. Clones refer to the same replica.

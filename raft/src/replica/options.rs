@@ -87,7 +87,7 @@ pub(crate) enum LeaderRestore {
     Allowed,
 }
 
-/// Options that only tests change.
+/// Options that [`RaftOptions`] lacks. Only tests change the first three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FixedOptions {
     pub(crate) restore: LeaderRestore,
@@ -95,6 +95,8 @@ pub(crate) struct FixedOptions {
     pub(crate) unapplied_max: u64,
     /// Commands that may wait for the state machine.
     pub(crate) apply_queue_max: u64,
+    /// Whether the log is kept for an archive from the start.
+    pub(crate) is_archived: bool,
 }
 
 impl Default for FixedOptions {
@@ -103,6 +105,7 @@ impl Default for FixedOptions {
             restore: LeaderRestore::Never,
             unapplied_max: UNAPPLIED_MAX,
             apply_queue_max: APPLY_QUEUE_MAX,
+            is_archived: false,
         }
     }
 }

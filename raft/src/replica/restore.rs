@@ -17,17 +17,18 @@ use kelp_state::internal::{
     users_range,
 };
 use kelp_state::{
-    AppliedRecord, ChainHash, ChainRecord, ClusterId, GroupId, Member, MembershipRecord, MetaKey,
-    NodeId, Revision, StateError, StateReader, StateView,
+    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, GroupId, KnownFeatures, Member,
+    MembershipRecord, MetaKey, NodeId, Revision, StateError, StateReader, StateView,
+    UnknownFeatures,
 };
 use kelp_storage::{
-    BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex, LogPosition,
-    StagedVersion, StorageError, WriteBatch,
+    Backup, BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex,
+    LogPosition, StagedVersion, StorageError, WriteBatch,
 };
 
 use crate::base::payload;
 use crate::base::type_config::{LogPayload, MemberNode, Membership, raft_node};
-use crate::replica::encode_owner;
+use crate::replica::{Replay, encode_owner};
 
 /// The revision gap after a restore. It covers later writes of the old cluster, at 65,536 revisions
 /// per entry. 31 restores fit below 2^53, where JavaScript starts to round.
@@ -71,6 +72,12 @@ pub enum RestoreError {
     /// The new cluster has the same id as the backup's cluster.
     #[error("the backup is of this very cluster, {0}")]
     SameCluster(ClusterId),
+    /// An archived entry cannot be applied.
+    #[error("an archived entry cannot be applied")]
+    Apply(#[from] ApplyError),
+    /// A newer release wrote the archived entries.
+    #[error(transparent)]
+    Features(#[from] UnknownFeatures),
     /// The flush timed out.
     #[error("the state was not flushed within {FLUSH_TIME_MAX:?}")]
     NotFlushed,
@@ -87,7 +94,7 @@ pub fn restore(
     folder: &BackupFolder,
     new: &NewCluster,
 ) -> Result<Revision, RestoreError> {
-    restore_without(database, folder, new, None)
+    restore_folder(database, folder, new, true)
 }
 
 /// Like [`restore`], but the new cluster is open and has only the built-in users.
@@ -99,49 +106,92 @@ pub fn restore_without_users(
     folder: &BackupFolder,
     new: &NewCluster,
 ) -> Result<Revision, RestoreError> {
-    restore_without(database, folder, new, Some(users_range()))
+    restore_folder(database, folder, new, false)
 }
 
-fn restore_without(
+fn restore_folder(
     database: &Database,
     folder: &BackupFolder,
     new: &NewCluster,
-    dropped: Option<(Bytes, Bytes)>,
+    keeps_users: bool,
 ) -> Result<Revision, RestoreError> {
     let backup = folder.read()?;
-    if backup.owner == new.cluster.get() {
-        return Err(RestoreError::SameCluster(new.cluster));
+    let restoration = Restoration::begin(database, &backup, new)?;
+    restoration.install(folder.stage(&backup, database, restoration.keyspace())?)?;
+    restoration.finish(Revision::new(backup.revision), keeps_users)
+}
+
+/// A restore in steps, for a backup that is not in a [`BackupFolder`]. All of them block.
+pub struct Restoration<'a> {
+    database: &'a Database,
+    reader: StateReader,
+    old_cluster: ClusterId,
+    new: &'a NewCluster,
+}
+
+impl<'a> Restoration<'a> {
+    /// Prepares an empty `database` for the tables of `backup`.
+    pub fn begin(
+        database: &'a Database,
+        backup: &Backup,
+        new: &'a NewCluster,
+    ) -> Result<Self, RestoreError> {
+        if backup.owner == new.cluster.get() {
+            return Err(RestoreError::SameCluster(new.cluster));
+        }
+        Ok(Self {
+            database,
+            reader: StateReader::open(database, new.group)?,
+            old_cluster: ClusterId::new(backup.owner),
+            new,
+        })
     }
-    let reader = StateReader::open(database, new.group)?;
-    let keyspace = reader.keyspace();
-    let staged = folder.stage(&backup, database, keyspace)?;
-    install(keyspace, staged)?;
-    let old = reader.view();
-    let command = format!(
-        "restore the backup of cluster {} up to revision {}{}",
-        ClusterId::new(backup.owner),
-        backup.revision,
-        dropped.as_ref().map_or("", |_| ", without users"),
-    );
-    let of_old_cluster = cluster_ranges().into_iter().chain([trust_range()]);
-    delete_ranges(keyspace, &old, of_old_cluster.chain(dropped))?;
-    let first_member = FirstMember {
-        node: new.node,
-        member: new.member.clone(),
-        position: LogPosition {
-            index: LogIndex::new(0),
-            term: EntryTerm {
-                term: 0,
-                leader: raft_node(new.node),
+
+    /// The keyspace for which the tables must be staged.
+    pub fn keyspace(&self) -> &Keyspace {
+        self.reader.keyspace()
+    }
+
+    /// Makes the staged tables the state.
+    pub fn install(&self, staged: StagedVersion) -> Result<(), RestoreError> {
+        Ok(install(self.keyspace(), staged)?)
+    }
+
+    /// Continues the installed state with later entries of its log.
+    pub fn replay(&self, known: KnownFeatures) -> Result<Replay, RestoreError> {
+        Replay::new(self.keyspace().clone(), known)
+    }
+
+    /// Makes the state, which ends with the revision `reached`, that of the new cluster. Returns the
+    /// revision after which that continues.
+    pub fn finish(self, reached: Revision, keeps_users: bool) -> Result<Revision, RestoreError> {
+        let (keyspace, new) = (self.keyspace(), self.new);
+        let command = format!(
+            "restore the backup of cluster {} up to revision {reached}{}",
+            self.old_cluster,
+            if keeps_users { "" } else { ", without users" },
+        );
+        let of_old_cluster = cluster_ranges().into_iter().chain([trust_range()]);
+        let dropped = of_old_cluster.chain((!keeps_users).then(users_range));
+        delete_ranges(keyspace, &self.reader.view(), dropped)?;
+        let first_member = FirstMember {
+            node: new.node,
+            member: new.member.clone(),
+            position: LogPosition {
+                index: LogIndex::new(0),
+                term: EntryTerm {
+                    term: 0,
+                    leader: raft_node(new.node),
+                },
             },
-        },
-        since: database.now(),
-        command,
-    };
-    bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
-    // The owner comes last, so an interrupted restore leaves no directory that claims a cluster.
-    database.bind(&encode_owner(new.node, new.cluster))?;
-    Ok(reader.view().revision()?)
+            since: self.database.now(),
+            command,
+        };
+        bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
+        // The owner comes last, so an interrupted restore leaves no directory that claims a cluster.
+        self.database.bind(&encode_owner(new.node, new.cluster))?;
+        Ok(self.reader.view().revision()?)
+    }
 }
 
 /// The only member of a cluster that is started from an existing state.

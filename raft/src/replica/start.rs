@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 
 use futures_util::future::BoxFuture;
 use kelp_state::Changes;
-use kelp_storage::{Keyspace, LogNumber};
+use kelp_storage::{Keyspace, Log, LogNumber};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
@@ -48,6 +48,18 @@ impl Raft {
         Self::start_with(options, parts, FixedOptions::default()).await
     }
 
+    /// Like [`Raft::start`], and with [`Raft::keep_whole_log`] before any of it is discarded.
+    pub async fn start_archived(
+        options: RaftOptions,
+        parts: RaftParts,
+    ) -> Result<Self, StartError> {
+        let fixed = FixedOptions {
+            is_archived: true,
+            ..FixedOptions::default()
+        };
+        Self::start_with(options, parts, fixed).await
+    }
+
     /// An `async fn` is compiled in the crate that awaits it. The box keeps openraft's core in this one.
     #[inline(never)]
     pub(crate) fn start_with(
@@ -81,7 +93,7 @@ impl Raft {
         let keyspace = state.keyspace().clone();
         let executor = Arc::clone(&parts.seams.executor);
         let clock = Arc::clone(&parts.seams.clock);
-        let shipping = shipping(&options, &parts);
+        let shipping = shipping(&options, &parts, fixed.is_archived.then_some(&log));
         let members = Arc::new(MemberClocks::new(Arc::clone(&clock)));
         let links = links(&options, &parts, &members);
         let machine = StateMachine::new(
@@ -175,11 +187,12 @@ impl Raft {
     }
 }
 
-/// The sending end of snapshots.
-fn shipping(options: &RaftOptions, parts: &RaftParts) -> Arc<Shipping> {
+/// The sending end of snapshots. It keeps the whole of an `archived` log.
+fn shipping(options: &RaftOptions, parts: &RaftParts, archived: Option<&Log>) -> Arc<Shipping> {
     let (executor, clock) = (&parts.seams.executor, &parts.seams.clock);
     let bytes_per_second = options.snapshot_bytes_per_second;
     let shipping = Shipping::new(Arc::clone(executor), Arc::clone(clock), bytes_per_second);
+    *shipping.unarchived.lock() = archived.and_then(Log::first).map(|first| first.index);
     Arc::new(shipping)
 }
 

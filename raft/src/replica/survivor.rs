@@ -11,6 +11,7 @@ use std::sync::mpsc;
 use kelp_seams::mutant;
 use kelp_state::{
     ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader, StateView,
+    Term,
 };
 use kelp_storage::{
     Database, EntryTerm, IndexedBatch, Keyspace, Log, LogNumber, LogPosition, StorageError,
@@ -164,6 +165,21 @@ fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverErro
         }
     }
     Ok(applier)
+}
+
+/// Gives the empty database of a renewed member the vote for the current leader, so that it never
+/// votes in an earlier term and never founds a cluster.
+///
+/// # Errors
+/// The engine has failed.
+pub fn vote_for_leader(
+    database: &Database,
+    group: GroupId,
+    term: Term,
+    leader: NodeId,
+) -> Result<(), RecoverError> {
+    let log = database.log(LogNumber::new(group.get()))?;
+    save_vote(&log, term.get(), raft_node(leader))
 }
 
 /// Votes for `node` in `term`, durable when this returns.

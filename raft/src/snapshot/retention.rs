@@ -27,6 +27,7 @@ use crate::snapshot::{self, Image, Shipping};
 ///
 /// The log's disk usage is at most `max(kept_bytes, held_bytes_max + held_per_shipped * T)`, where
 /// `T` is the largest running transfer, plus unflushed entries and writes during the next flush.
+/// An archive that is behind keeps up to 1 GiB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogRetention {
     /// The newest log bytes, which are always kept; default 128 MiB (seconds at full load, minutes
@@ -105,6 +106,9 @@ pub(crate) struct Retention {
     /// Closes when the core stops.
     pub(crate) status_changes: watch::Receiver<u64>,
 }
+
+/// The most log that is kept for an archive: minutes of heavy writes. Beyond it the archive breaks off.
+const UNARCHIVED_BYTES_MAX: u64 = 1 << 30;
 
 /// The poll interval. A finished transfer's hold on the log expires even without writes.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -205,10 +209,16 @@ impl Retention {
         }
         let shipped = self.shipping.largest_bytes();
         let held = limits.held_per_shipped.saturating_mul(shipped);
+        let kept_from = self.log.newest_from(limits.kept_bytes);
+        // Only a part of those entries would be of no use.
+        let unarchived = (*self.shipping.unarchived.lock()).filter(|first| {
+            self.log.position(*first).is_some()
+                && self.log.bytes_in(*first..end) <= UNARCHIVED_BYTES_MAX
+        });
         LogNeeds {
             purged: self.log.purged().map(|purged| purged.index),
             flushed: Some(flushed),
-            kept_from: self.log.newest_from(limits.kept_bytes),
+            kept_from: kept_from.map(|kept| unarchived.map_or(kept, |first| first.min(kept))),
             held_from: self.shipping.first_held_index(),
             holdable_from: self
                 .log

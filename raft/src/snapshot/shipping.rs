@@ -83,6 +83,8 @@ pub(crate) struct Shipping {
     pub(crate) counters: SnapshotCounters,
     /// The followers that are caught up from the log.
     pub(crate) followers: Followers,
+    /// The first entry that an archive lacks.
+    pub(crate) unarchived: Lock<Option<LogIndex>>,
     bytes_per_second: u64,
     state: Lock<State>,
     /// Notified when a transfer ends, so that more of the log can be purged.
@@ -138,6 +140,7 @@ impl Shipping {
             followers: Followers::new(Arc::clone(&clock)),
             clock,
             counters: SnapshotCounters::default(),
+            unarchived: Lock::default(),
             state: Lock::default(),
             ended: Notify::new(),
         }

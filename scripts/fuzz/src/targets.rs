@@ -21,6 +21,7 @@ mod redis_reply;
 mod redis_request;
 mod redis_rows;
 mod redis_script;
+mod repository;
 mod shell_line;
 mod sstable;
 mod tree_store;
@@ -92,6 +93,7 @@ targets! {
     redis_request: [Lines("raft/redis/testdata/examples*.txt")],
     redis_rows: [Lines("raft/redis/testdata/fixture.txt")],
     redis_script: [Files("raft/redis/testdata/script_seed.lua")],
+    repository: [Files("node/backup/testdata/v1/generation.bin"), Files("node/backup/testdata/v1/segment.bin")],
     shell_line: [Files("node/testdata/v1/shell_history.txt")],
     sstable: [Files("storage/testdata/v1/*.sst")],
     tree_store: [Files("storage/testdata/v1/tree_store.parts")],

@@ -178,6 +178,11 @@ impl Backup {
 }
 
 impl BackupFile {
+    /// The XXH3-64 of its contents.
+    pub fn hash(&self) -> u64 {
+        self.hash
+    }
+
     fn of(table: &TableMeta) -> Self {
         let origin = u128::from_be_bytes(*table.birth.origin.as_bytes());
         Self {

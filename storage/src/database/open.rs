@@ -35,6 +35,16 @@ pub(super) fn open(
     options: DatabaseOptions,
     seams: Seams,
 ) -> Result<Database, OpenError> {
+    open_or_create_as(directory, options, seams, None)
+}
+
+/// Like `open`. A new database gets the id `wanted`, or else a random one.
+pub(super) fn open_or_create_as(
+    directory: &Path,
+    options: DatabaseOptions,
+    seams: Seams,
+    wanted: Option<DatabaseId>,
+) -> Result<Database, OpenError> {
     let vfs = &*seams.vfs;
     let directory = &*absolute(vfs, directory)?;
     refuse_foreign(vfs, directory)?;
@@ -42,7 +52,7 @@ pub(super) fn open(
     let lock = lock(vfs, directory)?;
     Quarantine::refuse(vfs, directory)?;
     if !exists(vfs, &directory.join(identity::FILE_NAME))? {
-        create(&seams, directory)?;
+        create(&seams, directory, wanted)?;
     }
     open_locked(directory, options, seams, lock, Votes::OfLog)
 }
@@ -269,10 +279,10 @@ pub(super) fn refuse_foreign(vfs: &dyn Vfs, directory: &Path) -> Result<(), Open
 }
 
 /// Creates a database. IDENTITY is written last; without it, the next open starts from scratch.
-fn create(seams: &Seams, directory: &Path) -> Result<(), OpenError> {
+fn create(seams: &Seams, directory: &Path, wanted: Option<DatabaseId>) -> Result<(), OpenError> {
     let vfs = &*seams.vfs;
     let identity = Identity {
-        database: DatabaseId::random(&*seams.rng),
+        database: wanted.unwrap_or_else(|| DatabaseId::random(&*seams.rng)),
         owner: None,
     };
     HardState::create(vfs, directory, identity.database)

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use kelp_seams::mutant;
 
-use super::open::{Votes, load_identity, lock, open_locked};
+use super::open::{Votes, load_identity, lock, open_locked, open_or_create_as};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::damage::Quarantine;
 use crate::base::error::{OpenError, StorageError};
@@ -31,6 +31,25 @@ pub struct Renewal {
 }
 
 impl Renewal {
+    /// Makes an empty database in the place of one that was lost, with its id and a boot counter.
+    ///
+    /// # Errors
+    /// Those of [`Database::open`].
+    #[doc(hidden)]
+    pub fn recreate(
+        directory: &Path,
+        options: DatabaseOptions,
+        seams: Seams,
+        lost: DatabaseId,
+        boot: Boot,
+    ) -> Result<Database, OpenError> {
+        let database = open_or_create_as(directory, options, seams, Some(lost))?;
+        let counted = database.shared.hard_state.raise_boot_to(boot);
+        let counted = counted.map_err(io::Error::other);
+        counted.map_err(OpenError::io("count a start in", directory))?;
+        Ok(database)
+    }
+
     /// Checks that the identity and votes in `directory` are intact. Changes nothing.
     ///
     /// # Errors

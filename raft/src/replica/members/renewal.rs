@@ -26,7 +26,11 @@ impl Raft {
     ) -> Result<(), MemberError> {
         let known = self.state().view().directory_of(node);
         let known = known.map_err(|error| MemberError::Invalid(error.to_string()))?;
-        if known != Some(directory) {
+        // A node that was removed before it announced a directory has none to compare.
+        let newest = self.state().view().newest_node();
+        let is_given = node <= newest.map_err(|error| MemberError::Invalid(error.to_string()))?;
+        let has_none = known.is_none() && is_given && !self.status().members.contains_key(&node);
+        if known != Some(directory) && !has_none {
             return Err(MemberError::OtherDirectory(node));
         }
         if self.answering().contains(&node) {

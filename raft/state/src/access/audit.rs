@@ -9,7 +9,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kelp_storage::{Direction, ReadView};
 
 use super::stored::{AUDIT, AUDIT_OF_DELETIONS, VERSION, key, put_short, read_text, read_version};
-use crate::model::{DecodeError, NodeId, SliceReader};
+use crate::model::{DecodeError, NodeId, Revision, SliceReader};
 use crate::state::{StateError, StateView};
 
 /// The records of each kind that the state keeps: years of administration, in a few megabytes.
@@ -46,8 +46,27 @@ impl AuditRecord {
         out.freeze()
     }
 
+    /// The stored form of a deletion from feature version 14 on, with the last revision before it.
+    pub(crate) fn encode_after(&self, revision: Revision) -> Bytes {
+        [&self.encode()[..], &revision.get().to_be_bytes()]
+            .concat()
+            .into()
+    }
+
+    /// Whether it announces FLUSHALL or FLUSHDB.
+    pub(crate) fn is_flush(&self) -> bool {
+        self.command.starts_with("flush")
+    }
+
     /// Reads a stored record.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_with_revision(bytes).map(|(record, _)| record)
+    }
+
+    /// Like `decode`, with the last revision before a deletion.
+    pub(crate) fn decode_with_revision(
+        bytes: &[u8],
+    ) -> Result<(Self, Option<Revision>), DecodeError> {
         let mut reader = SliceReader::new(bytes, "audit record");
         read_version(&mut reader)?;
         let record = Self {
@@ -58,7 +77,10 @@ impl AuditRecord {
             source: read_text(&mut reader)?,
             command: read_text(&mut reader)?,
         };
-        reader.finish().map(|()| record)
+        let revision = (reader.remaining() > 0).then(|| reader.u64()).transpose()?;
+        reader
+            .finish()
+            .map(|()| (record, revision.map(Revision::new)))
     }
 }
 
@@ -107,7 +129,11 @@ impl AuditKind {
         while start < end {
             let middle = start.midpoint(end);
             let key = self.key(middle);
-            if read_row(&key, &view.get(&key)?.unwrap_or_default())?.number < number {
+            if read_row(&key, &view.get(&key)?.unwrap_or_default())?
+                .0
+                .number
+                < number
+            {
                 start = middle + 1;
             } else {
                 end = middle;
@@ -134,6 +160,11 @@ impl AuditCounts {
         self.0[0].saturating_add(self.0[1])
     }
 
+    /// The records of this kind so far.
+    pub(crate) fn of(self, kind: AuditKind) -> u64 {
+        self.0[kind as usize]
+    }
+
     /// Counts a record, and returns its position among those of its kind.
     #[doc(hidden)]
     pub fn add(&mut self, kind: AuditKind) -> u64 {
@@ -149,6 +180,16 @@ impl StateView {
         first: u64,
         count_max: usize,
     ) -> Result<Vec<AuditRecord>, StateError> {
+        let records = self.audit_records_with_revisions(first, count_max)?;
+        Ok(records.into_iter().map(|(record, _)| record).collect())
+    }
+
+    /// Like `audit_records`. A deletion has the last revision before it, from feature version 14 on.
+    pub fn audit_records_with_revisions(
+        &self,
+        first: u64,
+        count_max: usize,
+    ) -> Result<Vec<(AuditRecord, Option<Revision>)>, StateError> {
         let (view, mut records) = (self.engine(), Vec::new());
         for kind in AuditKind::ALL {
             let bounds = kind.bounds(kind.position_of(view, first)?);
@@ -157,12 +198,12 @@ impl StateView {
                 records.push(read_row(&key, &value)?);
             }
         }
-        records.sort_by_key(|record| record.number);
+        records.sort_by_key(|(record, _)| record.number);
         records.truncate(count_max);
         Ok(records)
     }
 }
 
-fn read_row(key: &Bytes, value: &[u8]) -> Result<AuditRecord, StateError> {
-    AuditRecord::decode(value).map_err(|source| StateError::corrupt(key, source))
+fn read_row(key: &Bytes, value: &[u8]) -> Result<(AuditRecord, Option<Revision>), StateError> {
+    AuditRecord::decode_with_revision(value).map_err(|source| StateError::corrupt(key, source))
 }

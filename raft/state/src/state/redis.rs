@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
+use kelp_redis::rdb::RdbWriter;
 use kelp_redis::{
     Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
     Span, Store,
@@ -143,6 +144,11 @@ impl<'a> RedisView<'a> {
             Err(Error::OverBudget) => Ok(None),
             found => found.map_err(|error| self.store.cause_of(&error)),
         }
+    }
+
+    /// The next piece of an RDB file of this state.
+    pub fn write_rdb(&self, writer: &mut RdbWriter) -> Result<Option<Bytes>, StateError> {
+        self.read(|store| writer.next_piece(store, self.environment))
     }
 
     /// Reads rows, without the writes of earlier requests.

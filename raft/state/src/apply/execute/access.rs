@@ -9,8 +9,14 @@ use crate::access::{
     AUDIT_RECORDS_MAX, AccessChange, AccessCommand, AccessTable, AuditCounts, AuditKind,
     AuditRecord, Credential, FLAG_CREDENTIAL, User,
 };
-use crate::features::ACCESS_FEATURES;
-use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus};
+use crate::features::{ACCESS_FEATURES, OPERATION_FEATURES};
+use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus, Revision};
+use crate::state::StateError;
+
+/// A flush finds its record among so many of the newest deletions, and of at most this age. An older
+/// one is of a flush that was not executed. Both are part of the log format.
+const FLUSH_RECORDS_MAX: u64 = 32;
+const FLUSH_MILLIS_MAX: u64 = 60_000;
 
 /// The access part of an entry's execution.
 pub(in crate::apply) struct AccessExecution {
@@ -111,10 +117,44 @@ impl Execution<'_> {
             command,
         };
         let position = self.access.audit.add(kind);
-        self.batch.put(kind.key(position), record.encode());
+        // Other writes may come between the record of a flush and the flush; see `note_flush`.
+        let has_revision = kind == AuditKind::Deletion && !record.is_flush();
+        let stored = if has_revision && self.features >= OPERATION_FEATURES {
+            record.encode_after(self.revision_before())
+        } else {
+            record.encode()
+        };
+        self.batch.put(kind.key(position), stored);
         if let Some(oldest) = position.checked_sub(AUDIT_RECORDS_MAX) {
             self.batch.delete(kind.key(oldest));
         }
+    }
+
+    /// Gives the revision before the current command, a FLUSHALL or FLUSHDB that came through
+    /// `node`, to the oldest record that still waits for one.
+    pub(super) fn note_flush(&mut self, node: NodeId) -> Result<(), StateError> {
+        if self.features < OPERATION_FEATURES {
+            return Ok(());
+        }
+        let (kind, now) = (AuditKind::Deletion, self.now().unix_millis());
+        let end = self.access.audit.of(kind);
+        for position in end.saturating_sub(FLUSH_RECORDS_MAX)..end {
+            let key = kind.key(position);
+            let stored = self.read(&key)?.unwrap_or_default();
+            let decoded = AuditRecord::decode_with_revision(&stored);
+            let (record, revision) = decoded.map_err(|source| StateError::corrupt(&key, source))?;
+            let is_recent = now.saturating_sub(record.time) <= FLUSH_MILLIS_MAX;
+            if revision.is_none() && record.is_flush() && record.node == node && is_recent {
+                self.batch
+                    .put(key, record.encode_after(self.revision_before()));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn revision_before(&self) -> Revision {
+        Revision::new(self.revision.get().saturating_sub(1))
     }
 }
 

@@ -186,6 +186,12 @@ impl Execution<'_> {
                 String::new(),
                 SCRIPT_FLUSH.to_owned(),
             );
+        } else {
+            for event in first_event..self.redis.effects.events.len() {
+                if matches!(self.redis.effects.events[event], Event::Flushed { .. }) {
+                    self.note_flush(node)?;
+                }
+            }
         }
         self.redis.reply_bytes += value.len();
         let bytes_max = if self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX {

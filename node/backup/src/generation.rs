@@ -1,0 +1,162 @@
+//! A generation: the tables of one flushed state, and the names of its objects.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::{Buf, BufMut};
+use kelp_raft::{ClusterId, NodeId, Revision, StateError, StateView};
+use kelp_storage::{Backup, BackupFile};
+
+use crate::error::{RepositoryError, Result};
+use crate::sealed;
+
+const MAGIC: [u8; 4] = *b"KGEN";
+
+/// The list of tables has at most 16 MiB.
+pub(crate) const BYTES_MAX: usize = 17 << 20;
+
+/// The data directories of the first nodes, by node id.
+///
+/// A cluster that starts again on empty disks keeps its id, and in time passes its old revisions.
+/// Only its directories differ.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History(pub BTreeMap<u16, [u8; 16]>);
+
+impl History {
+    /// The most initial members.
+    const NODES_MAX: u16 = 9;
+
+    /// The directories that a state has recorded. It may read the disk.
+    pub fn of(state: &StateView) -> std::result::Result<Self, StateError> {
+        let mut directories = BTreeMap::new();
+        for node in 1..=Self::NODES_MAX {
+            let directory = state.directory_of(NodeId::new(node))?;
+            directories.extend(directory.map(|directory| (node, *directory.as_bytes())));
+        }
+        Ok(Self(directories))
+    }
+
+    fn contradicts(&self, other: &Self) -> bool {
+        let differs = |(node, own)| other.0.get(node).is_some_and(|other| other != own);
+        self.0.iter().any(differs)
+    }
+}
+
+/// One backup in a repository.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Generation {
+    /// Its cluster, time, revision and tables.
+    pub backup: Backup,
+    /// Empty if the node was too old to report it.
+    pub history: History,
+}
+
+/// Identifies a generation. Later ones sort higher.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GenerationName {
+    /// Its last revision.
+    pub revision: Revision,
+    /// When it was taken, in Unix milliseconds.
+    pub taken_ms: u64,
+}
+
+impl Generation {
+    /// Its name in the repository.
+    pub fn name(&self) -> GenerationName {
+        GenerationName {
+            revision: Revision::new(self.backup.revision),
+            taken_ms: self.backup.taken.get(),
+        }
+    }
+
+    /// Its tables.
+    pub fn files(&self) -> Result<Vec<BackupFile>> {
+        let files = self.backup.files();
+        files.map_err(|fault| RepositoryError::Source(format!("the list of tables: {fault}")))
+    }
+
+    /// Checks that a state of `cluster` that ends with `revision` may follow this generation.
+    /// Otherwise new generations would in time displace the only copy of the data.
+    pub fn check_next(
+        &self,
+        cluster: ClusterId,
+        revision: Revision,
+        history: &History,
+    ) -> Result<()> {
+        let (own_cluster, own) = (ClusterId::new(self.backup.owner), self.name().revision);
+        Err(RepositoryError::OtherHistory(if own_cluster != cluster {
+            format!("they are of cluster {own_cluster}, and the node belongs to cluster {cluster}")
+        } else if self.history.contradicts(history) {
+            "the cluster has started again on empty disks".to_owned()
+        } else if revision < own {
+            format!(
+                "they reach revision {own}, and the node only {revision}: it has lost data, or is behind"
+            )
+        } else {
+            return Ok(());
+        }))
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = sealed::begin(MAGIC);
+        let directories = self.history.0.iter().take(History::NODES_MAX.into());
+        out.put_u16_le(u16::try_from(directories.len()).expect("they are at most nine"));
+        for (node, directory) in directories {
+            out.put_u16_le(*node);
+            out.put_slice(directory);
+        }
+        out.extend(self.backup.encode());
+        sealed::seal(out)
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> std::result::Result<Self, &'static str> {
+        let mut body = sealed::unseal(bytes, MAGIC)?;
+        let (mut history, short) = (History::default(), |_| "it is too short");
+        for _ in 0..body.try_get_u16_le().map_err(short)? {
+            let (node, mut directory) = (body.try_get_u16_le().map_err(short)?, [0; 16]);
+            body.try_copy_to_slice(&mut directory).map_err(short)?;
+            history.0.insert(node, directory);
+        }
+        let backup = Backup::decode(body)?;
+        Ok(Self { backup, history })
+    }
+}
+
+impl GenerationName {
+    /// Reads the name of an object; `None` if it is not that of a generation.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (revision, taken_ms) = name.strip_suffix(".gen")?.split_once('-')?;
+        let parsed = Self {
+            revision: Revision::new(revision.parse().ok()?),
+            taken_ms: taken_ms.parse().ok()?,
+        };
+        (parsed.to_string() == name).then_some(parsed)
+    }
+}
+
+impl fmt::Display for GenerationName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "{:020}-{}.gen",
+            self.revision.get(),
+            self.taken_ms
+        )
+    }
+}
+
+/// The name of a table's object. It has the hash, because a rebuilt node uses its numbers again.
+pub(crate) fn table_name(file: &BackupFile) -> String {
+    let birth = file.name.strip_suffix(".sst").unwrap_or(&file.name);
+    format!("{birth}-{:016x}.sst", file.hash())
+}
+
+/// The table that an object is, or is a partial upload of; `None` for an object of another program.
+pub(crate) fn table_in(name: &str) -> Option<&str> {
+    let (stem, rest) = name.split_once(".sst")?;
+    let is_hex = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_table = matches!(stem.split('-').collect::<Vec<_>>()[..],
+        [origin, number, hash] if origin.len() == 32 && hash.len() == 16 && [origin, number, hash].map(is_hex) == [true; 3]);
+    let is_own = rest.is_empty() || rest.ends_with(crate::store::PART_SUFFIX);
+    (is_table && is_own).then(|| &name[..name.len() - rest.len()])
+}

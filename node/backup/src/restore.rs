@@ -1,0 +1,246 @@
+//! Finds the generation and the segments for a point in time, and restores them.
+
+use jiff::Timestamp;
+use kelp_raft::{
+    ClusterId, ENTRY_REVISIONS, KnownFeatures, NewCluster, Replay, Restoration, Revision, Until,
+};
+use kelp_storage::Database;
+
+use crate::error::{RepositoryError, Result, time_text};
+use crate::generation::{Generation, GenerationName};
+use crate::repository::{LOG, Repository};
+use crate::segment::SegmentName;
+
+/// Reads a revision, or a time as in RFC 3339.
+pub fn parse_until(text: &str) -> std::result::Result<Until, String> {
+    if let Ok(revision) = text.parse() {
+        return Ok(Until::Revision(Revision::new(revision)));
+    }
+    let time = text.parse::<Timestamp>().ok();
+    let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    millis.map(Until::Time).ok_or_else(|| {
+        "it is neither a revision nor a time with its zone, such as 2026-03-01T14:05:00Z".to_owned()
+    })
+}
+
+/// How far a generation and the archive behind it can be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reach {
+    /// The generation.
+    pub generation: GenerationName,
+    /// The last revision that follows it without a gap, up to the next generation.
+    pub revision: Revision,
+    /// The Unix time of that revision, in milliseconds.
+    pub time_ms: u64,
+    /// Whether entries are missing between this revision and a later one in the repository.
+    pub has_gap: bool,
+}
+
+/// What a restore reads.
+pub struct Plan {
+    /// The generation that it starts from.
+    pub generation: Generation,
+    repository: Repository,
+    segments: Vec<SegmentName>,
+    reach: Reach,
+    /// That of the next generation, if the archive has nothing beyond it.
+    next_revision: Option<Revision>,
+    until: Option<Until>,
+}
+
+/// The end of a restored state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Restored {
+    /// The last revision of the old cluster that it has.
+    pub reached: Revision,
+    /// The Unix time of its last entry, in milliseconds.
+    pub time_ms: u64,
+    /// The revision after which the new cluster continues.
+    pub revision: Revision,
+}
+
+impl Repository {
+    /// The reach of each generation, oldest first.
+    pub fn reaches(&self) -> Result<Vec<Reach>> {
+        let names = self.generations()?;
+        let Some(oldest) = names.first() else {
+            return Ok(Vec::new());
+        };
+        let segments = self.segments_after(oldest.revision)?;
+        let reach = |at: usize| reach(names[at], names.get(at + 1), &segments);
+        Ok((0..names.len()).map(reach).collect())
+    }
+
+    /// Plans a restore up to `until`, or of all that the repository has.
+    pub fn plan(&self, until: Option<Until>) -> Result<Plan> {
+        let names = if self.exists()? {
+            self.generations()?
+        } else {
+            Vec::new()
+        };
+        let oldest = names.first().ok_or_else(|| self.no_generation())?;
+        let at = names.iter().rposition(|name| match until {
+            Some(Until::Revision(revision)) => name.revision <= revision,
+            Some(Until::Time(time_ms)) => name.taken_ms <= time_ms,
+            None => true,
+        });
+        let at = at.ok_or_else(|| {
+            RepositoryError::NotCovered(format!(
+                "that is before the oldest generation, which has revision {} and was taken at {}",
+                oldest.revision,
+                time_text(oldest.taken_ms)
+            ))
+        })?;
+        let segments = self.segments_after(names[at].revision)?;
+        // A time may be behind the next generation's last entry, and before it was taken.
+        let next = names.get(at + 1).filter(|next| {
+            let end = chain(names[at].revision, &segments).pop();
+            end.is_none_or(|end| end.through <= next.revision)
+        });
+        let reach = reach(names[at], next, &segments);
+        let is_covered = match until {
+            Some(Until::Revision(revision)) => revision <= reach.revision,
+            Some(Until::Time(time_ms)) => time_ms <= reach.time_ms,
+            None => !reach.has_gap,
+        };
+        if !is_covered {
+            return Err(not_covered(reach));
+        }
+        Ok(Plan {
+            generation: self
+                .generation(names[at])?
+                .ok_or_else(|| self.no_generation())?,
+            repository: self.clone(),
+            segments: chain(names[at].revision, &segments),
+            reach,
+            next_revision: next.map(|next| next.revision),
+            until,
+        })
+    }
+}
+
+impl Plan {
+    /// Restores into an empty `database`, and blocks until that is durable. `on_read` gets the size
+    /// of each piece of a table.
+    pub fn restore(
+        &self,
+        database: &Database,
+        new: &NewCluster,
+        known: KnownFeatures,
+        keeps_users: bool,
+        on_read: &dyn Fn(u64),
+    ) -> Result<Restored> {
+        let backup = &self.generation.backup;
+        let restoration = Restoration::begin(database, backup, new)?;
+        let mut staging = database.stage(restoration.keyspace(), &backup.description)?;
+        for (number, file) in self.generation.files()?.iter().enumerate() {
+            self.repository.read_table(file, &mut |offset, piece| {
+                on_read(piece.len() as u64);
+                Ok(staging.write(number, offset, piece)?)
+            })?;
+        }
+        restoration.install(staging.finish()?)?;
+        let mut replay = restoration.replay(known)?;
+        self.replay(&mut replay)?;
+        let (reached, time_ms) = (replay.revision(), replay.time_ms());
+        Ok(Restored {
+            reached,
+            time_ms,
+            revision: restoration.finish(reached, keeps_users)?,
+        })
+    }
+
+    fn replay(&self, replay: &mut Replay) -> Result<()> {
+        match self.until {
+            Some(Until::Revision(revision)) if revision == replay.revision() => return Ok(()),
+            // The node's clock, which dates the generation, was behind that of the cluster.
+            Some(Until::Time(time_ms)) if time_ms < replay.time_ms() => {
+                return Err(RepositoryError::NotCovered(format!(
+                    "the generation for that time has changes up to {}: name a revision, or an earlier time",
+                    time_text(replay.time_ms())
+                )));
+            }
+            _ => {}
+        }
+        for name in &self.segments {
+            let damaged = |fault| self.repository.damaged(&format!("{LOG}/{name}"), fault);
+            let (cluster, archived) = self.repository.segment(*name)?;
+            if cluster != ClusterId::new(self.generation.backup.owner) {
+                return Err(damaged("it is of another cluster"));
+            }
+            // Segments overlap each other after a change of the leader, and the generation always.
+            let applied = (replay.revision().get() - archived.after.get()) / ENTRY_REVISIONS;
+            let applied = usize::try_from(applied).unwrap_or(usize::MAX);
+            for entry in archived.entries.iter().skip(applied) {
+                if !replay.apply(entry, self.until)? {
+                    return Ok(());
+                }
+            }
+            if archived
+                .chain
+                .is_some_and(|chain| chain != replay.chain_hash())
+            {
+                return Err(damaged(
+                    "its entries give another state than they gave on the node",
+                ));
+            }
+        }
+        match self.until {
+            // Without a later entry or generation, nothing shows that the archive has all up to that time.
+            Some(Until::Time(time_ms))
+                if time_ms > replay.time_ms()
+                    && time_ms != self.reach.generation.taken_ms
+                    && self.next_revision != Some(replay.revision()) =>
+            {
+                Err(not_covered(Reach {
+                    time_ms: replay.time_ms(),
+                    ..self.reach
+                }))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Those of `segments` that continue `revision` without a gap. They are sorted by their ends.
+pub(crate) fn chain(mut revision: Revision, segments: &[SegmentName]) -> Vec<SegmentName> {
+    let continuing = segments.iter().filter(|segment| {
+        let continues = segment.after <= revision && revision < segment.through;
+        if continues {
+            revision = segment.through;
+        }
+        continues
+    });
+    continuing.copied().collect()
+}
+
+fn reach(
+    generation: GenerationName,
+    next: Option<&GenerationName>,
+    segments: &[SegmentName],
+) -> Reach {
+    let end = chain(generation.revision, segments).pop();
+    let own = (generation.revision, generation.taken_ms);
+    let (revision, time_ms) = end.map_or(own, |end| (end.through, end.time_ms.max(own.1)));
+    let highest = segments.last().map_or(revision, |last| last.through);
+    let (revision, time_ms, has_gap) = match next {
+        Some(next) if revision >= next.revision => (next.revision, next.taken_ms, false),
+        Some(_) => (revision, time_ms, true),
+        None => (revision, time_ms, highest > revision),
+    };
+    Reach {
+        generation,
+        revision,
+        time_ms,
+        has_gap,
+    }
+}
+
+fn not_covered(reach: Reach) -> RepositoryError {
+    let (revision, time) = (reach.revision, time_text(reach.time_ms));
+    RepositoryError::NotCovered(if reach.has_gap {
+        format!("the archive has a gap after revision {revision} of {time}")
+    } else {
+        format!("the archive ends with revision {revision} of {time}")
+    })
+}

@@ -1,0 +1,34 @@
+//! The frame of generations and segments: magic, version, body and CRC-32.
+
+const VERSION: u16 = 1;
+const CHECK_BYTES: usize = 4;
+
+/// Starts an object. Its body follows, and then `seal`.
+pub(crate) fn begin(magic: [u8; 4]) -> Vec<u8> {
+    [&magic[..], &VERSION.to_le_bytes()].concat()
+}
+
+pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
+    let check = crc32fast::hash(&bytes);
+    bytes.extend(check.to_le_bytes());
+    bytes
+}
+
+/// The body, or what is wrong with the frame.
+pub(crate) fn unseal(bytes: &[u8], magic: [u8; 4]) -> Result<&[u8], &'static str> {
+    let parts = bytes.split_last_chunk::<CHECK_BYTES>();
+    let (checked, check) = parts.ok_or("it is too short")?;
+    if crc32fast::hash(checked) != u32::from_le_bytes(*check) {
+        return Err("its checksum is wrong");
+    }
+    let rest = checked
+        .strip_prefix(&magic)
+        .ok_or("it is of another kind")?;
+    let body = rest.strip_prefix(&VERSION.to_le_bytes());
+    body.ok_or("it has a newer format: install a newer kelp")
+}
+
+/// The same bytes with a correct checksum, so that fuzzing reaches the body.
+pub(crate) fn reseal(bytes: &[u8]) -> Vec<u8> {
+    seal(bytes[..bytes.len().saturating_sub(CHECK_BYTES)].to_vec())
+}

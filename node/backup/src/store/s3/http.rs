@@ -1,0 +1,247 @@
+//! Signs and sends one request to S3, and repeats it after a failure that may pass.
+//!
+//! A signed URL holds the access key and the session token, so no URL leaves this module.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use kelp_seams::Clock;
+use rusty_s3::S3Action;
+use ureq::{Agent, http};
+
+use crate::error::{RepositoryError, Result};
+
+/// The pauses before the repetitions of a request.
+const PAUSES: [Duration; 3] = [
+    Duration::from_millis(200),
+    Duration::from_millis(800),
+    Duration::from_secs(2),
+];
+
+/// How long a signature is valid. It allows for a clock that is a little behind.
+const SIGNATURE_TIME: Duration = Duration::from_mins(15);
+
+/// The longest reply that is not an object: a listing of 1,000 keys of 1,024 encoded bytes.
+const TEXT_BYTES_MAX: usize = 8 << 20;
+
+/// The most characters of a server's message that are shown.
+const MESSAGE_LENGTH_MAX: usize = 300;
+
+pub(super) struct Http {
+    pub(super) agent: Agent,
+    pub(super) clock: Arc<dyn Clock>,
+    /// The server, for messages.
+    pub(super) host: String,
+    /// What no message may contain.
+    pub(super) secrets: Vec<String>,
+}
+
+pub(super) struct Request<'a> {
+    verb: &'static str,
+    /// The `s3://` URL, for messages.
+    object: String,
+    header: Option<(&'static str, &'a str)>,
+    body: &'a [u8],
+    /// Set if the reply is an object's bytes, and the object may be absent.
+    object_bytes_max: Option<usize>,
+    pauses: &'static [Duration],
+}
+
+pub(super) struct Reply {
+    pub(super) status: u16,
+    pub(super) etag: String,
+    pub(super) body: Bytes,
+    /// The bucket's region, which comes with a redirection.
+    region: String,
+}
+
+impl Http {
+    /// Every request of a repository may be repeated.
+    pub(super) fn call<'a, A: S3Action<'a>>(
+        &self,
+        mut action: A,
+        request: &Request<'a>,
+    ) -> Result<Reply> {
+        if let Some((name, value)) = request.header {
+            action.headers_mut().insert(name, value);
+        }
+        let mut pauses = request.pauses.iter();
+        loop {
+            let now = Timestamp::from_millisecond(self.clock.wall().get().cast_signed());
+            let url = action.sign_with_time(SIGNATURE_TIME, &now.unwrap_or(Timestamp::MAX));
+            let failure = match self.send(A::METHOD.to_str(), url.as_str(), request) {
+                Ok(reply) => match self.refusal(&reply, request) {
+                    Some(refusal) => refusal,
+                    None => return Ok(reply),
+                },
+                Err(error) => {
+                    let cause = format!("{}: {}", self.host, self.shown(&cause_of(&error)));
+                    RepositoryError::Unavailable(request.failed(&cause))
+                }
+            };
+            match pauses.next() {
+                Some(pause) if matches!(failure, RepositoryError::Unavailable(_)) => {
+                    tracing::debug!(%failure, "repeating a request to S3");
+                    crate::repository::pause(*pause);
+                }
+                _ => return Err(failure),
+            }
+        }
+    }
+
+    fn send(
+        &self,
+        method: &str,
+        url: &str,
+        request: &Request<'_>,
+    ) -> std::result::Result<Reply, ureq::Error> {
+        let mut built = http::Request::builder().method(method).uri(url);
+        if let Some((name, value)) = request.header {
+            built = built.header(name, value);
+        }
+        let mut response = match method {
+            "PUT" | "POST" => self.agent.run(built.body(request.body)?),
+            _ => self.agent.run(built.body(())?),
+        }?;
+        let header = |name| {
+            let value = response
+                .headers()
+                .get(name)
+                .and_then(|value| value.to_str().ok());
+            value.unwrap_or_default().to_owned()
+        };
+        let (etag, region) = (header("etag"), header("x-amz-bucket-region"));
+        let bytes_max = TEXT_BYTES_MAX.max(request.object_bytes_max.unwrap_or(0)) + 1;
+        let body = response.body_mut().with_config().limit(bytes_max as u64);
+        Ok(Reply {
+            body: body.read_to_vec()?.into(),
+            status: response.status().as_u16(),
+            etag,
+            region,
+        })
+    }
+
+    /// The failure that a reply reports, if any.
+    fn refusal(&self, reply: &Reply, request: &Request<'_>) -> Option<RepositoryError> {
+        let (status, is_object) = (reply.status, request.object_bytes_max.is_some());
+        let is_success = (200..300).contains(&status);
+        if is_object && (is_success || status == 416) {
+            return None;
+        }
+        let text = reply.text();
+        let error = text.split_once("<Error").map_or("", |(_, error)| error);
+        let code = element(error, "Code");
+        // The completion of an upload can fail after its status 200 was sent.
+        if (is_success && code.is_empty()) || (is_object && status == 404 && code == "NoSuchKey") {
+            return None;
+        }
+        let advice = match code {
+            _ if (300..400).contains(&status) || code.starts_with("Authorization") => {
+                let region = self.shown(&[&reply.region, element(error, "Region")].concat());
+                format!("; check AWS_REGION and AWS_ENDPOINT_URL {region}")
+            }
+            "NoSuchBucket" => "; create the bucket, or correct its name".to_owned(),
+            "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "AccessDenied" => {
+                "; check the AWS_ variables, their rights, and this host's clock".to_owned()
+            }
+            "" => "; is AWS_ENDPOINT_URL an S3 server?".to_owned(),
+            _ => String::new(),
+        };
+        let said = self.shown(&format!("{status} {code} {}", element(error, "Message")));
+        let cause = format!("{} answers {said}{}", self.host, advice.trim_end());
+        let may_pass = matches!(status, 408 | 429 | 500 | 502..=504)
+            || matches!(
+                code,
+                "InternalError" | "RequestTimeout" | "SlowDown" | "BadDigest"
+            );
+        Some(if may_pass {
+            RepositoryError::Unavailable(request.failed(&cause))
+        } else {
+            RepositoryError::Refused(request.failed(&cause))
+        })
+    }
+
+    /// A text from outside as one short line, without credentials.
+    fn shown(&self, text: &str) -> String {
+        let hidden = |text: String, secret: &String| text.replace(secret, "***");
+        let text = self.secrets.iter().fold(text.to_owned(), hidden);
+        // A server may quote the query, in which the token is encoded.
+        let text = text.split("X-Amz-").next().unwrap_or_default();
+        let printable = text
+            .trim_end()
+            .chars()
+            .filter(|letter| !letter.is_control());
+        printable.take(MESSAGE_LENGTH_MAX).collect()
+    }
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn new(verb: &'static str, object: String) -> Self {
+        Self {
+            verb,
+            object,
+            header: None,
+            body: &[],
+            object_bytes_max: None,
+            pauses: &PAUSES,
+        }
+    }
+
+    pub(super) fn with_header(mut self, name: &'static str, value: &'a str) -> Self {
+        self.header = Some((name, value));
+        self
+    }
+
+    pub(super) fn with_body(self, body: &'a [u8]) -> Self {
+        Self { body, ..self }
+    }
+
+    /// The reply has up to `bytes_max` bytes of an object, or the status 404 if there is none.
+    pub(super) fn for_object(mut self, bytes_max: usize) -> Self {
+        self.object_bytes_max = Some(bytes_max);
+        self
+    }
+
+    /// It is not repeated.
+    pub(super) fn once(self) -> Self {
+        Self {
+            pauses: &[],
+            ..self
+        }
+    }
+
+    pub(super) fn failed(&self, cause: &str) -> String {
+        format!("cannot {} {}: {cause}", self.verb, self.object)
+    }
+
+    /// The result of parsing the reply.
+    pub(super) fn parsed<T, E>(&self, parsed: std::result::Result<T, E>) -> Result<T> {
+        let cause = "the reply is not that of S3; check AWS_ENDPOINT_URL";
+        parsed.map_err(|_| RepositoryError::Refused(self.failed(cause)))
+    }
+}
+
+impl Reply {
+    pub(super) fn text(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.body)
+    }
+}
+
+/// The text of the first XML element with this name; empty if there is none.
+fn element<'a>(xml: &'a str, name: &str) -> &'a str {
+    let rest = xml
+        .split_once(&format!("<{name}>"))
+        .map_or("", |(_, rest)| rest);
+    rest.split('<').next().unwrap_or_default()
+}
+
+fn cause_of(error: &ureq::Error) -> String {
+    match error {
+        ureq::Error::Io(error) => error.to_string(),
+        ureq::Error::BadUri(_) | ureq::Error::RequireHttpsOnly(_) => "invalid URL".to_owned(),
+        error => error.to_string(),
+    }
+}

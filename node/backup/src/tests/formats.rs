@@ -1,0 +1,130 @@
+use std::path::Path;
+
+use kelp_raft::{ArchivedEntries, ChainHash, ClusterId, ENTRY_REVISIONS, Revision, Until};
+use kelp_storage::{Backup, EntryTerm, LogEntry, LogIndex};
+use proptest::prelude::*;
+
+use crate::segment::{self, SegmentName};
+use crate::{Generation, GenerationName, History, Target, parse_until};
+
+/// Returns the stored bytes. `KELP_UPDATE_GOLDEN` first stores `encoded`.
+fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("testdata/v1")
+        .join(name);
+    if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
+        std::fs::write(&path, encoded).unwrap();
+    }
+    std::fs::read(path).unwrap()
+}
+
+fn generation() -> Generation {
+    let backup = Backup::decode(include_bytes!("../../../../storage/testdata/v1/backup.bin"));
+    Generation {
+        backup: backup.unwrap(),
+        history: History([(1, [1; 16]), (2, [2; 16])].into()),
+    }
+}
+
+fn entries(after: u64, payloads: Vec<Vec<u8>>) -> ArchivedEntries {
+    let entry = |(index, payload): (u64, Vec<u8>)| LogEntry {
+        index: LogIndex::new(index),
+        term: EntryTerm { term: 3, leader: 2 },
+        payload: payload.into(),
+    };
+    ArchivedEntries {
+        after: Revision::new(after),
+        entries: (5..).zip(payloads).map(entry).collect(),
+        time_ms: 1_796_083_200_000,
+        chain: Some(ChainHash::new(9)),
+    }
+}
+
+#[test]
+fn the_golden_files_are_read() {
+    let stored = golden("generation.bin", &generation().encode());
+    assert_eq!(stored, generation().encode());
+    assert_eq!(Generation::decode(&stored), Ok(generation()));
+    let (cluster, entries) = (
+        ClusterId::new([4; 16]),
+        entries(7, vec![vec![1; 40], vec![]]),
+    );
+    let stored = golden("segment.bin", &segment::encode(cluster, &entries));
+    assert_eq!(segment::decode(&stored), Ok((cluster, entries)));
+}
+
+#[test]
+fn only_the_same_history_follows_a_generation() {
+    let generation = generation();
+    let (cluster, revision) = (
+        ClusterId::new(generation.backup.owner),
+        generation.backup.revision,
+    );
+    let check = |cluster, revision, directory| {
+        let history = History([(1, [directory; 16]), (3, [3; 16])].into());
+        let checked = generation.check_next(cluster, Revision::new(revision), &history);
+        checked
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default()
+    };
+    assert_eq!(check(cluster, revision, 1), "");
+    assert!(check(cluster, revision + 1, 9).contains("on empty disks"));
+    assert!(check(cluster, revision - 1, 1).contains("has lost data"));
+    assert!(check(ClusterId::new([0xEE; 16]), revision, 1).contains("they are of cluster"));
+}
+
+#[test]
+fn segments_may_overlap_but_a_gap_ends_them() {
+    let name = |(after, through): (u64, u64)| SegmentName {
+        through: Revision::new(through * ENTRY_REVISIONS),
+        after: Revision::new(after * ENTRY_REVISIONS),
+        time_ms: 0,
+    };
+    let all = [(0, 2), (1, 3), (3, 4), (2, 6), (7, 8)].map(name);
+    assert_eq!(crate::restore::chain(name((0, 2)).through, &all), all[1..4]);
+}
+
+#[test]
+fn targets_and_moments_are_read_as_people_write_them() {
+    let shown = |text: &str| Target::parse(Path::new(text)).map(|target| target.to_string());
+    assert_eq!(shown("S3://bucket//a/b/"), Ok("s3://bucket/a/b".to_owned()));
+    assert_eq!(shown("dir/s3://x"), Ok("dir/s3://x".to_owned()));
+    for wrong in [
+        "s3://",
+        "s3://key:secret@host/b",
+        "s3://bucket/../b",
+        "ftp://key:secret@host",
+    ] {
+        assert!(!shown(wrong).unwrap_err().contains("secret"));
+    }
+    for time in ["1970-01-01T01:00:01.5+01:00", "1970-01-01 00:00:01.500Z"] {
+        assert_eq!(parse_until(time), Ok(Until::Time(1_500)));
+    }
+    assert_eq!(parse_until("17"), Ok(Until::Revision(Revision::new(17))));
+    assert!(parse_until("2026-03-01T14:05:00").is_err());
+}
+
+proptest! {
+    #[test]
+    fn a_segment_reads_back_and_no_changed_byte_passes(
+        after in 0..u64::MAX / 2,
+        payloads in prop::collection::vec(any::<Vec<u8>>(), 1..5),
+        at: prop::sample::Index,
+    ) {
+        let (cluster, entries) = (ClusterId::new([4; 16]), entries(after, payloads));
+        let name = SegmentName::of(&entries);
+        prop_assert_eq!(SegmentName::parse(&name.to_string()), Some(name));
+        let mut bytes = segment::encode(cluster, &entries);
+        prop_assert_eq!(segment::decode(&bytes), Ok((cluster, entries)));
+        *at.get_mut(&mut bytes) ^= 0x40;
+        prop_assert!(segment::decode(&bytes).is_err());
+        crate::fuzz(&bytes);
+    }
+
+    #[test]
+    fn only_the_own_spelling_of_a_name_is_taken(name in "[0-9+]{1,21}-[0-9]{1,3}\\.gen") {
+        let parsed = GenerationName::parse(&name);
+        prop_assert!(parsed.is_none_or(|parsed| parsed.to_string() == name));
+    }
+}

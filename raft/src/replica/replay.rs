@@ -1,0 +1,119 @@
+//! Applies archived entries to a restored state, up to a point in time.
+
+use std::sync::mpsc;
+
+use bytes::Bytes;
+use kelp_state::internal::{collection_prefix_bytes, is_entry};
+use kelp_state::{ChainHash, Entry, EntryApplier, KnownFeatures, ReplicatedTime, Revision};
+use kelp_storage::{IndexedBatch, Keyspace, LogEntry, StorageError};
+
+use super::archive::ENTRY_REVISIONS;
+use super::restore::RestoreError;
+
+/// The last change that a restore keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Until {
+    /// The change with this revision.
+    Revision(Revision),
+    /// The last entry at or before this Unix time, in milliseconds.
+    Time(u64),
+}
+
+/// A restored state that takes further entries.
+pub struct Replay {
+    keyspace: Keyspace,
+    applier: EntryApplier,
+    known: KnownFeatures,
+    /// The last revision that was applied. It may be within an entry.
+    revision: Revision,
+}
+
+impl Replay {
+    pub(super) fn new(keyspace: Keyspace, known: KnownFeatures) -> Result<Self, RestoreError> {
+        keyspace.group_keys_by(collection_prefix_bytes);
+        let applier = EntryApplier::load(&keyspace.view())?;
+        Ok(Self {
+            revision: applier.last_revision(),
+            keyspace,
+            applier,
+            known,
+        })
+    }
+
+    /// The last revision that the state has.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// The Unix time of its last entry, in milliseconds.
+    pub fn time_ms(&self) -> u64 {
+        self.applier.time().unix_millis()
+    }
+
+    /// The hash over all entries and their results.
+    pub fn chain_hash(&self) -> ChainHash {
+        self.applier.chain_hash()
+    }
+
+    /// Applies as much of the next entry as `until` allows. Returns false if `until` is reached;
+    /// no further entry may be given then.
+    pub fn apply(&mut self, entry: &LogEntry, until: Option<Until>) -> Result<bool, RestoreError> {
+        self.known.check(self.applier.features())?;
+        let (mut payload, mut revisions) = (entry.payload.clone(), ENTRY_REVISIONS);
+        match until {
+            Some(Until::Time(last)) if self.time_of(&payload).is_some_and(|time| time > last) => {
+                return Ok(false);
+            }
+            Some(Until::Revision(last)) => {
+                revisions = revisions.min(last.get().saturating_sub(self.revision.get()));
+                if revisions == 0 {
+                    return Ok(false);
+                }
+                payload = first_commands(payload, revisions);
+            }
+            _ => {}
+        }
+        self.wait_for_write_stall()?;
+        let (view, mut batch) = (self.keyspace.view(), IndexedBatch::new());
+        self.applier
+            .apply(entry.position(), &payload, &view, &mut batch)?;
+        self.keyspace.write(batch.into_batch())?;
+        self.revision = Revision::new(self.revision.get() + revisions);
+        Ok(until != Some(Until::Revision(self.revision)))
+    }
+
+    /// `None` for a blank or a membership, which have no time.
+    fn time_of(&self, payload: &Bytes) -> Option<u64> {
+        let (now, entry) = (self.applier.time(), Entry::decode(payload).ok()?);
+        let clock = now.clock.max(entry.stamp);
+        Some(ReplicatedTime { clock, ..now }.unix_millis())
+    }
+
+    /// A write to the state never waits by itself.
+    fn wait_for_write_stall(&self) -> Result<(), StorageError> {
+        if self.keyspace.has_room_unthrottled() {
+            return Ok(());
+        }
+        let (sender, ended) = mpsc::channel();
+        self.keyspace.on_room(Box::new(move || {
+            let _receiver_waits = sender.send(());
+        }));
+        ended.recv().map_err(|_| StorageError::Closed)
+    }
+}
+
+/// The entry with only its first `count` commands. Each command has one revision.
+fn first_commands(payload: Bytes, mut count: u64) -> Bytes {
+    let is_cut = count < ENTRY_REVISIONS && is_entry(&payload);
+    // Apply reports an entry that cannot be read.
+    let Some(Ok(mut entry)) = is_cut.then(|| Entry::decode(&payload)) else {
+        return payload;
+    };
+    entry.sub_batches.retain_mut(|sub_batch| {
+        let kept = u32::try_from(count).unwrap_or(u32::MAX);
+        sub_batch.command_count = sub_batch.command_count.min(kept);
+        count -= u64::from(sub_batch.command_count);
+        kept > 0
+    });
+    entry.encode()
+}

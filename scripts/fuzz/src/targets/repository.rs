@@ -1,0 +1,5 @@
+//! A generation and a segment of the log archive, raw and with the checksum recomputed.
+
+pub(super) fn run(bytes: &[u8]) {
+    kelp_backup::fuzz(bytes);
+}
