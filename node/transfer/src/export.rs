@@ -22,10 +22,12 @@ use crate::record::{Format, decode, encode, escape, unescape};
 mod collection;
 mod deadlines;
 mod long_string;
+mod raw;
 
 use collection::CollectionReader;
 use deadlines::{expiry_of, with_deadlines};
 use long_string::{LongStrings, read_part};
+pub use raw::RawOutput;
 
 /// What to export, and where to.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 //! ```text
 //! RdbFile or DUMP payload --> Decoder --> Elements --> RESTORE or `kelp import`
 //! DUMP --> Elements --> payload
+//! state --> RdbWriter --> file
 //! ```
 //!
 //! A value is read element by element, so memory holds one string or one packed node at a time.
@@ -17,9 +18,11 @@ mod image;
 mod listpack;
 mod lzf;
 mod packed;
+mod parts;
 mod payload;
 mod stream;
 mod value;
+mod writer;
 
 use crate::table::commands;
 
@@ -29,6 +32,10 @@ pub use encoder::{put_length, put_string, seal};
 pub use file::{ARRAY_TYPE_NAME, RdbFile, Section};
 pub use payload::encode_payload;
 pub use value::Format;
+pub use writer::{Dialect, RdbTotals, RdbWriter};
+
+pub(crate) use parts::{PAGE_COUNT, PIECE_BYTES};
+pub(crate) use payload::{NODE_ENTRIES_MAX, put_id, put_node, put_raw_id};
 
 /// The opcode before the source of a function library.
 pub const OPCODE_FUNCTION: u8 = 245;

@@ -190,6 +190,8 @@ pub enum SentinelCommand {
 /// The commands that describe or configure the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerCommand {
+    /// BGSAVE.
+    BackgroundSave,
     ConfigGet,
     ConfigResetStatistics,
     ConfigSet,
@@ -200,7 +202,11 @@ pub enum ServerCommand {
     MemoryDoctor,
     MemoryStatistics,
     ModuleList,
+    /// REPLCONF.
+    ReplicationOptions,
     Role,
+    /// SYNC, which sends an RDB file.
+    Sync,
     /// WAIT and WAITAOF.
     Wait,
 }

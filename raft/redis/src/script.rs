@@ -27,6 +27,7 @@ use api::Access;
 use cache::Digest;
 pub(crate) use cache::RecentPrograms;
 use engine::Invocation;
+pub(crate) use functions::put_libraries;
 pub use functions::reply_if_in_effect;
 use header::Flags;
 use sources::Retention;

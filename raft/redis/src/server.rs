@@ -13,6 +13,8 @@ use crate::{Context, Error, Reply, Result, script};
 
 commands! {
     Server:
+    "bgsave" -1 [NoScript; Free] NoKey, Node(Server(ServerCommand::BackgroundSave)), "1.0.0"
+        "Starts a backup to `backup_to`. It needs the right to take backups.";
     "command" -1 [Loading; DescribesTable] NoKey, Container, "2.8.13"
         "Describes all commands.";
     "command|count" 2 [Loading; DescribesTable] NoKey, Stateless => (|_, _| Ok(Reply::count(describe::top_level().count()))), "2.8.13"
@@ -46,7 +48,7 @@ commands! {
     "kelp.put-back" -4 [Write Internal] NoKey, Log => put_back, "7.2.0"
         "Runs a push that undoes a pop, even if the store is full.";
     "lastsave" 1 [Loading Fast Dangerous] NoKey, Node(Server(ServerCommand::LastSave)), "1.0.0"
-        "Returns the current time, because writes are saved continuously.";
+        "Returns the time of the last backup to `backup_to`; without that option the current time, because writes are saved continuously.";
     "latency" -2 [] NoKey, Container, "2.8.13"
         "Reports this node's slow replies.";
     "latency|doctor" 2 [Admin NoScript Loading] NoKey, Node(Slow(SlowCommand::LatencyDoctor)), "2.8.13"
@@ -79,6 +81,8 @@ commands! {
         "Returns an empty list.";
     "monitor" 1 [Admin NoScript Loading; AffectsOthers Audited] NoKey: All Read, Node(Connection(ConnectionCommand::Monitor)), "1.0.0"
         "Streams the commands that this node receives.";
+    "replconf" -1 [NoScript Loading; Free OutsideTransactions] NoKey, Node(Server(ServerCommand::ReplicationOptions)), "3.0.0"
+        "Takes the options that `redis-cli --rdb` sends before SYNC.";
     "role" 1 [NoScript Loading Fast Dangerous] NoKey, Node(Server(ServerCommand::Role)), "2.8.12"
         "Reports a master while the node is ready, because every node takes writes.";
     "slowlog" -2 [] NoKey, Container, "2.2.12"
@@ -91,6 +95,8 @@ commands! {
         "Counts the slow commands.";
     "slowlog|reset" 2 [Admin Loading; AffectsOthers Audited] NoKey, Node(Slow(SlowCommand::LogReset)), "2.2.12"
         "Forgets the slow commands.";
+    "sync" 1 [NoScript; Free OutsideTransactions] NoKey, Node(Server(ServerCommand::Sync)), "1.0.0"
+        "Sends all data as an RDB file, for `redis-cli --rdb`. It needs the right to take backups.";
     "time" 1 [Fast] NoKey, Log => time, "2.6.0"
         "Returns the cluster's time.";
     // A script's own writes are not acknowledged before it ends.

@@ -65,7 +65,7 @@ pub(crate) fn scan(
 }
 
 /// The next cursor and the members before it. Members with equal cursors share a page.
-fn page(
+pub(crate) fn page(
     context: &Context<'_>,
     collection: &Collection,
     cursor: u64,

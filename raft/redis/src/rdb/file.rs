@@ -14,12 +14,12 @@ const OPCODE_SLOT_SIZES: u8 = 244;
 const OPCODE_MODULE: u8 = 247;
 const OPCODE_IDLE_TIME: u8 = 248;
 const OPCODE_FREQUENCY: u8 = 249;
-const OPCODE_PROPERTY: u8 = 250;
+pub(super) const OPCODE_PROPERTY: u8 = 250;
 const OPCODE_DATABASE_SIZES: u8 = 251;
-const OPCODE_EXPIRY_MILLIS: u8 = 252;
+pub(super) const OPCODE_EXPIRY_MILLIS: u8 = 252;
 const OPCODE_EXPIRY_SECONDS: u8 = 253;
-const OPCODE_DATABASE: u8 = 254;
-const OPCODE_END: u8 = 255;
+pub(super) const OPCODE_DATABASE: u8 = 254;
+pub(super) const OPCODE_END: u8 = 255;
 /// The array of Redis 8.8, which Kelp does not have.
 const TYPE_ARRAY: u8 = 28;
 /// The first version with a checksum.

@@ -11,7 +11,7 @@ use crate::{Kind, StreamId};
 /// The first version that has hash fields with an expiry time.
 const FIELD_EXPIRY_VERSION: u16 = 12;
 /// The entries of a stream node, as in Redis' default configuration.
-const NODE_ENTRIES_MAX: usize = 100;
+pub(crate) const NODE_ENTRIES_MAX: usize = 100;
 
 /// The payload of a value. The elements must be those of its type, in the order of [`Element`].
 pub fn encode_payload(kind: Kind, elements: &[Element]) -> Bytes {
@@ -68,37 +68,42 @@ fn put_entries(out: &mut Vec<u8>, elements: &[Element]) {
     let entries: Vec<_> = entries.collect();
     put_length(out, entries.len().div_ceil(NODE_ENTRIES_MAX) as u64);
     for node in entries.chunks(NODE_ENTRIES_MAX) {
-        let (base, names) = (node[0].0, node[0].1.iter().step_by(2));
-        let mut items = Listpack::default();
-        for count in [node.len(), 0, names.len()] {
-            items.push_integer(count as u64);
-        }
-        names.clone().for_each(|name| items.push_string(name));
-        items.push_integer(0);
-        for (id, fields) in node {
-            let is_same = names.clone().eq(fields.iter().step_by(2));
-            let field_count = fields.len() as u64 / 2;
-            items.push_integer(if is_same { FLAG_SAME_FIELDS.into() } else { 0 });
-            items.push_integer(id.millis.wrapping_sub(base.millis));
-            items.push_integer(id.sequence.wrapping_sub(base.sequence));
-            if is_same {
-                for value in fields.iter().skip(1).step_by(2) {
-                    items.push_string(value);
-                }
-                items.push_integer(field_count + 3);
-            } else {
-                items.push_integer(field_count);
-                for field in *fields {
-                    items.push_string(field);
-                }
-                items.push_integer(2 * field_count + 4);
-            }
-        }
-        put_length(out, 16);
-        put_raw_id(out, base);
-        items.finish(out);
+        put_node(out, node);
     }
     put_length(out, entries.len() as u64);
+}
+
+/// Appends a node of a stream. It has at least one entry.
+pub(crate) fn put_node(out: &mut Vec<u8>, node: &[(StreamId, &Vec<Bytes>)]) {
+    let (base, names) = (node[0].0, node[0].1.iter().step_by(2));
+    let mut items = Listpack::default();
+    for count in [node.len(), 0, names.len()] {
+        items.push_integer(count as u64);
+    }
+    names.clone().for_each(|name| items.push_string(name));
+    items.push_integer(0);
+    for (id, fields) in node {
+        let is_same = names.clone().eq(fields.iter().step_by(2));
+        let field_count = fields.len() as u64 / 2;
+        items.push_integer(if is_same { FLAG_SAME_FIELDS.into() } else { 0 });
+        items.push_integer(id.millis.wrapping_sub(base.millis));
+        items.push_integer(id.sequence.wrapping_sub(base.sequence));
+        if is_same {
+            for value in fields.iter().skip(1).step_by(2) {
+                items.push_string(value);
+            }
+            items.push_integer(field_count + 3);
+        } else {
+            items.push_integer(field_count);
+            for field in *fields {
+                items.push_string(field);
+            }
+            items.push_integer(2 * field_count + 4);
+        }
+    }
+    put_length(out, 16);
+    put_raw_id(out, base);
+    items.finish(out);
 }
 
 /// Appends an element that follows a stream's entries, with the number of its own parts.
@@ -158,12 +163,12 @@ fn put_stream_part(out: &mut Vec<u8>, elements: &[Element], index: usize) {
     }
 }
 
-fn put_id(out: &mut Vec<u8>, id: StreamId) {
+pub(crate) fn put_id(out: &mut Vec<u8>, id: StreamId) {
     put_length(out, id.millis);
     put_length(out, id.sequence);
 }
 
-fn put_raw_id(out: &mut Vec<u8>, id: StreamId) {
+pub(crate) fn put_raw_id(out: &mut Vec<u8>, id: StreamId) {
     out.put_u64(id.millis);
     out.put_u64(id.sequence);
 }

@@ -6,8 +6,8 @@ use super::*;
 use crate::testing::{Random, Server, assert_as_recorded, split};
 use crate::{Kind, PendingImage, Reply};
 
-const VALUES: &str = include_str!("../../testdata/rdb/values.txt");
-const FIELD_TTLS: &str = include_str!("../../testdata/rdb/field_ttls.txt");
+pub(super) const VALUES: &str = include_str!("../../testdata/rdb/values.txt");
+pub(super) const FIELD_TTLS: &str = include_str!("../../testdata/rdb/field_ttls.txt");
 const REDIS_7: &[u8] = include_bytes!("../../testdata/rdb/redis-7.2.rdb");
 const REDIS_8: &[u8] = include_bytes!("../../testdata/rdb/redis-8.8.rdb");
 const VALKEY_9: &[u8] = include_bytes!("../../testdata/rdb/valkey-9.1.rdb");
@@ -15,7 +15,10 @@ const VALKEY_9: &[u8] = include_bytes!("../../testdata/rdb/valkey-9.1.rdb");
 /// The items `a`, `-2`, `b` and `12`.
 const ZIPLIST: &[u8] = b"\x16\x16\0\0\0\x13\0\0\0\x04\0\0\x01a\x03\xFE\xFE\x03\x01b\x03\xFD\xFF";
 
-fn elements(decoder: &mut Decoder<&[u8]>, format: Format) -> Result<Vec<Element>, RdbError> {
+pub(super) fn elements(
+    decoder: &mut Decoder<&[u8]>,
+    format: Format,
+) -> Result<Vec<Element>, RdbError> {
     let mut all = Vec::new();
     let read = decoder.value(format, &mut |element| {
         all.push(element);
@@ -40,7 +43,7 @@ fn payloads_of(file: &[u8]) -> impl Iterator<Item = Bytes> {
     values.map(|(_, kind, elements)| encode_payload(kind, &elements))
 }
 
-fn dumped(server: &mut Server, key: Bytes) -> Vec<Element> {
+pub(super) fn dumped(server: &mut Server, key: Bytes) -> Vec<Element> {
     let Reply::Bulk(payload) = server.call_with("dump", key).reply else {
         return Vec::new();
     };
@@ -50,7 +53,7 @@ fn dumped(server: &mut Server, key: Bytes) -> Vec<Element> {
     sorted(format.kind, elements(&mut decoder, format).unwrap())
 }
 
-fn sorted(kind: Kind, mut elements: Vec<Element>) -> Vec<Element> {
+pub(super) fn sorted(kind: Kind, mut elements: Vec<Element>) -> Vec<Element> {
     if !matches!(kind, Kind::List | Kind::Stream) {
         elements.sort_by_cached_key(|element| format!("{element:?}"));
     }

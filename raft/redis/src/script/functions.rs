@@ -143,11 +143,17 @@ pub(super) fn stats(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
 
 pub(super) fn dump(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
     let mut body = Vec::new();
-    for library in Library::all(context)? {
-        body.push(OPCODE_FUNCTION);
-        rdb::put_string(&mut body, &library.source(context)?);
-    }
+    put_libraries(context, &mut body)?;
     Ok(Reply::Bulk(rdb::seal(body)))
+}
+
+/// Appends all libraries in the RDB format.
+pub(crate) fn put_libraries(context: &Context<'_>, out: &mut Vec<u8>) -> Result<()> {
+    for library in Library::all(context)? {
+        out.push(OPCODE_FUNCTION);
+        rdb::put_string(out, &library.source(context)?);
+    }
+    Ok(())
 }
 
 pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -83,9 +83,13 @@ pub(crate) fn has_expired(context: &Context<'_>, stored: &Bytes) -> Result<bool>
 
 /// All fields.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
-    let item = |(name, stored)| Field::decode(stored).map(|field| (name, field.value, field.date));
     let rows = collection.all_members(context)?;
-    rows.into_iter().map(item).collect()
+    rows.into_iter().map(item_of).collect()
+}
+
+/// The field in a stored member.
+pub(crate) fn item_of((name, stored): crate::Row) -> Result<Item> {
+    Field::decode(stored).map(|field| (name, field.value, field.date))
 }
 
 /// Writes the fields that have not expired, and schedules their expiry. The caller saves.

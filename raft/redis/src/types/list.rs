@@ -63,7 +63,16 @@ pub(crate) fn encoding(collection: &Collection) -> &'static str {
 
 /// All elements, from head to tail.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Bytes>> {
-    List::new(collection.clone())?.read(context, 0..collection.count)
+    read_range(context, collection, 0..collection.count)
+}
+
+/// The elements at `indexes`, which exist.
+pub(crate) fn read_range(
+    context: &Context<'_>,
+    collection: &Collection,
+    indexes: std::ops::Range<u64>,
+) -> Result<Vec<Bytes>> {
+    List::new(collection.clone())?.read(context, indexes)
 }
 
 /// Adds elements to an empty list. The caller saves it.

@@ -35,6 +35,7 @@ pub(super) use layout::SortedSet;
 pub(crate) use layout::{encoding, extend, fill};
 pub(crate) use order::{convert, fetch_pages};
 pub(super) use position::before_score;
+pub(crate) use position::score_of;
 pub(crate) use range::range_part;
 
 commands! {

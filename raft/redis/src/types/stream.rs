@@ -5,6 +5,7 @@
 
 mod add;
 mod claim;
+mod export;
 mod group;
 mod id;
 mod id_table;
@@ -30,6 +31,7 @@ use crate::collection::Collection;
 use crate::table::{self, commands};
 use crate::{Direction, Error, Result};
 
+pub(crate) use export::StreamExport;
 pub(crate) use group::groups_unchanged_since;
 pub(crate) use transfer::{fill, read_all};
 

@@ -46,7 +46,7 @@ pub(super) fn after_score(score: f64) -> Bytes {
 }
 
 /// The score at the start of a position.
-pub(super) fn score_of(position: &[u8]) -> Result<f64> {
+pub(crate) fn score_of(position: &[u8]) -> Result<f64> {
     let bits = u64::from_be_bytes(*position.first_chunk().ok_or(Error::Corrupt("score"))?);
     Ok(f64::from_bits(if bits & SIGN == 0 {
         !bits

@@ -1,0 +1,187 @@
+//! Writes a stream into an RDB file, a page at a time. The result is that of DUMP.
+
+use std::collections::VecDeque;
+
+use bytes::{BufMut, Bytes};
+
+use super::group::{Consumer, Delivery, Group};
+use super::id::{ALL, Ids};
+use super::record::{Stream, decode_fields};
+use crate::collection::Collection;
+use crate::rdb::{
+    NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, put_id, put_length, put_node, put_raw_id, put_string,
+};
+use crate::{Context, Direction, Result, StreamId};
+
+pub(crate) struct StreamExport {
+    stream: Stream,
+    stage: Stage,
+    /// The ids that the stage has not visited.
+    ids: Ids,
+    /// The first is being written.
+    groups: VecDeque<Group>,
+    consumers: VecDeque<Consumer>,
+    /// The pending entries of that group whose owner has an empty name, or that XNACK has released.
+    /// They are written as those of a consumer with an empty name.
+    unnamed_count: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    CountNodes(u64),
+    Nodes,
+    Group,
+    Pending,
+    Unnamed,
+    Consumer,
+    Owned,
+}
+
+impl StreamExport {
+    pub(crate) fn new(collection: Collection) -> Result<Self> {
+        Ok(Self {
+            stream: Stream::decode(collection)?,
+            stage: Stage::CountNodes(0),
+            ids: ALL,
+            groups: VecDeque::new(),
+            consumers: VecDeque::new(),
+            unnamed_count: 0,
+        })
+    }
+
+    /// Returns whether more follows.
+    pub(crate) fn write_next(&mut self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<bool> {
+        let stage = self.stage;
+        let next = match stage {
+            Stage::CountNodes(count) if self.next_node(context)?.is_empty() => {
+                put_length(out, count);
+                Some(Stage::Nodes)
+            }
+            Stage::CountNodes(count) => {
+                self.stage = Stage::CountNodes(count + 1);
+                None
+            }
+            Stage::Nodes => self.write_node(context, out)?,
+            Stage::Group => {
+                let Some(group) = self.groups.front() else {
+                    return Ok(false);
+                };
+                put_string(out, &group.row.name);
+                put_id(out, group.last_id);
+                put_length(out, group.entries_read.unwrap_or(u64::MAX));
+                put_length(out, group.pending.count);
+                (self.consumers, self.unnamed_count) = (group.consumers(context)?.into(), 0);
+                Some(Stage::Pending)
+            }
+            Stage::Pending => self.write_pending(context, out)?,
+            Stage::Unnamed => {
+                let page = self.next_deliveries(context, false)?;
+                let unnamed = page.iter().filter(|delivery| delivery.owner.is_empty());
+                unnamed.for_each(|delivery| put_raw_id(out, delivery.id));
+                page.is_empty().then_some(Stage::Consumer)
+            }
+            Stage::Consumer => Some(if let Some(consumer) = self.consumers.front() {
+                put_consumer(out, Some(consumer), consumer.pending.count);
+                Stage::Owned
+            } else {
+                self.groups.pop_front();
+                Stage::Group
+            }),
+            Stage::Owned => {
+                let page = self.next_deliveries(context, true)?;
+                for owned in &page {
+                    put_raw_id(out, owned.id);
+                }
+                self.consumers.pop_front_if(|_| page.is_empty());
+                page.is_empty().then_some(Stage::Consumer)
+            }
+        };
+        if let Some(stage) = next {
+            (self.stage, self.ids) = (stage, ALL);
+        }
+        Ok(true)
+    }
+
+    fn write_node(&mut self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<Option<Stage>> {
+        let mut entries = Vec::new();
+        for (id, value) in self.next_node(context)? {
+            entries.push((id, decode_fields(context, value)?));
+        }
+        if !entries.is_empty() {
+            let node: Vec<_> = entries.iter().map(|(id, fields)| (*id, fields)).collect();
+            put_node(out, &node);
+            return Ok(None);
+        }
+        let stream = &self.stream;
+        put_length(out, stream.entries.count);
+        for id in [stream.last_id, stream.entries.first, stream.max_deleted_id] {
+            put_id(out, id);
+        }
+        put_length(out, stream.entries_added);
+        self.groups = Group::all(context, stream)?.into();
+        put_length(out, self.groups.len() as u64);
+        Ok(Some(Stage::Group))
+    }
+
+    fn write_pending(&mut self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<Option<Stage>> {
+        let page = self.next_deliveries(context, false)?;
+        for delivery in &page {
+            put_raw_id(out, delivery.id);
+            out.put_u64_le(delivery.consumer().map_or(0, |_| delivery.at));
+            put_length(out, delivery.count);
+            self.unnamed_count += u64::from(delivery.owner.is_empty());
+        }
+        if !page.is_empty() {
+            return Ok(None);
+        }
+        if self.unnamed_count == 0 {
+            put_length(out, self.consumers.len() as u64);
+            return Ok(Some(Stage::Consumer));
+        }
+        // Consumers are ordered by name.
+        let unnamed = self
+            .consumers
+            .pop_front_if(|first| first.row.name.is_empty());
+        put_length(out, self.consumers.len() as u64 + 1);
+        put_consumer(out, unnamed.as_ref(), self.unnamed_count);
+        Ok(Some(Stage::Unnamed))
+    }
+
+    /// The stored entries of the next node; none at the end.
+    fn next_node(&mut self, context: &Context<'_>) -> Result<Vec<(StreamId, Bytes)>> {
+        let (mut node, mut bytes) = (Vec::new(), 0);
+        let (entries, ids) = (&self.stream.entries, self.ids.clone());
+        for row in entries.scan(context, ids, Direction::Forward) {
+            let (id, value) = row?;
+            (self.ids, bytes) = (id.above(), bytes + value.len());
+            node.push((id, value));
+            if node.len() == NODE_ENTRIES_MAX || bytes >= PIECE_BYTES {
+                break;
+            }
+        }
+        Ok(node)
+    }
+
+    /// The next pending entries of the current group or consumer; none at the end.
+    fn next_deliveries(&mut self, context: &Context<'_>, is_owned: bool) -> Result<Vec<Delivery>> {
+        let Some(group) = self.groups.front() else {
+            return Ok(Vec::new());
+        };
+        let owner = self.consumers.front().filter(|_| is_owned);
+        let deliveries = (0..PAGE_COUNT).zip(group.deliveries(context, owner, self.ids.clone()));
+        let page = deliveries.map(|(_, delivery)| delivery);
+        let page = page.collect::<Result<Vec<_>>>()?;
+        if let Some(last) = page.last() {
+            self.ids = last.id.above();
+        }
+        Ok(page)
+    }
+}
+
+fn put_consumer(out: &mut Vec<u8>, consumer: Option<&Consumer>, pending_count: u64) {
+    put_string(out, consumer.map_or(&[], |consumer| &consumer.row.name));
+    out.put_u64_le(consumer.map_or(0, |consumer| consumer.seen_at));
+    let active_at = consumer.and_then(|consumer| consumer.active_at);
+    out.put_u64_le(active_at.unwrap_or(u64::MAX));
+    put_length(out, pending_count);
+}
