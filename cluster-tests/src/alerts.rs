@@ -34,6 +34,7 @@ pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpLoginsRefused", logins::wrong_passwords),
     ("KelpClusterOpen", logins::open_to_other_hosts),
     ("KelpBackupOld", old_backup),
+    ("KelpBackupFails", lost_backup_target),
     ("KelpCertificateExpires", |program| certificate(program, 10)),
     ("KelpCertificateExpiresNow", |program| {
         certificate(program, 1)
@@ -186,4 +187,18 @@ fn old_backup(program: &Path) -> Result<Sampled> {
     recording.mark_fault();
     recording.sample_later(12, 3 * DAY)?;
     recording.finish(0)
+}
+
+/// A file takes the place of the directory to which the cluster writes its backups.
+fn lost_backup_target(program: &Path) -> Result<Sampled> {
+    let folder = tempfile::tempdir()?;
+    let target = folder.path().join("backups");
+    let variable = ("KELP_BACKUP_TO", target.to_str().context("a strange path")?);
+    let recording = Recording::healthy(program, &[variable])?;
+    std::fs::rename(&target, folder.path().join("away"))?;
+    std::fs::write(&target, "")?;
+    let http = recording.cluster.node(1)?.http;
+    let fails = || Ok(Metrics::scrape_blocking(&http)?.count("kelp_backup_failing") == Some(1));
+    poll("backups fail", REACTION_TIME_MAX, fails)?;
+    recording.finish(40)
 }

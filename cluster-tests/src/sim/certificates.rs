@@ -76,6 +76,10 @@ const NODES: [[&str; 3]; NODE_COUNT as usize] = [
 const CLIENT_PARTS: [&str; 3] = bundle!("client", "client");
 
 /// The cryptography of simulated TLS.
+#[expect(
+    deprecated,
+    reason = "a seed decides the randomness of ring, and not that of aws-lc"
+)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kelp_test_kit::{ClusterNode, Signal, wait_until};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -17,7 +17,7 @@ use crate::driver::program;
 async fn shown(node: &ClusterNode, authority: &Path) -> CertificateDer<'static> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate(authority)).expect("it is one");
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("the provider has them")
         .with_root_certificates(roots)

@@ -8,3 +8,4 @@ pub(crate) mod samples;
 pub(crate) mod slowlog;
 pub(crate) mod status;
 pub(crate) mod top;
+pub(crate) mod upgrade;

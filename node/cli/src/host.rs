@@ -4,6 +4,7 @@ pub(crate) mod certs;
 pub(crate) mod config;
 pub(crate) mod debug;
 pub(crate) mod health;
+pub(crate) mod kube;
 pub(crate) mod rebuild;
 pub(crate) mod recover;
 pub(crate) mod restore;

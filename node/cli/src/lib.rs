@@ -30,10 +30,10 @@ mod verify;
 use access::{audit, auth, login, user};
 use base::Context;
 pub use base::{ClientArgs, OutputFormat};
-use cluster::{doctor, leader, member, slowlog, status, top};
+use cluster::{doctor, leader, member, slowlog, status, top, upgrade};
 use dashes::ParseError;
 use data::{batch, cas, del, expire, get, incr, persist, put, redis, scan, ttl, txn, watch};
-use host::{certs, config, debug, health, rebuild, recover, restore, start};
+use host::{certs, config, debug, health, kube, rebuild, recover, restore, start};
 use kelp_command::{Environment, Exit, Failure, terminal};
 pub use transfer::record;
 use transfer::{backup, export, import};
@@ -123,6 +123,8 @@ enum Command {
     Member(member::MemberArgs),
     /// Show the leader, or transfer leadership
     Leader(leader::LeaderArgs),
+    /// Finish an upgrade that is held
+    Upgrade(upgrade::UpgradeArgs),
     /// Show, add, change or remove users
     User(user::UserArgs),
     /// Turn authentication on or off
@@ -141,11 +143,13 @@ enum Command {
     Slowlog(slowlog::SlowlogArgs),
     /// Check whether the node on this host is ready
     Health(health::HealthArgs),
+    /// Prepare, found or shrink a cluster in Kubernetes
+    Kube(kube::KubeArgs),
     /// Import records from a file, or data from Redis
     Import(import::ImportArgs),
     /// Export records to a file
     Export(export::ExportArgs),
-    /// Back up a running cluster to a directory
+    /// Back up a running cluster to a directory or S3
     Backup(backup::BackupArgs),
     /// Create a new cluster from a backup
     Restore(restore::RestoreArgs),
@@ -231,6 +235,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Status(args) => status::run(args, context),
         Command::Member(args) => member::run(args, context),
         Command::Leader(args) => leader::run(args, context),
+        Command::Upgrade(args) => upgrade::run(args, context),
         Command::User(args) => user::run(args, context),
         Command::Auth(args) => auth::run(args, context),
         Command::Audit(args) => audit::run(args, context),
@@ -240,10 +245,11 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Doctor(args) => doctor::run(args, context),
         Command::Slowlog(args) => slowlog::run(args, context),
         Command::Health(args) => health::run(&args, environment),
+        Command::Kube(args) => kube::run(args, environment),
         Command::Import(args) => import::run(args, context),
         Command::Export(args) => export::run(args, context),
         Command::Backup(args) => backup::run(args, context),
-        Command::Restore(args) => restore::run(&args),
+        Command::Restore(args) => restore::run(&args, environment),
         Command::Rebuild(args) => rebuild::run(args, context),
         Command::Recover(args) => recover::run(&args),
         Command::Debug(args) => debug::run(&args),
@@ -287,7 +293,7 @@ fn usage_line(text: &str) -> String {
     let tip = paragraphs
         .iter()
         .filter_map(|paragraph| paragraph.trim().strip_prefix("tip: "))
-        .find(|tip| tip.contains("exists"))
+        .find(|tip| tip.contains("exist"))
         .map(|tip| format!(" ({})", tip.trim()))
         .unwrap_or_default();
     format!("{fault}{tip}; --help shows what is possible")

@@ -3,4 +3,5 @@
 pub(crate) mod backup;
 pub(crate) mod export;
 pub(crate) mod import;
+mod rdb;
 pub mod record;

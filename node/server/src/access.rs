@@ -161,6 +161,10 @@ impl Access {
         &self.parts.certificates
     }
 
+    pub(crate) fn replica_and_links(&self) -> (&Replica, &PeerLinks) {
+        (&self.parts.replica, &self.parts.links)
+    }
+
     /// The applied table.
     pub(crate) fn table(&self) -> Arc<AccessTable> {
         Arc::clone(&self.tables.borrow())

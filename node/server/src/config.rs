@@ -19,4 +19,4 @@ pub mod variables;
 pub use layers::{Layers, Merged, Origin, Value};
 pub use members::MemberSettings;
 pub use options::{OPTIONS, OptionSpec};
-pub use settings::{NodeSettings, Problem, Problems, RedisSettings, StartSettings};
+pub use settings::{BackupSettings, NodeSettings, Problem, Problems, RedisSettings, StartSettings};

@@ -54,6 +54,8 @@ use vital::VitalTasks;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
 pub use crate::ports::redis_port::{Endpoint, RedisListener, RespOutage};
+#[doc(hidden)]
+pub use crate::replica::backups::BackupSchedule;
 pub use crate::replica::discovery::Refusal;
 pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
@@ -133,11 +135,16 @@ pub struct NodeExtras {
     pub resp_outage: RespOutage,
     /// Turns authentication on unless the cluster has ever done so, and is closed until then.
     pub is_auth_required: bool,
+    /// Keeps the feature version that the cluster has, until an operator finishes the upgrade.
+    pub holds_upgrade: bool,
     /// Hosts by which browsers reach the HTTP port, beside loopback and the member addresses.
     pub http_names: Vec<String>,
     /// The memory ceiling of the process in bytes. It also scales [`NodeOptions::database`], whose
     /// sizes are those for 1 GiB. With `None`, only [`NodeLimits`] apply.
     pub memory_bytes: Option<u64>,
+    /// The backups that the cluster takes itself.
+    #[doc(hidden)]
+    pub backups: Option<BackupSchedule>,
     /// For tests: replaces the 10 s in which a client must complete a frame or a login.
     #[doc(hidden)]
     pub frame_time_max: Option<Duration>,
@@ -310,13 +317,14 @@ impl Node {
         mut options: NodeOptions,
         seams: Seams,
         network: NodeNetwork,
-        extras: NodeExtras,
+        mut extras: NodeExtras,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let memory = startup::memory::plan(&mut options, extras.memory_bytes);
-            let core = Core::start(&options, &seams, network, memory).await?;
+            let core = Core::start(&options, &seams, network, memory, &mut extras).await?;
             let mut writers = core.start_writes(options.node, &seams);
             writers.extend(startup::integrity::start(&core, &options));
+            writers.push(core.start_backups(&options));
             let refusal = core.start_search(&options);
             Ok(core.open_ports(options, seams, extras, writers, refusal))
         })

@@ -15,10 +15,12 @@ use prometheus::{Registry, TextEncoder};
 
 use crate::peer::heartbeat::{Heartbeats, PeerLiveness, RefusedHeartbeat};
 use crate::peer::{PeerBook, PeerHealth, RefusalReason};
+use crate::replica::backups::Backups;
 use crate::replica::disk_space::DiskSpace;
 use crate::replica::integrity::{Compared, Comparison};
 use crate::replica::quarantine::Alarms;
 use crate::security::tls::TlsMaterial;
+use status_report::ReportedBackups;
 
 mod access;
 mod activity;
@@ -108,6 +110,8 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn memory_use(&self) -> Arc<MemoryMetrics>;
     /// The node's certificates and CAs.
     fn material(&self) -> Option<&TlsMaterial>;
+    /// The scheduled backups, and how often their archive broke off.
+    fn backups(&self) -> Option<(ReportedBackups, u64)>;
     /// The current monotonic time.
     fn now(&self) -> Monotonic;
     fn wall(&self) -> WallMillis;
@@ -151,6 +155,7 @@ pub(crate) struct NodeSources {
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) comparison: Arc<Comparison>,
     pub(crate) memory: Arc<MemoryMetrics>,
+    pub(crate) backups: Arc<Backups>,
     pub(crate) material: TlsMaterial,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -227,6 +232,11 @@ impl Sources for NodeSources {
 
     fn memory_use(&self) -> Arc<MemoryMetrics> {
         Arc::clone(&self.memory)
+    }
+
+    fn backups(&self) -> Option<(ReportedBackups, u64)> {
+        let report = self.backups.report(self.clock.wall())?;
+        Some((report, self.backups.break_count()))
     }
 
     fn now(&self) -> Monotonic {

@@ -38,10 +38,14 @@ use crate::security::certs::Identity;
 use crate::security::tls::{CertificateFiles, TlsMaterial};
 
 mod background;
+#[doc(hidden)]
+pub mod backups;
 pub mod catch_up;
 mod failure;
 #[doc(hidden)]
 pub mod faults;
+#[doc(hidden)]
+pub mod founding;
 mod hangup;
 pub mod origin;
 mod ports;
@@ -104,6 +108,7 @@ pub fn default_settings(node: &NodeSettings) -> StartSettings {
         health: None,
         resp_cluster: None,
         features: KNOWN_FEATURES,
+        holds_upgrade: false,
         resp_outage: crate::node::RespOutage::default(),
         sync: SyncMode::Always,
         workers: None,
@@ -113,6 +118,7 @@ pub fn default_settings(node: &NodeSettings) -> StartSettings {
         memory: None,
         http_names: Vec::new(),
         redis: RedisSettings::default(),
+        backups: None,
     }
 }
 
@@ -169,8 +175,10 @@ async fn serve(
         sentinel_names: process.redis.sentinel_names.clone(),
         resp_outage: process.resp_outage,
         is_auth_required: process.auth,
+        holds_upgrade: process.holds_upgrade,
         http_names: process.http_names.clone(),
         memory_bytes: Some(memory_bytes),
+        backups: backups::schedule(process.backups.as_ref(), &seams)?,
         frame_time_max: None,
         console: Some(console),
     };

@@ -1,6 +1,7 @@
 //! One Raft group on this node: leader tracking, the write path and disk checks.
 
 pub(crate) mod apply_lag;
+pub(crate) mod backups;
 pub(crate) mod certificates;
 pub(crate) mod counts;
 pub(crate) mod discovery;
@@ -25,6 +26,7 @@ use kelp_raft::{ACCESS_FEATURES, Command, GroupId, Operation, Raft, Timing};
 use kelp_seams::{Clock, Monotonic};
 
 use apply_lag::ApplyLag;
+use features::UpgradeHold;
 use leadership::{Leadership, Route};
 use proposer::Proposer;
 use proposer::outbox::{WriteOutcome, WriteRefusal};
@@ -42,6 +44,7 @@ pub struct Replica {
     pub(crate) packer: Packer,
     pub(crate) leadership: Leadership,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) hold: UpgradeHold,
     apply_lag: Mutex<ApplyLag>,
 }
 
@@ -61,8 +64,13 @@ impl Replica {
             proposer,
             packer,
             clock,
+            hold: UpgradeHold::default(),
             apply_lag: Mutex::default(),
         }
+    }
+
+    pub(crate) fn with_hold(self, hold: UpgradeHold) -> Self {
+        Self { hold, ..self }
     }
 
     /// Whether this node leads the group.

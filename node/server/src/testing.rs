@@ -81,6 +81,8 @@ pub fn up(id: u16, leader: Option<u16>) -> Answer {
         version: None,
         certificate_lifetime_s: None,
         behind: None,
+        held_at: None,
+        backups: None,
         failure: None,
         reported: Vec::new(),
     }

@@ -13,7 +13,7 @@ use crate::base::{ClientArgs, Context, OutputFormat};
 #[command(after_help = "\
 The cluster keeps the newest 10,000 records of administration (users, certificates, members, the
 leader, backups) and the newest 10,000 of range deletions. They hold no passwords or values. Oldest
-first; times are in UTC.
+first; times are in UTC. A deletion names the revision that `kelp restore --until` needs to undo it.
 
 Examples:
   kelp audit --last 20
@@ -59,7 +59,10 @@ fn cells(entry: AuditEntry) -> [String; 6] {
         entry.node.to_string(),
         entry.user,
         source.unwrap_or_else(|| "-".to_owned()),
-        entry.command,
+        match entry.revision_before {
+            Some(revision) => format!("{}, after revision {revision}", entry.command),
+            None => entry.command,
+        },
     ]
 }
 

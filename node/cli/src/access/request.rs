@@ -158,6 +158,7 @@ fn is_change(request: &AccessRequest) -> bool {
             | AccessRequest::AuthStatus
             | AccessRequest::ListUsers { .. }
             | AccessRequest::Audit { .. }
+            | AccessRequest::Standing { .. }
             | AccessRequest::Certs(CertsRequest::List)
     )
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use kelp_client::Login;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_server::ports::administration::{AccessRequest, Changed, UserInfo};
 use serde::Serialize;
@@ -65,6 +66,9 @@ Examples:
   kelp user add prometheus --role metrics
   kelp user add backup --role backup --certificate backup")]
 struct AddArgs {
+    /// If the user exists, give it these rights, and this password in place of its others
+    #[arg(long, requires = "roles")]
+    replace: bool,
     #[command(flatten)]
     rights: RightsArgs,
     #[command(flatten)]
@@ -148,6 +152,7 @@ struct Outcome<'a> {
 
 pub(crate) fn run(args: UserArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let (edit, user) = match args.command {
+        UserCommand::Add(args) if args.replace => return replace(args, context),
         UserCommand::Add(args) => (args.edit()?, args.user),
         UserCommand::Set(args) => (args.edit()?, args.user),
         UserCommand::Passwd(args) => (args.edit()?, args.user),
@@ -186,6 +191,57 @@ pub(crate) fn run(args: UserArgs, context: Context<'_>) -> Result<Exit, Failure>
         }
         (changed, _) => changed,
     }
+}
+
+/// Makes a user as the arguments describe it. Its connections stay open if its password stays.
+fn replace(args: AddArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let Edit {
+        mut rules,
+        generate_password,
+        ..
+    } = args.edit()?;
+    if generate_password {
+        return Err(Failure::usage(
+            "--replace needs a password or a certificate",
+        ));
+    }
+    let (name, target) = (args.user.name, args.user.client.resolve(context)?);
+    let former = match find(&target, &name) {
+        Ok(former) => Some(former),
+        Err(failure) if failure.exit == Exit::Negative => None,
+        Err(failure) => return Err(failure),
+    };
+    if let Some(former) = &former {
+        let password = rules.iter().find_map(|rule| rule.strip_prefix('>'));
+        let logs_in = |password: &str| {
+            let (user, password) = (name.clone(), password.to_owned());
+            let login = Some(Login { user, password });
+            let target = Target {
+                login,
+                ..target.clone()
+            };
+            send::<UserInfo>(&target, &AccessRequest::WhoAmI).is_ok()
+        };
+        let is_kept = former.passwords.len() == 1 && password.is_some_and(logs_in);
+        rules.retain(|rule| !(is_kept && rule.starts_with('>')));
+        let dropped = former.certificates.iter();
+        let dropped = dropped.filter(|own| !rules.contains(&format!("cert={own}")));
+        let mut resets: Vec<_> = dropped.map(|own| format!("nocert={own}")).collect();
+        resets.extend((!is_kept).then(|| "resetpass".to_owned()));
+        rules.splice(..0, resets.into_iter().chain(args.rights.resets()));
+    }
+    let request = AccessRequest::SetUser {
+        name: name.clone(),
+        rules,
+        exists: Some(former.is_some()),
+        generate_password,
+    };
+    change(
+        &target,
+        &name,
+        &request,
+        former.map_or("added", |_| "changed"),
+    )
 }
 
 impl AddArgs {

@@ -14,7 +14,7 @@ use crate::base::{ClientArgs, Context};
 
 mod members;
 
-pub(crate) use members::{query_members, query_members_for};
+pub(crate) use members::{query_members, query_members_for, query_status};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -1,11 +1,13 @@
 //! `kelp restore`: creates a new cluster from a backup.
 
-mod directory;
+pub(super) mod directory;
 
 use std::path::PathBuf;
 
 use clap::Args;
-use kelp_command::{Exit, Failure, terminal};
+use kelp_backup::{parse_until, time_text};
+use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_raft::Until;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -15,33 +17,45 @@ membership are not restored; users and their passwords are. Then start the node 
 others, which copy its data. With `kelp start --client-certs` and a node bundle of the old CA,
 applications keep their ca.crt.
 
+From generations it restores the newest, with all of the log archive. --until names an earlier
+moment: `kelp backup list` shows the revision of each generation, and `kelp audit` the revision
+before a FLUSHALL.
+
 Examples:
   kelp certs init --ca-dir ca
   kelp certs issue --ca-dir ca --node 1 --host 10.0.0.1 --out certs
   kelp restore backup --dir data --certs certs
+  kelp restore s3://kelp/shop --until 2026-03-01T14:05:00Z --dir data --certs certs
   kelp start --dir data --certs certs \\
       --client 10.0.0.1:4800 --peer 10.0.0.1:4801 --http 10.0.0.1:4802
   kelp member add --help                          add the other nodes")]
 pub(crate) struct RestoreArgs {
-    /// Backup directory
+    /// Backup directory, or `s3://BUCKET/PREFIX`
     #[arg(value_name = "BACKUP")]
-    backup: PathBuf,
+    pub(super) backup: PathBuf,
     /// Data directory to create; it must be absent or empty
     #[arg(long, value_name = "DIR")]
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     /// The certificates of the first node of the new cluster
     #[arg(long, value_name = "DIR")]
-    certs: PathBuf,
+    pub(super) certs: PathBuf,
     /// Node name [default: n followed by the node id]
     #[arg(long, value_name = "NAME")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
+    /// The last change to keep: a revision, or a time with its zone
+    #[arg(long, value_name = "TIME|REVISION", value_parser = parse_until)]
+    pub(super) until: Option<Until>,
     /// Leave out the users; the new cluster is open until `kelp auth enable`
     #[arg(long)]
-    without_users: bool,
+    pub(super) without_users: bool,
 }
 
-pub(crate) fn run(args: &RestoreArgs) -> Result<Exit, Failure> {
-    let restored = directory::run(args)?;
+pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
+    let restored = directory::run(args, environment)?;
+    if let Some((revision, time_ms)) = restored.reached {
+        let time = time_text(time_ms);
+        terminal::message(format!("restored up to revision {revision} of {time}"));
+    }
     let text = format!(
         "node {} of the new cluster {} goes on after revision {}; start it with `kelp start --dir {} \
          --certs {}`; --client, --peer and --http say where others reach it\n",

@@ -15,7 +15,9 @@ const TOPICS: [(&str, &[&str]); 4] = [
     ),
     (
         "Cluster",
-        &["status", "member", "leader", "top", "slowlog", "doctor"],
+        &[
+            "status", "member", "leader", "upgrade", "top", "slowlog", "doctor",
+        ],
     ),
     ("Access", &["user", "auth", "audit", "certs"]),
     ("Files", &["import", "export", "backup"]),
@@ -32,7 +34,9 @@ const REFUSED: [(&[&str], &str); 6] = [
         "it runs or controls nodes on this host",
     ),
     (
-        &["restore", "rebuild", "recover", "debug", "health", "config"],
+        &[
+            "restore", "rebuild", "recover", "debug", "health", "config", "kube",
+        ],
         "it works on the files of a node on this host",
     ),
     (

@@ -1,14 +1,19 @@
-//! `kelp backup`: an online backup into a directory.
+//! `kelp backup`: an online backup into a directory or a bucket.
 
-use std::path::PathBuf;
+pub(crate) mod generations;
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
-use kelp_client::{ClientError, Consistency};
+use kelp_backup::Repository;
+use kelp_client::{Client, ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Exit, Failure, block_on, refusal, terminal};
+use kelp_command::{Environment, Exit, Failure, block_on, refusal, terminal};
 use kelp_raft::ClusterId;
+use kelp_server::config::settings::parse_backup_keep;
 use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
@@ -28,8 +33,14 @@ atomically. It copies the least if it uses the same node: select that node with 
 A backup of another cluster, or of one that has lost its data, is refused with exit code 5.
 The user needs the role backup.
 
+With --keep, and always in s3://BUCKET/PREFIX, each backup is a generation of its own, and
+unchanged files are stored once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and takes
+AWS_REGION and AWS_ENDPOINT_URL. With `kelp start --backup-to`, the cluster does this itself.
+
 Examples:
   kelp backup backup               create or update a backup
+  kelp backup s3://kelp/shop --keep 7   add a generation, and keep the newest seven
+  kelp backup list s3://kelp/shop  show what can be restored
   kelp backup verify backup        read it again and check every byte
   kelp backup b2 --consistency stale   what a node without a majority has
   kelp restore --help              create a new cluster from it"
@@ -37,9 +48,12 @@ Examples:
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
     command: Option<BackupCommand>,
-    /// Backup directory to create or update
-    #[arg(value_name = "DIR", required = true)]
+    /// Backup directory to create or update, or `s3://BUCKET/PREFIX`
+    #[arg(value_name = "TARGET", required = true)]
     directory: Option<PathBuf>,
+    /// Add a generation, and remove all but this many of the newest
+    #[arg(long, value_name = "COUNT", value_parser = parse_backup_keep, conflicts_with = "force")]
+    keep: Option<NonZeroUsize>,
     /// Replace the earlier backup even by that of another, an emptied or an older cluster
     #[arg(long)]
     force: bool,
@@ -50,19 +64,21 @@ pub(crate) struct BackupArgs {
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
     /// Check all files of a backup, without contacting a node
-    Verify(VerifyArgs),
+    Verify(StoredArgs),
+    /// Show the generations, and how far the log archive continues each
+    List(StoredArgs),
 }
 
 #[derive(Debug, Args)]
-struct VerifyArgs {
-    /// Backup directory
-    #[arg(value_name = "DIR")]
+struct StoredArgs {
+    /// Backup directory, or `s3://BUCKET/PREFIX`
+    #[arg(value_name = "TARGET")]
     directory: PathBuf,
     #[command(flatten)]
     client: ClientArgs,
 }
 
-/// The JSON of both commands.
+/// The JSON of one backup.
 #[derive(Debug, Serialize)]
 struct BackupSummary {
     cluster_id: String,
@@ -75,32 +91,27 @@ struct BackupSummary {
 }
 
 pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let environment = context.environment;
     match (args.command, args.directory) {
         (Some(BackupCommand::Verify(args)), _) => {
-            let target = args.client.resolve(context)?;
-            let folder = BackupFolder::new(Arc::new(RealFs), &args.directory);
-            let backup = folder.read().map_err(|error| backup_failure(&error))?;
-            let verified = with_progress(folder, &backup, "verifying").verify();
-            let backup = verified.map_err(|error| backup_failure(&error))?;
-            let summary = BackupSummary::of(&backup)?;
-            print(target.output, &summary, || summary.text())
+            let output = args.client.resolve(context)?.output;
+            let summary = BackupSummary::of(&verify(&args.directory, environment)?)?;
+            print(output, &summary, || summary.text())
+        }
+        (Some(BackupCommand::List(args)), _) => {
+            let output = args.client.resolve(context)?.output;
+            let listed = list(&args.directory, environment)?;
+            print(output, &listed, || generations::list_text(&listed))
         }
         (None, Some(directory)) => {
             let target = args.client.resolve(context)?;
-            let folder = BackupFolder::new(Arc::new(RealFs), &directory);
-            let options = TakeOptions {
-                stale: stale_step(&target),
-                replaces: args.force,
-            };
-            let Received { taken, repaired } = block_on(take_from_any(&target, &folder, options))?;
-            for name in repaired {
-                terminal::message(format!(
-                    "{name} of the earlier backup was damaged or missing, and was copied again"
-                ));
-            }
-            let summary = BackupSummary {
-                copied_bytes: Some(taken.copied_bytes),
-                ..BackupSummary::of(&taken.backup)?
+            let summary = match generations::open(&directory, args.keep.is_some(), environment)? {
+                Some(_) if args.force => {
+                    let text = "--force is for a single backup; generations are never replaced";
+                    return Err(Failure::usage(text));
+                }
+                Some(repository) => add_generation(&target, &repository, args.keep)?,
+                None => replace(&target, &directory, args.force)?,
             };
             print(target.output, &summary, || summary.text())
         }
@@ -108,9 +119,79 @@ pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failur
     }
 }
 
+fn replace(target: &Target, directory: &Path, replaces: bool) -> Result<BackupSummary, Failure> {
+    let folder = BackupFolder::new(Arc::new(RealFs), directory);
+    let stale = stale_step(target);
+    let options = TakeOptions { stale, replaces };
+    let take = async |client: &Client, progress: Progress| {
+        let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
+        take_with(client, &folder, options, show).await
+    };
+    let Received { taken, repaired } = block_on(take_from_any(target, take))?;
+    for name in repaired {
+        terminal::message(format!(
+            "{name} of the earlier backup was damaged or missing, and was copied again"
+        ));
+    }
+    Ok(BackupSummary {
+        copied_bytes: Some(taken.copied_bytes),
+        ..BackupSummary::of(&taken.backup)?
+    })
+}
+
+fn add_generation(
+    target: &Target,
+    repository: &Repository,
+    keep: Option<NonZeroUsize>,
+) -> Result<BackupSummary, Failure> {
+    let prepared = repository.prepare();
+    prepared.map_err(|error| generations::failure(&error))?;
+    let add = async |client: &Client, progress| {
+        generations::add(client, repository, stale_step(target), progress).await
+    };
+    let (generation, added) = block_on(take_from_any(target, add))?;
+    keep.map_or(Ok(()), |keep| generations::prune(repository, keep))?;
+    Ok(BackupSummary {
+        copied_bytes: Some(added.copied_bytes),
+        ..BackupSummary::of(&generation.backup)?
+    })
+}
+
+/// Returns the newest backup.
+fn verify(given: &Path, environment: Environment<'_>) -> Result<Backup, Failure> {
+    if let Some(repository) = generations::open(given, false, environment)? {
+        let progress = Progress::start("verifying", Measure::Bytes(None));
+        let newest = repository.verify(&|bytes| progress.advance(bytes));
+        return Ok(newest.map_err(|error| generations::failure(&error))?.backup);
+    }
+    let folder = BackupFolder::new(Arc::new(RealFs), given);
+    let backup = folder.read().map_err(|error| backup_failure(&error))?;
+    let verified = with_progress(folder, &backup, "verifying").verify();
+    verified.map_err(|error| backup_failure(&error))
+}
+
+fn list(given: &Path, environment: Environment<'_>) -> Result<Vec<generations::Listed>, Failure> {
+    let Some(repository) = generations::open(given, false, environment)? else {
+        let backup = BackupFolder::new(Arc::new(RealFs), given).read();
+        let backup = BackupSummary::of(&backup.map_err(|error| backup_failure(&error))?)?;
+        return Ok(vec![generations::Listed {
+            until_revision: backup.revision,
+            until_ms: backup.taken_ms,
+            gap: false,
+            backup,
+        }]);
+    };
+    let listed = generations::list(&repository)?;
+    if listed.is_empty() {
+        let text = format!("{} holds no finished backup", repository.target());
+        return Err(Failure::refused(text));
+    }
+    Ok(listed)
+}
+
 /// A node without a majority is soon older than the default age of a stale read, so only an age
 /// that the operator has given counts.
-fn stale_step(target: &Target) -> Option<StaleStep> {
+pub(super) fn stale_step(target: &Target) -> Option<StaleStep> {
     let Consistency::Stale { max_age } = target.consistency else {
         return None;
     };
@@ -120,17 +201,15 @@ fn stale_step(target: &Target) -> Option<StaleStep> {
     })
 }
 
-/// Takes the backup from the first endpoint that works.
-async fn take_from_any(
+/// Takes a copy from the first endpoint that works.
+pub(super) async fn take_from_any<T>(
     target: &Target,
-    folder: &BackupFolder,
-    options: TakeOptions,
-) -> Result<Received, Failure> {
+    mut take: impl AsyncFnMut(&Client, Progress) -> Result<T, TakeError>,
+) -> Result<T, Failure> {
     let mut last = Failure::usage("no node is named");
     for endpoint in &target.endpoints {
         let progress = Progress::start(&format!("waiting for {endpoint}"), Measure::Time);
-        let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
-        match take_with(&target.client_of(endpoint)?, folder, options, show).await {
+        match take(&target.client_of(endpoint)?, progress).await {
             Ok(received) => return Ok(received),
             // The other nodes have the same users.
             Err(TakeError::Client(ClientError::Refused { message, .. }))
@@ -143,13 +222,14 @@ async fn take_from_any(
                 return Err(Failure::refused(message).hint(needs));
             }
             Err(TakeError::Client(error @ ClientError::Unavailable { reached: true, .. }))
-                if options.stale.is_none() =>
+                if stale_step(target).is_none() =>
             {
                 let hint = "without a majority, --consistency stale copies what one node has";
                 last = Failure::from(&error).hint(hint);
             }
             Err(TakeError::Client(error)) => last = Failure::from(&error),
             Err(TakeError::Folder(error)) => return Err(backup_failure(&error)),
+            Err(TakeError::Repository(error)) => return Err(generations::failure(&error)),
             Err(error @ TakeError::EarlierKept(_)) => {
                 let hint = "name another directory, or replace it with --force";
                 return Err(Failure::caused(Exit::Refused, &error).hint(hint));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kelp_raft::Revision;
 use kelp_raft::access::AuditRecord;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,9 @@ pub struct AuditEntry {
     pub source: String,
     /// What was requested, without passwords and values.
     pub command: String,
+    /// For a deletion, the last revision before it. `kelp restore --until` takes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision_before: Option<u64>,
 }
 
 impl From<AuditRecord> for AuditEntry {
@@ -41,6 +45,7 @@ impl From<AuditRecord> for AuditEntry {
             user: record.user,
             source: record.source,
             command: record.command,
+            revision_before: None,
         }
     }
 }
@@ -64,12 +69,16 @@ impl Access {
     /// A page of the records from the number `first` on, oldest first.
     pub(crate) async fn audit_page(&self, first: u64) -> Result<Vec<AuditEntry>, AccessError> {
         let view = self.parts.replica.raft.state().view();
-        let read = move || view.audit_records(first, PAGE_RECORDS_MAX);
+        let read = move || view.audit_records_with_revisions(first, PAGE_RECORDS_MAX);
         let failed = |error: &dyn std::fmt::Display| AccessError::Unavailable(error.to_string());
         let records = kelp_seams::blocking(&*self.parts.executor, read).await;
         let records = records.map_err(|_| failed(&"the node stops"))?;
         let records = records.map_err(|error| failed(&error))?;
-        Ok(records.into_iter().map(AuditEntry::from).collect())
+        let entries = records.into_iter().map(|(record, revision)| AuditEntry {
+            revision_before: revision.map(Revision::get),
+            ..record.into()
+        });
+        Ok(entries.collect())
     }
 }
 

@@ -295,6 +295,36 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "hold-upgrade",
+        value: "BOOL",
+        help: "Keep the feature version that the cluster has until `kelp upgrade finish`, so \
+               that every node can return to the previous release",
+        default: Some("false"),
+        shape: Shape::Switch,
+    },
+    OptionSpec {
+        name: "backup-to",
+        value: "TARGET",
+        help: "Where the leader keeps backups and an archive of the log: s3://BUCKET/PREFIX, or \
+               a directory that all nodes share",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "backup-every",
+        value: "DURATION",
+        help: "Time between two backups to --backup-to",
+        default: Some("6h"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "backup-keep",
+        value: "COUNT",
+        help: "How many backups are kept there. Any moment since the oldest can be restored",
+        default: Some("28"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "disk-free",
         value: "BYTES",
         help: "Refuse writes that add data when free disk space is below this, so that deletes \

@@ -14,9 +14,11 @@ use super::memory;
 use crate::node::{RespOutage, TelemetryMode};
 use crate::observe::logs::LogFormat;
 use crate::security::tls::CertificateFiles;
+pub use backups::{BackupSettings, parse_backup_keep};
 pub use redis_ports::RedisSettings;
 use values::ValueReader;
 
+mod backups;
 mod certificates;
 mod features;
 mod http_names;
@@ -103,6 +105,8 @@ pub struct StartSettings {
     pub resp_cluster: Option<SocketAddr>,
     /// The feature versions that the node offers.
     pub features: KnownFeatures,
+    /// Whether the feature version rises only by `kelp upgrade finish`.
+    pub holds_upgrade: bool,
     /// What Redis clients see while the cluster stalls.
     pub resp_outage: RespOutage,
     /// The sync mode at the start.
@@ -121,6 +125,8 @@ pub struct StartSettings {
     pub http_names: Vec<String>,
     /// How Redis clients find the node.
     pub redis: RedisSettings,
+    /// The backups that the cluster takes itself.
+    pub backups: Option<BackupSettings>,
 }
 
 /// The lowest rate of a scrub: below it, a gigabyte would take more than four hours.
@@ -194,8 +200,9 @@ impl StartSettings {
         let workers = values.workers();
         let (auth, max_clients) = (values.switch("auth"), values.max_clients());
         let features = features::read(values, auth == Some(true));
+        let holds_upgrade = values.switch("hold-upgrade");
         let http_names = http_names::read(values);
-        let redis = redis_ports::read(values);
+        let (redis, backups) = (redis_ports::read(values), backups::read(values));
         let memory = values.parse("memory", memory::parse).flatten();
         let node = NodeSettings {
             directory: directory?.into(),
@@ -227,6 +234,7 @@ impl StartSettings {
             node,
             resp_cluster,
             features: features?,
+            holds_upgrade: holds_upgrade?,
             resp_outage: resp_outage?,
             sync: sync?,
             workers,
@@ -236,6 +244,7 @@ impl StartSettings {
             memory,
             http_names,
             redis,
+            backups,
             health: match health {
                 Some(address) => Some(address?),
                 None => None,

@@ -22,6 +22,7 @@ use crate::peer::{PeerBook, PeerHealth, PeerLinks};
 use crate::ports::connections::{ClusterView, Hints};
 use crate::replica::Replica;
 use crate::replica::apply_lag::Behind;
+use crate::replica::backups::Backups;
 use crate::replica::disk_space::DiskSpace;
 use crate::replica::quarantine::{Alarms, Notice};
 use crate::security::tls::TlsMaterial;
@@ -45,6 +46,7 @@ pub(super) struct NodeView {
     pub(super) material: TlsMaterial,
     pub(super) access: Arc<Access>,
     pub(super) redis_port: Option<u16>,
+    pub(super) backups: Arc<Backups>,
     /// Cached hints and their Raft status version. Avoids a membership copy per refused request.
     pub(super) hints: Mutex<Option<(u64, Arc<Hints>)>>,
 }
@@ -120,13 +122,17 @@ impl ClusterView for NodeView {
         // Every election makes all nodes join, for a moment. That is no fault.
         let behind = self.replica.behind();
         let behind = behind.filter(|behind| *behind != Behind::Joining);
+        let raft = &self.replica.raft;
+        let offered = self.replica.hold.offered(raft).newest;
         FullStatus {
+            held_at: (offered < raft.known_features().newest).then_some(offered),
             report,
             access,
             certificate_lifetime_s: Some(lifetime.as_secs()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             behind: behind.map(|behind| behind.to_string()),
             redis_port: self.redis_port,
+            backups: self.backups.report(self.clock.wall()),
         }
     }
 }

@@ -2,9 +2,10 @@
 
 mod access;
 mod observe;
+mod port_context;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 
 use kelp_client::{Listener, Transport};
 use kelp_raft::{Boot, NodeId, PeerHandler, StateReader};
@@ -14,7 +15,6 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::addresses::default_address;
-use super::cluster_view::NodeView;
 use super::peer_service::{GroupService, PeerService};
 use super::readiness::Readiness;
 use super::startup::client_ports::ClientPorts;
@@ -28,36 +28,25 @@ use super::{
     GROUP, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port, StartError, addresses,
     write_failure,
 };
-use crate::access::Access;
-use crate::base::descriptors::unauthenticated_max;
-use crate::base::read_threads::ReadThreads;
 use crate::base::task;
-use crate::observe::history::History;
-use crate::observe::reports::Reports;
-use crate::observe::{MemoryMetrics, Observer, log_leaders};
+use crate::observe::{MemoryMetrics, log_leaders};
 use crate::peer::heartbeat::{Heartbeats, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
-use crate::ports::backup::{BackupParts, BackupService};
-use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
-use crate::ports::connections::disk_read::DiskReads;
-use crate::ports::connections::scan::ScanSnapshots;
-use crate::ports::connections::{
-    Budget, ClusterView, ConnectionSlots, NodeReports, PortContext, SlowLog,
-};
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Outage, RedisListener, Registry};
 use crate::replica::Replica;
+use crate::replica::backups::{BackupTask, Backups};
 use crate::replica::certificates::Certificates;
 use crate::replica::counts;
 use crate::replica::discovery::{Refusal, SearchParts, search};
-use crate::replica::features::readable_by_all;
+use crate::replica::features::{UpgradeHold, readable_by_all};
 use crate::replica::integrity::Comparison;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
 use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
 use crate::replica::quarantine::{Alarms, Fence};
-use crate::replica::rollback::{GatedBus, RaftGate};
+use crate::replica::rollback::{Exchange, GatedBus, RaftGate};
 use crate::replica::subscribers::SubscriberParts;
 use crate::replica::{apply_lag, eviction, reclaim};
 use crate::security::tls::PeerTls;
@@ -84,6 +73,7 @@ pub(super) struct Core {
     pub(super) disk: DiskWatch,
     pub(super) comparison: Arc<Comparison>,
     memory: Arc<MemoryMetrics>,
+    backups: Arc<Backups>,
     /// Opens once the boot number is durable and the node takes part in Raft.
     pub(super) gate: Arc<RaftGate>,
 }
@@ -94,6 +84,7 @@ impl Core {
         seams: &Seams,
         network: NodeNetwork,
         memory: Arc<MemoryMetrics>,
+        extras: &mut NodeExtras,
     ) -> Result<Self, StartError> {
         let NodeNetwork {
             transport,
@@ -121,7 +112,7 @@ impl Core {
         let proposer = Arc::new(Proposer::new(options.node, boot, OutboxLimits::default()));
         let gate = Arc::new(RaftGate::new());
         let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(&gate));
-        let plan = &memory.plan;
+        let plan = (&memory.plan, extras.backups.is_some());
         let raft = replica::start(options, seams, &database, bus, &proposer, watcher, plan).await?;
         let vitals = VitalTasks::new();
         let started = StartedParts {
@@ -145,22 +136,16 @@ impl Core {
         let fence = quarantine::start(&started, &alarms);
         // Before the peer server, so that stored revocations hold for its first connection.
         let certificates = certificates::start(&started);
-        let group = GroupService {
-            id: GROUP,
-            messages: raft.handler(),
-            raft: raft.clone(),
-            packer: packer.clone(),
-            members: members.clone(),
-            disk_space: Arc::clone(&disk.disk_space),
-            disks,
-            addresses: Arc::new(links.clone()),
-            clock: Arc::clone(&clock),
-        };
+        let group = group_service(&started, &packer, &members, &disk, disks);
+        let backups = Backups::new(extras.backups.take());
+        let hold = UpgradeHold(extras.holds_upgrade);
         let service = PeerService {
             group,
+            hold,
             redis: Arc::clone(&redis),
             alarms: Arc::clone(&alarms),
             certificates: Arc::clone(&certificates),
+            backups: Arc::clone(&backups),
             boot,
             clock: Arc::clone(&clock),
         };
@@ -181,7 +166,7 @@ impl Core {
             database,
             links,
             heartbeats,
-            replica: Arc::new(replica),
+            replica: Arc::new(replica.with_hold(hold)),
             vitals,
             alarms,
             fence,
@@ -195,6 +180,7 @@ impl Core {
             disk,
             comparison: Arc::default(),
             memory,
+            backups,
             gate,
         })
     }
@@ -261,83 +247,16 @@ impl Core {
         ]
     }
 
-    /// Builds the state that the client ports share.
-    fn port_context(
-        &self,
-        options: &NodeOptions,
-        seams: &Seams,
-        stopping: &Arc<AtomicBool>,
-        observer: &Observer,
-        history: &Arc<History>,
-        access: Arc<Access>,
-    ) -> PortContext {
-        let view = Arc::new(NodeView {
-            replica: Arc::clone(&self.replica),
-            links: self.links.clone(),
-            heartbeats: Arc::clone(&self.heartbeats),
-            alarms: Arc::clone(&self.alarms),
-            disk_space: Arc::clone(&self.disk.disk_space),
-            cluster: options.cluster,
-            stopping: Arc::clone(stopping),
-            clock: Arc::clone(&seams.clock),
-            material: options.material.clone(),
-            access: Arc::clone(&access),
-            redis_port: options
-                .resp
-                .map(|address| address.port())
-                .filter(|port| *port != 0),
-            hints: Mutex::default(),
-        }) as Arc<dyn ClusterView>;
-        let slow_log = Arc::<SlowLog>::default();
-        let reports = Arc::new(NodeReports {
-            view: Arc::clone(&view),
-            observer: observer.clone(),
-            slow_log: Arc::clone(&slow_log),
-            history: Arc::clone(history),
-            clock: Arc::clone(&seams.clock),
-        }) as Arc<dyn Reports>;
-        self.members.set_reports(&reports);
-        let connections = observer.connections();
-        let limits = options.limits;
-        let memory = Arc::clone(&self.memory);
-        let threads = ReadThreads::of_executor(&*seams.executor);
-        let budget = Budget::new(
-            limits.held_bytes_max,
-            Arc::clone(&connections),
-            memory,
-            threads,
-        );
-        PortContext {
-            node: options.node,
+    /// Starts the backups that the cluster takes itself.
+    pub(super) fn start_backups(&self, options: &NodeOptions) -> JoinHandle<()> {
+        let task = BackupTask {
+            backups: Arc::clone(&self.backups),
             cluster: options.cluster,
             replica: Arc::clone(&self.replica),
-            access,
-            view,
-            members: self.members.clone(),
+            bus: Arc::new(self.links.clone()),
             disk_space: Arc::clone(&self.disk.disk_space),
-            backups: BackupService::new(BackupParts {
-                cluster: options.cluster,
-                raft: self.replica.raft.clone(),
-                clock: Arc::clone(&seams.clock),
-                rng: Arc::clone(&seams.rng),
-                executor: Arc::clone(&seams.executor),
-                taken: observer.backup_taken(),
-            }),
-            clock: Arc::clone(&seams.clock),
-            executor: Arc::clone(&seams.executor),
-            metrics: observer.requests(),
-            reports,
-            slots: ConnectionSlots::new(
-                limits.connection_count_max,
-                unauthenticated_max(limits.connection_count_max),
-                connections,
-            ),
-            disk_reads: DiskReads::new(&seams.executor, &budget),
-            budget,
-            scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
-            slow_log,
-            frame_time_max: FRAME_TIME_MAX,
-        }
+        };
+        self.vitals.spawn("backups", task.run())
     }
 
     /// Starts accepting clients.
@@ -441,6 +360,26 @@ fn open_database(
     }
     let database = readable_by_all(&options.database);
     Ok(Database::open(&options.directory, database, seams.clone())?)
+}
+
+fn group_service(
+    started: &StartedParts<'_>,
+    packer: &Packer,
+    members: &MemberService,
+    disk: &DiskWatch,
+    disks: Arc<Exchange>,
+) -> GroupService {
+    GroupService {
+        id: GROUP,
+        messages: started.raft.handler(),
+        raft: started.raft.clone(),
+        packer: packer.clone(),
+        members: members.clone(),
+        disk_space: Arc::clone(&disk.disk_space),
+        disks,
+        addresses: Arc::new(started.links.clone()),
+        clock: Arc::clone(&started.seams.clock),
+    }
 }
 
 /// Starts the task that packs queued writes into log entries while this node leads.

@@ -15,7 +15,9 @@ use kelp_seams::Clock;
 use crate::access;
 use crate::ports::members;
 use crate::ports::redis_port::{self, Registry};
+use crate::replica::backups::{BACKUPS, Backups};
 use crate::replica::certificates::{self, Certificates};
+use crate::replica::features::UpgradeHold;
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
 use crate::replica::{discovery, disk_space, features, integrity, rollback};
@@ -31,13 +33,19 @@ pub(super) struct PeerService {
     pub(super) redis: Arc<Registry>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) certificates: Arc<Certificates>,
+    pub(super) backups: Arc<Backups>,
+    pub(super) hold: UpgradeHold,
     pub(super) boot: Boot,
     pub(super) clock: Arc<dyn Clock>,
 }
 
 impl PeerService {
-    fn known_features(&self) -> Bytes {
-        let known = self.group.raft.known_features();
+    fn known_features(&self, request: &PeerRequest) -> Bytes {
+        let known = if request.body == features::BESIDE_HOLD {
+            self.group.raft.known_features()
+        } else {
+            self.hold.offered(&self.group.raft)
+        };
         features::encode_reply(self.clock.wall(), known)
     }
 
@@ -83,7 +91,7 @@ impl PeerHandler for PeerService {
             kind if self.certificates.refuses(from, kind < NODE_KIND_FIRST) => {
                 Ok(group.refuse_removed(kind))
             }
-            features::FEATURES => Ok(ready(self.known_features())),
+            features::FEATURES => Ok(ready(self.known_features(&decoded))),
             certificates::CERTIFICATES => {
                 let answer = Arc::clone(&self.certificates).answer_peer(from, decoded.body);
                 Ok(answer.map(Ok).boxed())
@@ -91,6 +99,10 @@ impl PeerHandler for PeerService {
             access::USER_LOOKUP => {
                 let table = Arc::clone(&group.raft.access().borrow());
                 access::answer_lookup(&table, &decoded.body, self.clock.wall()).map(ready)
+            }
+            BACKUPS => {
+                let answer = self.backups.answer_peer(&decoded.body, self.clock.wall());
+                answer.map(ready).map_err(HandleError::from)
             }
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
             redis_port::REDIS => self.redis.answer_peer(from, decoded.body).map(ready),

@@ -3,6 +3,7 @@
 //! `kelp status` and the console show the same view.
 
 mod access;
+mod backups;
 mod checker;
 mod explain;
 mod table;
@@ -12,8 +13,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::observe::status_report::{
-    FullStatus, ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedQuarantine,
-    ReportedRole, StatusReport,
+    FullStatus, ReportedAccess, ReportedBackups, ReportedHeartbeat, ReportedMember,
+    ReportedQuarantine, ReportedRole, StatusReport,
 };
 
 use checker::{Checker, behind};
@@ -32,6 +33,10 @@ pub struct Answer {
     pub certificate_lifetime_s: Option<u64>,
     /// Why it is too far behind to answer reads, by its own report.
     pub behind: Option<String>,
+    /// The feature version at which it holds an upgrade.
+    pub held_at: Option<u32>,
+    /// `None` also without the option `backup_to`.
+    pub backups: Option<ReportedBackups>,
     /// Why there is no answer.
     pub failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -54,6 +59,8 @@ impl Answer {
             access: status.access,
             certificate_lifetime_s: status.certificate_lifetime_s,
             behind: status.behind,
+            held_at: status.held_at,
+            backups: status.backups,
             failure: None,
             reported: Vec::new(),
         }
@@ -68,6 +75,8 @@ impl Answer {
             version: None,
             certificate_lifetime_s: None,
             behind: None,
+            held_at: None,
+            backups: None,
             failure: Some(failure),
             reported: Vec::new(),
         }
@@ -105,6 +114,8 @@ pub struct ClusterView {
     can_lose: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     access: Option<ReportedAccess>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backups: Option<ReportedBackups>,
     #[serde(skip)]
     voters: usize,
     #[serde(skip)]
@@ -191,6 +202,7 @@ impl ClusterView {
             quarantined,
             can_lose: checker.can_lose(),
             access: access::combined(answers),
+            backups: backups::combined(answers, leader),
             voters: answers.iter().filter(|answer| answer.member.voter).count(),
             notes: explain::notes(answers, &checker),
             health,
@@ -229,7 +241,9 @@ impl ClusterView {
             notes.push('\n');
         }
         let open = self.access.as_ref().map(access::note).unwrap_or_default();
-        format!("{quarantined}{notes}{}{open}", self.note_of_heartbeats())
+        let backups = self.backups.as_ref().map(backups::note).unwrap_or_default();
+        let heartbeats = self.note_of_heartbeats();
+        format!("{quarantined}{notes}{heartbeats}{backups}{open}")
     }
 
     fn note_of_heartbeats(&self) -> String {

@@ -17,6 +17,7 @@ use super::traffic::{Durations, RequestKind};
 use super::{HandshakeRefusal, Inner, PortKind, RequestMetrics, Sources};
 use crate::peer::{PeerHealth, RefusalReason};
 
+mod backups;
 mod certificates;
 mod data;
 mod heartbeats;
@@ -69,7 +70,6 @@ impl NodeCollector {
             Samples::single(metrics::NODE_CPU, cpu_time().as_secs_f64()),
             Samples::single(metrics::NODE_START, started_at),
             Samples::optional(metrics::CERTIFICATE_EXPIRY, seconds(&inner.certificate)),
-            Samples::optional(metrics::BACKUP_TAKEN, seconds(&inner.backup)),
         ]
     }
 }
@@ -203,6 +203,7 @@ impl Collector for NodeCollector {
         known.retain(|peer| status.members.contains_key(&peer.node));
         samples.extend(peers(&known));
         samples.push(inner.refusals());
+        samples.extend(backups::samples(inner));
         samples.extend(certificates::samples(inner.sources.material()));
         samples.push(inner.quarantined(&status));
         let heard = inner.sources.heartbeats();

@@ -304,7 +304,13 @@ families! {
     CLOCK_AHEAD = Gauge "kelp_node_clock_ahead_seconds" []
         "By how much this node's wall clock is ahead of most others; absent while none is heard.";
     BACKUP_TAKEN = Gauge "kelp_node_last_backup_timestamp_seconds" []
-        "Unix time at which the last backup from this node was complete; absent before the first since its start.";
+        "Unix time of the newest generation that the cluster took itself, or of a later backup that a client took from this node since its start.";
+    BACKUP_FAILING = Gauge "kelp_backup_failing" []
+        "1 while generations or the log archive cannot be written; absent unless the cluster takes backups itself.";
+    BACKUP_ARCHIVED = Gauge "kelp_backup_archive_timestamp_seconds" []
+        "Unix time up to which the log archive has all writes.";
+    BACKUP_BREAKS = Counter "kelp_backup_archive_breaks_total" []
+        "Times that the log archive broke off while this node led. Each leaves a gap until the next generation.";
     NODE_UPTIME = Gauge "kelp_node_uptime_seconds" []
         "Time since the node started.";
     NODE_CPU = Counter "kelp_node_cpu_seconds_total" []

@@ -8,6 +8,9 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::replica::backups::ReportedBackups;
+
 /// The current Raft role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -222,6 +225,12 @@ pub struct FullStatus {
     /// The number of its Redis port; absent without one, and in reports of older nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis_port: Option<u16>,
+    /// The feature version in use, while the node keeps the cluster from a newer one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_at: Option<u32>,
+    /// Absent without the option `backup_to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<ReportedBackups>,
 }
 
 impl FullStatus {

@@ -229,6 +229,7 @@ fn names_follow_the_rules() {
         "telemetry",
         "memory",
         "node",
+        "backup",
     ];
     let units = [
         "seconds", "bytes", "entries", "index", "total", "id", "info", "ratio",
@@ -255,6 +256,7 @@ fn names_follow_the_rules() {
         "files_refused",
         "open",
         "exposed",
+        "failing",
     ];
     // The sender defines their unit.
     let foreign = ["kelp_telemetry_value"];
@@ -307,8 +309,9 @@ fn series_are_bounded_however_many_peers_there_are() {
     let of_operations = of_operations + of_kinds + RespMetrics::CAUSES.len();
     // Two series for the only database, three totals, hits and misses, and two directions.
     let of_data = 2 + 3 + 2 + 2;
+    let of_backups = 3;
     assert!(
-        series < 1_375 + of_operations + of_data + command_names().len(),
+        series < 1_375 + of_operations + of_data + of_backups + command_names().len(),
         "{series} series"
     );
     assert!(

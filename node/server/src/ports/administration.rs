@@ -1,9 +1,10 @@
-//! Requests about users, authentication, certificates and audit records.
+//! Requests about users, authentication, certificates, audit records and upgrades.
 //!
 //! They are JSON objects in the client request `members`, as reports are: an older node refuses them
 //! as an invalid membership change, and the public opcodes stay as they are.
 
 mod certificates;
+mod nodes;
 mod request;
 
 use kelp_raft::access::AccessTable;
@@ -16,7 +17,7 @@ use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit};
 
 pub use crate::access::AuditEntry;
 pub use certificates::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};
-pub use request::{AccessRequest, AuthInfo, Changed, UserInfo};
+pub use request::{AccessRequest, AuthInfo, Changed, NodeStanding, UserInfo};
 
 impl AccessRequest {
     /// The right that it needs; `None` if every user may ask.
@@ -29,6 +30,7 @@ impl AccessRequest {
             Self::SetAuth { .. } => Some(Action::Auth),
             Self::Audit { .. } => Some(Action::Audit),
             Self::Certs(_) => Some(Action::Certs),
+            Self::FinishUpgrade | Self::Standing { .. } => Some(Action::Members),
         }
     }
 }
@@ -123,6 +125,11 @@ async fn execute(
         }
         AccessRequest::Certs(request) => {
             json(&certificates::execute(access, actor, request).await?)
+        }
+        AccessRequest::FinishUpgrade => json(&nodes::finish_upgrade(access, actor).await?),
+        AccessRequest::Standing { id } => {
+            access.authorize(actor, check).await?;
+            json(&nodes::standing(access, id).await?)
         }
         AccessRequest::Audit { first, last_count } => {
             access.authorize(actor, check).await?;

@@ -7,6 +7,8 @@
 //! kelp backup --begin--> pinned state --read, read, ...--> end, or a minute of silence
 //! ```
 
+mod rdb;
+mod remote;
 mod succession;
 mod take;
 
@@ -16,7 +18,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError};
+use kelp_backup::History;
+use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError, StateView};
 use kelp_seams::{Clock, Executor, Monotonic, Rng};
 use kelp_storage::{Backup, PinnedVersion};
 use kelp_wire::Status;
@@ -25,7 +28,12 @@ use tokio::time::sleep;
 
 use crate::base::lock::lock;
 use crate::base::task;
+use rdb::RdbFile;
 
+#[doc(hidden)]
+pub use rdb::{RdbDialect, RdbPiece};
+#[doc(hidden)]
+pub use remote::RemoteCopy;
 #[doc(hidden)]
 pub use take::{Received, TakeOptions, take_with};
 pub use take::{TakeError, Taken, take};
@@ -88,6 +96,21 @@ impl StaleStep {
     }
 }
 
+/// The steps that read a copy in another form than its files. Older nodes refuse them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[doc(hidden)]
+pub enum CopyStep {
+    /// The directories of the first nodes, as JSON.
+    History { copy: u64 },
+    /// A piece of an RDB file. They are numbered from 0, and are read in order.
+    Rdb {
+        copy: u64,
+        dialect: RdbDialect,
+        piece: u64,
+    },
+}
+
 /// The reply bytes, or an error status and message.
 pub(crate) type Answer = Result<Bytes, (Status, String)>;
 
@@ -112,6 +135,7 @@ struct Copying {
     heard: Monotonic,
     /// Whether it has all acknowledged writes. Only then does it count as the last backup.
     is_current: bool,
+    rdb: Option<Arc<Mutex<RdbFile>>>,
 }
 
 impl BackupService {
@@ -127,6 +151,15 @@ impl BackupService {
         if let Some(StaleStep::BeginStale { max_age_ms }) = StaleStep::decode(&step) {
             let max_age = max_age_ms.map(Duration::from_millis);
             return self.begin_stale(max_age, deadline).await;
+        }
+        match serde_json::from_slice(&step) {
+            Ok(CopyStep::History { copy }) => return self.history(copy).await,
+            Ok(CopyStep::Rdb {
+                copy,
+                dialect,
+                piece,
+            }) => return Ok(self.read_rdb(copy, dialect, piece).await?.encode()),
+            Err(_) => {}
         }
         let is_complete = is_complete(&step);
         let step = serde_json::from_slice(&step);
@@ -146,7 +179,7 @@ impl BackupService {
         }
     }
 
-    async fn begin(self: &Arc<Self>, deadline: Duration) -> Answer {
+    pub(crate) async fn begin(self: &Arc<Self>, deadline: Duration) -> Answer {
         check_capacity(&lock(&self.copies))?;
         let state = self.parts.raft.pin_state(deadline).await;
         self.offer(state.map_err(|error| refusal(&error))?, true)
@@ -207,6 +240,7 @@ impl BackupService {
             files: state.files,
             heard: self.parts.clock.monotonic(),
             is_current,
+            rdb: None,
         };
         {
             let mut copies = lock(&self.copies);
@@ -223,25 +257,65 @@ impl BackupService {
         Ok(answer.freeze())
     }
 
+    /// Releases a copy that does not count as a backup.
+    pub(crate) fn release(&self, copy: u64) {
+        let released = lock(&self.copies).remove(&copy);
+        drop(released);
+    }
+
+    pub(crate) async fn read_rdb(
+        &self,
+        copy: u64,
+        dialect: RdbDialect,
+        piece: u64,
+    ) -> Result<RdbPiece, (Status, String)> {
+        let file = self.with_copy(copy, |copying| {
+            let state = StateView::new(copying.files.view());
+            let new = || Arc::new(Mutex::new(RdbFile::new(state, dialect)));
+            Arc::clone(copying.rdb.get_or_insert_with(new))
+        })?;
+        self.on_disk(move || lock(&file).read(piece)).await
+    }
+
+    async fn history(&self, copy: u64) -> Answer {
+        let state = self.with_copy(copy, |copying| StateView::new(copying.files.view()))?;
+        let read = move || History::of(&state).map_err(|error| error.to_string());
+        let json = serde_json::to_vec(&self.on_disk(read).await?.0);
+        Ok(json.expect("numbers are JSON").into())
+    }
+
     async fn read(&self, copy: u64, file: usize, offset: u64) -> Answer {
-        let files = lock(&self.copies).get_mut(&copy).map(|copying| {
+        let files = self.with_copy(copy, |copying| copying.files.clone())?;
+        self.on_disk(move || {
+            let piece = files.read(file, offset, PIECE_BYTES_MAX);
+            piece.map_err(|error| format!("a file cannot be read: {error}"))
+        })
+        .await
+    }
+
+    /// Each use keeps a copy from expiring.
+    fn with_copy<T>(
+        &self,
+        copy: u64,
+        take: impl FnOnce(&mut Copying) -> T,
+    ) -> Result<T, (Status, String)> {
+        let taken = lock(&self.copies).get_mut(&copy).map(|copying| {
             copying.heard = self.parts.clock.monotonic();
-            copying.files.clone()
+            take(copying)
         });
-        let files = files.ok_or_else(|| {
+        taken.ok_or_else(|| {
             let text = "this node does not know the backup any more: begin it again";
             (Status::BadRequest, text.to_owned())
-        })?;
-        let read = move || files.read(file, offset, PIECE_BYTES_MAX);
-        let read = kelp_seams::blocking(self.parts.executor.as_ref(), read).await;
-        let stopped = |_| (Status::Unavailable, "the node stops".to_owned());
-        let piece = read.map_err(stopped)?;
-        piece.map_err(|error| {
-            (
-                Status::Unavailable,
-                format!("a file cannot be read: {error}"),
-            )
         })
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, String> + Send + 'static,
+    ) -> Result<T, (Status, String)> {
+        let read = kelp_seams::blocking(self.parts.executor.as_ref(), read).await;
+        let read = read.unwrap_or_else(|_| Err("the node stops".to_owned()));
+        read.map_err(|text| (Status::Unavailable, text))
     }
 }
 

@@ -25,6 +25,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
+pub(crate) use needs::check_backup;
+
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};

@@ -37,6 +37,7 @@ mod range;
 mod read;
 mod registry;
 mod samples;
+mod saves;
 mod sentinel;
 mod session;
 mod slow_commands;

@@ -4,13 +4,15 @@
 //! highest common one. An older binary then refuses to run. The versions are listed in `kelp_raft`
 //! (`raft/state/src/features.rs`).
 
+mod hold;
 mod message;
 mod raise;
 
 use kelp_raft::{KnownFeatures, OPERATION_FEATURES, sstable_format};
 use kelp_storage::DatabaseOptions;
 
-pub(crate) use message::{FEATURES, encode_reply};
+pub(crate) use hold::{UpgradeHold, supported_by_all};
+pub(crate) use message::{BESIDE_HOLD, FEATURES, encode_reply};
 pub(crate) use raise::{answers, members_below, raise};
 
 /// The feature versions that this binary supports.

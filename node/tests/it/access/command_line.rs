@@ -80,3 +80,26 @@ fn flags_limit_channels_and_databases_until_a_role_replaces_the_rights() {
     kelp.check("user set shop --role write", 0, "");
     kelp.check(put, 0, "");
 }
+
+#[test]
+fn a_replaced_user_keeps_a_password_that_is_the_same() {
+    let (_cluster, kelp) = start();
+    let replace = |password: &str, rights: &str| {
+        std::fs::write(kelp.path("password"), password).unwrap();
+        kelp.succeeds(&format!(
+            "user add app --replace --new-password-file password {rights}"
+        ));
+        kelp.succeeds("user show app -o json")
+    };
+    let put = "put k v --user app --password-file password";
+    assert!(replace("first", "--role read --certificate old").contains(r#""passwords":[1]"#));
+    kelp.check(put, 5, "");
+    let shown = replace("first", "--role write");
+    assert!(
+        shown.contains(r#""passwords":[1],"certificates":[]"#),
+        "{shown}"
+    );
+    kelp.check(put, 0, "");
+    assert!(replace("second", "--role write").contains(r#""passwords":[2]"#));
+    kelp.check("user add app --replace --role read", 2, "needs a password");
+}

@@ -254,7 +254,7 @@ impl Route {
 }
 
 /// Asks one node how it sees itself and the cluster.
-async fn query_status(
+pub(crate) async fn query_status(
     target: &Target,
     endpoint: &str,
     deadline: Instant,

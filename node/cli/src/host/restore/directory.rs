@@ -4,29 +4,39 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_command::{Exit, Failure, files};
+use kelp_backup::Plan;
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Environment, Exit, Failure, files};
 use kelp_raft::{ClusterId, Member, NewCluster, NodeId, RestoreError, Revision};
 use kelp_seams::{Clock, SystemClock};
 use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, identity, seams};
-use kelp_server::replica::features::readable_by_all;
-use kelp_storage::{BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
+use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
 
 use super::RestoreArgs;
-use crate::transfer::backup::{backup_failure, with_progress};
+use crate::transfer::backup::{backup_failure, generations, with_progress};
 
 /// The staging folder. It is inside the data directory because a mount point cannot be renamed.
-const UNFINISHED: &str = "restoring";
+pub(crate) const UNFINISHED: &str = "restoring";
 
 /// The first node of the new cluster.
 pub(crate) struct Restored {
     pub(crate) node: NodeId,
     pub(crate) cluster: ClusterId,
     pub(crate) revision: Revision,
+    /// From generations: the last revision of the old cluster, and its Unix time in milliseconds.
+    pub(crate) reached: Option<(Revision, u64)>,
+}
+
+/// What is restored.
+enum Origin {
+    Single(BackupFolder, Backup),
+    Generations(Plan),
 }
 
 /// Creates the data directory, which becomes usable only once it is complete.
-pub(crate) fn run(args: &RestoreArgs) -> Result<Restored, Failure> {
+pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Restored, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let (_, node, cluster) = identity(&args.certs, Arc::clone(&clock))?;
     let vfs: Arc<dyn Vfs> = Arc::new(RealFs);
@@ -34,13 +44,11 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<Restored, Failure> {
     let directory: PathBuf = args.dir.components().collect();
     let directory = &*directory;
     check_empty(&*vfs, directory)?;
-    let folder = BackupFolder::new(Arc::clone(&vfs), &args.backup);
     // Read the backup before writing anything: a wrong path is the most common mistake.
-    let backup = folder.read().map_err(|error| backup_failure(&error))?;
-    if backup.owner == cluster.get() {
+    let origin = Origin::find(args, environment)?;
+    if origin.backup().owner == cluster.get() {
         return Err(failure(&RestoreError::SameCluster(cluster)));
     }
-    let folder = with_progress(folder, &backup, "restoring");
     let unfinished = directory.join(UNFINISHED);
     let new = NewCluster {
         cluster,
@@ -54,23 +62,80 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<Restored, Failure> {
     let options = readable_by_all(&DatabaseOptions::default());
     let database = Database::open(&unfinished, options, seams(clock)?);
     let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let restored = if args.without_users {
-        kelp_raft::restore_without_users(&database, &folder, &new)
-    } else {
-        kelp_raft::restore(&database, &folder, &new)
-    };
+    let restored = origin.restore(&database, &new, !args.without_users);
     database.close();
     drop(database);
-    let revision = restored.map_err(|error| {
-        failure(&error).hint(format!("{} can be removed", unfinished.display()))
-    })?;
+    let restored = restored
+        .map_err(|failure| failure.hint(format!("{} can be removed", unfinished.display())))?;
     move_into_place(&*vfs, &unfinished, directory)
         .map_err(|error| Failure::directory(directory, &error))?;
-    Ok(Restored {
-        node,
-        cluster,
-        revision,
-    })
+    Ok(restored)
+}
+
+impl Origin {
+    fn find(args: &RestoreArgs, environment: Environment<'_>) -> Result<Self, Failure> {
+        if let Some(repository) = generations::open(&args.backup, false, environment)? {
+            let plan = repository.plan(args.until);
+            return plan
+                .map(Self::Generations)
+                .map_err(|error| generations::failure(&error));
+        }
+        let folder = BackupFolder::new(Arc::new(RealFs), &args.backup);
+        let backup = folder.read().map_err(|error| backup_failure(&error))?;
+        let own = kelp_raft::Until::Revision(Revision::new(backup.revision));
+        if args.until.is_some_and(|until| until != own) {
+            return Err(Failure::refused(format!(
+                "{} is a single backup, which has only revision {}: leave out --until",
+                args.backup.display(),
+                backup.revision
+            )));
+        }
+        Ok(Self::Single(folder, backup))
+    }
+
+    fn backup(&self) -> &Backup {
+        match self {
+            Self::Single(_, backup) => backup,
+            Self::Generations(plan) => &plan.generation.backup,
+        }
+    }
+
+    fn restore(
+        self,
+        database: &Database,
+        new: &NewCluster,
+        keeps_users: bool,
+    ) -> Result<Restored, Failure> {
+        let (revision, reached) = match self {
+            Self::Single(folder, backup) => {
+                let folder = with_progress(folder, &backup, "restoring");
+                let restored = if keeps_users {
+                    kelp_raft::restore(database, &folder, new)
+                } else {
+                    kelp_raft::restore_without_users(database, &folder, new)
+                };
+                (restored.map_err(|error| failure(&error))?, None)
+            }
+            Self::Generations(plan) => {
+                let files = plan.generation.files().ok();
+                let total = files.map(|files| files.iter().map(|file| file.bytes).sum());
+                let progress = Progress::start("restoring", Measure::Bytes(total));
+                let on_read = |bytes| progress.advance(bytes);
+                let restored = plan.restore(database, new, KNOWN_FEATURES, keeps_users, &on_read);
+                let restored = restored.map_err(|error| generations::failure(&error))?;
+                (
+                    restored.revision,
+                    Some((restored.reached, restored.time_ms)),
+                )
+            }
+        };
+        Ok(Restored {
+            node: new.node,
+            cluster: new.cluster,
+            revision,
+            reached,
+        })
+    }
 }
 
 fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
@@ -89,7 +154,11 @@ fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
 
 /// Moves a closed database from `unfinished` to `directory`. The identity file moves last, because
 /// a node refuses a non-empty directory without it.
-fn move_into_place(vfs: &dyn Vfs, unfinished: &Path, directory: &Path) -> io::Result<()> {
+pub(crate) fn move_into_place(
+    vfs: &dyn Vfs,
+    unfinished: &Path,
+    directory: &Path,
+) -> io::Result<()> {
     let move_file = |name: &str| vfs.rename(&unfinished.join(name), &directory.join(name));
     for name in vfs.list(unfinished)? {
         if name != IDENTITY_FILE {

@@ -24,6 +24,8 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
         now_ms: second * 1_000 + 400,
         status: FullStatus {
             redis_port: None,
+            held_at: None,
+            backups: None,
             report: up(node, Some(1)).report.unwrap(),
             access: None,
             version: None,

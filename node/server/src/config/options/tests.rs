@@ -24,3 +24,15 @@ fn variable_and_key_are_derived_from_the_flag() {
     assert_eq!(spec.key(), "election_min");
     assert!(OptionSpec::find("election_min").is_none());
 }
+
+#[test]
+fn the_helm_chart_takes_the_names_of_all_options() {
+    let schema = include_str!("../../../../../deploy/helm/values.schema.json");
+    let schema: serde_json::Value = serde_json::from_str(schema).unwrap();
+    let names: Vec<_> = OPTIONS
+        .iter()
+        .map(|spec| spec.name.replace('-', "_"))
+        .collect();
+    let listed = &schema["properties"]["config"]["propertyNames"]["enum"];
+    assert_eq!(*listed, serde_json::json!(names));
+}

@@ -201,3 +201,20 @@ fn a_health_address_is_one_of_its_own() {
     );
     assert!(health("nowhere").is_err());
 }
+
+#[test]
+fn a_schedule_of_backups_needs_a_usable_target() {
+    let backups = process(&[("backup-to", "s3://bucket/a")]).unwrap().backups;
+    let backups = backups.unwrap();
+    assert_eq!((backups.every.as_secs(), backups.keep.get()), (21_600, 28));
+    for (given, cause) in [
+        (&[("backup-keep", "3")][..], "set backup-to too"),
+        (&[("backup-to", "gs://bucket")], "is not supported"),
+        (&[("backup-to", "b"), ("backup-keep", "0")], "from 1 to"),
+        (&[("backup-to", "b"), ("backup-every", "5ms")], "less than"),
+        (&[("dir", "d"), ("backup-to", "d/b")], "inside the data"),
+    ] {
+        let problems = process(given).unwrap_err().to_string();
+        assert!(problems.contains(cause), "{problems}");
+    }
+}

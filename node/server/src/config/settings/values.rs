@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Problem;
-use crate::config::layers::Merged;
+use crate::config::layers::{Merged, Origin};
 use crate::config::members::{self, MemberSettings};
 use crate::config::quantity::{parse_bytes, parse_duration};
 use crate::observe::logs;
@@ -46,6 +46,12 @@ impl<'a> ValueReader<'a> {
 
     pub(super) fn text(&self, option: &str) -> Option<&str> {
         self.merged.get(option).map(|value| value.text.as_str())
+    }
+
+    /// Whether the option is set by more than its default.
+    pub(super) fn is_given(&self, option: &str) -> bool {
+        let value = self.merged.get(option);
+        value.is_some_and(|value| value.origin != Origin::Default)
     }
 
     pub(super) fn required(&mut self, option: &'static str, what: &str) -> Option<String> {

@@ -32,6 +32,7 @@ impl Core {
                 disk_space: Arc::clone(&self.disk.disk_space),
                 comparison: Arc::clone(&self.comparison),
                 memory: Arc::clone(&self.memory),
+                backups: Arc::clone(&self.backups),
                 material: options.material.clone(),
                 clock: Arc::clone(&seams.clock),
             },

@@ -100,6 +100,8 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
         redis,
         alarms: Arc::new(Alarms::new(node)),
         certificates,
+        backups: Backups::new(None),
+        hold: UpgradeHold::default(),
         boot: Boot::new(1),
         clock,
     }

@@ -19,7 +19,7 @@ pub(crate) async fn start(
     bus: GatedBus,
     proposer: &Arc<Proposer>,
     watcher: Option<ReplicaWatcher>,
-    plan: &MemoryPlan,
+    (plan, is_archived): (&MemoryPlan, bool),
 ) -> Result<Raft, StartError> {
     let parts = RaftParts {
         database: database.clone(),
@@ -27,7 +27,12 @@ pub(crate) async fn start(
         bus: Arc::new(bus),
         observer: Arc::clone(proposer) as Arc<dyn ApplyObserver>,
     };
-    let raft = Raft::start(raft_options(options, plan), parts).await?;
+    let options = raft_options(options, plan);
+    let raft = if is_archived {
+        Raft::start_archived(options, parts).await?
+    } else {
+        Raft::start(options, parts).await?
+    };
     if let Some(watcher) = watcher {
         watcher(&raft);
     }

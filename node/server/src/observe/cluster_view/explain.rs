@@ -25,6 +25,7 @@ pub(super) fn notes(answers: &[Answer], checker: &Checker<'_>) -> Vec<String> {
     notes.extend(transfers(answers));
     notes.extend(no_room(answers));
     notes.extend(answers.iter().filter_map(relaxed_sync));
+    notes.extend(held_upgrade(answers));
     notes.extend(certificates(answers));
     notes.extend(wrong_clocks(answers, leader));
     notes
@@ -104,6 +105,13 @@ fn relaxed_sync(answer: &Answer) -> Option<String> {
     };
     Some(format!(
         "node {id} has the sync mode {mode}: if its machine fails, acknowledged writes of about the last {time} can be lost"
+    ))
+}
+
+fn held_upgrade(answers: &[Answer]) -> Option<String> {
+    let version = answers.iter().filter_map(|answer| answer.held_at).max()?;
+    Some(format!(
+        "the upgrade is held at feature version {version}, and nodes can return to the previous release until `kelp upgrade finish`"
     ))
 }
 

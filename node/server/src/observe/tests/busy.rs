@@ -9,6 +9,7 @@ use kelp_seams::{Monotonic, WallMillis};
 use kelp_storage::StorageMetrics;
 
 use crate::base::memory_plan::MemoryPlan;
+use crate::observe::status_report::ReportedBackups;
 use crate::observe::{HeartbeatCounts, MemoryMetrics, OutboxMetrics, Sources};
 use crate::peer::heartbeat::{HeartbeatState, Lost, PeerLiveness, RefusedHeartbeat};
 use crate::peer::{PeerHealth, RefusalReason};
@@ -164,6 +165,14 @@ impl Sources for Busy {
 
     fn outbox(&self) -> &OutboxMetrics {
         &self.outbox
+    }
+
+    fn backups(&self) -> Option<(ReportedBackups, u64)> {
+        let report = ReportedBackups {
+            archived_ms: Some(1_796_083_195_000),
+            ..ReportedBackups::default()
+        };
+        Some((report, 1))
     }
 
     fn now(&self) -> Monotonic {

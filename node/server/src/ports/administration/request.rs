@@ -52,6 +52,13 @@ pub enum AccessRequest {
     },
     /// Manages CAs and revocations, and returns a [`CertsInfo`](super::CertsInfo).
     Certs(super::CertsRequest),
+    /// Raises the feature version although it is held, and returns that version as a number.
+    FinishUpgrade,
+    /// Returns the [`NodeStanding`] of a node id.
+    Standing {
+        /// The node id.
+        id: u16,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -134,6 +141,24 @@ impl AuthInfo {
             open_users: open_users.collect(),
         }
     }
+}
+
+/// What the cluster knows of a node id: all that the node needs to return without its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeStanding {
+    /// Whether it is a member.
+    pub is_member: bool,
+    /// The highest id that was ever given to a node.
+    pub newest: u16,
+    /// The id of the data directory that it has announced.
+    pub directory: Option<[u8; 16]>,
+    /// Its highest boot number in the log.
+    pub boot: u64,
+    /// The current term.
+    pub term: u64,
+    /// The leader of that term.
+    pub leader: u16,
 }
 
 /// The reply to a change.

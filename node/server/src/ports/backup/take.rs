@@ -1,13 +1,9 @@
 //! The receiving end of a backup: from a node into a directory.
 
-use bytes::{Buf, Bytes};
-use kelp_client::{Client, ClientError, Status};
+use kelp_client::{Client, ClientError};
 use kelp_storage::{Backup, BackupError, BackupFile, BackupFolder};
 
-use serde::Serialize;
-use serde_json::json;
-
-use super::{BackupStep, StaleStep, succession};
+use super::{RemoteCopy, StaleStep, succession};
 
 /// The result of a backup.
 #[derive(Clone, Debug)]
@@ -38,6 +34,10 @@ pub enum TakeError {
     /// The directory holds a backup with data that the new one may lack.
     #[error("the earlier backup is kept: {0}")]
     EarlierKept(String),
+    /// The target of generations has failed.
+    #[doc(hidden)]
+    #[error(transparent)]
+    Repository(#[from] kelp_backup::RepositoryError),
 }
 
 /// How a backup is taken.
@@ -86,41 +86,19 @@ pub async fn take_with(
         }
         Err(error) => return Err(error.into()),
     };
-    let mut answer = begin(client, options.stale).await?;
-    if answer.len() < size_of::<u64>() {
-        return Err(TakeError::NotUnderstood("the answer is too short"));
-    }
-    let copy = answer.get_u64();
-    let received = receive(client, folder, copy, &answer, earlier.as_ref(), show).await;
-    // Best effort: the copy expires after a minute anyway.
-    let end = json!({"end": {"copy": copy, "complete": received.is_ok()}});
-    drop(client.backup_step(&end.to_string()).await);
+    let copy = RemoteCopy::begin(client, options.stale).await?;
+    let received = receive(&copy, folder, earlier.as_ref(), show).await;
+    copy.end(received.is_ok()).await;
     received
 }
 
-async fn begin(client: &Client, stale: Option<StaleStep>) -> Result<Bytes, ClientError> {
-    if let Some(step) = stale {
-        match request_step(client, step).await {
-            // An older node does not know the step. Its ordinary backup is no older than allowed.
-            Err(ClientError::Refused {
-                status: Status::BadRequest,
-                ..
-            }) => {}
-            answer => return answer,
-        }
-    }
-    request_step(client, BackupStep::Begin).await
-}
-
 async fn receive(
-    client: &Client,
+    copy: &RemoteCopy<'_>,
     folder: &BackupFolder,
-    copy: u64,
-    content: &[u8],
     earlier: Option<&Backup>,
     show: impl Fn(u64, u64),
 ) -> Result<Received, TakeError> {
-    let backup = Backup::decode(content).map_err(TakeError::NotUnderstood)?;
+    let backup = copy.backup.clone();
     let files = backup.files().map_err(TakeError::NotUnderstood)?;
     let mut expected = Vec::new();
     if let Some(earlier) = earlier {
@@ -133,15 +111,10 @@ async fn receive(
     for (number, file) in files.iter().enumerate() {
         if folder.has(file)? {
             // Checking many files takes long. This empty read keeps the copy from expiring.
-            let step = BackupStep::Read {
-                copy,
-                file: number,
-                offset: file.bytes,
-            };
-            request_step(client, step).await?;
+            copy.read(number, file.bytes).await?;
         } else {
             let show = |written| show(done + written, bytes);
-            receive_file(client, folder, copy, number, file, show).await?;
+            receive_file(copy, folder, number, file, show).await?;
             copied_bytes += file.bytes;
             repaired.extend(expected.contains(file).then(|| file.name.clone()));
         }
@@ -166,21 +139,15 @@ async fn receive(
 }
 
 async fn receive_file(
-    client: &Client,
+    copy: &RemoteCopy<'_>,
     folder: &BackupFolder,
-    copy: u64,
     number: usize,
     file: &BackupFile,
     show: impl Fn(u64),
 ) -> Result<(), TakeError> {
     let mut copying = folder.copy(file)?;
     while copying.written() < file.bytes {
-        let step = BackupStep::Read {
-            copy,
-            file: number,
-            offset: copying.written(),
-        };
-        let piece = request_step(client, step).await?;
+        let piece = copy.read(number, copying.written()).await?;
         if piece.is_empty() {
             return Err(TakeError::NotUnderstood("a file ends too early"));
         }
@@ -188,9 +155,4 @@ async fn receive_file(
         show(copying.written());
     }
     Ok(copying.finish()?)
-}
-
-async fn request_step(client: &Client, step: impl Serialize) -> Result<Bytes, ClientError> {
-    let step = serde_json::to_string(&step).expect("numbers are JSON");
-    client.backup_step(&step).await
 }

@@ -128,7 +128,7 @@ pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), Deni
 }
 
 /// A backup holds all values of all databases.
-pub(super) fn check_backup(rights: &Rights) -> Result<(), Denial> {
+pub(crate) fn check_backup(rights: &Rights) -> Result<(), Denial> {
     rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)?;
     let has_all = rights.allow_all_databases();
     has_all.then_some(()).ok_or(Denial::Range)

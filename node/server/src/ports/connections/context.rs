@@ -17,6 +17,7 @@ use crate::ports::backup::BackupService;
 use crate::ports::connections::scan::ScanSnapshots;
 use crate::ports::members::MemberService;
 use crate::replica::Replica;
+use crate::replica::backups::Backups;
 use crate::replica::disk_space::DiskSpace;
 
 /// Cluster information that is included in refusals.
@@ -68,6 +69,7 @@ pub struct PortContext {
     pub members: MemberService,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) backups: Arc<BackupService>,
+    pub(crate) scheduled_backups: Arc<Backups>,
     pub clock: Arc<dyn Clock>,
     /// Runs the reads that need the disk.
     pub(crate) executor: Arc<dyn Executor>,

@@ -115,7 +115,7 @@ impl RedisContext {
         }
     }
 
-    fn access_error(&self, actor: Actor, error: AccessError) -> Error {
+    pub(super) fn access_error(&self, actor: Actor, error: AccessError) -> Error {
         match error {
             AccessError::Refused(refusal) => match self.rights_of(actor.credential) {
                 Ok(rights) => refusal_error(&refusal, rights.user()),

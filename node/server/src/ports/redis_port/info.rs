@@ -183,14 +183,15 @@ fn memory(context: &RedisContext) -> Vec<String> {
 fn persistence(context: &RedisContext) -> Vec<String> {
     // A client that sees this waits and asks again.
     let loading = u8::from(context.replica().leadership.route().is_none());
+    let backups = context.backups().unwrap_or_default();
     lines!(
         loading: loading,
         loading_eta_seconds: loading,
         async_loading: 0,
         rdb_changes_since_last_save: 0,
-        rdb_bgsave_in_progress: 0,
-        // As LASTSAVE: writes are saved continuously.
-        rdb_last_save_time: context.port.clock.wall().get() / 1_000,
+        rdb_bgsave_in_progress: u8::from(backups.is_running),
+        rdb_last_save_time: context.last_save(),
+        rdb_last_bgsave_status: backups.failure.map_or("ok", |_| "err"),
         aof_enabled: 1,
         // A node whose log cannot be written stops.
         aof_last_write_status: "ok",

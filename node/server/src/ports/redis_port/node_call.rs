@@ -54,6 +54,14 @@ impl NodeCall {
                     info
                 }
             }
+            ServerCommand::BackgroundSave => {
+                context
+                    .background_save(self.actor, &self.arguments[1..])
+                    .await?
+            }
+            ServerCommand::ReplicationOptions | ServerCommand::Sync => {
+                unreachable!("they are of the connection")
+            }
             ServerCommand::ConfigGet => context.config_get(rest).await?,
             ServerCommand::ConfigSet => context.config_set(&self.by, self.actor, rest).await?,
             ServerCommand::ConfigResetStatistics => {
@@ -61,7 +69,7 @@ impl NodeCall {
                 context.reset_counters();
                 Reply::ok()
             }
-            ServerCommand::LastSave => Reply::count(context.port.clock.wall().get() / 1_000),
+            ServerCommand::LastSave => Reply::count(context.last_save()),
             ServerCommand::LatencyHistogram => context.statistics.histograms(rest),
             ServerCommand::Lolwut => Reply::text(format!(
                 "Kelp {}, for clients of Redis ver. {REDIS_VERSION}\n",

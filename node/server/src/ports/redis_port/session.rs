@@ -27,6 +27,7 @@ mod password;
 mod pause;
 mod pops;
 mod prefetch;
+mod rdb;
 mod reads;
 mod recipient;
 mod recorder;
@@ -151,6 +152,7 @@ pub(super) struct Session {
     cached_reads: CachedReads,
     pops: pops::Pops,
     pipeline: Pipeline,
+    rdb: rdb::Rdb,
     requests: requests::Requests,
     stores: stores::Stores,
     tasks: tasks::Tasks,
@@ -201,6 +203,9 @@ impl ProtocolSession for Session {
     fn output_sent(&mut self, bytes: usize) {
         self.context.metrics.activity.add_output(bytes);
         self.note_sent(bytes);
+        if self.has_waiting_rdb() {
+            self.client.wake();
+        }
     }
 
     fn input_begins(&mut self) {
@@ -374,6 +379,7 @@ impl ProtocolSession for Session {
         self.lane.release();
         self.reply_finished();
         self.start_deferred();
+        self.continue_rdb();
         self.lane.submit_group();
         self.send_messages();
         if self.replies.next_reply() != next_reply && self.output().is_empty() {
@@ -449,6 +455,7 @@ impl Session {
             cached_reads: CachedReads::new(&context),
             pops: pops::Pops::default(),
             pipeline: Pipeline::default(),
+            rdb: rdb::Rdb::default(),
             requests: requests::Requests::default(),
             stores: stores::Stores::default(),
             tasks: tasks::Tasks::new(),

@@ -11,6 +11,13 @@ pub(crate) const FEATURES: u8 = NODE_KIND_FIRST + 7;
 
 const ENVELOPE: Envelope = Envelope::new(FEATURES, "answer about feature versions");
 
+/// The body that asks what the program supports, also while the node holds an upgrade.
+pub(crate) const BESIDE_HOLD: &[u8] = &[1];
+
+pub(super) fn encode_request_beside_hold(group: GroupId) -> Bytes {
+    ENVELOPE.request(group, Bytes::from_static(BESIDE_HOLD))
+}
+
 pub(super) fn encode_request(group: GroupId) -> Bytes {
     ENVELOPE.request(group, Bytes::new())
 }

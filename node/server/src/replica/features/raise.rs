@@ -8,7 +8,7 @@ use kelp_seams::mutant;
 use kelp_storage::Database;
 use tokio::time::sleep;
 
-use super::message;
+use super::{hold, message};
 use crate::base::task;
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -20,14 +20,15 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 const QUERY_INTERVAL_FIRST: Duration = Duration::from_millis(10);
 
 /// Time for a member to answer.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
+pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// How long raising waits for a majority before it is tried again.
 const DEADLINE: Duration = Duration::from_secs(10);
 
+const HOLDS: &str = "holds the upgrade until `kelp upgrade finish`";
+
 /// Runs until the node stops.
 pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dyn PeerBus>) {
-    let own = replica.raft.known_features();
     let mut changes = replica.leadership.changes();
     let mut pause = QUERY_INTERVAL_FIRST;
     loop {
@@ -45,7 +46,7 @@ pub(crate) async fn raise(replica: Arc<Replica>, database: Database, bus: Arc<dy
             }
         };
         database.write_sstables(sstable_format(used));
-        if used >= own.newest || !replica.leads() {
+        if used >= replica.hold.offered(&replica.raft).newest || !replica.leads() {
             continue;
         }
         let common = common_version(&replica, &*bus).await;
@@ -65,7 +66,7 @@ async fn common_version(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
     let status = replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);
     let answers = task::join_few(others.map(|node| features_of(replica, bus, *node))).await;
-    let mut newest = replica.raft.known_features().newest;
+    let mut newest = replica.hold.offered(&replica.raft).newest;
     for answer in answers {
         match answer {
             Some(known) => newest = newest.min(known.newest),
@@ -76,7 +77,7 @@ async fn common_version(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
     Some(newest)
 }
 
-/// Describes each other member that keeps the cluster below `version`.
+/// Describes each member that keeps the cluster below `version`.
 pub(crate) async fn members_below(
     replica: &Replica,
     bus: &dyn PeerBus,
@@ -91,15 +92,17 @@ pub(crate) async fn members_below(
         let name = &member.name;
         match features_of(replica, bus, *node).await {
             Some(known) if known.newest >= version => None,
+            Some(_) if hold::supported_by(replica, bus, *node).await >= Some(version) => {
+                Some(format!("node {node} ({name}) {HOLDS}"))
+            }
             Some(_) => Some(format!("node {node} ({name}) runs an older program")),
             None => Some(format!("node {node} ({name}) does not answer")),
         }
     });
-    task::join_few(reasons)
-        .await
-        .into_iter()
-        .flatten()
-        .collect()
+    let holds = replica.hold.0 && replica.hold.offered(&replica.raft).newest < version;
+    let own = holds.then(|| format!("node {} {HOLDS}", status.node));
+    let reasons = task::join_few(reasons).await.into_iter().flatten();
+    own.into_iter().chain(reasons).collect()
 }
 
 /// Whether a member runs and can be reached.

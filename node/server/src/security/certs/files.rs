@@ -6,7 +6,7 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use super::{CertsError, pem};
@@ -16,6 +16,8 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Kubernetes puts this link into each volume of a secret.
 const KUBERNETES_LINK: &str = "..data";
+/// A key is in the volume itself, or in a folder for each pod, or in one below that.
+const SECRET_DEPTH_MAX: usize = 3;
 
 const MODE_PUBLIC: u32 = 0o644;
 /// Owner only.
@@ -24,6 +26,8 @@ const MODE_SECRET: u32 = 0o600;
 
 /// Permission bits that a key must not have. Group read is allowed for container secret mounts.
 const MODE_FORBIDDEN: u32 = 0o037;
+const MODE_GROUP_WRITE: u32 = 0o020;
+const MODE_SETGID: u32 = 0o2000;
 
 pub(super) fn create_directory(path: &Path) -> Result<(), CertsError> {
     DirBuilder::new()
@@ -93,14 +97,24 @@ pub(super) fn read_key(path: &Path) -> Result<String, CertsError> {
     let file = open(path)?;
     let metadata = file.metadata().map_err(|source| io_error(path, source))?;
     let mode = metadata.permissions().mode() & 0o777;
-    // Kubernetes gives the files of a secret mode 0644, in a volume that only their pod can see.
-    if mode & MODE_FORBIDDEN != 0 && !exists(&path.with_file_name(KUBERNETES_LINK)) {
+    if mode & MODE_FORBIDDEN != 0 && !is_kept_by_kubernetes(path, &metadata) {
         return Err(CertsError::KeyExposed {
             path: path.to_owned(),
             mode,
         });
     }
     read(path, file)
+}
+
+/// Kubernetes gives the files of a secret mode 0644, in a volume that only their pod can see. In
+/// other volumes it lets the pod's group write, and gives each directory that group and setgid.
+fn is_kept_by_kubernetes(key: &Path, metadata: &fs::Metadata) -> bool {
+    let mut folders = key.ancestors().skip(1).take(SECRET_DEPTH_MAX);
+    let is_in_secret = folders.any(|folder| exists(&folder.join(KUBERNETES_LINK)));
+    let folder = key.with_file_name(".").metadata();
+    let has_pod_group = folder
+        .is_ok_and(|folder| folder.mode() & MODE_SETGID != 0 && folder.gid() == metadata.gid());
+    is_in_secret || (has_pod_group && metadata.mode() & MODE_FORBIDDEN == MODE_GROUP_WRITE)
 }
 
 fn create(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
@@ -148,5 +162,28 @@ fn io_error(path: &Path, source: io::Error) -> CertsError {
     CertsError::Io {
         path: path.to_owned(),
         source,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_modes_of_kubernetes_are_accepted_beyond_the_usual() {
+        let volume = tempfile::tempdir().unwrap();
+        let folder = volume.path().join("kelp-0");
+        fs::create_dir(&folder).unwrap();
+        let key = folder.join("node.key");
+        fs::write(&key, "key").unwrap();
+        let is_read = |folder_mode, key_mode| {
+            fs::set_permissions(&folder, fs::Permissions::from_mode(folder_mode)).unwrap();
+            fs::set_permissions(&key, fs::Permissions::from_mode(key_mode)).unwrap();
+            read_key(&key).is_ok()
+        };
+        assert!(is_read(0o755, 0o640) && is_read(0o2775, 0o660));
+        assert!(!is_read(0o775, 0o660) && !is_read(0o2775, 0o664) && !is_read(0o755, 0o644));
+        fs::create_dir(volume.path().join(KUBERNETES_LINK)).unwrap();
+        assert!(is_read(0o755, 0o644));
     }
 }

@@ -27,6 +27,14 @@ const ROWS: &[(&str, &str, &str)] = &[
         cluster|slots command command|count command|docs command|getkeys command|getkeysandflags \
         command|info command|list echo hello info ping quit readonly readwrite reset select",
     ),
+    (
+        "free",
+        "",
+        "sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|replicas \
+        sentinel|sentinels sentinel|slaves",
+    ),
+    // The node then checks the right to take backups, as for `kelp backup`.
+    ("free", "", "bgsave replconf sync"),
     ("read", "", "dbsize keys randomkey scan"),
     (
         "read",

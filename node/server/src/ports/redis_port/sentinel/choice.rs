@@ -92,6 +92,13 @@ impl View {
 
     /// Takes a peer's report. Returns whether it is news that this node must act on.
     pub(super) fn hear(&mut self, node: NodeId, report: Report, now: Monotonic) -> bool {
+        // After a freeze, this node may hear of a choice before it hears from the chosen node.
+        if let Some(choice) = report.choice.filter(|_| report.choice > self.own.choice)
+            && self.endpoint_of(choice.node, Health::Ready, now).is_none()
+            && let Some(chosen) = self.peers.get_mut(&choice.node)
+        {
+            *chosen = Peer::default();
+        }
         let peer = self.peers.entry(node).or_default();
         let is_news = self.started.is_none() || peer.report != report;
         self.own.choice = self.own.choice.max(report.choice);
@@ -270,11 +277,11 @@ mod tests {
         for (leader, healths, named) in [
             (2, [ready; 3], [2, 2, 2]),
             (3, [ready; 3], [2, 2, 2]),
-            (3, [behind; 3], [2, 2, 2]),
             (3, [ready, None, ready], [3, 0, 3]),
             (2, [ready; 3], [3, 3, 3]),
             (2, [ready, behind, down], [1, 1, 0]),
             (2, [behind, ready, ready], [2, 2, 2]),
+            (3, [behind; 3], [2, 2, 2]),
         ] {
             assert_eq!(cluster.run(leader, healths), named, "{leader} {healths:?}");
         }

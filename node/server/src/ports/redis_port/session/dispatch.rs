@@ -311,6 +311,9 @@ impl Session {
             Route::Node(NodeCommand::Server(ServerCommand::ConfigSet)) => {
                 self.configure(mark, command, arguments);
             }
+            Route::Node(NodeCommand::Server(ServerCommand::Sync)) => {
+                self.after_earlier(mark, move |session| session.start_rdb(mark));
+            }
             // It may change the connection or report on it, so the earlier commands finish first.
             Route::Node(node) => self.after_earlier(mark, move |session| {
                 let reply = session.node_command(mark, command, node, arguments);

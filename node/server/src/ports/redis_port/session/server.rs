@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_redis::arguments::shown;
 use kelp_redis::command::{Command, Property};
-use kelp_redis::route::{ConnectionCommand, NodeCommand};
+use kelp_redis::route::{ConnectionCommand, NodeCommand, ServerCommand};
 use kelp_redis::table::Flag;
 use kelp_redis::{Error, Reply, Result};
 
@@ -48,6 +48,9 @@ impl Session {
             NodeCommand::Sentinel(sentinel) => {
                 let call = self.node_call(command, arguments);
                 return encoded(call.sentinel(sentinel), version);
+            }
+            NodeCommand::Server(ServerCommand::ReplicationOptions) => {
+                self.rdb.configure(&arguments[1..])
             }
             NodeCommand::Server(server) => {
                 return encoded(self.node_call(command, arguments).server(server), version);

@@ -20,7 +20,7 @@ pub(super) struct Tasks {
     deferred: Option<(Mark, Step)>,
     pub(super) trailing: Trailing,
     /// Whether a task runs that later commands wait for.
-    is_running: bool,
+    pub(super) is_running: bool,
     /// The memory of that task if it is a blocking command, otherwise 0.
     pub(super) blocking_bytes: usize,
     /// That blocking command.

@@ -19,9 +19,14 @@ pub(super) fn upgrade_refusal(
         return None;
     }
     let needed = command.needed_features(arguments);
+    let hold = if context.replica().hold.0 {
+        " and `kelp upgrade finish` has run"
+    } else {
+        ""
+    };
     (features < needed).then(|| {
         Error::new(format!(
-            "TRYAGAIN this command needs feature version {needed}, which starts once all members are upgraded and reachable; not executed"
+            "TRYAGAIN this command needs feature version {needed}, which starts once all members are upgraded and reachable{hold}; not executed"
         ))
     })
 }

@@ -1,0 +1,166 @@
+//! `kelp kube prepare`: ends when the node can be started on its data directory.
+//!
+//! A directory with the data of a member is left as it is. With an empty one the node waits, for whichever comes
+//! first: the signal to found a cluster, or a cluster that takes it in.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+use kelp_backup::parse_until;
+use kelp_command::interruption::BlockingPool;
+use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_raft::{NodeId, Until};
+use kelp_server::config::MemberSettings;
+use kelp_server::ports::administration::{AccessRequest, NodeStanding};
+use kelp_server::ports::members::{RequestedChange, RequestedMember};
+use kelp_server::process::founding::{FoundingSignal, PORT_DISTANCE};
+use kelp_server::process::{origin, removal};
+
+use super::volume::{self, Identity};
+use super::{NodeArgs, Pod, RETRY_PAUSE, Waiting, until_signal};
+use crate::access::request::send;
+use crate::cluster::member::request_change;
+use crate::host::restore::{self, RestoreArgs};
+
+const NO_MAJORITY: &str =
+    "no majority of the cluster answers; if all volumes are lost, restore a backup";
+
+#[derive(Debug, Args)]
+pub(super) struct PrepareArgs {
+    /// Accept a data directory that is a copy, because its original will never run again
+    #[arg(long)]
+    accept_copy: bool,
+    /// Found the cluster from this backup, which the first node restores
+    #[arg(long, value_name = "BACKUP")]
+    restore_from: Option<PathBuf>,
+    /// The last change of the backup to keep
+    #[arg(long, value_name = "TIME|REVISION", value_parser = parse_until, requires = "restore_from")]
+    until: Option<Until>,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
+    let pod = Pod::new(&args.node, environment)?;
+    let (directory, certs) = (&pod.settings.node.directory, &pod.settings.node.certs);
+    let signal = FoundingSignal::new(certs)?;
+    let node = signal.node();
+    if volume::has_data(directory) && is_removed(&pod, node) {
+        removal::mark(directory, node).map_err(|error| Failure::directory(directory, &error))?;
+    }
+    if volume::has_data(directory) {
+        if args.accept_copy {
+            origin::forget(directory).map_err(|error| Failure::directory(directory, &error))?;
+        }
+        return Ok(Exit::Done);
+    }
+    volume::clear(directory)?;
+    let own = pod.members().iter().find(|own| own.id == node.get());
+    let own = own.ok_or_else(|| Failure::usage(format!("join: it does not list node {node}")))?;
+    let restore = args.restore_from.clone().map(|backup| RestoreArgs {
+        backup,
+        dir: directory.clone(),
+        certs: certs.clone(),
+        name: Some(own.name.clone()),
+        until: args.until,
+        without_users: false,
+    });
+    // The others join a restored node, which is the only member.
+    let awaits_signal = restore.is_none() || pod.members().first() == Some(own);
+    let peer = pod.settings.node.peer;
+    let address = SocketAddr::new(peer.ip(), peer.port().saturating_add(PORT_DISTANCE));
+    let signalled = async {
+        loop {
+            let waited = signal.wait(address).await;
+            waited.map_err(|error| Failure::unavailable(format!("{address}: {error}")))?;
+            if awaits_signal {
+                return Ok::<_, Failure>(());
+            }
+        }
+    };
+    let pool = BlockingPool::default();
+    until_signal(async {
+        tokio::select! {
+            joined = join(&pod, own, &pool) => return joined,
+            signalled = signalled => signalled?,
+        }
+        terminal::message("all nodes are empty: a new cluster is founded");
+        let Some(restore) = restore else {
+            return Ok(Exit::Done);
+        };
+        let restore = move || restore::run(&restore, &crate::process_environment);
+        pool.run(restore).await?
+    })
+}
+
+/// A pod may have gone before its node learned of the removal. The answer is not waited for long,
+/// because the cluster may need this node to give one.
+fn is_removed(pod: &Pod, node: NodeId) -> bool {
+    let question = AccessRequest::Standing { id: node.get() };
+    let standing = send::<NodeStanding>(&pod.target.within(3 * RETRY_PAUSE), &question);
+    standing.is_ok_and(|standing| !standing.is_member && standing.directory.is_some())
+}
+
+async fn join(pod: &Pod, own: &MemberSettings, pool: &BlockingPool) -> Result<Exit, Failure> {
+    let mut waiting = Waiting::default();
+    terminal::message(
+        "the data directory is empty: this node waits for its cluster, or for `kelp kube found`",
+    );
+    loop {
+        let (tried, member) = (pod.clone(), own.clone());
+        match pool.run(move || admit(&tried, &member)).await? {
+            Ok(None) => return Ok(Exit::Done),
+            Ok(Some(identity)) => {
+                volume::recreate(&pod.settings.node.directory, identity)?;
+                terminal::message("this node replaces its lost data from the others");
+                return Ok(Exit::Done);
+            }
+            Err(failure) if failure.exit == Exit::Usage => return Err(failure),
+            // The message of each attempt has other details.
+            Err(failure) if failure.exit == Exit::Unavailable => {
+                waiting.pause(NO_MAJORITY.to_owned()).await;
+            }
+            Err(failure) => waiting.pause(failure.message).await,
+        }
+    }
+}
+
+/// Makes the node a member that may start without data. Returns the identity that its directory must
+/// have, if the cluster has known the node.
+fn admit(pod: &Pod, own: &MemberSettings) -> Result<Option<Identity>, Failure> {
+    let id = own.id;
+    let standing: NodeStanding = send(&pod.target, &AccessRequest::Standing { id })?;
+    let member = RequestedMember {
+        name: own.name.clone(),
+        peer: own.peer.clone(),
+        client: own.client.clone(),
+        http: own.http.clone(),
+    };
+    if standing.is_member && standing.directory.is_none() {
+        return Ok(None);
+    }
+    if id > standing.newest {
+        // An id that is passed over counts as removed.
+        if id - 1 > standing.newest {
+            return Err(Failure::refused(format!("node {} joins first", id - 1)));
+        }
+        let change = RequestedChange::Add {
+            id: Some(id),
+            member,
+            stays_learner: false,
+            join_within_ms: None,
+        };
+        return request_change(&pod.target, change, None).map(|_| None);
+    }
+    let change = RequestedChange::Renew {
+        id,
+        directory: standing.directory.unwrap_or_default(),
+        boot: standing.boot,
+        member,
+    };
+    let since = request_change(&pod.target, change, None)?.since;
+    // Asked again, so that the term is not older than the removal.
+    let standing = send(&pod.target, &AccessRequest::Standing { id })?;
+    Ok(Identity::of(&standing, since.unwrap_or_default()))
+}

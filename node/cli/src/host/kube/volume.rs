@@ -1,0 +1,92 @@
+//! The data directory of a pod.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use kelp_command::{Exit, Failure, files};
+use kelp_raft::{Boot, DatabaseId, NodeId, Term, vote_for_leader};
+use kelp_seams::SystemClock;
+use kelp_server::node::GROUP;
+use kelp_server::ports::administration::NodeStanding;
+use kelp_server::process::{IDENTITY_FILE, removal, seams};
+use kelp_server::replica::features::readable_by_all;
+use kelp_storage::{DatabaseOptions, RealFs, Renewal};
+
+use crate::host::restore::directory::{UNFINISHED, move_into_place};
+
+/// Above the starts that the lost directory may have counted without a write to the log.
+const BOOT_DISTANCE: u64 = 1 << 20;
+
+/// What a node that has lost its directory must still have.
+#[derive(Clone, Copy)]
+pub(super) struct Identity {
+    directory: DatabaseId,
+    boot: Boot,
+    term: Term,
+    leader: NodeId,
+}
+
+impl Identity {
+    /// `None` if the node never had a directory. `since` is the log index of its return, which
+    /// gives each of several returns another boot number.
+    pub(super) fn of(standing: &NodeStanding, since: u64) -> Option<Self> {
+        Some(Self {
+            directory: DatabaseId::from_bytes(standing.directory?),
+            boot: Boot::new(standing.boot.saturating_add(BOOT_DISTANCE + since)),
+            term: Term::new(standing.term),
+            leader: NodeId::new(standing.leader),
+        })
+    }
+}
+
+/// Whether it holds the data of a node that was not removed.
+pub(super) fn has_data(directory: &Path) -> bool {
+    files::exists(&directory.join(IDENTITY_FILE)) && !removal::is_removed(directory)
+}
+
+/// Empties the directory of a removed node, or of an interrupted restore. Any other stays as it is.
+pub(super) fn clear(directory: &Path) -> Result<(), Failure> {
+    let unfinished = directory.join(UNFINISHED);
+    if !removal::is_removed(directory) && !files::exists(&unfinished) {
+        return Ok(());
+    }
+    let cleared = || {
+        // It marks the directory until the end, and the identity goes before the other marker.
+        files::create_shared_directory(&unfinished)?;
+        files::remove(&directory.join(IDENTITY_FILE))?;
+        files::sync_directory_of(&unfinished)?;
+        for name in files::list(directory)?
+            .iter()
+            .filter(|name| *name != UNFINISHED)
+        {
+            files::remove(&directory.join(name))?;
+        }
+        files::sync_directory_of(&unfinished)?;
+        files::remove_directory(&unfinished)
+    };
+    cleared().map_err(|error: io::Error| Failure::directory(directory, &error))
+}
+
+/// Makes a directory without data that has `identity`.
+pub(super) fn recreate(directory: &Path, identity: Identity) -> Result<(), Failure> {
+    let (unfinished, seams) = (
+        directory.join(UNFINISHED),
+        seams(Arc::new(SystemClock::new()))?,
+    );
+    let options = readable_by_all(&DatabaseOptions::default());
+    let made = Renewal::recreate(
+        &unfinished,
+        options,
+        seams,
+        identity.directory,
+        identity.boot,
+    );
+    let database = made.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    let voted = vote_for_leader(&database, GROUP, identity.term, identity.leader);
+    database.close();
+    drop(database);
+    voted.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    move_into_place(&RealFs, &unfinished, directory)
+        .map_err(|error| Failure::directory(directory, &error))
+}

@@ -1,0 +1,70 @@
+//! The line about the backups that the cluster takes itself. They have no effect on its health.
+
+use std::time::Duration;
+
+use super::Answer;
+use crate::observe::status_report::ReportedBackups;
+use crate::security::certs::expiry::in_words;
+
+/// The leader's report, or else that of any node with a schedule.
+pub(super) fn combined(answers: &[Answer], leader: Option<u16>) -> Option<ReportedBackups> {
+    let scheduled = answers.iter().filter(|answer| answer.backups.is_some());
+    let chosen = scheduled.max_by_key(|answer| Some(answer.member.id) == leader)?;
+    chosen.backups.clone()
+}
+
+pub(super) fn note(backups: &ReportedBackups) -> String {
+    let age = |at_ms: u64| {
+        in_words(Duration::from_millis(
+            backups.reported_ms.saturating_sub(at_ms),
+        ))
+    };
+    let mut parts = vec![backups.last_ms.map_or_else(
+        || "none is known".to_owned(),
+        |at_ms| format!("the last is {} old", age(at_ms)),
+    )];
+    parts.extend(backups.is_running.then(|| "one is running".to_owned()));
+    let archived = backups.archived_ms.map(age);
+    parts.extend(archived.map(|age| format!("the log was archived {age} ago")));
+    let problem = backups
+        .problem()
+        .map(|cause| format!("; they FAIL: {cause}"));
+    let (target, problem) = (&backups.target, problem.unwrap_or_default());
+    format!("backups to {target}: {}{problem}\n", parts.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{ClusterView, Health};
+    use super::*;
+    use crate::testing::up;
+
+    #[test]
+    fn the_line_has_the_report_of_the_leader() {
+        let mut answers = [up(1, Some(1)), up(2, Some(1)), up(3, Some(1))];
+        let view = |answers: &[Answer]| ClusterView::new("c".to_owned(), answers);
+        assert!(!view(&answers).json().contains("backups"));
+        let unknown = ReportedBackups {
+            target: "s3://b/p".to_owned(),
+            reported_ms: 10_000_000,
+            ..ReportedBackups::default()
+        };
+        answers[2].backups = Some(unknown.clone());
+        assert_eq!(
+            view(&answers).notes(),
+            "backups to s3://b/p: none is known\n"
+        );
+        answers[0].backups = Some(ReportedBackups {
+            last_ms: Some(9_700_000),
+            archived_ms: Some(9_960_000),
+            archive_failure: Some("no space".to_owned()),
+            ..unknown
+        });
+        assert_eq!(
+            view(&answers).notes(),
+            "backups to s3://b/p: the last is 5 minutes old, the log was archived 40 seconds ago; \
+             they FAIL: no space\n"
+        );
+        assert_eq!(view(&answers).health(), Health::Healthy);
+    }
+}

@@ -1,0 +1,58 @@
+//! Requests about the nodes that change no membership.
+
+use std::time::Duration;
+
+use kelp_raft::{NodeId, Operation, StateError};
+use kelp_redis::acl::{Action, Rights};
+
+use super::NodeStanding;
+use crate::access::{Access, AccessError, Actor};
+use crate::replica::features;
+use crate::replica::proposer::outbox::WriteOutcome;
+
+/// The time for a majority to answer: a few elections.
+const CLUSTER_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Returns the feature version of the cluster.
+pub(super) async fn finish_upgrade(access: &Access, actor: Actor) -> Result<u32, AccessError> {
+    let check = |rights: &Rights| rights.check(Action::Members);
+    access.authorize(actor, check).await?;
+    let (replica, links) = access.replica_and_links();
+    if replica.raft.features() == replica.raft.known_features().newest {
+        return Ok(replica.raft.features());
+    }
+    let version = features::supported_by_all(replica, links).await;
+    let version = version.map_err(AccessError::Unavailable)?;
+    access.record(actor, check, "upgrade finish").await?;
+    let operation = Operation::RaiseFeatures { version };
+    match replica.execute(&operation, CLUSTER_TIME_MAX).await {
+        WriteOutcome::Done { .. } | WriteOutcome::Executed => Ok(version),
+        WriteOutcome::NotExecuted(_) => Err(no_leader()),
+        WriteOutcome::Unknown => Err(AccessError::Unknown),
+    }
+}
+
+pub(super) async fn standing(access: &Access, id: u16) -> Result<NodeStanding, AccessError> {
+    let (raft, node) = (&access.replica_and_links().0.raft, NodeId::new(id));
+    let unavailable = |error: &dyn std::error::Error| AccessError::Unavailable(error.to_string());
+    let is_member = raft.is_member(node, CLUSTER_TIME_MAX).await;
+    let is_member = is_member.map_err(|error| unavailable(&error))?;
+    let (status, view) = (raft.status(), raft.state().view());
+    let leader = status.leader.ok_or_else(no_leader)?.get();
+    let read = || {
+        let members = status.members.keys().copied();
+        Ok::<_, StateError>(NodeStanding {
+            is_member,
+            newest: members.fold(view.newest_node()?, NodeId::max).get(),
+            directory: view.directory_of(node)?.map(|id| *id.as_bytes()),
+            boot: view.progress_of(node)?.map_or(0, |known| known.boot.get()),
+            term: status.term.get(),
+            leader,
+        })
+    };
+    read().map_err(|error| unavailable(&error))
+}
+
+fn no_leader() -> AccessError {
+    AccessError::Unavailable("no leader is known".to_owned())
+}

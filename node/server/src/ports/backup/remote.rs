@@ -1,0 +1,102 @@
+//! A client's view of a state that a node keeps pinned for it.
+
+use bytes::{Buf, Bytes};
+use kelp_backup::History;
+use kelp_client::{Client, ClientError, Status};
+use kelp_storage::Backup;
+use serde::Serialize;
+use serde_json::json;
+
+use super::{BackupStep, CopyStep, RdbDialect, RdbPiece, StaleStep, TakeError};
+
+/// A copy that has begun. It expires after a minute without a request.
+pub struct RemoteCopy<'a> {
+    client: &'a Client,
+    copy: u64,
+    /// Its revision and tables.
+    pub backup: Backup,
+}
+
+impl<'a> RemoteCopy<'a> {
+    /// Pins the state of the single node of `client`.
+    pub async fn begin(client: &'a Client, stale: Option<StaleStep>) -> Result<Self, TakeError> {
+        let answer = match stale {
+            Some(step) => if_known(request(client, step).await)?,
+            None => None,
+        };
+        // The ordinary backup of an older node is no older than allowed.
+        let mut answer = match answer {
+            Some(answer) => answer,
+            None => request(client, BackupStep::Begin).await?,
+        };
+        let too_short = |_| TakeError::NotUnderstood("the answer is too short");
+        let copy = answer.try_get_u64().map_err(too_short)?;
+        Ok(Self {
+            client,
+            copy,
+            backup: Backup::decode(&answer).map_err(TakeError::NotUnderstood)?,
+        })
+    }
+
+    /// The next bytes of a table; none at its end.
+    pub async fn read(&self, file: usize, offset: u64) -> Result<Bytes, ClientError> {
+        let copy = self.copy;
+        request(self.client, BackupStep::Read { copy, file, offset }).await
+    }
+
+    /// Empty if the node is too old to report it.
+    pub async fn history(&self) -> Result<History, TakeError> {
+        let step = CopyStep::History { copy: self.copy };
+        let Some(json) = if_known(request(self.client, step).await)? else {
+            return Ok(History::default());
+        };
+        let decoded = serde_json::from_slice(&json).map(History);
+        decoded.map_err(|_| TakeError::NotUnderstood("the history of the cluster"))
+    }
+
+    /// The piece of an RDB file with this 0-based number; `None` if the node is too old for that.
+    pub async fn read_rdb(
+        &self,
+        dialect: RdbDialect,
+        piece: u64,
+    ) -> Result<Option<RdbPiece>, TakeError> {
+        let copy = self.copy;
+        let step = CopyStep::Rdb {
+            copy,
+            dialect,
+            piece,
+        };
+        let answer = request(self.client, step).await;
+        let answer = if piece == 0 {
+            if_known(answer)?
+        } else {
+            Some(answer?)
+        };
+        let too_short = || TakeError::NotUnderstood("the answer is too short");
+        let decoded = answer.map(|answer| RdbPiece::decode(answer).ok_or_else(too_short));
+        decoded.transpose()
+    }
+
+    /// Releases the copy. `is_backup` makes it the node's last backup.
+    pub async fn end(self, is_backup: bool) {
+        let end = json!({"end": {"copy": self.copy, "complete": is_backup}});
+        // Best effort: the copy expires anyway.
+        drop(request(self.client, end).await);
+    }
+}
+
+/// `None` if the node does not know the step.
+fn if_known(answer: Result<Bytes, ClientError>) -> Result<Option<Bytes>, ClientError> {
+    match answer {
+        Err(ClientError::Refused {
+            status: Status::BadRequest,
+            ..
+        }) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+async fn request(client: &Client, step: impl Serialize) -> Result<Bytes, ClientError> {
+    let step = serde_json::to_string(&step).expect("numbers are JSON");
+    client.backup_step(&step).await
+}

@@ -1,0 +1,51 @@
+//! BGSAVE and LASTSAVE, which are about the backups that the cluster takes itself.
+
+use bytes::Bytes;
+use kelp_redis::arguments::is;
+use kelp_redis::{Error, Reply, Result};
+
+use super::RedisContext;
+use crate::access::Actor;
+use crate::observe::status_report::ReportedBackups;
+use crate::ports::client_port::check_backup;
+use crate::replica::backups::Start;
+
+impl RedisContext {
+    pub(super) async fn background_save(&self, actor: Actor, options: &[Bytes]) -> Result<Reply> {
+        let (start, reply) = match options {
+            [] => (Start::UnlessRunning, "Background saving started"),
+            [option] if is(option, "schedule") => {
+                (Start::AfterRunning, "Background saving scheduled")
+            }
+            _ => return Err(Error::of("ERR syntax error")),
+        };
+        if self.backups().is_none() {
+            let text = "ERR BGSAVE needs the option backup_to; every write is on disk without it";
+            return Err(Error::of(text));
+        }
+        self.record_backup(actor, "bgsave").await?;
+        let backups = &self.port.scheduled_backups;
+        let started = backups.start(self.replica(), &self.peers.links, start);
+        let started = started.await;
+        started.map_err(|text| Error::new(format!("ERR {text}")))?;
+        Ok(Reply::simple(reply))
+    }
+
+    /// In Unix seconds; 0 before the first backup. Without backups it is now, because writes are
+    /// saved continuously.
+    pub(super) fn last_save(&self) -> u64 {
+        let last_ms = self.backups().map(|backups| backups.last_ms.unwrap_or(0));
+        last_ms.unwrap_or_else(|| self.port.clock.wall().get()) / 1_000
+    }
+
+    /// `None` without the option `backup_to`.
+    pub(super) fn backups(&self) -> Option<ReportedBackups> {
+        self.port.scheduled_backups.report(self.port.clock.wall())
+    }
+
+    /// Checks the right to take backups, and writes the audit record.
+    pub(super) async fn record_backup(&self, actor: Actor, command: &str) -> Result<()> {
+        let recorded = self.port.access.record(actor, check_backup, command).await;
+        recorded.map_err(|error| self.access_error(actor, error))
+    }
+}

@@ -1,0 +1,210 @@
+//! The backups that a cluster takes itself, and the archive of its log (ADR 57).
+//!
+//! ```text
+//! leader     survey the target -> generations, on schedule or request
+//!                              -> archive, every few seconds
+//! follower   ask the leader how far it is -> keep the log from there, show it in metrics and status
+//! ```
+//!
+//! The target holds all progress, so a new leader continues from what it finds there. Nothing here
+//! is on the path of a write, and the target is used only from threads of its own.
+
+mod archive;
+mod generations;
+mod leader;
+mod message;
+mod progress;
+
+use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use kelp_backup::Repository;
+use kelp_raft::{ClusterId, NodeId, PeerBus, Revision, Role, Term};
+use kelp_seams::{Executor, WallMillis};
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use super::Replica;
+use super::disk_space::DiskSpace;
+use super::leadership::Route;
+use crate::base::lock::lock;
+
+pub(crate) use message::{BACKUPS, Start};
+pub use progress::ReportedBackups;
+
+/// How often a follower asks the leader.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Where and how often a cluster takes backups.
+#[doc(hidden)]
+pub struct BackupSchedule {
+    pub repository: Repository,
+    /// Runs the calls to the repository, which may hang. It needs [`Self::THREAD_COUNT`] threads.
+    pub executor: Arc<dyn Executor>,
+    pub every: Duration,
+    pub keep: NonZeroUsize,
+}
+
+impl BackupSchedule {
+    /// One for a generation, one for the archive, and one for a call of an earlier term.
+    pub const THREAD_COUNT: usize = 3;
+}
+
+/// What this node knows of the cluster's backups.
+#[derive(Default)]
+pub(crate) struct Backups {
+    schedule: Option<BackupSchedule>,
+    /// Its own while it leads, otherwise the leader's last answer.
+    progress: Mutex<ReportedBackups>,
+    /// Asks the leader's task for a generation.
+    wanted: Notify,
+    breaks: AtomicU64,
+}
+
+/// What the task of a node with a schedule uses.
+pub(crate) struct BackupTask {
+    pub(crate) backups: Arc<Backups>,
+    pub(crate) cluster: ClusterId,
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) bus: Arc<dyn PeerBus>,
+    pub(crate) disk_space: Arc<DiskSpace>,
+}
+
+impl Backups {
+    pub(crate) fn new(schedule: Option<BackupSchedule>) -> Arc<Self> {
+        let target = schedule.as_ref().map(|own| own.repository.target());
+        let progress = ReportedBackups {
+            target: target.map(ToString::to_string).unwrap_or_default(),
+            ..ReportedBackups::default()
+        };
+        Arc::new(Self {
+            schedule,
+            progress: Mutex::new(progress),
+            ..Self::default()
+        })
+    }
+
+    /// The progress as of `now`; `None` if this node has no schedule.
+    pub(crate) fn report(&self, now: WallMillis) -> Option<ReportedBackups> {
+        self.schedule.as_ref().map(|_| ReportedBackups {
+            reported_ms: now.get(),
+            ..lock(&self.progress).clone()
+        })
+    }
+
+    /// How often the archive has broken off while this node led.
+    pub(crate) fn break_count(&self) -> u64 {
+        self.breaks.load(Ordering::Relaxed)
+    }
+
+    /// Has the leader begin a generation. The error is for the client.
+    pub(crate) async fn start(
+        &self,
+        replica: &Replica,
+        bus: &dyn PeerBus,
+        start: Start,
+    ) -> Result<(), String> {
+        let was_running = match replica.leadership.route() {
+            Some(Route::Here) => self.request(start),
+            Some(Route::Peer(leader)) => self.ask(replica, bus, leader, Some(start)).await?,
+            None => return Err("the cluster has no leader, which takes the backups".to_owned()),
+        };
+        match start {
+            Start::UnlessRunning if was_running => {
+                Err("Background save already in progress".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// On the leader. Returns whether a generation was being taken already.
+    fn request(&self, start: Start) -> bool {
+        let was_running = std::mem::replace(&mut lock(&self.progress).is_running, true);
+        if !was_running || start == Start::AfterRunning {
+            self.wanted.notify_one();
+        }
+        was_running
+    }
+
+    /// Adopts the leader's progress. Returns whether it was taking a generation already.
+    async fn ask(
+        &self,
+        replica: &Replica,
+        bus: &dyn PeerBus,
+        leader: NodeId,
+        start: Option<Start>,
+    ) -> Result<bool, String> {
+        let answer = message::ask(bus, replica.group, leader, start).await;
+        let answer = answer.ok_or_else(|| format!("the leader, node {leader}, does not answer"))?;
+        let mut progress = lock(&self.progress);
+        let Some(heard) = answer.progress else {
+            let failure = format!("the leader, node {leader}, has no backup_to");
+            progress.failure = Some(failure.clone());
+            return Err(failure);
+        };
+        *progress = heard;
+        Ok(answer.was_running)
+    }
+
+    fn update(&self, change: impl FnOnce(&mut ReportedBackups)) {
+        change(&mut lock(&self.progress));
+    }
+}
+
+impl BackupTask {
+    /// Runs until the node stops. Without a schedule it ends at once.
+    pub(crate) async fn run(self) {
+        if let Some(schedule) = &self.backups.schedule {
+            tokio::join!(self.lead_or_follow(schedule), self.keep_unarchived_log());
+        }
+    }
+
+    async fn lead_or_follow(&self, schedule: &BackupSchedule) {
+        let mut changes = self.replica.leadership.changes();
+        loop {
+            if let Some(term) = self.term_as_leader() {
+                let deposed = async {
+                    while changes.changed().await.is_ok() && self.term_as_leader() == Some(term) {}
+                };
+                tokio::select! {
+                    biased;
+                    () = deposed => {}
+                    () = leader::Leader::new(self, schedule).run() => {}
+                }
+            } else if let Some(Route::Peer(leader)) = self.replica.leadership.route() {
+                let asked = self.backups.ask(&self.replica, &*self.bus, leader, None);
+                if let Err(cause) = asked.await {
+                    tracing::debug!(cause, "the progress of backups is not known");
+                }
+            }
+            tokio::select! {
+                biased;
+                () = sleep(POLL_INTERVAL) => {}
+                Ok(()) = changes.changed() => {}
+            }
+        }
+    }
+
+    fn term_as_leader(&self) -> Option<Term> {
+        let status = self.replica.raft.status();
+        (status.role == Role::Leader).then_some(status.term)
+    }
+
+    /// A follower keeps it too, because it may become the leader. It waits for no call to the target.
+    async fn keep_unarchived_log(&self) {
+        let raft = &self.replica.raft;
+        loop {
+            let archived = lock(&self.backups.progress).archived_revision;
+            let is_full = self.disk_space.is_own_disk_full();
+            let kept = archived.map(Revision::new).filter(|_| !is_full);
+            if archived.is_none() && !is_full {
+                raft.keep_whole_log();
+            } else if let Err(error) = raft.keep_log_after(kept) {
+                tracing::error!(%error, "cannot keep the log for the archive");
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
