@@ -442,7 +442,20 @@ groups:
           description: "It keeps the earlier ones, but may not start again. Its log has the reason."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpcertificatefilesrefused"
 
-      # Nodes forget at a restart when they were copied; Prometheus remembers for a week.
+      # A target that hangs shows only in the age of the archive. A break is over when its backup is complete.
+      - alert: KelpBackupFails
+        expr: |
+          max by (job) (kelp_backup_failing) == 1
+          or time() - max by (job) (kelp_backup_archive_timestamp_seconds) > 300
+          or sum by (job) (increase(kelp_backup_archive_breaks_total[15m])) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backups of {{ $labels.job }} fail"
+          description: "Recent writes cannot be restored. `kelp status` shows the cause."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpbackupfails"
+
+      # Nodes forget at a restart when a client has copied them; Prometheus remembers for a week.
       - alert: KelpBackupOld
         expr: |
           time() - max by (job) (last_over_time(kelp_node_last_backup_timestamp_seconds[7d])) > 2 * 86400

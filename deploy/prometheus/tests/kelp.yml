@@ -189,6 +189,44 @@ tests:
               description: "It was complete 2d 0h 1m 40s ago."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpbackupold
 
+  - name: a target of backups that hangs
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_backup_archive_timestamp_seconds{job="kelp", instance="n1"}'
+        values: '0+60x5 300x10'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KelpBackupFails
+        exp_alerts: []
+      - eval_time: 14m
+        alertname: KelpBackupFails
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp }
+            exp_annotations:
+              summary: "The backups of kelp fail"
+              description: "Recent writes cannot be restored. `kelp status` shows the cause."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpbackupfails
+
+  - name: an archive that broke off, and began again at once
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_backup_archive_breaks_total{job="kelp", instance="n1"}'
+        values: '0x5 1x10'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KelpBackupFails
+        exp_alerts: []
+      - eval_time: 9m
+        alertname: KelpBackupFails
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp }
+            exp_annotations:
+              summary: "The backups of kelp fail"
+              description: "Recent writes cannot be restored. `kelp status` shows the cause."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpbackupfails
+
   - name: one node of three that is down, then two
     interval: 5s
     external_labels: { kelp_docs: https://pages.example/kelp }

@@ -1,0 +1,130 @@
+{{/* Short enough for the names of jobs and for the label of a pod's revision. */}}
+{{- define "kelp.name" -}}
+{{- ternary .Release.Name (printf "%s-kelp" .Release.Name) (contains "kelp" .Release.Name) | trunc 42 | trimSuffix "-" -}}
+{{- end }}
+
+{{/* A job cannot be changed. Tools that only render the chart have the same revision each time. */}}
+{{- define "kelp.jobSuffix" -}}
+{{ .Release.Revision }}-{{ list .Chart.Version .Values | toJson | sha256sum | trunc 6 }}
+{{- end }}
+
+{{- define "kelp.labels" -}}
+app.kubernetes.io/name: kelp
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "kelp.nodeLabels" -}}
+{{ include "kelp.labels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{/* Takes the root and the ordinal of a pod. Its node id is one higher. */}}
+{{- define "kelp.host" -}}
+{{- $root := first . }}{{ $name := include "kelp.name" $root -}}
+{{ $name }}-{{ last . }}.{{ $name }}-nodes.{{ $root.Release.Namespace }}.svc.{{ $root.Values.clusterDomain }}
+{{- end }}
+
+{{- define "kelp.join" -}}
+{{- range until (int .Values.replicas) -}}
+{{ if . }},{{ end }}{{ include "kelp.name" $ }}-{{ . }}={{ include "kelp.host" (list $ .) }}:4801
+{{- end }}
+{{- end }}
+
+{{/* The names in a node's certificate, as a JSON list. Takes the root, the ordinal and the cluster id. */}}
+{{- define "kelp.dnsNames" -}}
+{{- $root := first . }}{{ $ordinal := index . 1 }}
+{{- $names := list (printf "n%d.%s.kelp.internal" (add1 $ordinal) (last .)) (include "kelp.host" (list $root $ordinal)) "localhost" }}
+{{- $name := include "kelp.name" $root }}
+{{- range $service := list $name (printf "%s-nodes" $name) }}
+{{- $short := printf "%s.%s" $service $root.Release.Namespace }}
+{{- $names = concat $names (list $service $short (printf "%s.svc" $short) (printf "%s.svc.%s" $short $root.Values.clusterDomain)) }}
+{{- end }}
+{{- concat $names $root.Values.certificates.dnsNames | toJson }}
+{{- end }}
+
+{{/* The secret that has ca.crt. */}}
+{{- define "kelp.caSecret" -}}
+{{- $certificates := .Values.certificates }}
+{{- if eq $certificates.source "secret" }}
+{{- required "certificates.secretName is needed with the source `secret`" $certificates.secretName }}
+{{- else if $certificates.secretName }}
+{{- fail "certificates.secretName needs certificates.source=secret" }}
+{{- else if eq $certificates.source "helm" }}
+{{- include "kelp.name" . }}-certificates
+{{- else }}
+{{- include "kelp.name" . }}-admin
+{{- end }}
+{{- end }}
+
+{{/* A folder for each pod that there may be, so that other replicas restart none, and one for the administrator. */}}
+{{- define "kelp.certificatesVolume" -}}
+{{- $name := include "kelp.name" . }}
+{{- $bundles := list (list "admin" "admin" "client") }}
+{{- range until 9 }}
+{{- $bundles = append $bundles (list (printf "n%d" (add1 .)) (printf "%s-%d" $name .) "node") }}
+{{- end -}}
+- name: certificates
+  projected:
+    defaultMode: 0440
+    sources:
+      {{- range $bundles }}
+      {{- $holder := first . }}{{ $folder := index . 1 }}{{ $file := last . }}
+      {{- $isManaged := eq $.Values.certificates.source "cert-manager" }}
+      - secret:
+          name: {{ ternary (printf "%s-%s" $name $holder) (include "kelp.caSecret" $) $isManaged | quote }}
+          optional: {{ ne $holder "admin" }}
+          items:
+            - { key: ca.crt, path: {{ $folder }}/ca.crt }
+            - { key: {{ ternary "tls" $holder $isManaged }}.crt, path: {{ $folder }}/{{ $file }}.crt }
+            - { key: {{ ternary "tls" $holder $isManaged }}.key, path: {{ $folder }}/{{ $file }}.key }
+      {{- end }}
+{{- end }}
+
+{{- define "kelp.certificatesMount" -}}
+- { name: certificates, mountPath: /etc/kelp/certs, readOnly: true }
+{{- end }}
+
+{{/* What all pods have. */}}
+{{- define "kelp.pod" -}}
+# A service named kelp would set variables that begin with KELP_.
+enableServiceLinks: false
+automountServiceAccountToken: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+priorityClassName: {{ .Values.priorityClassName | quote }}
+{{- end }}
+
+{{/* What all containers have. */}}
+{{- define "kelp.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+command: [kelp]
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* A value as an argument or a variable, in which Kubernetes would expand $(NAME). */}}
+{{- define "kelp.text" -}}
+{{- ternary . (toJson .) (kindIs "string" .) | replace "$" "$$" | quote }}
+{{- end }}
+
+{{/* The users as JSON, with that of Prometheus. */}}
+{{- define "kelp.users" -}}
+{{- $users := deepCopy (.Values.users | default dict) }}
+{{- if .Values.monitoring.serviceMonitor }}
+{{- if hasKey $users "prometheus" }}{{ fail "users.prometheus is made by monitoring.serviceMonitor" }}{{ end }}
+{{- $_ := set $users "prometheus" (dict "roles" (list "metrics")) }}
+{{- end }}
+{{- toJson $users }}
+{{- end }}

@@ -1,0 +1,84 @@
+# docs/operations/kubernetes.md explains these values.
+
+# The nodes, from 1 to 9. Change it with `helm upgrade`, never with `kubectl scale`.
+replicas: 3
+
+image:
+  repository: kelp
+  # Empty for the version of the chart.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The request and the limit of a node, which keeps itself below nine tenths of it.
+memory: 1Gi
+# The request of a node. There is no limit: a throttled leader loses elections.
+cpu: 500m
+
+storage:
+  size: 10Gi
+  # Empty for the default class.
+  className: ""
+
+# Options of `kelp start`, as in a configuration file.
+config:
+  auth: true
+  resp_outage: reconnect
+
+certificates:
+  # helm: made at the installation, for ten years. secret: yours. cert-manager: issued and renewed by it.
+  source: helm
+  # With the source `secret`: it has ca.crt, admin.crt, admin.key, and n1.crt, n1.key and so on for each node.
+  secretName: ""
+  # With cert-manager: 32 hexadecimal digits, from `openssl rand -hex 16`. It must never change.
+  clusterId: ""
+  # With cert-manager: an issuer that serves only this cluster. Empty makes one.
+  issuerRef: {}
+  # Further names by which clients reach the nodes.
+  dnsNames: []
+
+# Each user has `roles`, and may have `prefixes`, `rules`, `certificates`, and `passwordSecret` with `name` and `key`.
+# Without the last two, its password is generated into the secret RELEASE-users.
+users:
+  app:
+    roles: [write]
+
+backups:
+  # s3://BUCKET/PREFIX, or a directory in extraVolumeMounts that all nodes share.
+  to: ""
+  every: 6h
+  keep: 28
+  # A secret whose keys are the AWS_ variables. A restore uses it too.
+  secretName: ""
+
+# Founds the cluster from a backup.
+restore:
+  from: ""
+  # A revision or a time, in quotes.
+  until: ""
+
+# A word that differs from the last one founds the cluster again, if all volumes are empty. `never` founds none.
+found: ""
+# Starts nodes on volumes that are copies, because the originals will never run again.
+acceptCopy: false
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# These need the Prometheus operator, and for the dashboards the sidecar of Grafana's chart.
+monitoring:
+  serviceMonitor: false
+  rules: false
+  dashboards: false
+  # The labels by which Prometheus selects monitors and rules.
+  labels: {}
+
+clusterDomain: cluster.local
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
