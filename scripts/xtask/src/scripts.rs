@@ -34,6 +34,8 @@ pub(crate) const CHECKS: Scripts = Scripts {
     },
     scripts: &[
         script("api [COMMIT]", "The public API of all crates beside that of the last release"),
+        script("arm64 KELP", "The golden logs and a mixed cluster, built for arm64, under qemu"),
+        script("backups KELP [--gigabytes N]", "Backups to an S3 server, and RDB files in Redis and Valkey"),
         script("chaos [OPTIONS]", "Kills real nodes under load; no acknowledged write may be lost"),
         script("client-failover KELP [OPTIONS]", "Redis clients while their node is killed, frozen or cut off"),
         script("clocks [KELP]", "Times to live while the wall clocks jump"),
@@ -43,6 +45,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("deploy [ACTION]", "Dashboards and alerts: static, live, faults or generate"),
         script("fuzz [--seconds N] [TARGET...]", "The fuzz targets under libFuzzer"),
         script("grafana KELP|--redraw|--docs", "Draws the dashboards with Grafana's components"),
+        script("helm KELP", "The Helm chart in an API server, and its pods in network namespaces"),
         script("install", "`cargo install` from a folder and from git"),
         script("kelp-commands KELP", "The examples of the KELP. commands while nodes are killed"),
         script("orders [TEST]", "Thread interleavings of the storage engine"),

@@ -7,10 +7,14 @@ import time
 
 from celery import Celery
 from kombu.exceptions import OperationalError
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 timeouts = {"socket_timeout": 1, "socket_connect_timeout": 1}
 app = Celery(broker=";".join(f"sentinel://127.0.0.1:{port}" for port in sys.argv[1:]))
-app.conf.broker_transport_options = {"master_name": "mymaster", "sentinel_kwargs": timeouts, **timeouts}
+# By default redis-py asks a sentinel that is down ten times, before it asks the next one.
+sentinels = {"retry": Retry(NoBackoff(), 0), **timeouts}
+app.conf.broker_transport_options = {"master_name": "mymaster", "sentinel_kwargs": sentinels, **timeouts}
 
 
 @app.task(name="report")

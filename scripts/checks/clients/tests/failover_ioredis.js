@@ -4,7 +4,6 @@ const Redis = require("ioredis");
 const client = new Redis({
   sentinels: process.argv.slice(2).map((port) => ({ host: "127.0.0.1", port: Number(port) })),
   name: "any-name",
-  failoverDetector: true,
   connectTimeout: 1000,
   socketTimeout: 1000,
   sentinelCommandTimeout: 1000,

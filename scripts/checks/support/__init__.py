@@ -1,0 +1,1 @@
+"""What the checks that are written in Python share."""
