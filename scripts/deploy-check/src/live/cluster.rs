@@ -12,9 +12,10 @@ struct Status {
     leader: Option<u16>,
 }
 
-/// Starts three nodes that serve Redis clients and accept telemetry.
+/// Starts three nodes that serve Redis clients, accept telemetry and take backups.
 pub(super) fn start(kelp: &Path, directory: &Path) -> Result<DevCluster> {
-    let variables = [("KELP_TELEMETRY", "local")];
+    let target = directory.with_extension("backups").display().to_string();
+    let variables = [("KELP_TELEMETRY", "local"), ("KELP_BACKUP_TO", &*target)];
     DevCluster::launch(kelp, directory, &["--resp-port", "0"], &variables)
 }
 
