@@ -34,6 +34,7 @@ async fn a_held_upgrade_keeps_the_feature_version_until_it_is_finished() {
         start(node, "--feature-version-max 8 --hold-upgrade")
     });
     wait_until(async || version().await == Some(8)).await;
+    kelp.check("upgrade finish --timeout 1s", 3, "feature_version_max");
 
     nodes[0].end(Signal::TERM).unwrap();
     nodes[0] = start(1, "--hold-upgrade");

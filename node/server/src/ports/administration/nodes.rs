@@ -18,6 +18,11 @@ pub(super) async fn finish_upgrade(access: &Access, actor: Actor) -> Result<u32,
     let check = |rights: &Rights| rights.check(Action::Members);
     access.authorize(actor, check).await?;
     let (replica, links) = access.replica_and_links();
+    if replica.raft.known_features().newest < features::KNOWN_FEATURES.newest {
+        let node = replica.raft.status().node;
+        let cause = format!("node {node} has the option feature_version_max");
+        return Err(AccessError::Unavailable(cause));
+    }
     if replica.raft.features() == replica.raft.known_features().newest {
         return Ok(replica.raft.features());
     }
