@@ -36,7 +36,7 @@ use crate::base::damage::{Damage, Quarantine};
 use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::{OpenError, StorageError};
 use crate::base::metrics::StorageMetrics;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError, lock};
+use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::VfsLock;
@@ -46,12 +46,13 @@ use crate::keyspace::transaction::{Isolation, Transaction};
 use crate::keyspace::{AtomicBatch, Keyspace, Keyspaces, Logged, write};
 use crate::log::hard_state::{HardState, VOTES_MAX};
 use crate::log::wal::Wal;
-use crate::log::wal::flusher::Writer;
+use crate::log::wal::flusher::shared::SharedWriter;
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::{Log, LogNumber, LogShared, LogState};
 use crate::tables::catalog::{Catalog, KeyspaceOptions};
 use crate::tables::sstable::SstableFormat;
 use crate::upkeep::compaction::CompactionCounters;
+use crate::upkeep::flush::{FlushParts, flush_at_close};
 use crate::upkeep::ingest::{Ingest, IngestParts};
 use crate::upkeep::scrub::ScrubCounters;
 use crate::upkeep::staging::Staging;
@@ -79,11 +80,13 @@ struct Shared {
     hard_state: Arc<HardState>,
     identity: Mutex<Identity>,
     wal: Arc<Wal>,
-    writer: Arc<Mutex<Writer>>,
+    writer: Arc<SharedWriter>,
     commits: Arc<GroupCommit>,
     logs: Mutex<BTreeMap<LogNumber, Arc<LogShared>>>,
     catalog: Arc<Catalog>,
     flush: Arc<FlushControl>,
+    /// For the flush of the first close, and locked during it.
+    closing: Mutex<Option<FlushParts>>,
     compaction: Compaction,
     scrub: Scrub,
     keyspaces: Arc<Keyspaces>,
@@ -239,8 +242,14 @@ impl Database {
 
     /// Accepts the current wall clock, so values expired by it are removed. A program that opens
     /// the database rarely and for less than an hour calls this to reclaim their disk space.
+    ///
+    /// If the wall clock is over an hour behind [`now`](Self::now), that goes back to it. Values that
+    /// expired in between and are still on disk reappear.
     pub fn confirm_clock(&self) {
-        self.shared.catalog.time().confirm();
+        let (catalog, damage) = (&self.shared.catalog, &self.shared.damage);
+        if catalog.time().confirm() && damage.check_process().is_ok() {
+            catalog.remember_time();
+        }
     }
 
     /// Writes a consistent copy of all keyspaces and logs to `target`, a missing or empty
@@ -331,6 +340,7 @@ impl Database {
     }
 
     /// Writes queued data, seals the log, stops background work and unlocks the directory. Blocks.
+    /// Logged keyspaces are flushed first, unless the next open has little to replay.
     /// Later submissions are refused as closed. Views stay usable, but fail if the next open of the
     /// directory removes or overwrites data that they have not read yet.
     pub fn close(&self) {
@@ -383,13 +393,13 @@ impl Shared {
             return;
         }
         self.stop_tables();
+        let mut closing = lock(&self.closing);
+        if let Some(parts) = closing.take() {
+            flush_at_close(&self.keyspaces.all(), &parts, &self.flush);
+        }
+        drop(closing);
         self.wal.stop_jobs();
-        let completions = self
-            .writer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .close();
-        for completion in completions {
+        for completion in self.writer.close() {
             completion();
         }
         self.wal.moved();

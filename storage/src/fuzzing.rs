@@ -67,7 +67,8 @@ pub fn wal_record(bytes: &[u8]) {
 /// Recovers a write-ahead log of one file; a repaired log must be readable.
 pub fn wal_file(bytes: &[u8]) {
     let (disk, directory) = disk_with(&WAL_FILE.wal_name(), bytes);
-    let read = |found: &mut Replayed| recover::read(&disk, directory, DATABASE, None, found);
+    let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
+    let read = |found: &mut Replayed| recover::read(&vfs, directory, DATABASE, None, found);
     let Ok(mut recovery) = read(&mut Replayed::default()) else {
         return;
     };
@@ -399,8 +400,9 @@ mod tests {
         let file = resealed_wal(&bytes).unwrap();
         let (disk, directory) = disk_with(&WAL_FILE.wal_name(), &file);
         let mut found = Replayed::default();
-        let recovery = recover::read(&disk, directory, DATABASE, None, &mut found).unwrap();
-        assert_eq!(recovery.next_sequence, 9, "the golden file has 8 records");
+        let vfs: Arc<dyn Vfs> = Arc::new(disk);
+        let recovery = recover::read(&vfs, directory, DATABASE, None, &mut found).unwrap();
+        assert_eq!(recovery.next_sequence(), 9, "the golden file has 8 records");
     }
 
     #[test]

@@ -29,6 +29,7 @@ pub(crate) mod notices;
 pub(crate) mod pace;
 pub(crate) mod read_view;
 mod registry;
+mod replacement;
 pub(crate) mod replay;
 mod sizes;
 mod snapshot;
@@ -49,17 +50,16 @@ use self::maintenance::CompactionRequest;
 use self::notices::HandleId;
 use self::stalls::StallWaiters;
 use self::transaction::recent_writes::RecentWrites;
+use self::transaction::turns::Turns;
 use crate::base::error::StorageError;
 use crate::base::event;
 use crate::base::kind::KeyspaceKind;
 use crate::entries::batch::WriteBatch;
 use crate::entries::memtable::{GroupOf, Memtable};
-use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::pace::Throttle;
 use crate::keyspace::read_view::ReadView;
 use crate::log::wal::group_commit::GroupCommit;
-use crate::log::wal::keyspaces::KeyspaceMark;
 use crate::tables::pinned::PinnedVersion;
 use crate::tables::row_cache::RowCache;
 use crate::tables::staged::StagedVersion;
@@ -136,6 +136,8 @@ struct Shared {
     log: Option<Arc<GroupCommit>>,
     /// Writes tracked for the conflict checks of open transactions.
     recent: Arc<RecentWrites>,
+    /// The transactions that writers wait for.
+    turns: Turns,
     /// How far writers are ahead of flushes and compactions.
     throttle: Throttle,
     /// The time that [`Keyspace::remove_expired`] was given, in milliseconds.
@@ -179,6 +181,7 @@ impl Keyspace {
                 control,
                 log,
                 recent: Arc::default(),
+                turns: Turns::default(),
                 throttle: Throttle::default(),
                 expired_by: AtomicU64::new(0),
                 group_of: OnceLock::new(),
@@ -373,17 +376,18 @@ impl Keyspace {
         self.freeze(&self.shared.lock_writer());
     }
 
+    /// Like `freeze_active`, for the flush of the closing thread.
+    pub(crate) fn freeze_even_if_closed(&self) {
+        let _writer = self.shared.lock_writer();
+        if !self.sources().active().is_empty() {
+            let reclaimer = self.shared.control.reclaimer();
+            self.replace_sources(|sources| sources.with_active_frozen(reclaimer));
+        }
+    }
+
     /// Publishes `version` and drops the `flushed` memtables, whose data it contains.
     pub(crate) fn publish_flushed(&self, version: &Arc<Version>, flushed: &[Arc<Memtable>]) {
         self.replace_sources(|sources| sources.with_version(version, flushed));
-    }
-
-    /// Blocks writers until the returned guard is dropped.
-    pub(crate) fn replace(&self) -> Replacement<'_> {
-        Replacement {
-            keyspace: self,
-            _writer: self.shared.lock_writer(),
-        }
     }
 
     /// Lets the write-ahead log release this keyspace's flushed records.
@@ -431,41 +435,6 @@ impl Keyspace {
             shared.control.notices().tables.add(self);
         }
         self.memtables_changed();
-    }
-}
-
-/// A guard that blocks writers while a keyspace's contents are replaced.
-pub(crate) struct Replacement<'a> {
-    keyspace: &'a Keyspace,
-    _writer: MutexGuard<'a, ()>,
-}
-
-impl Replacement<'_> {
-    /// The number of the last write.
-    pub(crate) fn newest(&self) -> SequenceNumber {
-        self.keyspace.sources().active().published()
-    }
-
-    /// Replaces all sources with `version`, which must end at or after the last write.
-    pub(crate) fn publish(&self, version: &Arc<Version>) {
-        let shared = &self.keyspace.shared;
-        let last = version.last_sequence();
-        if let Some(log) = &shared.log {
-            let mut queue = log.wal().lock();
-            queue
-                .keyspaces
-                .forget(self.keyspace.sources().version().id());
-            let mark = KeyspaceMark {
-                last,
-                needed_from: None,
-            };
-            queue.keyspaces.set(version.id(), mark);
-        }
-        shared.recent.note_replaced();
-        let reclaimer = shared.control.reclaimer();
-        self.keyspace.replace_sources(|_| {
-            Sources::new(Arc::clone(version), last, reclaimer).cached_in(&shared.rows)
-        });
     }
 }
 

@@ -1,4 +1,4 @@
-//! Memory-mapped file writes.
+//! Memory-mapped file writes, and the other system calls of the engine that need unsafe code.
 //!
 //! A `write` of 200 bytes takes more than a microsecond; a mapped write is only a copy. The data is
 //! in the page cache, so it survives a process crash, and a file sync makes it durable.
@@ -8,6 +8,7 @@
 //! 16](../../../docs/adr/0016-the-log-is-written-through-memory.md)).
 
 mod process;
+mod readers;
 
 use std::fs::File;
 use std::io;
@@ -16,6 +17,7 @@ use std::sync::{Mutex, PoisonError};
 use memmap2::{MmapOptions, MmapRaw};
 
 pub use process::OwnProcess;
+pub use readers::{announce, announced};
 
 /// File systems that write in place, so that `fallocate` guarantees the space.
 const KNOWN: [i64; 3] = [

@@ -6,6 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustix::io::Errno;
+
 use crate::base::damage::{Damage, Quarantine};
 use crate::base::ids::LogIndex;
 use crate::base::kind::KeyspaceKind;
@@ -273,6 +275,12 @@ pub(crate) fn is_no_space(error: &io::Error) -> bool {
         kind,
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
     )
+}
+
+/// Whether the process or the system has no free file descriptor.
+pub(crate) fn is_no_descriptor(error: &io::Error) -> bool {
+    let number = Errno::from_io_error(os_cause(error));
+    matches!(number, Some(Errno::MFILE | Errno::NFILE))
 }
 
 /// Why a directory was not opened. Nothing was changed except as the variant says.

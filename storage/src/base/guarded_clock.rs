@@ -4,8 +4,8 @@
 //!
 //! - The read time hides expired values. It follows the wall clock, but ignores a jump of over an
 //!   hour while the database is open, until the caller confirms the clock.
-//! - The settled time controls permanent removal. It never goes back, even across restarts; after a
-//!   crash it may be a minute or two behind.
+//! - The settled time controls permanent removal. It goes back only if the caller confirms a clock
+//!   that is far behind. After a crash it may be a minute or two behind.
 //!
 //! The downtime is unknown, so the read time accepts the first reading that is not behind the
 //! stored time, even if the clock is set late. If that reading is over an hour ahead, the settled
@@ -164,14 +164,18 @@ impl GuardedClock {
         self.jumped.load(Ordering::Relaxed)
     }
 
-    /// Accepts the current wall clock.
-    pub(crate) fn confirm(&self) {
-        let mut last = lock(&self.last);
-        last.time = last.time.max(self.clock.wall());
+    /// Accepts the current wall clock. Returns whether the time has gone back, which it does only
+    /// by more than an hour.
+    pub(crate) fn confirm(&self) -> bool {
+        let (mut last, wall) = (lock(&self.last), self.clock.wall());
+        let goes_back = is_far_behind(wall, last.time.get());
+        self.was_read.fetch_or(goes_back, Ordering::Relaxed);
+        last.time = if goes_back { wall } else { last.time.max(wall) };
         last.at = self.clock.boottime();
         last.settled = last.time;
         last.trust = Trust::Trusted;
         self.jumped.store(false, Ordering::Relaxed);
+        goes_back
     }
 }
 

@@ -25,7 +25,8 @@ impl Database {
 
     /// Runs `work` as a serializable transaction on `keyspaces`, commits it and returns its
     /// result. After a conflict `work` runs again, so it should have no other effects. If it
-    /// returns an error, nothing is written.
+    /// returns an error, nothing is written. After three conflicts, other threads wait for it before
+    /// they write to `keyspaces`.
     ///
     /// ```
     /// # let path = tempfile::tempdir()?;

@@ -55,16 +55,31 @@ pub(super) fn checkpoint(
             target.join(store.meta().name()),
             store.meta().root.file_bytes,
         );
-        link(vfs, store.file().path(), &copy, Some(bytes))?;
+        match link(vfs, store.file().path(), &copy, Some(bytes)) {
+            // What was cut off is free in this state.
+            Err(StorageError::Io(error))
+                if error.kind() == io::ErrorKind::UnexpectedEof && store.file().has_shrunk() =>
+            {
+                let copy = vfs.open(&copy)?;
+                copy.set_len(bytes)?;
+                copy.sync_all()?;
+            }
+            copied => copied?,
+        }
         if shared.catalog.is_closed() {
             // The next open may have overwritten this state.
             return Err(StorageError::Closed);
         }
     }
     HardState::create(vfs, target, identity.database)?;
-    for (path, length) in files {
-        let name = path.file_name().unwrap_or_default();
-        link(vfs, &path, &target.join(name), length)?;
+    // A link shares the data of its file, which must so be durable.
+    shared.commits.sync_sealed()?;
+    for (position, (path, length)) in files.iter().enumerate() {
+        let copy = target.join(path.file_name().unwrap_or_default());
+        let is_sealed = position + 1 < files.len();
+        if !is_sealed || vfs.hard_link(path, &copy).is_err() {
+            link(vfs, path, &copy, Some(*length))?;
+        }
     }
     drop(hold);
     vfs.sync_dir(target)?;

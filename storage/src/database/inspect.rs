@@ -97,7 +97,7 @@ impl Inspection {
     ) -> Result<(), E> {
         let mut found = Replayed::default();
         let database = self.identity.database;
-        recover::read(&*self.vfs, &self.directory, database, None, &mut found)?;
+        recover::read(&self.vfs, &self.directory, database, None, &mut found)?;
         for (number, state) in found.logs.into_states() {
             let index = |position: Option<LogPosition>| {
                 position.map_or("none".to_owned(), |position| position.index.to_string())

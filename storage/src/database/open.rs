@@ -222,7 +222,7 @@ pub(super) fn check(
         keyspaces: ReplayKeyspaces::new(catalog.logged(), options.memtable_bytes),
     };
     let recovery = recover::read(
-        vfs,
+        &seams.vfs,
         directory,
         identity.database,
         hard_state.wal_mark(),
@@ -327,7 +327,7 @@ fn check_votes(
         if sequence < promised.sequence || (sequence == promised.sequence && !same) {
             let path = recovery.files.last().map_or_else(
                 || directory.join(hard_state::FILE_NAME),
-                |file| file.path.clone(),
+                |file| file.handle.path().to_owned(),
             );
             let fault = format!(
                 "log {number} has vote {sequence} here and vote {} in HARDSTATE",

@@ -60,7 +60,7 @@ struct Contents {
 }
 
 impl ReadOnlyDatabase {
-    /// Opens `directory` whether or not another process is writing it. Takes no lock.
+    /// Opens `directory` whether or not another process is writing it. Never blocks that process.
     ///
     /// # Errors
     /// As for [`refresh`](Self::refresh). [`OpenError::Io`] of kind `NotFound`: no database has

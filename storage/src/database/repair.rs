@@ -267,7 +267,13 @@ fn save_log(
     let vfs = &*database.shared.seams.vfs;
     let id = inspection.identity().database;
     let directory = inspection.path("");
-    let checked = recover::read(vfs, &directory, id, None, &mut Replayed::default());
+    let checked = recover::read(
+        &database.shared.seams.vfs,
+        &directory,
+        id,
+        None,
+        &mut Replayed::default(),
+    );
     if let Err(fault) = checked {
         faults.push(fault.to_string());
     }

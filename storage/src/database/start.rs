@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_seams::JobHandle;
-
 use super::{Compaction, DatabaseOptions, Scrub, Seams, Shared};
 use crate::base::metrics::Counters;
 use crate::base::sync::Mutex;
@@ -21,14 +19,14 @@ use crate::keyspace::{Keyspace, KeyspaceParts, Keyspaces, Limits};
 use crate::log::hard_state::HardState;
 use crate::log::wal::Wal;
 use crate::log::wal::files::{FileJob, WalFile, WalFiles};
-use crate::log::wal::flusher::{Flusher, Writer};
+use crate::log::wal::flusher::shared::{Flusher, SharedWriter};
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::wal::queue::{Queue, QueueStart};
 use crate::log::wal::recover::Recovery;
 use crate::log::{LogNumber, LogShared, LogState, ReplayLogs};
 use crate::tables::catalog::Catalog;
 use crate::upkeep::compaction::{CompactionCounters, CompactionOptions, Compactor};
-use crate::upkeep::flush::{FLUSH_MEMTABLES_MAX, FlushJob, FlushParts};
+use crate::upkeep::flush::{FLUSH_MEMTABLES_MAX, FlushJob, FlushParts, flush_at_open};
 use crate::upkeep::parts::Helpers;
 use crate::upkeep::scrub::{ScrubCounters, ScrubFiles, ScrubFilesParts, ScrubJob, ScrubParts};
 
@@ -67,7 +65,7 @@ pub(super) fn start(
         file: recovery.next_file,
         predecessor: recovery.predecessor(),
         file_lsn: recovery.end(),
-        next_sequence: recovery.next_sequence,
+        next_sequence: recovery.next_sequence(),
         heads: heads
             .map(|(number, state)| (*number, state.to_head()))
             .collect(),
@@ -75,16 +73,7 @@ pub(super) fn start(
     };
     let wal = wal(directory, &options, &seams, start, recovery.files, &damage);
     let hard_state = Arc::new(hard_state);
-    let writer = Writer::new(
-        Arc::clone(&wal),
-        Arc::clone(&hard_state),
-        Arc::clone(&seams.clock),
-    );
-    let writer = Arc::new(Mutex::new(writer));
-    let flusher = seams
-        .executor
-        .spawn_idle("wal-flusher", Box::new(Flusher(Arc::clone(&writer))));
-    start_file_job(&seams, &wal, flusher);
+    let writer = start_writer(&seams, &wal, &hard_state);
     let time = Arc::clone(catalog.time());
     let commits = Arc::new(GroupCommit::new(
         Arc::clone(&wal),
@@ -110,7 +99,7 @@ pub(super) fn start(
     };
     let (limits, reclaimer) = (Limits::from(&options), Arc::clone(replayed.reclaimer()));
     let flush = FlushControl::new(&catalog, &commits, notices, &limits, reclaimer, tables);
-    let flush = start_flush(flush_parts, &seams, flush);
+    let flush = Arc::new(flush);
     for ReplayedKeyspace { name, sources } in replayed.into_keyspaces() {
         let parts = KeyspaceParts {
             rows: Arc::clone(catalog.cache().rows()),
@@ -120,6 +109,10 @@ pub(super) fn start(
         };
         keyspaces.add(Keyspace::new(&name, sources, parts));
     }
+    // Before the job, which would be a second writer of the same tables.
+    let inline_parts = flush_parts.without_helpers();
+    flush_at_open(&keyspaces.all(), &inline_parts, &flush);
+    start_flush(flush_parts, &seams, &flush);
     start_quarantine(directory, &seams, &wal, &flush);
     let files = ScrubFilesParts {
         vfs: Arc::clone(&seams.vfs),
@@ -142,6 +135,7 @@ pub(super) fn start(
         logs: Mutex::new(logs),
         catalog,
         flush,
+        closing: Mutex::new(Some(inline_parts)),
         compaction,
         scrub,
         keyspaces,
@@ -150,8 +144,16 @@ pub(super) fn start(
     }
 }
 
-/// Starts the job that creates and removes log files, and attaches it and the flusher.
-fn start_file_job(seams: &Seams, wal: &Wal, flusher: JobHandle) {
+/// Starts the flusher, and the job that creates and removes log files.
+fn start_writer(seams: &Seams, wal: &Arc<Wal>, hard_state: &Arc<HardState>) -> Arc<SharedWriter> {
+    let clock = Arc::clone(&seams.clock);
+    let writer = Arc::new(SharedWriter::new(
+        Arc::clone(wal),
+        Arc::clone(hard_state),
+        clock,
+    ));
+    let flusher = Box::new(Flusher(Arc::clone(&writer)));
+    let flusher = seams.executor.spawn_idle("wal-flusher", flusher);
     let notify = flusher.clone();
     let file_job = FileJob {
         files: Arc::clone(&wal.files),
@@ -159,6 +161,7 @@ fn start_file_job(seams: &Seams, wal: &Wal, flusher: JobHandle) {
     };
     let file_job = seams.executor.spawn_idle("wal-keeper", Box::new(file_job));
     wal.attach(flusher, file_job);
+    writer
 }
 
 fn start_compaction(
@@ -205,21 +208,23 @@ fn flush_helpers(options: &DatabaseOptions, seams: &Seams) -> Helpers {
     )
 }
 
-fn start_flush(parts: FlushParts, seams: &Seams, control: FlushControl) -> Arc<FlushControl> {
-    let (control, poison) = (Arc::new(control), Arc::clone(&parts.wal.poison));
+fn start_flush(parts: FlushParts, seams: &Seams, control: &Arc<FlushControl>) {
+    let poison = Arc::clone(&parts.wal.poison);
     let board = parts.helpers.board();
-    let job = FlushJob::new(parts, Arc::clone(&control));
+    let job = FlushJob::new(parts, Arc::clone(control));
     let job = seams.executor.spawn_idle("flush", Box::new(job));
     board.attach(job.clone());
     control.attach(job);
-    let flush = Arc::downgrade(&control);
+    if control.notices().has_flush_work() {
+        control.notify();
+    }
+    let flush = Arc::downgrade(control);
     // Stalled writers would otherwise wait forever.
     poison.on_poisoned(Box::new(move |_| {
         if let Some(flush) = flush.upgrade() {
             flush.notify();
         }
     }));
-    control
 }
 
 fn start_scrub(

@@ -1,12 +1,15 @@
 mod arbitrary;
 mod bad_data;
+mod brief_runs;
 mod checkpoint_faults;
 mod close;
 mod copies;
 mod corruption;
 mod crash;
 mod crash_images;
+mod descriptors;
 mod directory;
+mod early_files;
 mod fault;
 mod fault_images;
 mod freed_space;

@@ -106,6 +106,12 @@ impl DiskSpace {
         (self.reserve_bytes / LEFT_BY_MERGES_DIVISOR).min(LEFT_BY_MERGES_MAX)
     }
 
+    /// Whether puts are rejected, or soon will be. Unlike `is_short`, it asks the file system.
+    pub(crate) fn is_nearly_short(&self) -> bool {
+        let free = self.vfs.free_space(&self.directory);
+        free.is_ok_and(|free| free < self.reserve_bytes + self.reserve_bytes / 4)
+    }
+
     /// Whether the volume is nearly full.
     pub(crate) fn is_scarce(&self) -> bool {
         let free = self.vfs.free_space(&self.directory);

@@ -147,6 +147,18 @@ pub trait VfsFile: Send + Sync {
     /// No more small writes will come.
     fn end_small_writes(&self) {}
 
+    /// Shows other processes that this one reads `generation` of the file, until it is closed.
+    /// Needs no write access, and blocks nothing. Does nothing where that is not supported.
+    fn announce_reader(&self, generation: u64) -> io::Result<()> {
+        let _ = generation;
+        Ok(())
+    }
+
+    /// The generations that are announced through other handles of the file.
+    fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {
+        Ok(Vec::new())
+    }
+
     /// The length in bytes.
     fn len(&self) -> io::Result<u64>;
 
@@ -161,6 +173,11 @@ pub trait VfsLock: Send + Sync {}
 
 /// Makes `directory` independent of the working directory.
 pub(crate) fn absolute(vfs: &dyn Vfs, directory: &Path) -> Result<PathBuf, OpenError> {
+    if directory.as_os_str().is_empty() {
+        // It is usually a variable that was not set.
+        let empty = io::Error::new(io::ErrorKind::InvalidInput, "the path is empty");
+        return Err(OpenError::io("open", directory)(empty));
+    }
     vfs.absolute(directory)
         .map_err(OpenError::io("find", directory))
 }

@@ -60,6 +60,8 @@ fn exercise(file: &Arc<StoreFile>, pages: &[u8], root: &Root) -> Option<u64> {
         ControlFlow::Continue(())
     });
     let state = hash::open(Arc::clone(file), root.clone()).ok()?;
+    // The first lookup reads all records.
+    state.get(HashedKey::new(b"")).ok()?;
     assert_eq!(long(salvaged.len()), root.entries);
     // The open does not read the second copy of the directory, so this may fail.
     let _ = Arc::clone(&state).check().step(usize::MAX);

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use kelp_seams::Completion;
 
-use super::{Keyspace, Replacement};
+use super::Keyspace;
+use super::replacement::Replacement;
 use crate::base::error::StorageError;
 use crate::log::wal::flusher::end_writing;
 use crate::tables::catalog::Catalog;

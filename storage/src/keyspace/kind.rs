@@ -40,7 +40,7 @@ impl Keyspace {
     }
 
     /// Asks the flush job to rewrite the store, if that is still worthwhile then.
-    pub(super) fn want_rewrite(&self) {
+    pub(crate) fn want_rewrite(&self) {
         self.shared.control.notices().rewrites.add(self);
         self.shared.control.notify();
     }

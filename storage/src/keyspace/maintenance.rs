@@ -64,7 +64,8 @@ impl Keyspace {
     /// that take turns with other compactions and observe their rate limit.
     ///
     /// A tree or hash keyspace is copied to a new file instead. That needs free disk space for its
-    /// data, and no keyspace is flushed meanwhile.
+    /// data; without it, it only gives up the free space within its file. The keyspace is not
+    /// flushed meanwhile.
     ///
     /// # Errors
     /// As for [`flush_and_wait`](Self::flush_and_wait); [`StorageError::Corruption`]: a table is

@@ -35,6 +35,13 @@ impl Notices {
         let _ = self.compactor.set(job);
     }
 
+    /// Whether the flush job has work from before its start.
+    pub(crate) fn has_flush_work(&self) -> bool {
+        [&self.memtables, &self.rewrites]
+            .iter()
+            .any(|set| !lock(&set.0).is_empty())
+    }
+
     pub(crate) fn notify_compactor(&self) {
         if let Some(job) = self.compactor.get() {
             job.notify();

@@ -2,11 +2,13 @@
 //!
 //! A transaction reads a snapshot from its start, plus its own writes, and blocks no other writer.
 //! Its commit fails if one of its keys was written in the meantime; the caller then retries.
+//! One that is retried again and again gets [its turn](turns).
 
 mod calls;
 mod pending_writes;
 mod range;
 pub(super) mod recent_writes;
+pub(super) mod turns;
 mod updates;
 mod write_transaction;
 

@@ -219,6 +219,9 @@ impl Keyspace {
         let (shared, Some(log)) = (&self.shared, &self.shared.log) else {
             return Ok(());
         };
+        if !options.no_stall && !event::is_notifying() {
+            shared.turns.wait();
+        }
         let (sources, limits) = (self.sources(), &shared.limits);
         let is_stopped = !self.is_within_limits(&sources) && !self.has_room();
         let only_deletes = batch.only_deletes();

@@ -17,6 +17,7 @@ pub(crate) mod files;
 pub(crate) mod flusher;
 pub(crate) mod format;
 pub(crate) mod group_commit;
+mod handle;
 pub(crate) mod keyspaces;
 pub(crate) mod poison;
 mod progress;
@@ -31,6 +32,7 @@ use std::sync::{Arc, OnceLock};
 use kelp_seams::{JobHandle, Monotonic};
 
 use self::files::WalFiles;
+use self::group_commit::WaitLevel;
 use self::poison::PoisonWatch;
 use self::progress::Progress;
 use self::queue::{Queue, Status};
@@ -48,8 +50,10 @@ pub(crate) struct Wal {
     pub(crate) counters: Arc<Counters>,
     pub(crate) damage: Arc<DamageWatch>,
     pub(crate) poison: Arc<PoisonWatch>,
-    /// For threads that wait until something is written or synced.
-    progress: Progress,
+    /// For threads that wait until something is written.
+    writes: Progress,
+    /// For threads that wait until something is synced.
+    syncs: Progress,
     flusher: OnceLock<JobHandle>,
     file_job: OnceLock<JobHandle>,
 }
@@ -101,7 +105,8 @@ impl Wal {
             counters,
             damage,
             poison: Arc::default(),
-            progress: Progress::default(),
+            writes: Progress::default(),
+            syncs: Progress::default(),
             flusher: OnceLock::new(),
             file_job: OnceLock::new(),
         }
@@ -236,7 +241,20 @@ impl Wal {
 
     /// Wakes the threads that wait for the log. The caller must hold no log lock.
     pub(crate) fn moved(&self) {
-        self.progress.moved();
+        self.writes.moved();
+        self.syncs.moved();
+    }
+
+    /// Like `moved`, for those that wait for no sync.
+    fn wrote(&self) {
+        self.writes.moved();
+    }
+
+    fn progress(&self, level: WaitLevel) -> &Progress {
+        match level {
+            WaitLevel::Written => &self.writes,
+            WaitLevel::Synced => &self.syncs,
+        }
     }
 
     /// Rejects all further submissions and returns the pending callbacks. The caller must fail them

@@ -15,6 +15,7 @@
 
 pub(crate) mod expiry;
 mod file;
+mod file_end;
 pub(crate) mod hash;
 mod meta;
 mod state;
@@ -26,6 +27,8 @@ mod writer;
 
 pub(crate) use file::{DATA_START, FileParts, Pin, StoreFile, StoreKind};
 pub(crate) use meta::StoreMeta;
-pub(crate) use state::{CachedValue, DETAIL_BYTES_MAX, Root, Salvaged, State, StoreCursor, Update};
+pub(crate) use state::{
+    CachedValue, DETAIL_BYTES_MAX, Root, Salvaged, Shrunk, State, StoreCursor, Update,
+};
 pub(crate) use store::Store;
 pub(crate) use writer::StoreWriter;

@@ -14,10 +14,11 @@
 //! ```
 //!
 //! In a tree or hash keyspace a flush updates the store instead. The job also rewrites stores, so
-//! that each has one writer.
+//! that each has one writer. A rewrite takes turns with the flushes of other keyspaces.
 //!
 //! A failure loses nothing: the memtables are kept until their tables are committed.
 
+mod inline;
 mod install;
 mod job;
 mod log_wait;
@@ -26,10 +27,12 @@ mod part;
 mod rewrite;
 mod run;
 mod schedule;
+mod shrink;
 mod store_output;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use inline::{flush_at_close, flush_at_open};
 pub(crate) use job::{FlushJob, FlushParts};
 pub(crate) use output::TableOutput;
 pub(crate) use run::FLUSH_MEMTABLES_MAX;

@@ -31,7 +31,7 @@ use self::files::NextFile;
 pub(crate) use self::files::{ScrubFiles, ScrubFilesParts};
 use crate::base::codec::long;
 use crate::base::damage::{ReadError, Suspect};
-use crate::disk::check::Check;
+use crate::disk::check::{Check, Hindrance};
 use crate::disk::quarantine::DamageWatch;
 use crate::keyspace::pace::time_at_rate;
 
@@ -43,6 +43,9 @@ const FIRST_DELAY: Duration = Duration::from_mins(1);
 
 /// Pause before a file that is being changed just now is tried again.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause after a pass that has left out a part of a file.
+const RETRY_PAUSE: Duration = Duration::from_hours(1);
 
 /// The dependencies of the job.
 pub(crate) struct ScrubParts {
@@ -65,6 +68,8 @@ pub(crate) struct ScrubJob {
     check: Option<Box<dyn Check>>,
     /// Whether the current file failed once and is being rechecked.
     again: bool,
+    /// Whether this pass has left out a part of a file.
+    has_gaps: bool,
 }
 
 impl ScrubJob {
@@ -77,6 +82,7 @@ impl ScrubJob {
             due,
             check: None,
             again: false,
+            has_gaps: false,
         }
     }
 
@@ -85,6 +91,12 @@ impl ScrubJob {
         let Some(mut check) = self.check.take() else {
             return self.begin_file(now);
         };
+        if let Some(hindrance) = check.holds_needed_space() {
+            // A file that is no longer used needs no check.
+            self.has_gaps |= hindrance == Hindrance::Outdated;
+            self.again = false;
+            return Duration::ZERO;
+        }
         match check.step(STEP_BYTES) {
             Ok(progress) => {
                 self.parts.counters.read(progress.bytes);
@@ -109,7 +121,7 @@ impl ScrubJob {
         let Some(damage) = error.damage() else {
             let error = crate::base::error::StorageError::from(error);
             tracing::warn!(%error, "a file could not be scrubbed");
-            self.again = false;
+            (self.again, self.has_gaps) = (false, true);
             return;
         };
         if self.again {
@@ -137,6 +149,10 @@ impl ScrubJob {
             NextFile::Busy => BUSY_PAUSE,
             NextFile::End => {
                 let began = self.began.take().unwrap_or(now);
+                if std::mem::take(&mut self.has_gaps) {
+                    tracing::warn!("not all files were scrubbed, so the pass does not count");
+                    return RETRY_PAUSE.min(self.parts.interval);
+                }
                 self.parts.counters.pass_done(now);
                 let elapsed = now.saturating_duration_since(began);
                 tracing::info!(?elapsed, "all files were scrubbed");

@@ -21,7 +21,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "ack_before_fsync",
-        place: "storage/src/log/wal/queue.rs",
+        place: "storage/src/log/wal/queue/take.rs",
         bug: "Entries are acknowledged once they are written; the sync is left to the next vote \
               or full file. A power cut takes entries back that counted for a majority.",
         needs: Faults(&[Blackout, PowerCut]),
@@ -173,7 +173,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "late_witness",
-        place: "storage/src/log/wal/flusher.rs",
+        place: "storage/src/log/wal/flusher/active_file.rs",
         bug: "The proof that the last entries were durable is written once the log is idle. \
               Before that, damage to them passes for a torn write, and they are cut off.",
         needs: Scenario("damaged-last-entry"),

@@ -13,6 +13,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kelp_seams::WallMillis;
+
 use super::Contents;
 use crate::base::damage::Quarantine;
 use crate::base::error::OpenError;
@@ -63,6 +65,8 @@ struct Progress {
     has_changed: bool,
     /// The clock for expiry; `None` until there is a manifest.
     clock: Option<Arc<GuardedClock>>,
+    /// The time in the manifest of the last views.
+    floor: Option<WallMillis>,
 }
 
 impl DatabaseTail {
@@ -155,7 +159,10 @@ impl DatabaseTail {
         });
         let floor = progress.catalog.time();
         // The writer may have accepted a jump of the clock.
-        progress.clock.take_if(|clock| Some(clock.now()) < floor);
+        let has_gone_back = floor < std::mem::replace(&mut progress.floor, floor);
+        progress
+            .clock
+            .take_if(|clock| has_gone_back || Some(clock.now()) < floor);
         let clock = || Arc::new(GuardedClock::new(Arc::clone(&self.seams.clock), floor));
         let live = Some((origin, Arc::clone(progress.clock.get_or_insert_with(clock))));
         self.contents = Arc::new(Contents { views, live });
@@ -187,6 +194,7 @@ impl DatabaseTail {
             is_end_unchecked: true,
             has_changed: false,
             clock: None,
+            floor: None,
         })
     }
 

@@ -75,7 +75,6 @@ fn fill_and_empty(options: KeyspaceOptions) {
             .copied()
             .filter(|number| round < 2 || number % 2 == 0);
         let deleted: Vec<_> = deleted.collect();
-        let (deleted_count, left) = (deleted.len(), live.len() - deleted.len());
         for number in deleted {
             fixture.delete_one(key(number));
             fixture.run();
@@ -84,20 +83,50 @@ fn fill_and_empty(options: KeyspaceOptions) {
         fixture.stage.wait(Duration::from_mins(1));
         assert_eq!(fixture.len().unwrap(), live.len(), "round {round}");
         fill(&fixture, &mut live);
-        // A hash store refills only the extents that are at most half full. After scattered
-        // deletes, the others keep their gaps.
-        let has_gaps = round >= 2 && options.kind() == KeyspaceKind::Hash;
-        let has_refilled = if has_gaps {
-            (live.len() - left) * 4 >= deleted_count
-        } else {
-            live.len() * 10 >= fitting * 9
-        };
         assert!(
-            has_refilled,
+            live.len() * 10 >= fitting * 9,
             "round {round}: {} of {fitting} fit",
             live.len()
         );
         assert_eq!(fixture.len().unwrap(), live.len(), "round {round}");
     }
     assert!(fixture.disk.used_bytes() <= VOLUME_BYTES);
+}
+
+#[test]
+fn a_full_store_of_small_values_gives_space_back_after_a_third_is_deleted() {
+    for options in [KeyspaceOptions::tree(), KeyspaceOptions::hash()] {
+        delete_a_third(options);
+    }
+}
+
+fn delete_a_third(options: KeyspaceOptions) {
+    let disk = MemFs::with_capacity(VOLUME_BYTES);
+    let site = Site::with(disk, DatabaseOptions::default());
+    let (other, fixture) = (site.keyspace("other"), site.with_keyspace("test", options));
+    let mut count = 0;
+    while fixture.insert(key(count), [7; 1_000]).is_ok() {
+        fixture.run();
+        count += 1;
+    }
+    fixture.stage.wait(Duration::from_secs(10));
+    let full_bytes = fixture.disk_bytes();
+    for number in (0..count).step_by(3) {
+        fixture.delete_one(key(number));
+        fixture.run();
+    }
+    fixture.stage.wait(Duration::from_mins(2));
+    other.insert("key", vec![7; 1 << 20]).unwrap();
+    let outcome = fixture.request_compaction();
+    fixture.stage.wait(Duration::from_secs(1));
+    outcome.try_recv().unwrap().unwrap();
+    assert!(
+        fixture.disk_bytes() < full_bytes * 4 / 5,
+        "{} of {full_bytes}",
+        fixture.disk_bytes()
+    );
+    assert_eq!(
+        fixture.len().unwrap(),
+        (0..count).filter(|at| at % 3 != 0).count()
+    );
 }

@@ -123,7 +123,12 @@ fn write_keyspaces() -> MemFs {
     batch.put(&events, "1", "zoe");
     batch.delete(&users, "eve");
     database.write(batch, WriteOptions::default()).unwrap();
+    // A full file ends once the next one is prepared.
+    let wal = &database.shared.wal;
+    wal.files.want(wal.files.newest().next());
+    wal.notify_file_job();
     for (number, bytes) in [("2", 1_700), ("3", 20)] {
+        stage.run();
         events.put_one(number, vec![b'e'; bytes]);
     }
     database.close();
@@ -184,6 +189,8 @@ fn a_batch_in_pieces_is_written_as_ever_and_read() {
     batch.put("large", vec![b'l'; 33 << 20]);
     batch.put("small", "second");
     keyspace.write(batch).unwrap();
+    // Without these, the close cannot flush the batch.
+    lock(&database.shared.closing).take();
     database.close();
     let mut check = crc32fast::Hasher::new();
     for path in wal_paths(&disk) {

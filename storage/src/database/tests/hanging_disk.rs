@@ -173,3 +173,21 @@ fn what_is_in_memory_is_read_while_tables_are_written() {
 fn what_is_in_memory_is_read_while_new_tables_join() {
     read_while_the_disk_hangs("MANIFEST");
 }
+
+#[test]
+fn writes_that_wait_for_no_sync_go_on_while_one_hangs() {
+    let hanging = HangingDisk::new();
+    put(&hanging.keyspace, "first", Durability::Always).unwrap();
+    hanging.hang(Call::Sync, ".wal", |keyspace| {
+        // It fails if the database is closed before the disk resumes.
+        let _ = put(keyspace, "synced", Durability::Always);
+    });
+    // Beyond the length of the file.
+    hanging.call_meanwhile(|keyspace| {
+        let soon = Durability::Interval(Duration::from_millis(1));
+        (0..200).try_for_each(|_| {
+            put(keyspace, "soon", soon)?;
+            put(keyspace, "written", Durability::Os)
+        })
+    });
+}

@@ -3,6 +3,7 @@
 
 mod damage;
 mod golden;
+mod readers;
 mod space;
 
 use std::ops::{Deref, Range};

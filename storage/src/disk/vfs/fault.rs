@@ -342,6 +342,14 @@ impl VfsFile for FaultFile {
         self.inner.allocate(length)
     }
 
+    fn announce_reader(&self, generation: u64) -> io::Result<()> {
+        self.inner.announce_reader(generation)
+    }
+
+    fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {
+        self.inner.announced_readers()
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
     }

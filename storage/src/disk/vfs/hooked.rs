@@ -236,6 +236,14 @@ impl<H: Hook> VfsFile for HookedFile<H> {
         self.inner.end_small_writes();
     }
 
+    fn announce_reader(&self, generation: u64) -> io::Result<()> {
+        self.inner.announce_reader(generation)
+    }
+
+    fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {
+        self.inner.announced_readers()
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.after_hook(Call::Inspect).len()
     }

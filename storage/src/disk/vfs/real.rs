@@ -254,6 +254,14 @@ impl VfsFile for RealFile {
         self.set_mapped(None);
     }
 
+    fn announce_reader(&self, generation: u64) -> io::Result<()> {
+        kelp_mapped::announce(&self.file, generation)
+    }
+
+    fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {
+        kelp_mapped::announced(&self.file)
+    }
+
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }

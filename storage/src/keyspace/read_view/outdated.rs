@@ -1,6 +1,6 @@
 //! Views of a database that another process writes.
 //!
-//! That process does not know of these views, so it removes and overwrites what they need. This is
+//! That process may remove and overwrite what these views need. This is
 //! the one place that tells such a failed read from corruption.
 
 use std::io;

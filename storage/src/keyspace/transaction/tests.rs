@@ -198,3 +198,55 @@ proptest! {
         }
     }
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "turns are between threads")]
+fn a_long_transaction_gets_its_turn_beside_a_steady_writer() {
+    use std::sync::mpsc::{RecvTimeoutError, channel};
+    use std::time::Duration;
+
+    let (stage, database) = Stage::opened();
+    let counts = database.keyspace("counts").unwrap();
+    let ((ask, asked), (tell, told)) = (channel(), channel());
+    let mut attempts = 0;
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for () in asked {
+                counts.put_one("key", "steady");
+                tell.send(()).unwrap();
+            }
+        });
+        let long = database.transaction(&[&counts], |transaction| {
+            attempts += 1;
+            stage.clock.advance(Duration::from_mins(1));
+            transaction.get(&counts, "key")?;
+            ask.send(()).unwrap();
+            if attempts <= 3 {
+                told.recv().unwrap();
+            } else {
+                let waited = told.recv_timeout(Duration::from_millis(10));
+                assert_eq!(waited, Err(RecvTimeoutError::Timeout));
+                // Its own thread does not wait.
+                counts.put_one("other", "own");
+            }
+            transaction.insert(&counts, "key", "long")
+        });
+        long.unwrap();
+        drop(ask);
+    });
+    assert_eq!(attempts, 4);
+    assert_eq!(counts.get("key").unwrap().unwrap(), "steady");
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "turns are between threads")]
+fn a_transaction_that_waits_for_a_writer_does_not_block_it_for_ever() {
+    let (_stage, database) = Stage::opened();
+    let counts = database.keyspace("counts").unwrap();
+    let options = TransactionOptions::default().attempts_max(5);
+    let lost = database.transaction_with(&[&counts], options, |transaction| {
+        std::thread::scope(|scope| drop(scope.spawn(|| counts.put_one("key", "other"))));
+        transaction.insert(&counts, "key", "own")
+    });
+    assert!(matches!(lost, Err(StorageError::Conflict)));
+}

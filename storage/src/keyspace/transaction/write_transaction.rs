@@ -2,12 +2,15 @@
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::turns::Turn;
 use super::{Isolation, Transaction};
 use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::StorageError;
+use crate::base::event;
 use crate::entries::key_range::KeyRange;
 use crate::keyspace::Keyspace;
 use crate::keyspace::iter::Iter;
@@ -15,6 +18,9 @@ use crate::log::wal::group_commit::GroupCommit;
 
 /// The default limit on attempts. Each conflict means that another write succeeded.
 pub(super) const ATTEMPTS_MAX: usize = 1_000;
+
+/// So many attempts let other writers go on. Then the transaction takes a turn for as many.
+const ATTEMPTS_PER_TURN: usize = 3;
 
 /// A transaction from [`Database::write_transaction`](crate::Database::write_transaction), or in
 /// the closure of [`Database::transaction`](crate::Database::transaction). Dropping it rolls it back.
@@ -130,9 +136,19 @@ impl TransactionOptions {
         keyspaces: &[&Keyspace],
         mut work: impl FnMut(&mut WriteTransaction) -> Result<T, E>,
     ) -> Result<T, E> {
-        for _ in 0..self.attempts_max.max(1) {
+        let (mut turn, mut longest) = (None, Duration::ZERO);
+        for count in 0..self.attempts_max.max(1) {
+            // A write that began before the claim may cost the first attempt, so a turn has several.
+            if count > 0 && count % ATTEMPTS_PER_TURN == 0 && !event::is_notifying() {
+                drop(turn.take());
+                turn = Some(Turn::take(keyspaces, longest));
+            }
+            let begun = (count > 0).then(|| log.now());
             let mut attempt = self.begin(log, keyspaces)?;
             let result = work(&mut attempt)?;
+            if let Some(begun) = begun {
+                longest = longest.max(log.now().saturating_duration_since(begun));
+            }
             match attempt.commit() {
                 Ok(()) => return Ok(result),
                 Err(StorageError::Conflict) => {}

@@ -26,13 +26,13 @@ impl WalCheck {
     }
 
     fn corrupt(&self, offset: u64, fault: &str) -> ReadError {
-        Corruption::new(&self.file.path, offset, fault).into()
+        Corruption::new(self.file.handle.path(), offset, fault).into()
     }
 
     fn begin(&self) -> Result<Boundary, ReadError> {
-        let read = read_header(&*self.file.file);
+        let read = self.file.handle.get().and_then(|file| read_header(&*file));
         let header = read
-            .map_err(ReadError::io(&self.file.path, 0))?
+            .map_err(ReadError::io(self.file.handle.path(), 0))?
             .map_err(|_| self.corrupt(0, "the file header is damaged"))?;
         if header.number != self.file.number {
             return Err(self.corrupt(0, "the header is that of another file"));
@@ -47,8 +47,8 @@ impl Check for WalCheck {
             Some(boundary) => boundary,
             None => self.begin()?,
         };
-        let io = || ReadError::io(&self.file.path, start.offset);
-        let file = &*self.file.file;
+        let io = || ReadError::io(self.file.handle.path(), start.offset);
+        let file = &*self.file.handle.get().map_err(io())?;
         let scanner = Scanner::new(file, self.file.salt, start.next_sequence);
         let mut scanner = scanner.map_err(io())?;
         scanner.go_to(start);

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use kelp_seams::{Job, Next, Step, mutant};
 
 use super::format::{self, RECORD_HEADER_BYTES};
+use super::handle::FileHandle;
 use super::queue::RecordLocation;
 use super::record::Record;
 use crate::base::codec::index;
 use crate::base::damage::ReadError;
-use crate::base::error::Corruption;
+use crate::base::error::{Corruption, is_no_descriptor};
 use crate::base::ids::Lsn;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::base::sync::{Mutex, lock};
@@ -25,12 +26,11 @@ use crate::log::{LogNumber, LogPosition};
 /// The length of the first file; later ones double. Most databases are small.
 pub(crate) const FIRST_FILE_BYTES: u64 = 1 << 20;
 
-/// An open file of the log.
+/// A live file of the log.
 #[derive(Clone)]
 pub(crate) struct WalFile {
     pub(crate) number: FileNumber,
-    pub(crate) path: PathBuf,
-    pub(crate) file: Arc<dyn VfsFile>,
+    pub(crate) handle: Arc<FileHandle>,
     pub(crate) salt: Salt,
     /// The log position of its first byte.
     pub(crate) start: Lsn,
@@ -70,7 +70,7 @@ pub(crate) struct WalFiles {
     is_mapped: bool,
     open: Mutex<BTreeMap<Lsn, WalFile>>,
     next: Mutex<NextFile>,
-    dead: Mutex<Vec<PathBuf>>,
+    dead: Mutex<Vec<Arc<FileHandle>>>,
     /// Everything before this position is written, though perhaps not synced.
     written: AtomicU64,
     /// Everything before this position is synced.
@@ -151,8 +151,7 @@ impl WalFiles {
     pub(crate) fn add(&self, number: FileNumber, start: Lsn, file: Arc<dyn VfsFile>) {
         let file = WalFile {
             number,
-            path: self.path(number),
-            file,
+            handle: Arc::new(FileHandle::new(&self.vfs, self.path(number), Some(file))),
             salt: Salt::new(self.database, number),
             start,
         };
@@ -165,7 +164,7 @@ impl WalFiles {
         let count = open.len();
         // A file ends where the next one starts; the newest one always stays.
         while open.keys().nth(1).is_some_and(|end| *end <= live_from) {
-            lock(&self.dead).extend(open.pop_first().map(|(_, file)| file.path));
+            lock(&self.dead).extend(open.pop_first().map(|(_, file)| file.handle));
         }
         open.len() < count
     }
@@ -190,20 +189,17 @@ impl WalFiles {
         self.file_bytes.min(FIRST_FILE_BYTES << doublings)
     }
 
-    /// The files with data after `from`. The active one comes with its written length; the others
-    /// are immutable.
-    pub(crate) fn written_files(&self, from: Lsn) -> Vec<(PathBuf, Option<u64>)> {
+    /// The files with data after `from`, with the lengths of their frames. Only the last one grows.
+    pub(crate) fn written_files(&self, from: Lsn) -> Vec<(PathBuf, u64)> {
         let open = lock(&self.open);
-        let written = self.written();
-        let ends = open.keys().skip(1).copied().map(Some).chain([None]);
+        let (written, newest) = (self.written(), open.keys().next_back());
+        let ends = open.keys().skip(1).copied().chain([written]);
         let files = open.iter().zip(ends);
-        let files = files.filter(|(_, end)| end.is_none_or(|end| end > from));
-        let files = files.map(|((start, file), end)| {
-            let grows = end.is_none();
-            let length = grows.then(|| written.0.saturating_sub(start.0));
-            (file.path.clone(), length)
-        });
-        files.collect()
+        let files = files.filter(|((start, _), end)| *end > from || Some(*start) == newest);
+        let entry = |((start, file), end): ((&Lsn, &WalFile), Lsn)| {
+            (file.handle.path().to_owned(), end.0.saturating_sub(start.0))
+        };
+        files.map(entry).collect()
     }
 
     /// The newest file; 0 when there is none.
@@ -211,6 +207,18 @@ impl WalFiles {
         let open = lock(&self.open);
         let newest = open.values().next_back();
         newest.map_or(FileNumber::new(0), |file| file.number)
+    }
+
+    /// Where the newest file begins.
+    pub(crate) fn newest_start(&self) -> Lsn {
+        let open = lock(&self.open);
+        open.keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// How much of the log the next open reads.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        let start = lock(&self.open).keys().next().copied();
+        start.map_or(0, |start| self.written().0.saturating_sub(start.0))
     }
 
     /// The first closed file after `number`, with its length. All but the newest are closed.
@@ -237,6 +245,12 @@ impl WalFiles {
             next.wanted = Some(number);
         }
         !asked
+    }
+
+    /// Whether the file job has a result for file `number`.
+    pub(crate) fn is_prepared(&self, number: FileNumber) -> bool {
+        let next = lock(&self.next);
+        next.failed.is_some() || matches!(&next.ready, Some((had, _)) if *had == number)
     }
 
     /// Takes the file job's result for file `number`.
@@ -280,8 +294,9 @@ impl WalFiles {
         }
         let synced = file.sync_all().and_then(|()| self.sync_name());
         synced.map_err(|error| CreateError {
+            // The directory could not be opened, so its sync has not failed.
+            retryable: is_no_descriptor(&error),
             error,
-            retryable: false,
         })?;
         if self.is_mapped && reserved.is_ok() {
             file.expect_small_writes(length);
@@ -319,12 +334,14 @@ impl WalFiles {
     }
 
     /// Deletes one obsolete file. Returns whether there may be more.
-    fn remove_dead(&self) -> bool {
-        let Some(path) = lock(&self.dead).pop() else {
+    pub(super) fn remove_dead(&self) -> bool {
+        let Some(handle) = lock(&self.dead).pop() else {
             return false;
         };
         // A file that stays is harmless: the next open finds it unneeded and tries again.
-        if let Err(error) = self.vfs.remove(&path) {
+        let (path, is_read) = (handle.path(), Arc::strong_count(&handle) > 1);
+        let kept = if is_read { handle.keep() } else { Ok(()) };
+        if let Err(error) = kept.and_then(|()| self.vfs.remove(path)) {
             tracing::warn!(path = %path.display(), %error, "cannot remove a log file");
         }
         true
@@ -341,7 +358,7 @@ impl NextFile {
 impl Located {
     /// A corruption error at this record.
     fn corruption(&self, fault: &str) -> ReadError {
-        Corruption::new(&self.file.path, self.offset(), fault).into()
+        Corruption::new(self.file.handle.path(), self.offset(), fault).into()
     }
 
     fn offset(&self) -> u64 {
@@ -356,8 +373,11 @@ impl Located {
     ) -> Result<bytes::Bytes, ReadError> {
         let offset = self.offset();
         let mut bytes = vec![0; RECORD_HEADER_BYTES + index(u64::from(self.location.bytes))];
-        let count = read_full(&*self.file.file, &mut bytes, offset)
-            .map_err(ReadError::io(&self.file.path, offset))?;
+        let handle = &self.file.handle;
+        let count = handle
+            .get()
+            .and_then(|file| read_full(&*file, &mut bytes, offset));
+        let count = count.map_err(ReadError::io(handle.path(), offset))?;
         if count < bytes.len() {
             return Err(self.corruption("the file ends inside an entry"));
         }

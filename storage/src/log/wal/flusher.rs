@@ -3,68 +3,71 @@
 //! ```text
 //!   queue has a callback ---> take all -> write -> sync -> [HARDSTATE] -> witness -> callbacks -> again
 //!   idle for 20 ms -------> write unsynced records
-//!   no space -------------> the same bytes at the same place again, 100 ms later
+//!   no space, no descriptor > the same bytes at the same place again, 100 ms later
 //!   any other failure ----> poisoned: every callback fails, nothing is written any more
 //!   damage was found -----> every callback fails, nothing is written any more
 //!   a thread waits itself -> it writes what waits; its callbacks are left to the job
 //! ```
+//!
+//! A sync runs without the writer's lock, see [`shared`].
 
+mod active_file;
 mod closing;
 pub(super) mod group;
-mod witness;
-mod zeroing;
+pub(crate) mod shared;
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step, mutant};
+use kelp_seams::{Clock, Completion, Monotonic, Next, mutant};
 
-use self::witness::witness_offset;
+use self::active_file::{ActiveFile, Witnesses};
+use self::group::Group;
 use super::Wal;
-use super::files::{FIRST_FILE_BYTES, Prepared};
-use super::queue::Status;
-use crate::base::error::{StorageError, file_error, is_no_space};
+use super::files::{CreateError, FIRST_FILE_BYTES, Prepared};
+use super::queue::{Fill, Status};
+use crate::base::error::{StorageError, file_error, is_no_descriptor, is_no_space};
 use crate::base::ids::Lsn;
-use crate::base::sync::{Mutex, lock};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::VfsFile;
 use crate::log::Durable;
 use crate::log::hard_state::HardState;
-use group::Group;
 
 /// Delay after the last group before records without a waiter are written. A shorter one costs more
 /// writes under light load; a longer one loses more data when the process is killed.
 const IDLE_BEFORE_WRITE: Duration = Duration::from_millis(20);
 
-/// How long to wait for space before the same write is tried again.
-const NO_SPACE_RETRY: Duration = Duration::from_millis(100);
-
 /// The one writer of the write-ahead log.
 ///
 /// Invariants:
 /// - Groups are written in the order in which they were taken.
-/// - A group is taken only after the previous one is done.
-pub(crate) struct Writer {
+/// - From the take of a group with a sync until the end of that sync, other groups have only
+///   records: no callback, no sync and no seal.
+struct Writer {
     wal: Arc<Wal>,
     hard_state: Arc<HardState>,
     clock: Arc<dyn Clock>,
-    current: Option<(FileNumber, Arc<dyn VfsFile>)>,
-    /// The durable part of the current file.
-    synced: u64,
-    /// The end of the part of the current file that was prepared for syncs.
-    zeroed: u64,
-    /// Whether the last sync sealed its file, and the next file does not record that yet.
+    active: Option<ActiveFile>,
+    /// The file before `active`, until that has a frame which records its sync.
+    full: Option<ActiveFile>,
+    /// Whether the last sync sealed its file, and the next file is not begun.
     unwitnessed: bool,
-    /// Offset of the witness frame that is the only proof of the last sync, or `u64::MAX`.
-    witness_at: u64,
-    /// The previous file and its final length, until it is truncated.
-    full: Option<(Arc<dyn VfsFile>, u64)>,
     active_at: Monotonic,
     /// The group that waits for a file or for space.
     pending: Option<Group>,
+    /// The file of the group that is written and whose sync has not ended.
+    unsynced_in: Option<FileNumber>,
+    /// That group, until a thread begins its sync.
+    unsynced: Option<Unsynced>,
     /// Callbacks of groups that other threads wrote, for the job to run in order.
     undelivered: Vec<Completion>,
+}
+
+/// A written group that waits for its sync.
+struct Unsynced {
+    group: Group,
+    file: Arc<dyn VfsFile>,
 }
 
 /// The result of trying to write a group.
@@ -74,84 +77,81 @@ enum Outcome {
         io_done: Option<Completion>,
         callbacks: Vec<Completion>,
     },
-    /// To be retried, see [`Failure`].
+    /// Written, and in `Writer::unsynced`.
+    Unsynced,
+    /// To be retried.
     Blocked(WaitsFor),
 }
 
 /// Why nothing can be written now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum WaitsFor {
-    /// The next file is being created.
+    /// The file job is creating the next file and will notify the flusher.
     File,
+    /// The file must end, and an earlier sync has not.
+    Sync,
     /// The disk is full.
     Space,
+    /// The next file cannot be opened, for this reason.
+    Descriptor(io::Error),
 }
 
 enum Failure {
-    /// The file job is creating the next file and will notify the flusher.
-    Busy,
-    NoSpace,
+    Blocked(WaitsFor),
     Broken(io::Error),
 }
 
 impl Writer {
-    pub(crate) fn new(wal: Arc<Wal>, hard_state: Arc<HardState>, clock: Arc<dyn Clock>) -> Self {
+    fn new(wal: Arc<Wal>, hard_state: Arc<HardState>, clock: Arc<dyn Clock>) -> Self {
         let active_at = clock.monotonic();
         Self {
             wal,
             hard_state,
             clock,
-            current: None,
-            synced: 0,
-            zeroed: 0,
-            unwitnessed: false,
-            witness_at: u64::MAX,
+            active: None,
             full: None,
+            unwitnessed: false,
             active_at,
             pending: None,
+            unsynced_in: None,
+            unsynced: None,
             undelivered: Vec::new(),
         }
     }
 
-    fn step(&mut self) -> Step {
-        // Callbacks run in the order of their groups, so these precede those of a new group.
-        if self.has_undelivered() {
-            return Step {
-                next: Next::Again,
-                completions: std::mem::take(&mut self.undelivered),
-            };
+    /// Continues an unfinished group, or else writes the one that `take` gives.
+    fn advance<E>(&mut self, take: impl FnOnce(&Self) -> Result<Group, E>) -> Result<Outcome, E> {
+        if self.unsynced.is_some() {
+            return Ok(Outcome::Unsynced);
         }
         // A blocked group already has its place in the log; nothing may be written behind a gap.
-        let group = match self.pending.take() {
-            Some(group) => group,
-            None => match self.take_due() {
-                Ok(group) => group,
-                Err(next) => return Step::then(next),
-            },
-        };
-        match self.write_group(group) {
-            Outcome::Done { io_done, callbacks } => Step {
-                next: Next::Again,
-                completions: io_done.into_iter().chain(callbacks).collect(),
-            },
-            Outcome::Blocked(WaitsFor::File) => Step::then(Next::Idle),
-            Outcome::Blocked(WaitsFor::Space) => {
-                Step::then(Next::At(self.clock.monotonic() + NO_SPACE_RETRY))
-            }
-        }
+        let group = self.pending.take().map_or_else(|| take(self), Ok)?;
+        Ok(self.write_group(group))
     }
 
-    /// Writes the queued records on a waiting thread, and syncs them if `sync`. Callbacks are left
-    /// for the job, which the caller must notify.
-    pub(super) fn write_inline(&mut self, sync: bool) -> Result<(), WaitsFor> {
-        let group = match self.pending.take() {
-            Some(group) => group,
-            None => match self.take_waiting(sync) {
-                Some(group) => group,
-                None => return Ok(()),
-            },
+    /// Writes the queued records, also during a sync; `None` if there are none. Takes a group with
+    /// a sync only to seal a full file.
+    fn write_unsynced(&mut self) -> Option<Outcome> {
+        if let Some(group) = self.pending.take() {
+            return Some(self.write_group(group));
+        }
+        let mut queue = self.wal.lock();
+        if queue.waiting_bytes() == 0 || !matches!(queue.status, Status::Open) {
+            return None;
+        }
+        queue.note_unsynced_writer();
+        let group = match (queue.fill(&self.wal.files), self.unsynced_in) {
+            (Fill::Open, _) | (Fill::Full, Some(_)) => queue.take_bytes(),
+            (Fill::Overfull, Some(_)) => return Some(Outcome::Blocked(WaitsFor::Sync)),
+            (fill, None) => queue.take(fill),
         };
-        match self.write_group(group) {
+        drop(queue);
+        Some(self.write_group(group))
+    }
+
+    /// Leaves the callbacks of `outcome` to the job.
+    fn leave_callbacks(&mut self, outcome: Outcome) -> Result<(), WaitsFor> {
+        match outcome {
             Outcome::Done { io_done, callbacks } => {
                 if let Some(io_done) = io_done {
                     io_done();
@@ -159,234 +159,239 @@ impl Writer {
                 self.undelivered.extend(callbacks);
                 Ok(())
             }
+            Outcome::Unsynced => Ok(()),
             Outcome::Blocked(waits) => Err(waits),
         }
-    }
-
-    /// Whether the job has callbacks to run.
-    pub(super) fn has_undelivered(&self) -> bool {
-        !self.undelivered.is_empty()
     }
 
     fn write_group(&mut self, mut group: Group) -> Outcome {
         self.wal.counters.disk_wait_began(self.clock.monotonic());
         match self.write(&mut group) {
-            Ok(()) => {
-                let (io_done, callbacks) = self.finish(group);
-                Outcome::Done {
-                    io_done: Some(io_done),
-                    callbacks,
+            Ok(()) => match self.active.as_ref().filter(|_| group.sync) {
+                Some(active) => {
+                    let file = Arc::clone(&active.file);
+                    self.unsynced_in = Some(active.number);
+                    self.unsynced = Some(Unsynced { group, file });
+                    Outcome::Unsynced
                 }
-            }
-            // The disk wait continues while the file job creates the file.
-            Err(Failure::Busy) => {
-                self.pending = Some(group);
-                Outcome::Blocked(WaitsFor::File)
-            }
-            Err(Failure::NoSpace) => {
-                self.wal.counters.disk_wait_ended();
-                self.pending = Some(group);
-                self.wal.counters.set_disk_full(true);
-                Outcome::Blocked(WaitsFor::Space)
-            }
-            Err(Failure::Broken(error)) => Outcome::Done {
-                io_done: None,
-                callbacks: self.fail(group, error),
+                None => self.finish(group),
             },
+            Err(Failure::Blocked(waits)) => {
+                // The disk wait continues while the file job creates the file.
+                if !matches!(waits, WaitsFor::File) && self.unsynced_in.is_none() {
+                    self.wal.counters.disk_wait_ended();
+                }
+                if matches!(waits, WaitsFor::Space) {
+                    self.wal.counters.set_disk_full(true);
+                }
+                self.pending = Some(group);
+                Outcome::Blocked(waits)
+            }
+            Err(Failure::Broken(error)) => self.fail(group, error),
         }
     }
 
     /// Takes a group if one is due, or returns when to check again.
-    fn take_due(&mut self) -> Result<Group, Next> {
+    fn take_due(&self) -> Result<Group, Next> {
         let now = self.clock.monotonic();
         let mut queue = self.wal.lock();
         if !matches!(queue.status, Status::Open) {
             return Err(Next::Idle);
         }
         queue.sync_wanted |= queue.sync_due.is_some_and(|due| due <= now);
-        if queue.is_awaited() {
-            return Ok(queue.take());
+        if !queue.is_awaited() {
+            let waiting = queue.waiting_bytes() > 0;
+            if !waiting && !self.unwitnessed {
+                queue.timer_armed = queue.sync_due.is_some();
+                return Err(queue.sync_due.map_or(Next::Idle, Next::At));
+            }
+            let due = self.active_at + IDLE_BEFORE_WRITE;
+            let due = queue.sync_due.map_or(due, |sync_due| due.min(sync_due));
+            if now < due {
+                queue.timer_armed = true;
+                return Err(Next::At(due));
+            }
+            if !waiting && !queue.file_is_begun() {
+                queue.push_witness();
+            }
         }
-        let waiting = queue.waiting_bytes() > 0;
-        if !waiting && !self.unwitnessed {
-            queue.timer_armed = queue.sync_due.is_some();
-            return Err(queue.sync_due.map_or(Next::Idle, Next::At));
-        }
-        let due = self.active_at + IDLE_BEFORE_WRITE;
-        let due = queue.sync_due.map_or(due, |sync_due| due.min(sync_due));
-        if now < due {
-            queue.timer_armed = true;
-            return Err(Next::At(due));
-        }
-        if !waiting && !queue.file_is_begun() {
-            queue.push_witness();
-        }
-        Ok(queue.take())
+        let fill = queue.fill(&self.wal.files);
+        Ok(queue.take(fill))
+    }
+
+    /// Takes a group with a sync, even an empty one, if the log is open.
+    fn take_for_sync(&self) -> Result<Group, StorageError> {
+        let mut queue = self.wal.lock();
+        queue.status.check()?;
+        queue.sync_wanted = true;
+        let fill = queue.fill(&self.wal.files);
+        Ok(queue.take(fill))
     }
 
     fn write(&mut self, group: &mut Group) -> Result<(), Failure> {
         // An empty group may still need to sync earlier writes.
-        if !group.bytes.is_empty() {
-            self.write_frames(group)?;
-        }
-        if !group.sync {
+        if group.bytes.is_empty() {
             return Ok(());
         }
-        // Before the sync, which so makes the metadata of the zeroed blocks durable too.
-        self.zero_ahead(group)?;
-        self.sync(group)?;
-        if mutant!("late_witness") {
-            return Ok(());
-        }
-        // After the sync, which it proves, and before the callbacks, which rely on that proof.
-        self.write_witness(group)
-    }
-
-    fn write_frames(&mut self, group: &mut Group) -> Result<(), Failure> {
-        let file = self.file(group)?;
-        if self.witness_at < group.end_offset() && !mutant!("late_witness") {
-            // These frames overwrite the witness and may share a sector with the data it covers.
-            self.write_witness(group)?;
-        }
-        group.encode_frames(self.synced);
-        if let Some(header) = &group.new_header {
-            file.write_at(header, 0).map_err(classify)?;
-        }
-        // Syncing memory-mapped writes costs several times as much.
-        let written = if group.sync {
-            file.write_at(&group.bytes, group.offset)
-        } else {
-            file.write_small(&group.bytes, group.offset)
+        self.begin_file(group)?;
+        let active = self.active.as_mut().expect("the file was begun");
+        let is_early = self.unsynced_in.is_some_and(|number| number != group.file);
+        let witnesses = Witnesses {
+            counters: &self.wal.counters,
+            hard_state: &self.hard_state,
         };
-        written.map_err(classify)?;
+        active.write(group, is_early, witnesses).map_err(classify)?;
         self.unwitnessed = false;
-        if group.last_frame_offset() >= witness_offset(self.synced) {
-            // The last frame now serves as a permanent witness.
-            self.witness_at = u64::MAX;
+        if group.sync {
+            active.zero_ahead(group).map_err(classify)?;
         }
-        // Only now does this file record the last sync of the previous one, whose witness can go.
-        self.cut_full_file().map_err(classify)?;
+        if !is_early {
+            // Only now does this file record the last sync of the previous one, whose witness can go.
+            self.cut_full_file().map_err(classify)?;
+        }
+        let (files, counters) = (&self.wal.files, &self.wal.counters);
         // After the write: a thread that waits for the operating system returns when it sees this.
-        self.wal.files.set_written(group.end_lsn());
-        self.wal
-            .counters
-            .wrote(group.bytes.len(), group.frames.len());
-        self.wal.counters.set_disk_full(false);
+        files.set_written(group.end_lsn());
+        counters.wrote(group.bytes.len(), group.frames.len());
+        counters.set_disk_full(false);
         Ok(())
     }
 
-    fn sync(&mut self, group: &Group) -> Result<(), Failure> {
-        let Some((number, file)) = &self.current else {
-            return Ok(());
+    /// Finishes a group after its sync, which has `synced`.
+    fn end_sync(&mut self, group: Group, synced: io::Result<()>) -> Outcome {
+        self.unsynced_in = None;
+        if let Err(error) = self.wal.poison.check() {
+            // A write has failed meanwhile.
+            let (io_done, callbacks) = (None, complete(group.callbacks, Err(error)));
+            return Outcome::Done { io_done, callbacks };
+        }
+        let is_active = self.active.as_ref().map(|file| file.number) == Some(group.file);
+        self.unwitnessed = is_active && group.ends_file();
+        let file = if is_active {
+            &mut self.active
+        } else {
+            &mut self.full
         };
+        let file = file.as_mut().expect("a file stays until it is synced");
+        let witnesses = Witnesses {
+            counters: &self.wal.counters,
+            hard_state: &self.hard_state,
+        };
+        // After the sync, which it proves, and before the callbacks, which rely on that proof.
+        match synced.and_then(|()| file.note_synced(group.end_offset(), witnesses)) {
+            Ok(()) => self.finish(group),
+            Err(error) => self.fail(group, error),
+        }
+    }
+
+    /// Makes the group's file the active one, and creates it if needed.
+    fn begin_file(&mut self, group: &Group) -> Result<(), Failure> {
+        if self.active.as_ref().map(|file| file.number) == Some(group.file) {
+            return Ok(());
+        }
+        let files = &self.wal.files;
+        let file = match files.take_prepared(group.file) {
+            Prepared::Ready(file) => file,
+            Prepared::Busy => return Err(Failure::Blocked(WaitsFor::File)),
+            Prepared::Failed(error) => return Err(Failure::Broken(error)),
+            Prepared::Missing => match files.create(group.file) {
+                Ok(file) => file,
+                Err(CreateError { error, retryable }) if retryable => return Err(classify(error)),
+                Err(CreateError { error, .. }) => return Err(Failure::Broken(error)),
+            },
+        };
+        files.add(group.file, Lsn(group.file_lsn), Arc::clone(&file));
+        // A file that could not be preallocated is still empty.
+        let length = file.len().unwrap_or_default().max(FIRST_FILE_BYTES);
+        self.wal.lock().set_file_length(group.file, length);
+        self.full = self.active.replace(ActiveFile::new(group, file));
+        if let Some(full) = &self.full {
+            full.file.end_small_writes();
+        }
+        Ok(())
+    }
+
+    /// Truncates the witness off a sealed file, once the next file serves as its witness.
+    fn cut_full_file(&mut self) -> io::Result<()> {
+        let full = self.full.take();
+        full.map_or(Ok(()), |full| full.file.set_len(full.synced))
+    }
+
+    fn finish(&mut self, group: Group) -> Outcome {
+        self.active_at = self.clock.monotonic();
+        let (wal, end) = (&self.wal, group.end_lsn());
+        // Older files may go only when the records that make them obsolete are durable.
+        let retired = group.sync && wal.files.retire(group.live_from);
+        if group.ends_early {
+            wal.files.reset_length();
+        }
+        // The next file may have been begun during the sync.
+        let active = self.active.as_ref().map(|file| file.number);
+        let next_file = group.next_file.filter(|next| Some(*next) > active);
+        if next_file.is_some_and(|next| wal.files.want(next)) || retired {
+            wal.notify_file_job();
+        }
+        wal.counters.unqueued(group.waiting_bytes);
+        wal.lock().give_back(group.bytes);
+        // The wait of an earlier group goes on while that is synced.
+        let io_done = self.unsynced_in.is_none().then(|| {
+            let wal = Arc::clone(wal);
+            Box::new(move || {
+                wal.counters.disk_wait_ended();
+                if group.sync {
+                    wal.files.set_durable(end);
+                }
+            }) as Completion
+        });
+        // Do not acknowledge the write if damage was found on this disk.
+        let callbacks = complete(group.callbacks, wal.damage.check());
+        Outcome::Done { io_done, callbacks }
+    }
+
+    /// Poisons the log, and fails `group` and all others that are not finished.
+    fn fail(&mut self, group: Group, error: io::Error) -> Outcome {
+        let path = self.wal.files.path(group.file);
+        tracing::error!(path = %path.display(), %error, "writing the log failed, the database is poisoned");
+        let earlier = self.unsynced.take().map(|unsynced| unsynced.group);
+        let groups = [earlier, Some(group), self.pending.take()];
+        let callbacks = groups
+            .into_iter()
+            .flatten()
+            .flat_map(|group| group.callbacks);
+        let error = file_error("write", &path, error);
+        Outcome::Done {
+            io_done: None,
+            callbacks: end_writing(&self.wal, callbacks.collect(), error),
+        }
+    }
+}
+
+impl Unsynced {
+    /// Syncs the group, and stores its votes. Needs no lock.
+    fn sync(&self, wal: &Wal, hard_state: &HardState, clock: &dyn Clock) -> io::Result<()> {
+        let Self { group, file } = self;
         if mutant!("skip_vote_fsync") && group.votes.is_some() {
             return Ok(());
         }
-        let started = self.clock.monotonic();
+        let started = clock.monotonic();
         let mut synced = file.sync_data();
         if mutant!("retry_fsync") {
             synced = synced.or_else(|_| file.sync_data());
         }
         // Never retried, also on a full disk: the system may have dropped the unwritten pages.
-        synced.map_err(Failure::Broken)?;
-        self.wal
-            .counters
-            .sync_ended(started, self.clock.monotonic());
-        self.synced = self.synced.max(group.end_offset());
-        self.unwitnessed = group.ends_file();
+        synced?;
+        wal.counters.sync_ended(started, clock.monotonic());
         // After the sync: recovery refuses a log that lacks what HARDSTATE records.
-        if let Some(votes) = &group.votes {
-            let stored = self.hard_state.put_votes(votes, *number, self.synced);
-            stored.map_err(Failure::Broken)?;
-        }
-        Ok(())
-    }
-
-    /// The group's file, created if needed.
-    fn file(&mut self, group: &Group) -> Result<Arc<dyn VfsFile>, Failure> {
-        if let Some((number, file)) = &self.current
-            && *number == group.file
-        {
-            return Ok(Arc::clone(file));
-        }
-        let file = match self.wal.files.take_prepared(group.file) {
-            Prepared::Ready(file) => file,
-            Prepared::Busy => return Err(Failure::Busy),
-            Prepared::Failed(error) => return Err(Failure::Broken(error)),
-            Prepared::Missing => self.wal.files.create(group.file).map_err(|failed| {
-                if failed.retryable {
-                    classify(failed.error)
-                } else {
-                    Failure::Broken(failed.error)
-                }
-            })?,
-        };
-        self.wal
-            .files
-            .add(group.file, Lsn(group.file_lsn), Arc::clone(&file));
-        if let Some((_, full)) = self.current.replace((group.file, Arc::clone(&file))) {
-            full.end_small_writes();
-            self.full = Some((full, self.synced));
-        }
-        // A file that could not be preallocated is still empty.
-        let length = file.len().unwrap_or_default().max(FIRST_FILE_BYTES);
-        self.wal.lock().set_file_length(group.file, length);
-        self.synced = 0;
-        self.zeroed = 0;
-        self.witness_at = u64::MAX;
-        Ok(file)
-    }
-
-    /// Returns the completion that records the finished I/O, and the callbacks to run after it.
-    fn finish(&mut self, group: Group) -> (Completion, Vec<Completion>) {
-        self.active_at = self.clock.monotonic();
-        // Older files may go only when the records that make them obsolete are durable.
-        let retired = group.sync && self.wal.files.retire(group.live_from);
-        if group.ends_early {
-            self.wal.files.reset_length();
-        }
-        let wanted = group
-            .next_file
-            .is_some_and(|next| self.wal.files.want(next));
-        if wanted || retired {
-            self.wal.notify_file_job();
-        }
-        self.wal.counters.unqueued(group.waiting_bytes);
-        let Group {
-            bytes, callbacks, ..
-        } = group;
-        self.wal.lock().give_back(bytes);
-        let (wal, end) = (Arc::clone(&self.wal), self.wal.files.written());
-        let io_done = move || {
-            wal.counters.disk_wait_ended();
-            if group.sync {
-                wal.files.set_durable(end);
-            }
-        };
-        // Do not acknowledge the write if damage was found on this disk.
-        let callbacks = complete(callbacks, self.wal.damage.check());
-        (Box::new(io_done), callbacks)
-    }
-
-    fn fail(&mut self, group: Group, error: io::Error) -> Vec<Completion> {
-        let path = self.wal.files.path(group.file);
-        tracing::error!(path = %path.display(), %error, "writing the log failed, the database is poisoned");
-        let error = file_error("write", &path, error);
-        end_writing(&self.wal, group.callbacks, error)
-    }
-
-    /// Takes the queued records if the log is open; with `sync`, even an empty group.
-    fn take_waiting(&self, sync: bool) -> Option<Group> {
-        let mut queue = self.wal.lock();
-        queue.sync_wanted |= sync;
-        let due = queue.is_awaited() || queue.waiting_bytes() > 0;
-        (due && matches!(queue.status, Status::Open)).then(|| queue.take())
+        let put = |votes: &Vec<_>| hard_state.put_votes(votes, group.file, group.end_offset());
+        group.votes.as_ref().map_or(Ok(()), put)
     }
 }
 
 fn classify(error: io::Error) -> Failure {
     if is_no_space(&error) {
-        Failure::NoSpace
+        Failure::Blocked(WaitsFor::Space)
+    } else if is_no_descriptor(&error) {
+        Failure::Blocked(WaitsFor::Descriptor(error))
     } else {
         Failure::Broken(error)
     }
@@ -418,19 +423,4 @@ fn complete(callbacks: Vec<Durable>, result: Result<(), StorageError>) -> Vec<Co
             callback(result.clone());
         }
     })]
-}
-
-/// The flusher job. The writer is shared with waiting threads and the closing thread.
-pub(crate) struct Flusher(pub(crate) Arc<Mutex<Writer>>);
-
-impl Job for Flusher {
-    fn step(&mut self) -> Step {
-        let mut writer = lock(&self.0);
-        let step = writer.step();
-        let wal = Arc::clone(&writer.wal);
-        // Unlock first: a thread that is woken tries to take the writer, and else waits again.
-        drop(writer);
-        wal.moved();
-        step
-    }
 }

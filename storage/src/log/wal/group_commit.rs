@@ -2,7 +2,8 @@
 //!
 //! A waiting thread that finds the writer idle writes the records of all threads, with one write
 //! and at most one sync. This avoids waiting for the flusher's thread to wake up. Callbacks still
-//! run on the flusher, to keep their order.
+//! run on the flusher, to keep their order. A thread that waits only for the operating system leaves
+//! every sync to others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +12,12 @@ use kelp_seams::{Clock, Monotonic};
 
 use super::Wal;
 use super::batch_record::{BatchPlace, EncodedBatch};
-use super::flusher::{WaitsFor, Writer};
+use super::flusher::WaitsFor;
+use super::flusher::shared::SharedWriter;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::guarded_clock::GuardedClock;
 use crate::base::ids::Lsn;
-use crate::base::sync::{Mutex, PoisonError, TryLockError};
 use crate::disk::disk_space::DiskSpace;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::Durable;
@@ -36,7 +37,7 @@ pub(crate) enum WaitLevel {
 /// The write-ahead log as keyspaces use it.
 pub(crate) struct GroupCommit {
     wal: Arc<Wal>,
-    writer: Arc<Mutex<Writer>>,
+    writer: Arc<SharedWriter>,
     clock: Arc<dyn Clock>,
     time: Arc<GuardedClock>,
     space: Arc<DiskSpace>,
@@ -45,7 +46,7 @@ pub(crate) struct GroupCommit {
 impl GroupCommit {
     pub(crate) fn new(
         wal: Arc<Wal>,
-        writer: Arc<Mutex<Writer>>,
+        writer: Arc<SharedWriter>,
         clock: Arc<dyn Clock>,
         time: Arc<GuardedClock>,
         space: Arc<DiskSpace>,
@@ -71,6 +72,23 @@ impl GroupCommit {
     /// Deletes the files that nothing needs any more.
     pub(crate) fn release_files(&self) {
         self.wal.release_files();
+    }
+
+    /// Like `release_files`, but on this thread, and also for a short current file.
+    pub(crate) fn remove_unneeded_files(&self) -> Result<(), StorageError> {
+        if self.wal.lock().end_if_unneeded(true) {
+            // If another thread has the turn, the file stays until the next flush.
+            self.writer.try_sync(|| false);
+        }
+        // A file can be removed only once it has a durable successor.
+        self.sync_queued()?;
+        while self.wal.files.remove_dead() {}
+        Ok(())
+    }
+
+    /// Waits until the files before the newest are synced.
+    pub(crate) fn sync_sealed(&self) -> Result<(), StorageError> {
+        self.wait(self.wal.files.newest_start(), WaitLevel::Synced)
     }
 
     pub(crate) fn now(&self) -> Monotonic {
@@ -179,7 +197,7 @@ impl GroupCommit {
         {
             return Ok(());
         }
-        let mut waiting = self.wal.progress.watch();
+        let mut waiting = self.wal.progress(level).watch();
         while !self.has_reached(end, level) {
             self.wal.lock().status.check()?;
             if !self.write_inline(end, level)? {
@@ -199,29 +217,19 @@ impl GroupCommit {
 
     /// Writes the queued records unless another thread is writing; false if the caller must wait.
     fn write_inline(&self, end: Lsn, level: WaitLevel) -> Result<bool, StorageError> {
-        let mut writer = match self.writer.try_lock() {
-            Ok(writer) => writer,
-            Err(TryLockError::WouldBlock) => return Ok(false),
-            Err(TryLockError::Poisoned(poisoned)) => PoisonError::into_inner(poisoned),
+        let sync = || self.writer.try_sync(|| self.has_reached(end, level));
+        let attempt = match level {
+            WaitLevel::Written => match self.writer.try_write() {
+                Some(Err(WaitsFor::Sync)) => sync(),
+                attempt => attempt,
+            },
+            WaitLevel::Synced => sync(),
         };
-        if self.has_reached(end, level) {
-            // Another thread has just done it; skip the redundant sync. A thread that found the
-            // writer locked meanwhile must try again.
-            drop(writer);
-            self.wal.moved();
-            return Ok(true);
-        }
-        let written = writer.write_inline(level == WaitLevel::Synced);
-        let has_undelivered = writer.has_undelivered();
-        drop(writer);
-        self.wal.moved();
-        if has_undelivered || written == Err(WaitsFor::Space) {
-            self.wal.notify_flusher();
-        }
-        match written {
-            Ok(()) => Ok(true),
-            Err(WaitsFor::File) => Ok(false),
-            Err(WaitsFor::Space) => Err(StorageError::DiskFull { is_visible: true }),
+        match attempt {
+            Some(Ok(())) => Ok(true),
+            None | Some(Err(WaitsFor::File | WaitsFor::Sync)) => Ok(false),
+            Some(Err(WaitsFor::Space)) => Err(StorageError::DiskFull { is_visible: true }),
+            Some(Err(WaitsFor::Descriptor(error))) => Err(error.into()),
         }
     }
 }
@@ -238,9 +246,12 @@ mod tests {
         let database = stage.open().unwrap();
         let keyspace = database.keyspace("test").unwrap();
         let log = keyspace.log().unwrap();
-        let _waiting = log.wal.progress.watch();
-        let before = *log.wal.progress.lock();
-        assert!(log.write_inline(Lsn(0), WaitLevel::Written).unwrap());
-        assert!(*log.wal.progress.lock() > before);
+        for level in [WaitLevel::Written, WaitLevel::Synced] {
+            let progress = log.wal.progress(level);
+            let _waiting = progress.watch();
+            let before = *progress.lock();
+            assert!(log.write_inline(Lsn(0), level).unwrap());
+            assert!(*progress.lock() > before);
+        }
     }
 }

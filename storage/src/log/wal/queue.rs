@@ -4,16 +4,18 @@
 //! because the lengths of earlier buffers are fixed. Only copying happens under the lock; checksums
 //! are computed before it and frame headers after it.
 
+mod take;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use kelp_seams::{Monotonic, mutant};
+use kelp_seams::Monotonic;
 
+pub(super) use self::take::Fill;
 use super::SyncTime;
 use super::batch_record::{BatchPlace, EncodedBatch, pieces};
-use super::files::FIRST_FILE_BYTES;
-use super::flusher::group::{FrameMark, Group};
+use super::flusher::group::FrameMark;
 use super::format::{
     self, FILE_HEADER_BYTES, FRAME_BODY_BYTES_TARGET, FRAME_HEADER_BYTES, FileHeader, FrameKind,
     Predecessor, RECORD_BYTES_MAX, RECORD_HEADER_BYTES, padded,
@@ -91,6 +93,8 @@ pub(crate) struct Queue {
     /// The length of the current file.
     file_length: u64,
     file_end: FileEnd,
+    /// The last file that a thread has written to that waits for no sync.
+    unsynced_writer_in: Option<FileNumber>,
     /// The version of the current file's header.
     version: u16,
     /// The header that the file needs from the next write on.
@@ -142,6 +146,7 @@ impl Queue {
             file_bytes: start.file_bytes,
             file_length: start.file_bytes,
             file_end: FileEnd::WhenFull,
+            unsynced_writer_in: None,
             version: format::FIRST_VERSION,
             new_header: None,
             status: Status::Open,
@@ -174,19 +179,6 @@ impl Queue {
         if self.file == file {
             self.file_length = length.min(self.file_bytes);
         }
-    }
-
-    /// Arranges to seal the current file with the next write if it has no live data and is longer
-    /// than a new one. Returns whether it did.
-    pub(crate) fn end_unneeded_file(&mut self) -> bool {
-        let is_idle = self.offset > 0 && self.waiting_bytes() == 0;
-        let ends = is_idle && self.needed_from().is_none() && self.file_length > FIRST_FILE_BYTES;
-        self.file_end = if ends {
-            FileEnd::Early
-        } else {
-            FileEnd::WhenFull
-        };
-        ends
     }
 
     /// Bytes that wait to be written.
@@ -266,7 +258,7 @@ impl Queue {
 
     /// Whether a sync or a callback waits for the next group.
     pub(crate) fn is_awaited(&self) -> bool {
-        self.sync_wanted || !self.callbacks.is_empty()
+        self.sync_wanted || self.votes_changed || !self.callbacks.is_empty()
     }
 
     /// The position after all queued bytes.
@@ -295,58 +287,6 @@ impl Queue {
         if let Some(position) = self.held.iter().position(|held| *held == from) {
             self.held.swap_remove(position);
         }
-    }
-
-    /// Takes all queued records. If the file is full, seals it and starts the next one.
-    pub(crate) fn take(&mut self) -> Group {
-        let end = self.offset + long(self.bytes.len() + FRAME_HEADER_BYTES);
-        let sealed = self
-            .frames
-            .last()
-            .is_some_and(|frame| frame.kind == FrameKind::Seal);
-        let length = self.file_length.max(self.keyspaces.file_bytes_min());
-        let is_full = end >= length && !self.bytes.is_empty();
-        let ends_early = std::mem::take(&mut self.file_end) == FileEnd::Early && self.offset > 0;
-        let full = (is_full || ends_early) && !sealed;
-        let waiting_bytes = self.waiting_bytes();
-        if full {
-            self.mark_frame(FrameKind::Seal);
-        }
-        let sync_wanted = std::mem::take(&mut self.sync_wanted) && !mutant!("ack_before_fsync");
-        let mut group = Group {
-            file: self.file,
-            salt: self.salt,
-            offset: self.offset,
-            file_lsn: self.file_lsn,
-            has_predecessor: self.predecessor.is_some(),
-            next_sequence: self.next_sequence,
-            waiting_bytes,
-            bytes: std::mem::replace(&mut self.bytes, std::mem::take(&mut self.spare)),
-            frames: std::mem::take(&mut self.frames),
-            callbacks: std::mem::take(&mut self.callbacks),
-            // A seal must be durable before the next file begins.
-            sync: sync_wanted || full,
-            votes: None,
-            live_from: self.live_from(),
-            next_file: None,
-            new_header: self.new_header.take(),
-            ends_early,
-        };
-        if std::mem::take(&mut self.votes_changed) {
-            group.votes = Some(self.votes());
-            group.sync = true;
-        }
-        if group.sync {
-            self.sync_due = None;
-        }
-        self.offset += long(group.bytes.len());
-        self.opening_bytes = 0;
-        let needs_next_file = !ends_early && (full || self.offset * 2 >= self.file_length);
-        group.next_file = needs_next_file.then_some(self.next_file);
-        if full {
-            self.begin_next_file();
-        }
-        group
     }
 
     /// Adds an empty frame to an unwritten file, to witness the previous file's sync. The queue

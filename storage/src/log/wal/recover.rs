@@ -5,33 +5,41 @@
 //! HARDSTATE proves that it was durable; then the log is corrupt. Nothing is changed until
 //! [`Recovery::repair`], and a repair is durable before any later write.
 //!
+//! The newest file may be *early*: begun during the last sync of its predecessor. Then the
+//! predecessor may have the torn tail, and the early file is dropped with it.
+//!
 //! Readable data need not be durable: a killed process leaves unsynced data, and a failed sync
 //! leaves data that no later sync writes. So data in the newest file that is not proven durable is
 //! rewritten and synced before it becomes visible.
 
+mod chain;
 mod repair;
 pub(crate) mod scan;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use kelp_seams::mutant;
 
+use self::chain::{Chain, ListedFiles, path_of};
+use self::scan::{Boundary, Frame, Scanner, Witness, find_witness};
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
 use super::files::WalFile;
-use super::format::{self, FileHeader, Predecessor};
+use super::format::Predecessor;
 use super::queue::RecordLocation;
 use super::record::Record;
-use crate::base::codec::{FormatFault, short};
+use crate::base::codec::short;
 use crate::base::error::{Corruption, OpenError};
 use crate::base::ids::{KeyspaceId, Lsn};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
-use crate::disk::salt::Salt;
 use crate::disk::vfs::Vfs;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::LogNumber;
-use scan::{Boundary, Frame, Scanner, Witness, find_witness, read_header};
+
+/// So many of the newest files stay open: 4 GiB of log by default. Others are opened for each read.
+const KEPT_FILES_MAX: usize = 64;
 
 /// Receives the records of the log in order.
 pub(crate) trait Replay {
@@ -58,24 +66,32 @@ pub(crate) struct Recovery {
     directory: PathBuf,
     /// The chain, oldest first.
     pub(crate) files: Vec<WalFile>,
-    /// The sequence of the next record.
-    pub(crate) next_sequence: u64,
     /// The number of the next file: above all that exist.
     pub(crate) next_file: FileNumber,
-    /// The valid length of the newest file; its seal included when it has one.
-    newest_length: u64,
-    sealed: bool,
-    /// How much of the newest file was durable once, by its own frames and by HARDSTATE.
-    durable_upto: u64,
-    /// Frame boundaries of the newest file, from the last one that its frames prove durable.
-    unwitnessed: VecDeque<Boundary>,
+    newest: FileEnd,
+    /// The end of the file before the newest, if nothing proves it durable.
+    before_early: Option<FileEnd>,
     /// Files without needed data, which `repair` deletes.
     leftovers: Vec<PathBuf>,
 }
 
+/// How a file ends.
+struct FileEnd {
+    /// Its valid length; its seal included when it has one.
+    length: u64,
+    /// The sequence of the next record.
+    next_sequence: u64,
+    /// Why reading stopped; `None` at the seal.
+    fault: Option<&'static str>,
+    /// How much of it was durable once, by its own frames and by HARDSTATE.
+    durable_upto: u64,
+    /// Its frame boundaries, from the last one that its frames prove durable.
+    unwitnessed: VecDeque<Boundary>,
+}
+
 /// Replays all log files in `directory`. `durable` is the durable end recorded in HARDSTATE.
 pub(crate) fn read(
-    vfs: &dyn Vfs,
+    vfs: &Arc<dyn Vfs>,
     directory: &Path,
     database: DatabaseId,
     durable: Option<(FileNumber, u64)>,
@@ -83,39 +99,21 @@ pub(crate) fn read(
 ) -> Result<Recovery, OpenError> {
     let found = ListedFiles::list(vfs, directory, database)?;
     let next_file = found.highest.next();
-    let chain = found.chain()?;
+    let mut chain = found.chain(durable.map(|(number, _)| number))?;
+    let oldest = chain.files.first().map(|(header, _)| *header);
     let mut recovery = Recovery {
         directory: directory.to_owned(),
         files: Vec::new(),
-        next_sequence: 1,
         next_file,
-        newest_length: 0,
-        sealed: true,
-        durable_upto: 0,
-        unwitnessed: VecDeque::new(),
-        leftovers: chain.leftovers,
+        newest: FileEnd::before(oldest.map_or(1, |header| header.first_sequence())),
+        before_early: None,
+        leftovers: std::mem::take(&mut chain.leftovers),
     };
-    let mut start = Lsn(0);
-    for (position, (header, mut file)) in chain.files.iter().cloned().enumerate() {
-        file.start = start;
-        if position == 0 {
-            recovery.next_sequence = header.first_sequence();
-        }
-        let successor = chain
-            .files
-            .get(position + 1)
-            .and_then(|(next, _)| next.predecessor);
-        let end = recovery.read_file(&file, successor, chain.torn_witness, replay)?;
-        start = Lsn(start.0 + end);
-        recovery.files.push(file);
-    }
+    recovery.read_chain(&chain, replay)?;
     recovery.check_durable(durable)?;
     if let Some(missing) = replay.missing() {
-        let oldest = chain
-            .files
-            .first()
-            .and_then(|(header, _)| header.predecessor);
-        let number = oldest.map_or(FileNumber::new(1), |known| known.number);
+        let before = oldest.and_then(|header| header.predecessor);
+        let number = before.map_or(FileNumber::new(1), |known| known.number);
         let path = directory.join(number.wal_name());
         return Err(Corruption::new(path, 0, format!("the file is missing: {missing}")).into());
     }
@@ -135,21 +133,27 @@ fn apply(replay: &mut dyn Replay, payload: &[u8], location: RecordLocation) -> R
     }
 }
 
-impl Recovery {
-    /// Replays one file and returns its valid length.
-    fn read_file(
-        &mut self,
-        file: &WalFile,
-        successor: Option<Predecessor>,
-        torn_witness: Witness,
-        replay: &mut dyn Replay,
-    ) -> Result<u64, OpenError> {
-        let io = || OpenError::io("read", &file.path);
-        let mut scanner = Scanner::new(&*file.file, file.salt, self.next_sequence).map_err(io())?;
-        self.unwitnessed.clear();
-        let mut pieces = Pieces::default();
-        let fault = loop {
-            self.note_boundary(&scanner);
+impl FileEnd {
+    /// The end of all that precedes the record `next_sequence`.
+    fn before(next_sequence: u64) -> Self {
+        Self {
+            length: 0,
+            next_sequence,
+            fault: None,
+            durable_upto: 0,
+            unwitnessed: VecDeque::new(),
+        }
+    }
+
+    /// Replays `file`, which begins with the record `sequence`.
+    fn read(file: &WalFile, sequence: u64, replay: &mut dyn Replay) -> Result<Self, OpenError> {
+        let path = file.handle.path();
+        let io = || OpenError::io("read", path);
+        let opened = file.handle.get().map_err(io())?;
+        let mut scanner = Scanner::new(&*opened, file.salt, sequence).map_err(io())?;
+        let (mut end, mut pieces) = (Self::before(sequence), Pieces::default());
+        end.fault = loop {
+            end.note_boundary(&scanner);
             match scanner.next_frame().map_err(io())? {
                 Frame::Data => {
                     for (offset, payload) in scanner.records() {
@@ -161,33 +165,16 @@ impl Recovery {
                             bytes: short(payload.len()),
                         };
                         let applied = apply(replay, payload, location);
-                        applied.map_err(|fault| Corruption::new(&file.path, offset, fault))?;
+                        applied.map_err(|fault| Corruption::new(path, offset, fault))?;
                     }
                 }
                 Frame::Sealed => break None,
                 Frame::Fault(fault) => break Some(fault),
             }
         };
-        let end = scanner.offset;
-        self.next_sequence = scanner.next_sequence;
-        self.newest_length = end;
-        self.sealed = fault.is_none();
-        self.note_boundary(&scanner);
-        self.durable_upto = scanner.synced_upto;
-        if let Some(known) = successor {
-            let whole = known.length == end && known.last_sequence + 1 == self.next_sequence;
-            if !whole || fault.is_some() {
-                let fault = fault.unwrap_or("the file does not end where its successor says");
-                return Err(Corruption::new(&file.path, end, fault).into());
-            }
-        } else if let Some(fault) = fault {
-            let witness = find_witness(&*file.file, file.salt, end).map_err(io())?;
-            let lost = witness.synced_upto > end || torn_witness.predecessor_durable;
-            if lost && !mutant!("truncate_mid_log") {
-                return Err(Corruption::new(&file.path, end, fault).into());
-            }
-            self.durable_upto = self.durable_upto.max(witness.synced_upto);
-        }
+        end.note_boundary(&scanner);
+        (end.length, end.next_sequence) = (scanner.offset, scanner.next_sequence);
+        end.durable_upto = scanner.synced_upto;
         Ok(end)
     }
 
@@ -206,6 +193,70 @@ impl Recovery {
         }
     }
 
+    /// Why this is not the end that a successor has recorded.
+    fn mismatch(&self, known: Predecessor) -> Option<&'static str> {
+        let is_same = known.length == self.length && known.last_sequence + 1 == self.next_sequence;
+        let other = (!is_same).then_some("the file does not end where its successor says");
+        self.fault.or(other)
+    }
+
+    /// Fails if `file` has lost durable frames. `later` is the evidence of the files after it.
+    fn check_torn(&mut self, file: &WalFile, later: Witness) -> Result<(), OpenError> {
+        let (Some(fault), handle) = (self.fault, &file.handle) else {
+            return Ok(());
+        };
+        let witness = handle
+            .get()
+            .and_then(|own| find_witness(&*own, file.salt, self.length));
+        let witness = witness.map_err(OpenError::io("read", handle.path()))?;
+        let is_lost = witness.synced_upto > self.length || later.predecessor_durable;
+        if is_lost && !mutant!("truncate_mid_log") {
+            return Err(Corruption::new(handle.path(), self.length, fault).into());
+        }
+        self.durable_upto = self.durable_upto.max(witness.synced_upto);
+        Ok(())
+    }
+}
+
+impl Recovery {
+    fn read_chain(&mut self, chain: &Chain, replay: &mut dyn Replay) -> Result<(), OpenError> {
+        for (position, (_, file)) in chain.files.iter().enumerate() {
+            let (start, later) = (self.end(), &chain.files[position + 1..]);
+            let file = WalFile {
+                start,
+                ..file.clone()
+            };
+            if later.len() < KEPT_FILES_MAX {
+                let kept = file.handle.keep();
+                kept.map_err(OpenError::io("open", file.handle.path()))?;
+            }
+            let end = FileEnd::read(&file, self.newest.next_sequence, replay)?;
+            let before = std::mem::replace(&mut self.newest, end);
+            self.files.push(file.clone());
+            let Some((successor, next)) = later.first() else {
+                self.before_early = (chain.is_newest_early && position > 0).then_some(before);
+                return self.newest.check_torn(&file, chain.torn_witness);
+            };
+            let known = successor.predecessor.expect("the chain follows it");
+            match self.newest.mismatch(known) {
+                None => {}
+                Some(_) if later.len() == 1 && chain.is_newest_early => {
+                    self.leftovers.push(path_of(next));
+                    return self.newest.check_torn(&file, Witness::default());
+                }
+                Some(fault) => {
+                    return Err(Corruption::new(path_of(&file), self.newest.length, fault).into());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The sequence of the next record.
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.newest.next_sequence
+    }
+
     /// Checks that the log reaches the durable end recorded in HARDSTATE.
     fn check_durable(&mut self, durable: Option<(FileNumber, u64)>) -> Result<(), OpenError> {
         let Some((number, length)) = durable else {
@@ -219,12 +270,12 @@ impl Recovery {
         if newest < number {
             return Err(Corruption::new(path, 0, "the file is missing").into());
         }
-        if newest == number && self.newest_length < length {
+        if newest == number && self.newest.length < length {
             let fault = format!("the file was durable up to byte {length}");
-            return Err(Corruption::new(path, self.newest_length, fault).into());
+            return Err(Corruption::new(path, self.newest.length, fault).into());
         }
         if newest == number {
-            self.durable_upto = self.durable_upto.max(length);
+            self.newest.durable_upto = self.newest.durable_upto.max(length);
         }
         Ok(())
     }
@@ -234,144 +285,25 @@ impl Recovery {
         let newest = self.files.last()?;
         Some(Predecessor {
             number: newest.number,
-            length: self.newest_length,
-            last_sequence: self.next_sequence - 1,
+            length: self.newest.length,
+            last_sequence: self.newest.next_sequence - 1,
         })
     }
 
     /// The proven durable length of the newest file, if it is non-zero and the file is unsealed.
     pub(crate) fn durable_end(&self) -> Option<(FileNumber, u64)> {
-        let newest = self.files.last().filter(|_| !self.sealed)?;
-        let length = self.durable_upto.min(self.newest_length);
+        let newest = self.files.last().filter(|_| self.newest.fault.is_some())?;
+        let length = self.newest.durable_upto.min(self.newest.length);
         (length > 0).then_some((newest.number, length))
     }
 
     pub(crate) fn newest_length(&self) -> u64 {
-        self.newest_length
+        self.newest.length
     }
 
     /// The position after the last valid frame.
     pub(crate) fn end(&self) -> Lsn {
         let start = self.files.last().map_or(Lsn(0), |file| file.start);
-        Lsn(start.0 + self.newest_length)
-    }
-}
-
-/// The files of the log before they are read.
-struct ListedFiles {
-    directory: PathBuf,
-    highest: FileNumber,
-    headed: BTreeMap<FileNumber, (FileHeader, WalFile)>,
-    /// Files without a valid header, with the evidence from their frames.
-    headless: BTreeMap<FileNumber, (PathBuf, Witness)>,
-}
-
-struct Chain {
-    files: Vec<(FileHeader, WalFile)>,
-    leftovers: Vec<PathBuf>,
-    /// Evidence from frames in files after the chain whose header was lost.
-    torn_witness: Witness,
-}
-
-impl ListedFiles {
-    fn list(vfs: &dyn Vfs, directory: &Path, database: DatabaseId) -> Result<Self, OpenError> {
-        let names = vfs
-            .list(directory)
-            .map_err(OpenError::io("list", directory))?;
-        let mut found = Self {
-            directory: directory.to_owned(),
-            highest: FileNumber::new(0),
-            headed: BTreeMap::new(),
-            headless: BTreeMap::new(),
-        };
-        for number in names
-            .iter()
-            .filter_map(|name| FileNumber::from_wal_name(name))
-        {
-            found.highest = found.highest.max(number);
-            found.add(vfs, number, database)?;
-        }
-        Ok(found)
-    }
-
-    fn add(
-        &mut self,
-        vfs: &dyn Vfs,
-        number: FileNumber,
-        database: DatabaseId,
-    ) -> Result<(), OpenError> {
-        let path = self.directory.join(number.wal_name());
-        let file = vfs.open(&path).map_err(OpenError::io("open", &path))?;
-        let salt = Salt::new(database, number);
-        match read_header(&*file).map_err(OpenError::io("read", &path))? {
-            Ok(header) if header.database != database => {
-                return Err(OpenError::ForeignFile { path });
-            }
-            Ok(header) if header.number != number => {
-                return Err(Corruption::new(path, 0, "the header is that of another file").into());
-            }
-            Ok(header) => {
-                let wal_file = WalFile {
-                    number,
-                    path,
-                    file,
-                    salt,
-                    start: Lsn(0),
-                };
-                self.headed.insert(number, (header, wal_file));
-            }
-            Err(FormatFault::Newer(version)) => {
-                return Err(OpenError::newer_format(path, version, format::VERSION));
-            }
-            Err(FormatFault::Damaged) => {
-                let witness =
-                    find_witness(&*file, salt, 0).map_err(OpenError::io("read", &path))?;
-                self.headless.insert(number, (path, witness));
-            }
-        }
-        Ok(())
-    }
-
-    /// Follows the chain back from the newest file that has a header.
-    fn chain(mut self) -> Result<Chain, OpenError> {
-        for (path, witness) in self.headless.values() {
-            // A header is written with the first frames; once they were durable, so was it.
-            if witness.synced_upto > 0 {
-                return Err(Corruption::new(path, 0, "the file header is damaged").into());
-            }
-        }
-        let mut files = Vec::new();
-        let newest = self.headed.keys().next_back().copied();
-        let mut wanted = newest;
-        while let Some(number) = wanted {
-            let Some((header, file)) = self.headed.remove(&number) else {
-                if let Some((path, _)) = self.headless.get(&number) {
-                    return Err(Corruption::new(path, 0, "the file header is damaged").into());
-                }
-                break;
-            };
-            wanted = header.predecessor.map(|known| known.number);
-            if wanted.is_some_and(|before| before >= number) {
-                return Err(Corruption::new(file.path, 0, "the chain of files is broken").into());
-            }
-            files.push((header, file));
-        }
-        files.reverse();
-        let behind = self.headless.range(newest.unwrap_or(FileNumber::new(0))..);
-        let torn_witness = Witness {
-            synced_upto: 0,
-            predecessor_durable: behind
-                .map(|(_, (_, witness))| witness)
-                .any(|witness| witness.predecessor_durable),
-        };
-        let headed = self.headed.into_values().map(|(_, file)| file.path);
-        let leftovers = headed
-            .chain(self.headless.into_values().map(|(path, _)| path))
-            .collect();
-        Ok(Chain {
-            files,
-            leftovers,
-            torn_witness,
-        })
+        Lsn(start.0 + self.newest.length)
     }
 }

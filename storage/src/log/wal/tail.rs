@@ -13,7 +13,7 @@ use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
 use super::format::{self, FileHeader, Predecessor};
 use super::record::Record;
 use super::recover::scan::{
-    Boundary, Frame, Scanner, Witness, find_near_witness, find_witness, read_header,
+    Boundary, Frame, Scanner, Witness, find_near_witness, find_witness, is_early, read_header,
 };
 use crate::base::codec::FormatFault;
 use crate::base::error::{Corruption, MISSING, OpenError};
@@ -94,6 +94,10 @@ impl WalTail {
         for next in self.later_files(search)?.into_iter().rev() {
             if let Some(current) = &mut self.current {
                 current.read(receiver)?;
+                // A power cut may have torn the file before an early one, which recovery then drops.
+                if current.fault.is_some() && next.is_early()? {
+                    break;
+                }
                 if !current.leads_to(next.header.predecessor)? {
                     return Err(self.replaced());
                 }
@@ -155,12 +159,7 @@ impl WalTail {
             .filter_map(|name| FileNumber::from_wal_name(name));
         let mut numbers: Vec<_> = numbers.filter(is_later).collect();
         numbers.sort_unstable();
-        let mut found = None;
-        while found.is_none()
-            && let Some(number) = numbers.pop()
-        {
-            found = self.open_if_begun(number, search)?;
-        }
+        let mut found = self.last_begun(&mut numbers, search)?;
         let mut chain = Vec::new();
         while let Some(file) = found.take() {
             let before = file.header.predecessor.map(|known| known.number);
@@ -171,10 +170,32 @@ impl WalTail {
             if let Some(number) = before.filter(is_later)
                 && let Some(file) = self.open(number)?
             {
-                found = Some(self.begun(number, file)?);
+                found = match self.begun(number, file) {
+                    // A power cut may also have lost its header.
+                    Err(OpenError::Corruption(_)) if chain.len() == 1 && chain[0].is_early()? => {
+                        numbers.retain(|listed| *listed <= number);
+                        chain.clear();
+                        self.last_begun(&mut numbers, search)?
+                    }
+                    begun => Some(begun?),
+                };
             }
         }
         Ok(chain)
+    }
+
+    /// Takes `numbers` from the end until one is that of a file with a header.
+    fn last_begun(
+        &self,
+        numbers: &mut Vec<FileNumber>,
+        search: Search,
+    ) -> Result<Option<TailFile>, OpenError> {
+        while let Some(number) = numbers.pop() {
+            if let Some(file) = self.open_if_begun(number, search)? {
+                return Ok(Some(file));
+            }
+        }
+        Ok(None)
     }
 
     /// Opens a file that may be only preallocated.
@@ -302,6 +323,10 @@ impl TailFile {
             self.pieces = Pieces::default();
         }
         Ok(records)
+    }
+
+    fn is_early(&self) -> Result<bool, OpenError> {
+        is_early(&*self.file, self.salt).map_err(OpenError::io("read", &self.path))
     }
 
     /// Whether the later file that names `predecessor` continues what was read here.

@@ -78,7 +78,7 @@ impl State {
     fn apply(&mut self, record: Record) -> Result<(), &'static str> {
         match record {
             Record::NextNumber(next) => self.next_number = self.next_number.max(next),
-            Record::Time(time) => self.time = self.time.max(Some(time)),
+            Record::Time(time) => self.time = Some(time),
             Record::NextKeyspace(next) => self.next_keyspace = self.next_keyspace.max(next),
             Record::AddKeyspace { id, name, options } => {
                 return self.add_keyspace(id, name, options);

@@ -15,6 +15,7 @@ use crate::base::error::OpenError;
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
 use crate::tables::manifest::{self, ManifestPosition, Record};
+use crate::tables::stores::Store;
 use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::Version;
 
@@ -30,6 +31,8 @@ pub(crate) struct CatalogTail {
     changed: BTreeSet<KeyspaceId>,
     /// The open tables. They outlast a failed attempt to open their version.
     tables: BTreeMap<KeyspaceId, BTreeMap<FileNumber, Arc<Table>>>,
+    /// The last opened version of each keyspace that has a store.
+    stores: BTreeMap<KeyspaceId, Arc<Version>>,
     /// Stays empty: no table is marked dead here.
     dead_files: Arc<DeadFiles>,
 }
@@ -55,6 +58,7 @@ impl CatalogTail {
             is_doubted: false,
             changed: BTreeSet::new(),
             tables: BTreeMap::new(),
+            stores: BTreeMap::new(),
             dead_files: Arc::default(),
         }
     }
@@ -130,8 +134,19 @@ impl CatalogTail {
         let (Some(keyspace), Some(position)) = (self.state.keyspaces.get(&id), self.position)
         else {
             self.tables.remove(&id);
+            self.stores.remove(&id);
             return Ok(None);
         };
+        let mut parts = self.setup.file_parts(&self.dead_files);
+        parts.damage = None;
+        if let Some(meta) = &keyspace.store {
+            let earlier = self.stores.get(&id).and_then(|version| version.store());
+            let store = Store::follow(parts, meta.clone(), earlier.map(Arc::as_ref))?;
+            let version = Version::of_store(id, keyspace.options, keyspace.last_sequence, store);
+            let version = Arc::new(version);
+            self.stores.insert(id, Arc::clone(&version));
+            return Ok(Some((Arc::clone(&keyspace.name), version)));
+        }
         let tables = self.tables.entry(id).or_default();
         tables.retain(|number, _| keyspace.tables.contains_key(number));
         let mut table = |meta: &TableMeta| {
@@ -144,8 +159,6 @@ impl CatalogTail {
             Ok(table)
         };
         let manifest = self.setup.directory.join(position.number.manifest_name());
-        let mut parts = self.setup.file_parts(&self.dead_files);
-        parts.damage = None;
         let version = open_keyspace(parts, &manifest, id, keyspace, &mut table)?;
         Ok(Some((Arc::clone(&keyspace.name), version)))
     }

@@ -14,6 +14,7 @@ use crate::base::codec::{FormatFault, decode_sealed, index, long, seal};
 use crate::base::damage::{ReadError, Suspect};
 use crate::base::error::{Corruption, MISSING, OpenError, StorageError};
 use crate::base::kind::KeyspaceKind;
+use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::base::sync::{Mutex, lock};
 use crate::disk::file_number::FileNumber;
 use crate::disk::quarantine::DamageWatch;
@@ -82,6 +83,12 @@ pub(crate) struct StoreFile {
     salt: u64,
     /// The count of pins of each generation that has any.
     pins: Mutex<BTreeMap<u64, usize>>,
+    /// The generations that other processes read, as of the last [`Self::look_for_readers`].
+    foreign_pins: Mutex<Vec<Range<u64>>>,
+    /// The key of its open file.
+    handle_id: TableId,
+    /// Whether it was cut below the length of an earlier state.
+    has_shrunk: AtomicBool,
     /// Set when no later version will need the file: its length.
     dead: OnceLock<u64>,
 }
@@ -100,11 +107,46 @@ impl StoreFile {
             id: TableId::new(birth),
             salt: xxh3_64(&header(kind, birth)),
             pins: Mutex::default(),
+            foreign_pins: Mutex::default(),
+            handle_id: TableId::new(birth),
+            has_shrunk: AtomicBool::new(false),
             dead: OnceLock::new(),
             parts,
             kind,
             birth,
         }
+    }
+
+    /// The file of another process, which keeps `generation` whole while this one has it open.
+    pub(crate) fn announced(mut self, generation: u64) -> Result<Self, ReadError> {
+        // An announcement lasts as long as its open file, so each state has one of its own.
+        self.handle_id = self.id.stamped(generation);
+        if let Err(error) = self.handle()?.announce_reader(generation) {
+            let path = self.path.display();
+            tracing::warn!(%path, %error, "the writer cannot be told of this reader");
+        }
+        Ok(self)
+    }
+
+    /// Finds the generations that other processes read, or forgets them unless `are_kept`.
+    pub(crate) fn look_for_readers(&self, are_kept: bool) -> Result<(), ReadError> {
+        let found = if are_kept {
+            // A file system without locks has no announcements either.
+            self.handle()?.announced_readers().unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        *lock(&self.foreign_pins) = found;
+        Ok(())
+    }
+
+    pub(super) fn note_shrunk(&self) {
+        self.has_shrunk.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether the free pages at the end of an earlier state may be cut off.
+    pub(crate) fn has_shrunk(&self) -> bool {
+        self.has_shrunk.load(Ordering::SeqCst)
     }
 
     /// Creates the file with its header, and returns it for writing. Nothing is synced.
@@ -252,7 +294,11 @@ impl StoreFile {
     /// Whether a state of one of `generations` is alive. Space that was written in generation `a`
     /// and freed in generation `b` can be reused when `a..b` is not pinned.
     pub(crate) fn is_pinned(&self, generations: Range<u64>) -> bool {
-        !generations.is_empty() && lock(&self.pins).range(generations).next().is_some()
+        let meets =
+            |read: &Range<u64>| read.start < generations.end && generations.start < read.end;
+        !generations.is_empty()
+            && (lock(&self.foreign_pins).iter().any(meets)
+                || lock(&self.pins).range(generations).next().is_some())
     }
 
     /// Marks the file obsolete: it is removed after the last reference is dropped.
@@ -269,7 +315,7 @@ impl StoreFile {
     /// The file, open for reading. The database bounds the count of open files.
     fn handle(&self) -> Result<Arc<dyn VfsFile>, ReadError> {
         let opened = match self.parts.cache.files() {
-            Some(files) => files.get(self.id, &self.path),
+            Some(files) => files.get(self.handle_id, &self.path),
             None => self.parts.vfs.open_to_read(&self.path),
         };
         opened.map_err(|error| match error.kind() {
@@ -282,7 +328,7 @@ impl StoreFile {
 impl Drop for StoreFile {
     fn drop(&mut self) {
         if let Some(files) = self.parts.cache.files() {
-            files.remove(self.id);
+            files.remove(self.handle_id);
         }
         if let Some(bytes) = self.dead.take() {
             self.parts

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Only the records and the map are stored. The map says which slots are live, so there are no
-//! tombstones, and [`open`] builds the index from the live records.
+//! tombstones, and the index is built from the live records when it is first needed.
 //!
 //! An update fills the free slots of an extent by writing a copy of the extent to free pages. The
 //! copy keeps the number, so the index entries of its other records stay valid. No page that a
@@ -15,6 +15,7 @@
 
 mod extent;
 mod index;
+mod lazy_index;
 mod map;
 mod output;
 mod record;
@@ -26,20 +27,22 @@ mod tests;
 mod update;
 mod walk;
 
+use std::any::Any;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::{CachedValue, Pin, Root, State, StoreCursor, StoreFile, Update};
+use super::{CachedValue, Pin, Root, Shrunk, State, StoreCursor, StoreFile, Update};
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
+use crate::base::error::StorageError;
 use crate::disk::check::Check;
 use crate::disk::vfs::VfsFile;
 use crate::entries::batch::Change;
 use crate::entries::key_hash::HashedKey;
 use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeSet;
-use extent::{Address, Extent};
 use index::Index;
+use lazy_index::LazyIndex;
 use map::Map;
 use space::Space;
 use update::HashUpdate;
@@ -47,7 +50,7 @@ use walk::{HashCheck, HashCursor};
 
 pub(crate) use walk::salvage;
 
-/// Reads and verifies all live records, and builds the index. Reports no damage.
+/// Reads the map. The first lookup or update builds the index. Reports no damage.
 pub(crate) fn open(file: Arc<StoreFile>, root: Root) -> Result<Arc<dyn State>, ReadError> {
     Ok(Arc::new(HashState::open(file, root, Index::new())?))
 }
@@ -60,7 +63,7 @@ pub(crate) fn open(file: Arc<StoreFile>, root: Root) -> Result<Arc<dyn State>, R
 struct HashState {
     file: Arc<StoreFile>,
     root: Root,
-    index: Index,
+    index: LazyIndex,
     map: Map,
     space: Space,
     _pin: Pin,
@@ -68,38 +71,24 @@ struct HashState {
 
 impl HashState {
     /// `index` is empty.
-    fn open(file: Arc<StoreFile>, root: Root, mut index: Index) -> Result<Self, ReadError> {
+    fn open(file: Arc<StoreFile>, root: Root, index: Index) -> Result<Self, ReadError> {
         let pin = file.pin(root.generation);
         let (map, claims) = map::load(&file, &root)?;
         if map.live_count() != root.entries {
             return Err(file.corruption(0, "the map and the manifest count different entries"));
         }
-        index.reserve(root.entries);
-        let mut extents: Vec<_> = map.extents().collect();
-        extents.sort_unstable_by_key(|(_, extent)| extent.offset);
-        for (number, extent) in extents {
-            let bytes = file.read_once(extent.offset, extent.bytes())?;
-            for slot in extent.live_slots() {
-                let key = extent.record_in(&file, &bytes, slot)?.key;
-                let hash = HashedKey::new(key).hash;
-                for other in index.candidates(hash) {
-                    if has_key(&file, map.extent(other.extent), other.slot, key)? {
-                        let offset = extent.slot_offset(slot);
-                        return Err(file.corruption(offset, "a key has two live records"));
-                    }
-                }
-                index.insert(hash, Address::new(number, slot));
-            }
-            extent.cache(&file, bytes);
-        }
         Ok(Self {
             space: claims.into_space(root.generation),
+            index: LazyIndex::new(index, &map),
             file,
             root,
-            index,
             map,
             _pin: pin,
         })
+    }
+
+    fn index(&self) -> Result<&Index, ReadError> {
+        self.index.get_or_build(&self.file, &self.map)
     }
 }
 
@@ -109,7 +98,7 @@ impl State for HashState {
     }
 
     fn get(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError> {
-        for address in self.index.candidates(key.hash) {
+        for address in self.index()?.candidates(key.hash) {
             let extent = self.map.extent(address.extent);
             let found = match extent.get_cached(&self.file, address.slot, key.bytes) {
                 CachedValue::Known(found) => found,
@@ -123,7 +112,10 @@ impl State for HashState {
     }
 
     fn get_cached(&self, key: HashedKey<'_>) -> CachedValue {
-        for address in self.index.candidates(key.hash) {
+        let Some(index) = self.index.get() else {
+            return CachedValue::NeedsDisk;
+        };
+        for address in index.candidates(key.hash) {
             let extent = self.map.extent(address.extent);
             match extent.get_cached(&self.file, address.slot, key.bytes) {
                 CachedValue::Known(None) => {}
@@ -144,15 +136,21 @@ impl State for HashState {
         Box::new(HashUpdate::new(self, output))
     }
 
+    fn shrink(
+        self: Arc<Self>,
+        output: Arc<dyn VfsFile>,
+        growth_bytes: u64,
+    ) -> Result<Shrunk, StorageError> {
+        Box::new(HashUpdate::new(self, output)).shrink(growth_bytes)
+    }
+
+    fn inherit(&self, earlier: &dyn State) {
+        if let Some(earlier) = (earlier as &dyn Any).downcast_ref::<Self>() {
+            self.index.inherit(&earlier.index, &earlier.map);
+        }
+    }
+
     fn check(self: Arc<Self>) -> Box<dyn Check> {
         Box::new(HashCheck::new(self))
     }
-}
-
-/// Whether the record in `slot` has `key`. Reports no damage.
-fn has_key(file: &StoreFile, extent: &Extent, slot: usize, key: &[u8]) -> Result<bool, ReadError> {
-    let offset = extent.slot_offset(slot);
-    let bytes = file.read_once(offset, extent.slot_bytes)?;
-    let record = extent.record(&bytes, slot);
-    Ok(record.map_err(|fault| file.corruption(offset, fault))?.key == key)
 }

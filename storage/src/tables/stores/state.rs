@@ -1,5 +1,6 @@
 //! What each kind of store implements.
 
+use std::any::Any;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ pub(crate) const DETAIL_BYTES_MAX: usize = 256;
 
 /// The contents of a store after one update. It never changes, and holds a [`Pin`](super::Pin) of
 /// its generation. It has no tombstones, and does not look at expiry times.
-pub(crate) trait State: Send + Sync {
+pub(crate) trait State: Any + Send + Sync {
     fn root(&self) -> &Root;
 
     /// The entry of `key`. May read the disk.
@@ -41,8 +42,26 @@ pub(crate) trait State: Send + Sync {
     /// result may be dropped at any point; the next update then begins from this state again.
     fn update(self: Arc<Self>, output: Arc<dyn VfsFile>, deleted: RangeSet) -> Box<dyn Update>;
 
+    /// An update that changes no entry. It moves some from the end of the file to free space, and
+    /// gives up the free space at the end. To pack entries first, it may add `growth_bytes`.
+    fn shrink(
+        self: Arc<Self>,
+        output: Arc<dyn VfsFile>,
+        growth_bytes: u64,
+    ) -> Result<Shrunk, StorageError>;
+
+    /// Takes over what `earlier`, a state of the same file, has built in memory.
+    fn inherit(&self, _earlier: &dyn State) {}
+
     /// Verifies every byte that this state needs, bypassing the cache. Does not report damage.
     fn check(self: Arc<Self>) -> Box<dyn Check>;
+}
+
+/// The result of [`State::shrink`].
+pub(crate) struct Shrunk {
+    pub(crate) state: Arc<dyn State>,
+    /// Whether it has freed space within the file, which a further call can use.
+    pub(crate) has_packed: bool,
 }
 
 /// Builds the next state. It writes as it goes, so its memory does not grow with the values.
@@ -68,8 +87,8 @@ pub(crate) trait StoreCursor: Send + Sync {
 pub(crate) struct Root {
     /// The count of updates since the file was created.
     pub(crate) generation: u64,
-    /// The state needs nothing from this offset on. It never decreases, and the file is at least
-    /// this long.
+    /// The state needs nothing from this offset on. Only [`State::shrink`] lowers it. The file is
+    /// at least this long while this is the newest state.
     pub(crate) file_bytes: u64,
     /// About how long a new file with the same entries would be.
     pub(crate) used_bytes: u64,

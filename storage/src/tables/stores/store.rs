@@ -11,7 +11,7 @@ use super::{
 };
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
-use crate::base::error::OpenError;
+use crate::base::error::{OpenError, StorageError};
 use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::disk::check::Check;
 use crate::entries::batch::Change;
@@ -24,6 +24,9 @@ const SPARSE_FACTOR: u64 = 3;
 
 /// Less free space than this is not worth a new file.
 const SPARSE_BYTES_MIN: u64 = 256 << 10;
+
+/// A store without the disk space for a copy shrinks in place when 1/N of its file is free.
+const SHRINK_DIVISOR: u64 = 8;
 
 /// A store is rewritten when 1/N of it has expired, which writes each byte at most N times more.
 const EXPIRED_DIVISOR: u64 = 4;
@@ -51,6 +54,23 @@ impl Store {
         let file = Arc::new(StoreFile::new(parts, meta.kind, meta.birth));
         file.check_header(meta.root.file_bytes)?;
         let state = open_state(&file, meta.root.clone())?;
+        Ok(Self::new(meta, file, state))
+    }
+
+    /// Like `open`, for a store that another process writes. `earlier` is the state that this one
+    /// has read before.
+    pub(crate) fn follow(
+        parts: FileParts,
+        meta: StoreMeta,
+        earlier: Option<&Self>,
+    ) -> Result<Self, OpenError> {
+        let file = StoreFile::new(parts, meta.kind, meta.birth);
+        let file = Arc::new(file.announced(meta.root.generation)?);
+        file.check_header(meta.root.file_bytes)?;
+        let state = open_state(&file, meta.root.clone())?;
+        if let Some(earlier) = earlier.filter(|earlier| earlier.meta.birth == meta.birth) {
+            state.inherit(&*earlier.state);
+        }
         Ok(Self::new(meta, file, state))
     }
 
@@ -131,6 +151,11 @@ impl Store {
         self.file.is_pinned(0..self.meta.root.generation)
     }
 
+    /// Whether an update has replaced this state, or is about to.
+    pub(crate) fn has_newer_state(&self) -> bool {
+        self.file.is_pinned(self.meta.root.generation + 1..u64::MAX)
+    }
+
     /// Whether a rewrite, a clear or a drop has replaced the file.
     pub(crate) fn is_dead(&self) -> bool {
         self.file.is_dead()
@@ -145,6 +170,29 @@ impl Store {
     pub(crate) fn free_bytes(&self) -> u64 {
         let root = &self.meta.root;
         root.file_bytes.saturating_sub(root.used_bytes)
+    }
+
+    /// Whether moving the data to the start of the file would free much disk space.
+    pub(crate) fn is_worth_shrinking(&self) -> bool {
+        let bytes_min = (self.meta.root.file_bytes / SHRINK_DIVISOR).max(SPARSE_BYTES_MIN);
+        self.free_bytes() >= bytes_min
+    }
+
+    /// Writes and syncs the state of [`State::shrink`], and returns whether that has made progress.
+    /// The rules of [`StoreWriter::update`](super::StoreWriter::update) apply.
+    pub(crate) fn shrink(&self, growth_bytes: u64) -> Result<(Self, bool), StorageError> {
+        let output = self.file.open_to_write()?;
+        self.file.note_shrunk();
+        let shrunk = Arc::clone(&self.state).shrink(Arc::clone(&output), growth_bytes)?;
+        let synced = output.sync_data();
+        synced.map_err(|error| StorageError::from(error).at("sync", self.file.path()))?;
+        let meta = StoreMeta {
+            root: shrunk.state.root().clone(),
+            ..self.meta.clone()
+        };
+        let has_progress = shrunk.has_packed || meta.root.file_bytes < self.meta.root.file_bytes;
+        let store = Self::new(meta, Arc::clone(&self.file), shrunk.state);
+        Ok((store, has_progress))
     }
 
     /// Whether a copy of the values that have not expired by `now` would free much disk space.

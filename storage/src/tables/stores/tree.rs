@@ -33,9 +33,10 @@ use self::node::{Node, Value};
 pub(crate) use self::salvage::salvage;
 use self::space::FreeSpace;
 use self::update::TreeUpdate;
-use super::{CachedValue, Pin, Root, State, StoreCursor, StoreFile, Update};
+use super::{CachedValue, Pin, Root, Shrunk, State, StoreCursor, StoreFile, Update};
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
+use crate::base::error::StorageError;
 use crate::base::sync::atomic::{AtomicUsize, Ordering};
 use crate::base::sync::{Mutex, PoisonError};
 use crate::disk::check::Check;
@@ -104,6 +105,13 @@ impl State for Tree {
 
     fn update(self: Arc<Self>, output: Arc<dyn VfsFile>, deleted: RangeSet) -> Box<dyn Update> {
         Box::new(TreeUpdate::new(self, output, deleted))
+    }
+
+    fn shrink(self: Arc<Self>, output: Arc<dyn VfsFile>, _: u64) -> Result<Shrunk, StorageError> {
+        Ok(Shrunk {
+            state: Arc::new(update::shrink(&self, output)?),
+            has_packed: false,
+        })
     }
 
     fn check(self: Arc<Self>) -> Box<dyn Check> {

@@ -63,6 +63,12 @@ impl StoreWriter {
         self.update.apply(key, kind, value)
     }
 
+    /// Syncs what is written so far, so that `finish` has little to sync.
+    pub(crate) fn sync(&self) -> Result<(), StorageError> {
+        let synced = self.output.sync_data();
+        synced.map_err(|error| StorageError::from(error).at("sync", self.file.path()))
+    }
+
     /// Makes the new state durable.
     pub(crate) fn finish(self) -> Result<Store, StorageError> {
         let (file, state) = (self.file, self.update.finish()?);

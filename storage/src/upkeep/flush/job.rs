@@ -44,18 +44,34 @@ pub(crate) struct FlushParts {
     pub(crate) helpers: Helpers,
 }
 
+impl FlushParts {
+    /// The same for flushes on one thread.
+    pub(crate) fn without_helpers(&self) -> Self {
+        Self {
+            catalog: Arc::clone(&self.catalog),
+            wal: Arc::clone(&self.wal),
+            clock: Arc::clone(&self.clock),
+            compaction: self.compaction.clone(),
+            helpers: Helpers::default(),
+            ..*self
+        }
+    }
+}
+
 /// Flushes and installs, and frees memtables.
 pub(crate) struct FlushJob {
     parts: FlushParts,
     control: Arc<FlushControl>,
     work: Work,
+    /// It runs beside the work for other keyspaces.
+    rewrite: Option<Box<Rewrite>>,
     /// The pause after the next failure.
     back_off: Duration,
     /// The log has failed, so no flush can commit any more.
     log_failed: bool,
     /// A flush has failed in this step.
     has_failed: bool,
-    /// Whether the last work was a rewrite. Rewrites take turns with flushes.
+    /// Whether a rewrite has just ended. A flush comes before the next one.
     has_rewritten: bool,
     schedule: Schedule,
 }
@@ -64,7 +80,6 @@ enum Work {
     None,
     Flush(Box<Flush>),
     Install(Box<Install>),
-    Rewrite(Box<Rewrite>),
     BackOff(Monotonic),
 }
 
@@ -75,6 +90,11 @@ impl Job for FlushJob {
         }
         let mut completions = Vec::new();
         let mut next = self.advance(&mut completions);
+        if let Some(rewrite) = self.rewrite.take() {
+            self.rewrite = rewrite.step(&self.parts.catalog, &mut completions);
+            self.has_rewritten = self.rewrite.is_none();
+            next = Next::Again;
+        }
         if self.control.reclaimer().free_one() {
             next = Next::Again;
         }
@@ -94,6 +114,7 @@ impl FlushJob {
             parts,
             control,
             work: Work::None,
+            rewrite: None,
             back_off: BACK_OFF_MIN,
             log_failed: false,
             has_failed: false,
@@ -137,11 +158,6 @@ impl FlushJob {
         match std::mem::replace(&mut self.work, Work::None) {
             Work::Flush(flush) => self.flush(flush, completions),
             Work::Install(install) => self.install(install, completions),
-            Work::Rewrite(rewrite) => {
-                let rest = rewrite.step(&self.parts.catalog, completions);
-                self.work = rest.map_or(Work::None, Work::Rewrite);
-                Next::Again
-            }
             Work::BackOff(until) if self.parts.clock.monotonic() < until => {
                 if self.begin_install() {
                     return Next::Again;
@@ -167,7 +183,8 @@ impl FlushJob {
             return Next::Idle;
         }
         self.schedule.update(&self.parts, &self.control);
-        let Some(keyspace) = self.schedule.next_ready() else {
+        let rewritten = self.rewrite.as_ref().map(|own| own.keyspace().handle_id());
+        let Some(keyspace) = self.schedule.next_ready(rewritten) else {
             if self.begin_rewrite(completions) {
                 return Next::Again;
             }
@@ -182,11 +199,13 @@ impl FlushJob {
 
     /// Returns whether a rewrite was asked for, even if it has nothing to do.
     fn begin_rewrite(&mut self, completions: &mut Vec<Completion>) -> bool {
+        if self.rewrite.is_some() {
+            return false;
+        }
         let Some(keyspace) = self.control.notices().rewrites.pop() else {
             return false;
         };
-        let rewrite = Rewrite::begin(keyspace, &self.parts.catalog, completions);
-        self.work = rewrite.map_or(Work::None, Work::Rewrite);
+        self.rewrite = Rewrite::begin(keyspace, &self.parts.catalog, completions);
         self.has_rewritten = true;
         true
     }
@@ -258,6 +277,7 @@ impl FlushJob {
                 if keyspace.is_logged() {
                     self.parts.wal.release_files();
                 }
+                self.free_space_within(&keyspace);
                 completions.extend(keyspace.take_flush_waiters());
                 completions.extend(self.control.events().notifier(|| Event::Flushed {
                     keyspace: keyspace.name().to_owned(),
@@ -273,6 +293,15 @@ impl FlushJob {
             }
             Ok(None) => Next::Again,
             Err(error) => self.pause(&keyspace, &error),
+        }
+    }
+
+    /// Asks for a rewrite of the store of `keyspace` if a full disk needs its free space.
+    fn free_space_within(&self, keyspace: &Keyspace) {
+        let sources = keyspace.sources();
+        let store = sources.version().store();
+        if store.is_some_and(|store| Rewrite::frees_short_disk(store, &self.parts.catalog)) {
+            keyspace.want_rewrite();
         }
     }
 

@@ -73,9 +73,10 @@ impl Schedule {
         }
     }
 
-    /// The next keyspace in turn that has frozen memtables.
-    pub(super) fn next_ready(&mut self) -> Option<Keyspace> {
-        let id = self.flushes.next(&self.ready)?;
+    /// The next keyspace in turn that has frozen memtables, and is not `busy`.
+    pub(super) fn next_ready(&mut self, busy: Option<HandleId>) -> Option<Keyspace> {
+        let mut in_turn = (0..2).filter_map(|_| self.flushes.next(&self.ready));
+        let id = in_turn.find(|id| Some(*id) != busy)?;
         self.ready.get(&id).cloned()
     }
 

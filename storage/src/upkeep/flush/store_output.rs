@@ -62,6 +62,19 @@ impl StoreOutput {
         self.writer.insert(writer).apply(key, kind, value)
     }
 
+    /// Syncs what is written so far.
+    pub(super) fn sync(&self) -> Result<(), StorageError> {
+        self.writer.as_ref().map_or(Ok(()), StoreWriter::sync)
+    }
+
+    /// Instead of entries and `finish`: see [`Store::shrink`].
+    pub(super) fn shrink(&mut self) -> Result<(Store, bool), StorageError> {
+        let base = Arc::clone(self.base.as_ref().expect("only an existing store shrinks"));
+        self.prepare_update(&base)?;
+        self.may_have_grown = true;
+        base.shrink(self.catalog.space().merge_bytes_max(0) / 2)
+    }
+
     /// Makes the new state, and the name of a new file, durable.
     pub(super) fn finish(&mut self) -> Result<Store, StorageError> {
         let writer = self.writer.take().map_or_else(|| self.begin(), Ok)?;
@@ -101,8 +114,7 @@ impl StoreOutput {
 
     fn begin(&mut self) -> Result<StoreWriter, StorageError> {
         if let Some(base) = &self.base {
-            // The update overwrites the state of a failed edit, which a crash could bring back.
-            self.catalog.settle()?;
+            self.prepare_update(base)?;
             self.entries_left = self.entries_max(base)?;
             self.may_have_grown = true;
             return StoreWriter::update(base, std::mem::take(&mut self.deleted));
@@ -111,6 +123,14 @@ impl StoreOutput {
         // Record the number first: a failed create may still leave a file.
         self.created = Some(file.number());
         StoreWriter::create(file)
+    }
+
+    fn prepare_update(&self, base: &Store) -> Result<(), StorageError> {
+        // The update overwrites the state of a failed edit, which a crash could bring back.
+        self.catalog.settle()?;
+        // Another process must not be able to fill the disk.
+        let are_kept = !self.catalog.space().is_scarce();
+        Ok(base.file().look_for_readers(are_kept)?)
     }
 
     /// How many entries an update of `base` may have.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::base::damage::ReadError;
-use crate::disk::check::{Check, CheckStep};
+use crate::disk::check::{Check, CheckStep, Hindrance};
 use crate::disk::disk_space::DiskSpace;
 use crate::tables::stores::Store;
 
@@ -26,15 +26,16 @@ impl StoreCheck {
 
 impl Check for StoreCheck {
     fn step(&mut self, bytes_max: usize) -> Result<CheckStep, ReadError> {
-        if self.store.is_dead() || self.space.is_short() {
-            let path = self.store.file().path().display();
-            tracing::info!(%path, "a store is not scrubbed to its end, to free disk space");
-            return Ok(CheckStep {
-                bytes: 0,
-                is_done: true,
-            });
-        }
         self.check.step(bytes_max)
+    }
+
+    fn holds_needed_space(&self) -> Option<Hindrance> {
+        if self.store.is_dead() {
+            return Some(Hindrance::Dead);
+        }
+        let is_outdated = self.store.has_newer_state();
+        (is_outdated && (self.space.is_short() || self.space.is_nearly_short()))
+            .then_some(Hindrance::Outdated)
     }
 
     fn restart(&mut self) {

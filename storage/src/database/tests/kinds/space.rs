@@ -260,11 +260,15 @@ fn a_rewrite_that_would_fit_does_not_take_the_disk_space_of_the_log() {
     for kind in KINDS {
         let fixture = large(MemFs::with_capacity(48 << 20), kind, options());
         let before = fixture.stores();
-        let other = fill_disk(&fixture.disk, fixture.store_bytes() + (256 << 10));
-        assert!(matches!(
-            fixture.compact(),
-            Err(StorageError::DiskFull { .. })
-        ));
+        let outcome = fixture.keyspace.request_compaction();
+        while fixture.stores().len() < 2 {
+            fixture.stage.executor.step_one();
+        }
+        // The rest of the copy would fit.
+        let other = fill_disk(&fixture.disk, 2_300 << 10);
+        fixture.stage.idle();
+        let outcome = outcome.try_recv().unwrap();
+        assert!(matches!(outcome, Err(StorageError::DiskFull { .. })));
         assert_eq!(fixture.stores(), before);
         other.set_len(0).unwrap();
         fixture.compact().unwrap();
@@ -295,4 +299,77 @@ fn the_scrub_does_not_keep_the_file_of_a_cleared_store() {
         pass(20);
         assert_eq!((fixture.stores(), scrubbed()), (Vec::new(), before));
     }
+}
+
+#[test]
+fn a_store_without_space_for_a_copy_shrinks_in_place_and_survives_crashes() {
+    // Values that share pages, and values with pages of their own.
+    let sizes = [(4_000, 700), (500, 6_000), (100, 30_000)];
+    for (kind, (count, value_bytes)) in KINDS
+        .into_iter()
+        .flat_map(|own| sizes.map(|size| (own, size)))
+    {
+        let disk = MemFs::with_capacity(48 << 20);
+        let mut fixture = Modelled::on(disk, kind, options());
+        fixture.change(0..count, |_| Some(vec![1; value_bytes].into()));
+        fixture.flush();
+        fixture.change(0..count / 2, |_| None);
+        fixture.flush();
+        let before = fixture.stores();
+        // Else a crash brings back removed files, for which the disk has no space.
+        fixture.disk.sync_dir(directory()).unwrap();
+        fill_disk(&fixture.disk, 512 << 10);
+        let images = check_crashes(&fixture, || fixture.compact().unwrap());
+        let after = fixture.stores();
+        assert!(images >= 8 && after[0].0 == before[0].0);
+        assert!(after[0].1 < before[0].1 * 3 / 5, "{before:?} to {after:?}");
+        fixture.check();
+        let mut check = fixture.sources().version().store().unwrap().check();
+        while !check.step(1 << 20).unwrap().is_done {}
+    }
+}
+
+#[test]
+fn other_keyspaces_are_flushed_during_a_rewrite() {
+    for kind in KINDS {
+        let mut fixture = Modelled::new(kind);
+        fixture.change(0..400, |_| Some(vec![1; 50_000].into()));
+        fixture.flush();
+        let other = fixture.database.keyspace("other").unwrap();
+        let outcome = fixture.keyspace.request_compaction();
+        while fixture.stores().len() < 2 {
+            fixture.stage.executor.step_one();
+        }
+        for keyspace in [&fixture.keyspace, &other] {
+            keyspace.insert(key(0), vec![1; 50_000]).unwrap();
+            keyspace.flush();
+        }
+        while other.memtable_usage().entries > 0 {
+            fixture.stage.executor.step_one();
+        }
+        assert!(outcome.try_recv().is_err() && fixture.frozen_memtables() == 1);
+        fixture.flush();
+        outcome.try_recv().unwrap().unwrap();
+        fixture.check();
+    }
+}
+
+#[test]
+fn a_scrub_that_gives_up_an_old_state_on_a_full_disk_counts_no_pass() {
+    let options = DatabaseOptions {
+        scrub_interval: Some(Duration::from_hours(24)),
+        scrub_bytes_per_second: 64 << 10,
+        ..options()
+    };
+    let mut fixture = large(MemFs::with_capacity(48 << 20), KeyspaceKind::Tree, options);
+    fixture.stage.wait(Duration::from_secs(70));
+    fixture.put(0..1, 1);
+    fixture.flush();
+    fill_disk(&fixture.disk, 4 << 20);
+    assert!(fixture.insert("large", vec![0; 2 << 20]).is_err());
+    fixture.stage.wait(Duration::from_mins(10));
+    assert_eq!(fixture.metrics().scrub_passes, 0);
+    // The next pass reads the newest state, which holds no space.
+    fixture.stage.wait(Duration::from_hours(1));
+    assert_eq!(fixture.metrics().scrub_passes, 1);
 }

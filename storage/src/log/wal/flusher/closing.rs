@@ -6,20 +6,22 @@ use std::sync::Arc;
 use kelp_seams::Completion;
 
 use super::group::Group;
-use super::{Failure, Writer, complete};
+use super::{Failure, Outcome, WaitsFor, Writer, complete};
 use crate::base::error::StorageError;
-use crate::log::wal::queue::Status;
+use crate::log::wal::queue::{Fill, Status};
 
 impl Writer {
-    /// Writes all queued records and seals the file. Call it after the jobs have stopped.
-    /// Concurrent submissions are either written or rejected.
-    pub(crate) fn close(&mut self) -> Vec<Completion> {
+    pub(super) fn close(&mut self) -> Vec<Completion> {
         let mut completions = std::mem::take(&mut self.undelivered);
-        if let Some(group) = self.pending.take() {
-            completions.extend(self.write_last(group));
+        if self.unsynced.is_some() {
+            completions.extend(self.finish_last(Outcome::Unsynced));
         }
-        if let Some(group) = self.take_waiting(false) {
-            completions.extend(self.write_last(group));
+        for take in [|own: &mut Self| own.pending.take(), Self::take_waiting] {
+            if let Some(mut group) = take(self) {
+                group.sync = true;
+                let outcome = self.write_group(group);
+                completions.extend(self.finish_last(outcome));
+            }
         }
         if let Some(group) = self.take_seal() {
             completions.extend(self.seal(group));
@@ -27,19 +29,30 @@ impl Writer {
         completions
     }
 
-    fn write_last(&mut self, mut group: Group) -> Vec<Completion> {
-        group.sync = true;
-        match self.write(&mut group) {
-            Ok(()) => {
-                let (io_done, callbacks) = self.finish(group);
-                std::iter::once(io_done).chain(callbacks).collect()
-            }
-            // The file job has stopped, so `Busy` cannot occur, and a close cannot wait for space.
-            Err(Failure::Busy | Failure::NoSpace) => {
-                self.fail(group, io::ErrorKind::StorageFull.into())
-            }
-            Err(Failure::Broken(error)) => self.fail(group, error),
+    fn finish_last(&mut self, mut outcome: Outcome) -> Vec<Completion> {
+        loop {
+            outcome = match outcome {
+                Outcome::Done { io_done, callbacks } => {
+                    return io_done.into_iter().chain(callbacks).collect();
+                }
+                Outcome::Unsynced => {
+                    let unsynced = self.unsynced.take().expect("a group waits for its sync");
+                    let synced = unsynced.sync(&self.wal, &self.hard_state, &*self.clock);
+                    self.end_sync(unsynced.group, synced)
+                }
+                Outcome::Blocked(waits) => {
+                    let group = self.pending.take().expect("a blocked group is kept");
+                    self.fail(group, given_up(waits))
+                }
+            };
         }
+    }
+
+    /// Takes the queued records, if there are any and the log is open.
+    fn take_waiting(&mut self) -> Option<Group> {
+        let mut queue = self.wal.lock();
+        let is_due = queue.is_awaited() || queue.waiting_bytes() > 0;
+        (is_due && matches!(queue.status, Status::Open)).then(|| queue.take(Fill::Open))
     }
 
     /// Closes the queue and takes the last group, which ends in a seal. `None` if there is nothing
@@ -56,7 +69,7 @@ impl Writer {
             return None;
         }
         queue.push_seal();
-        Some(queue.take())
+        Some(queue.take(Fill::Open))
     }
 
     /// Ends the file with a durable seal, which also witnesses the last sync.
@@ -73,11 +86,13 @@ impl Writer {
     }
 
     fn write_seal(&mut self, group: &mut Group) -> io::Result<()> {
-        let file = self.file(group).map_err(|failure| match failure {
+        self.begin_file(group).map_err(|failure| match failure {
             Failure::Broken(error) => error,
-            Failure::Busy | Failure::NoSpace => io::ErrorKind::StorageFull.into(),
+            Failure::Blocked(waits) => given_up(waits),
         })?;
-        group.encode_frames(self.synced);
+        let active = self.active.as_ref().expect("the file was begun");
+        let file = Arc::clone(&active.file);
+        group.encode_frames(active.synced, false);
         if let Some(header) = &group.new_header {
             file.write_at(header, 0)?;
         }
@@ -96,5 +111,13 @@ impl Writer {
         // Last: until the seal is durable, the witness frames are the only proof of the last sync.
         self.cut_full_file()?;
         file.set_len(group.end_offset())
+    }
+}
+
+/// A close cannot wait for space or a descriptor. The jobs have stopped, so nothing else blocks it.
+fn given_up(waits: WaitsFor) -> io::Error {
+    match waits {
+        WaitsFor::Descriptor(error) => error,
+        WaitsFor::Space | WaitsFor::File | WaitsFor::Sync => io::ErrorKind::StorageFull.into(),
     }
 }

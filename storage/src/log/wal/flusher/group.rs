@@ -11,12 +11,9 @@ use crate::log::{Durable, LogNumber};
 /// Records that are stored with one write and at most one sync.
 pub(crate) struct Group {
     pub(crate) file: FileNumber,
-    pub(crate) salt: Salt,
     pub(crate) offset: u64,
     pub(crate) file_lsn: u64,
-    pub(crate) has_predecessor: bool,
-    /// The sequence of the first record after it.
-    pub(crate) next_sequence: u64,
+    pub(crate) tail: FileTail,
     /// How many of its bytes were submitted, not added by the log itself.
     pub(crate) waiting_bytes: usize,
     pub(crate) bytes: Vec<u8>,
@@ -36,8 +33,9 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Fills in the frame headers. `synced_upto` is the length of the file's durable part.
-    pub(crate) fn encode_frames(&mut self, synced_upto: u64) {
+    /// Fills in the frame headers. `synced_upto` is the length of the file's durable part, and
+    /// `is_early` says that the file before may not be durable yet.
+    pub(crate) fn encode_frames(&mut self, synced_upto: u64, is_early: bool) {
         for mark in &self.frames {
             let header = FrameHeader {
                 kind: mark.kind,
@@ -45,25 +43,12 @@ impl Group {
                 record_count: mark.record_count,
                 first_sequence: mark.first_sequence,
                 synced_upto,
-                predecessor_durable: self.has_predecessor,
+                predecessor_durable: self.tail.has_predecessor && !is_early,
             };
             let offset = self.offset + long(mark.position);
-            let encoded = header.encode(self.salt, offset);
+            let encoded = header.encode(self.tail.salt, offset);
             self.bytes[mark.position..mark.position + FRAME_HEADER_BYTES].copy_from_slice(&encoded);
         }
-    }
-
-    /// An empty frame to write at `offset`, after the group.
-    pub(crate) fn witness(&self, offset: u64, synced_upto: u64) -> [u8; FRAME_HEADER_BYTES] {
-        let header = FrameHeader {
-            kind: FrameKind::Data,
-            body_bytes: 0,
-            record_count: 0,
-            first_sequence: self.next_sequence,
-            synced_upto,
-            predecessor_durable: self.has_predecessor,
-        };
-        header.encode(self.salt, offset)
     }
 
     /// Whether it ends in a seal.
@@ -80,12 +65,38 @@ impl Group {
 
     /// Where the file ends once the group is written.
     pub(crate) fn end_offset(&self) -> u64 {
-        self.offset + long(self.bytes.len())
+        self.tail.offset
     }
 
     /// The log position after the group.
     pub(crate) fn end_lsn(&self) -> Lsn {
         Lsn(self.file_lsn + self.end_offset())
+    }
+}
+
+/// The end of a file after a group.
+#[derive(Clone, Copy)]
+pub(crate) struct FileTail {
+    pub(crate) salt: Salt,
+    pub(crate) offset: u64,
+    /// The sequence of the next record.
+    pub(crate) next_sequence: u64,
+    pub(crate) has_predecessor: bool,
+}
+
+impl FileTail {
+    /// An empty frame to write at `offset`, after the end. A part of the file is synced, and so all
+    /// of the file before.
+    pub(crate) fn witness(&self, offset: u64, synced_upto: u64) -> [u8; FRAME_HEADER_BYTES] {
+        let header = FrameHeader {
+            kind: FrameKind::Data,
+            body_bytes: 0,
+            record_count: 0,
+            first_sequence: self.next_sequence,
+            synced_upto,
+            predecessor_durable: self.has_predecessor,
+        };
+        header.encode(self.salt, offset)
     }
 }
 

@@ -231,6 +231,13 @@ pub(crate) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Res
     search(file, salt, from, SEARCH_BYTES, |_| false)
 }
 
+/// Whether no frame of `file` says that its predecessor was durable.
+pub(crate) fn is_early(file: &dyn VfsFile, salt: Salt) -> io::Result<bool> {
+    // Usually the first frame does.
+    let first = search(file, salt, long(FILE_HEADER_BYTES), ALIGNMENT, |_| true)?;
+    Ok(!first.predecessor_durable && !find_witness(file, salt, 0)?.predecessor_durable)
+}
+
 /// Like `find_witness`, but stops at a long run of zeros.
 pub(crate) fn find_near_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Result<Witness> {
     let is_unused = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);

@@ -127,6 +127,18 @@ impl Extent {
         self.live_count * 2 <= slot_count_max(self.slot_bytes)
     }
 
+    /// The length of the live slots.
+    pub(super) fn live_bytes(&self) -> usize {
+        self.live_count * self.slot_bytes
+    }
+
+    /// Whether it is `old`, perhaps with fewer live slots.
+    pub(super) fn continues(&self, old: &Self) -> bool {
+        let place = |own: &Self| (own.offset, own.generation, own.salt, own.slot_count);
+        let mut bits = self.live.iter().zip(&old.live);
+        place(self) == place(old) && bits.all(|(new, old)| new & !old == 0)
+    }
+
     pub(super) fn live_count(&self) -> usize {
         self.live_count
     }
@@ -297,7 +309,7 @@ impl Extent {
         (bytes.len() >= self.bytes()).then_some(bytes)
     }
 
-    fn is_live(&self, slot: usize) -> bool {
+    pub(super) fn is_live(&self, slot: usize) -> bool {
         self.live[slot / 8] >> (slot % 8) & 1 == 1
     }
 

@@ -71,9 +71,15 @@ impl Index {
         }
     }
 
-    /// Sizes an empty index for `count` entries.
-    pub(super) fn reserve(&mut self, count: u64) {
-        self.resize(index(count), RESERVED_LOAD_PERCENT);
+    /// An index with room for `count` entries, which has those of this one that `is_kept`.
+    pub(super) fn filtered(&self, count: u64, is_kept: impl Fn(Address) -> bool) -> Self {
+        let mut filtered = Self::with_tag_mask(self.tag_mask);
+        filtered.resize(index(count), RESERVED_LOAD_PERCENT);
+        let entries = (0..self.bucket_count).flat_map(|at| self.bucket(at).entries());
+        for (tag, address) in entries.filter(|(_, address)| is_kept(*address)) {
+            filtered.add(tag, address);
+        }
+        filtered
     }
 
     /// The records whose keys have the tag of `hash`.

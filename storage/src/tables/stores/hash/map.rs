@@ -93,6 +93,12 @@ impl Map {
         extent.expect("the extent has a live slot")
     }
 
+    /// An extent that may not exist.
+    pub(super) fn find(&self, number: u32) -> Option<&Extent> {
+        let (group, position) = split(number);
+        self.groups.get(group)?.extents.get(position)?.as_ref()
+    }
+
     pub(super) fn extents(&self) -> impl Iterator<Item = (u32, &Extent)> {
         self.extents_from(0)
     }
@@ -181,6 +187,15 @@ impl Map {
             self.sparse.insert(entry);
         } else {
             self.sparse.remove(&entry);
+        }
+    }
+
+    /// Has the blocks that end after `limit` written again.
+    pub(super) fn move_blocks_after(&mut self, limit: u64) {
+        for at in 0..self.groups.len() {
+            if self.groups[at].block.pages(1).end > limit {
+                self.group_mut(at);
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::HashState;
 use super::extent::{Address, Extent};
+use super::index::Index;
 use super::record::{HEADER_BYTES_MAX, Record};
 use crate::base::damage::ReadError;
 use crate::entries::key_hash::HashedKey;
@@ -40,15 +41,10 @@ pub(super) struct Replacement {
 
 impl Replacements {
     /// Keeps the change for [`resolve`](Self::resolve); false if `base` certainly lacks the key.
-    pub(super) fn add(
-        &mut self,
-        base: &HashState,
-        key: HashedKey<'_>,
-        new: Option<Address>,
-    ) -> bool {
+    pub(super) fn add(&mut self, base: &Index, key: HashedKey<'_>, new: Option<Address>) -> bool {
         self.bytes += key.bytes.len() + size_of::<(Replacement, Address, usize)>();
         let (position, count) = (self.changes.len(), self.candidates.len());
-        let candidates = base.index.candidates(key.hash);
+        let candidates = base.candidates(key.hash);
         candidates.for_each(|address| self.candidates.push((address, position)));
         if self.candidates.len() == count {
             return false;

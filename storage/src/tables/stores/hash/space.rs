@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::base::codec::long;
+use crate::tables::stores::file_end::EndPlan;
 use crate::tables::stores::{DATA_START, StoreFile};
 
 /// The unit of allocation. It is a multiple of a disk's sector, so no write touches a sector that
@@ -75,6 +76,30 @@ impl Space {
                 self.free(retired.pages);
             }
         }
+    }
+
+    /// The bytes that can be allocated without making the file longer.
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.lengths.iter().map(|(bytes, _)| bytes).sum()
+    }
+
+    /// Gives up the free pages at the end of the file. Returns the offset from which on data is to be
+    /// moved, and keeps the pages from there on from being allocated.
+    pub(super) fn clear_end(&mut self) -> u64 {
+        let page = long(PAGE_BYTES);
+        let runs = std::mem::take(&mut self.ends).into_iter();
+        let runs = runs.map(|(start, end)| start / page..end / page);
+        let plan = EndPlan::new(runs.collect(), self.file_bytes / page);
+        self.lengths.clear();
+        self.file_bytes = plan.page_count * page;
+        for run in plan.targets {
+            self.add_run(run.start * page..run.end * page);
+        }
+        for run in plan.withheld {
+            // No generation needs them, so the next update can use them.
+            self.retire(run.start * page..run.end * page, 0..0);
+        }
+        plan.limit * page
     }
 
     fn free(&mut self, mut run: Range<u64>) {

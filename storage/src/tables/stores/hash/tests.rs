@@ -30,7 +30,10 @@ fn open_with(store: &Fixture, tag_mask: u64) -> Arc<dyn State> {
 
 /// Opens `root` as another process would.
 fn open_root(store: &Fixture, root: Root) -> Result<Arc<dyn State>, ReadError> {
-    Ok(Fixture::open(store.disk.clone(), StoreKind::Hash, root, 0)?.state)
+    let state = Fixture::open(store.disk.clone(), StoreKind::Hash, root, 0)?.state;
+    // The first lookup reads all records.
+    state.get(HashedKey::new(b""))?;
+    Ok(state)
 }
 
 fn key(number: u64) -> Bytes {

@@ -3,6 +3,8 @@
 //! An update changes only its own copies of the index, the map and the free space, so dropping it
 //! loses nothing. What it writes depends on the order of the changes, but not on their hashes.
 
+mod shrink;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -24,7 +26,8 @@ use crate::tables::stores::{DATA_START, Root, State, Update};
 pub(super) struct HashUpdate {
     base: Arc<HashState>,
     generation: u64,
-    index: Index,
+    /// A copy of that of the base, from the first change on.
+    index: Option<Index>,
     map: Map,
     space: Space,
     output: Output,
@@ -32,6 +35,8 @@ pub(super) struct HashUpdate {
     open: BTreeMap<usize, OpenExtent>,
     /// For each size class, the lowest number of an extent that may still be refilled.
     refill_from: BTreeMap<usize, u32>,
+    /// Whether new records fill the free slots of sparse extents.
+    refills: bool,
     replacements: Replacements,
     /// The extents of the base state whose pages the new state does not need.
     retired: Vec<u32>,
@@ -54,12 +59,13 @@ impl HashUpdate {
         space.reclaim(&base.file);
         Self {
             generation: base.root.generation + 1,
-            index: base.index.clone(),
+            index: None,
             map: base.map.clone(),
             space,
             output: Output::new(Arc::clone(&base.file), output),
             open: BTreeMap::new(),
             refill_from: BTreeMap::new(),
+            refills: true,
             replacements: Replacements::default(),
             retired: Vec::new(),
             head: Vec::new(),
@@ -68,16 +74,21 @@ impl HashUpdate {
         }
     }
 
+    fn index(&mut self) -> Result<&mut Index, StorageError> {
+        let base = self.base.index()?;
+        Ok(self.index.get_or_insert_with(|| base.clone()))
+    }
+
     fn change(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
         let new = match kind {
             Kind::Delete => None,
             Kind::Put | Kind::PutUntil => Some(self.store(Record { kind, key, value })?),
         };
         let key = HashedKey::new(key);
-        if !self.replacements.add(&self.base, key, new)
+        if !self.replacements.add(self.base.index()?, key, new)
             && let Some(address) = new
         {
-            self.index.insert(key.hash, address);
+            self.index()?.insert(key.hash, address);
         }
         if self.replacements.is_full() {
             self.free_replaced()?;
@@ -158,6 +169,9 @@ impl HashUpdate {
 
     /// The next sparse extent of the class that this update has not written.
     fn next_to_refill(&mut self, slot_bytes: usize) -> Option<u32> {
+        if !self.refills {
+            return None;
+        }
         let from = self.refill_from.entry(slot_bytes).or_default();
         for number in self.map.sparse_from(slot_bytes, *from) {
             *from = number + 1;
@@ -187,9 +201,9 @@ impl HashUpdate {
     fn free_replaced(&mut self) -> Result<(), StorageError> {
         for change in std::mem::take(&mut self.replacements).resolve(&self.base)? {
             match (change.old, change.new) {
-                (Some(old), Some(new)) => self.index.replace(change.hash, old, new),
-                (Some(old), None) => self.index.remove(change.hash, old),
-                (None, Some(new)) => self.index.insert(change.hash, new),
+                (Some(old), Some(new)) => self.index()?.replace(change.hash, old, new),
+                (Some(old), None) => self.index()?.remove(change.hash, old),
+                (None, Some(new)) => self.index()?.insert(change.hash, new),
                 (None, None) => {}
             }
             if let Some(old) = change.old
@@ -220,6 +234,8 @@ impl Update for HashUpdate {
     fn finish(mut self: Box<Self>) -> Result<Arc<dyn State>, StorageError> {
         assert!(!self.has_failed, "a failed update must be dropped");
         self.free_replaced()?;
+        let mut index = std::mem::replace(self.index()?, Index::new());
+        index.shrink();
         for open in std::mem::take(&mut self.open).into_values() {
             self.write_extent(open)?;
         }
@@ -234,7 +250,6 @@ impl Update for HashUpdate {
         for number in &self.retired {
             self.base.map.extent(*number).uncache(&file);
         }
-        self.index.shrink();
         let file_bytes = self.space.file_bytes();
         let root = Root {
             generation: self.generation,
@@ -247,7 +262,7 @@ impl Update for HashUpdate {
             _pin: file.pin(self.generation),
             file,
             root,
-            index: self.index,
+            index: index.into(),
             map: self.map,
             space: self.space,
         }))

@@ -6,6 +6,7 @@ use std::ops::Range;
 use super::extent::{Extent, FIRST_PAGE};
 use crate::base::codec::{Reader, push_varint};
 use crate::tables::stores::StoreFile;
+use crate::tables::stores::file_end::EndPlan;
 
 /// Consecutive pages.
 pub(super) type Run = Range<u64>;
@@ -82,6 +83,22 @@ impl Allocator {
             self.reusable.insert((length - count, first + count));
         }
         first
+    }
+
+    /// Gives up the reusable pages at the end of the file. Returns the page from which on data is to
+    /// be moved, and keeps the pages from there on from being allocated.
+    pub(super) fn clear_end(&mut self) -> u64 {
+        let mut runs: Vec<Run> = self.reusable_runs().collect();
+        runs.sort_unstable_by_key(|run| run.start);
+        let plan = EndPlan::new(runs, self.page_count);
+        self.page_count = plan.page_count;
+        // Held by no generation, so the next update can use them.
+        self.held.0.entry((0, 0)).or_default().extend(plan.withheld);
+        let targets = plan.targets.into_iter();
+        self.reusable = targets
+            .map(|run| (run.end - run.start, run.start))
+            .collect();
+        plan.limit
     }
 
     /// Frees an extent of the base state.

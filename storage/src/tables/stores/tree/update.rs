@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Tree;
 use super::builder::Builder;
-use super::extent::{CacheKey, Child, Detail, PAGE};
+use super::extent::{CacheKey, Child, Detail, Extent, PAGE};
 use super::node::{EXPIRES, INLINE_BYTES_MAX, Node, OVERFLOW, Record, Value};
 use super::space::{Allocator, FreeSpace, decode_list};
 use super::subtree::Subtree;
@@ -49,6 +49,8 @@ struct Merge {
     replaced: Vec<CacheKey>,
     last_key: Option<Vec<u8>>,
     scratch: Vec<u8>,
+    /// All that lies on or after this page is moved.
+    limit: Option<u64>,
 }
 
 /// How much of a subtree's key range is deleted.
@@ -69,7 +71,9 @@ impl TreeUpdate {
 
     fn take_merge(&mut self) -> Result<Box<Merge>, ReadError> {
         match self.start.take() {
-            Some((output, deleted)) => Merge::new(&self.base, output, &deleted).map(Box::new),
+            Some((output, deleted)) => {
+                Merge::new(&self.base, output, &deleted, false).map(Box::new)
+            }
             None => Ok(self.merge.take().expect("a failed update is dropped")),
         }
     }
@@ -88,11 +92,17 @@ impl Update for TreeUpdate {
     }
 }
 
+/// See [`State::shrink`].
+pub(super) fn shrink(base: &Arc<Tree>, output: Arc<dyn VfsFile>) -> Result<Tree, StorageError> {
+    Merge::new(base, output, &RangeSet::default(), true)?.finish()
+}
+
 impl Merge {
     fn new(
         base: &Arc<Tree>,
         output: Arc<dyn VfsFile>,
         deleted: &RangeSet,
+        is_shrink: bool,
     ) -> Result<Self, ReadError> {
         let (file, page_count) = (&base.file, base.detail.page_count);
         let space = match (&base.space, &base.detail.free_list) {
@@ -105,6 +115,7 @@ impl Merge {
         };
         let allocator = Allocator::new(space, file, page_count, next_generation(base));
         let mut allocator = allocator.map_err(|fault| file.report(0, fault))?;
+        let limit = is_shrink.then(|| allocator.clear_end());
         if let Some(list) = &base.detail.free_list {
             allocator.release(list);
         }
@@ -120,6 +131,7 @@ impl Merge {
             replaced: Vec::new(),
             last_key: None,
             scratch: Vec::new(),
+            limit,
         })
     }
 
@@ -187,7 +199,8 @@ impl Merge {
                     self.entry_count = self.entry_count.saturating_sub(long(child.count));
                     self.release(child);
                 }
-                Deleted::Nothing if is_before && self.builder.keep(&subtree)? => {}
+                Deleted::Nothing
+                    if is_before && self.stays(child)? && self.builder.keep(&subtree)? => {}
                 _ => self.enter(&subtree)?,
             }
         }
@@ -219,12 +232,49 @@ impl Merge {
             let range = self.next_deleted(&key);
             if range.is_some_and(|(start, _)| **start <= *key) {
                 self.drop_entry(&record);
+            } else if let Some(extent) = self.value_to_move(&record) {
+                let value = extent.read(&self.base.file, Ok)?;
+                let mut moved = Vec::new();
+                self.builder.writer.write(&value)?.encode(&mut moved);
+                self.builder.writer.release(&extent);
+                self.replaced.push(extent.value_key());
+                self.builder.push(&key, record.flags, &moved)?;
             } else {
                 self.builder.push(&key, record.flags, record.payload)?;
             }
         }
         self.scratch = key;
         Ok(())
+    }
+
+    /// Whether nothing in the subtree of `child` is to be moved.
+    fn stays(&self, child: &Child) -> Result<bool, ReadError> {
+        let Some(limit) = self.limit else {
+            return Ok(true);
+        };
+        let is_before = child.extent.pages().end <= limit;
+        if !is_before || child.level == 0 && !child.has_overflow {
+            return Ok(is_before);
+        }
+        let node = peek_node(&self.base, child, self.base.detail.page_count)?;
+        for index in 0..node.count() {
+            let stays = if node.is_leaf() {
+                self.value_to_move(&node.record(index)).is_none()
+            } else {
+                self.stays(&node.child(index))?
+            };
+            if !stays {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn value_to_move(&self, record: &Record<'_>) -> Option<Extent> {
+        match (self.limit?, record.value()) {
+            (limit, Value::Overflow(extent)) if extent.pages().end > limit => Some(extent),
+            _ => None,
+        }
     }
 
     fn drop_entry(&mut self, record: &Record<'_>) {

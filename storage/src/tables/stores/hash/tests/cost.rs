@@ -4,6 +4,7 @@ use kelp_seams::{Rng, SeededRng};
 
 use super::*;
 use crate::tables::stores::DATA_START;
+use crate::tables::stores::hash::extent::Address;
 
 #[test]
 fn a_small_store_stays_small() {

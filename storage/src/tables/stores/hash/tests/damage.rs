@@ -27,7 +27,7 @@ fn a_flipped_byte_is_harmless_or_an_error() {
         assert_eq!(lost > 0, entries != store.model);
         assert!(is_found || (!read_failed && lost == 0));
         assert!(!read_failed || entries.len() == store.model.len() - 1);
-        match open(Arc::clone(&store.file), root.clone()) {
+        match open_root(&store, root.clone()) {
             Ok(state) => assert!(!assert_never_wrong(&state, &store.model)),
             Err(_) => assert!(is_found),
         }
