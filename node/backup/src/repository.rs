@@ -232,7 +232,7 @@ impl Repository {
     pub(crate) fn read_table(
         &self,
         file: &BackupFile,
-        take: &mut dyn FnMut(u64, &[u8]) -> Result<()>,
+        take: &mut dyn FnMut(u64, Bytes) -> Result<()>,
     ) -> Result<()> {
         let name = format!("{TABLES}/{}", table_name(file));
         let mut check = TableCheck::new(file);
@@ -243,7 +243,7 @@ impl Repository {
             check
                 .add(&piece)
                 .map_err(|fault| self.damaged(&name, fault))?;
-            take(offset, &piece)?;
+            take(offset, piece)?;
         }
         Ok(())
     }

@@ -1,15 +1,23 @@
 //! Finds the generation and the segments for a point in time, and restores them.
 
+use std::collections::VecDeque;
+use std::panic::resume_unwind;
+use std::sync::mpsc;
+use std::thread;
+
 use jiff::Timestamp;
 use kelp_raft::{
     ClusterId, ENTRY_REVISIONS, KnownFeatures, NewCluster, Replay, Restoration, Revision, Until,
 };
-use kelp_storage::Database;
+use kelp_storage::{Database, Staging};
 
 use crate::error::{RepositoryError, Result, time_text};
 use crate::generation::{Generation, GenerationName};
 use crate::repository::{LOG, Repository};
 use crate::segment::SegmentName;
+
+/// How many pieces of tables are read before they are written.
+const PIECES_AHEAD_MAX: usize = 2;
 
 /// Reads a revision, or a time as in RFC 3339.
 pub fn parse_until(text: &str) -> std::result::Result<Until, String> {
@@ -133,12 +141,7 @@ impl Plan {
         let backup = &self.generation.backup;
         let restoration = Restoration::begin(database, backup, new)?;
         let mut staging = database.stage(restoration.keyspace(), &backup.description)?;
-        for (number, file) in self.generation.files()?.iter().enumerate() {
-            self.repository.read_table(file, &mut |offset, piece| {
-                on_read(piece.len() as u64);
-                Ok(staging.write(number, offset, piece)?)
-            })?;
-        }
+        self.copy_tables(&mut staging, on_read)?;
         restoration.install(staging.finish()?)?;
         let mut replay = restoration.replay(known)?;
         self.replay(&mut replay)?;
@@ -147,6 +150,33 @@ impl Plan {
             reached,
             time_ms,
             revision: restoration.finish(reached, keeps_users)?,
+        })
+    }
+
+    /// Reads on a second thread, so that neither side waits for the other's disk or network.
+    #[expect(clippy::disallowed_methods, reason = "no node runs during a restore")]
+    fn copy_tables(&self, staging: &mut Staging, on_read: &dyn Fn(u64)) -> Result<()> {
+        let files = self.generation.files()?;
+        let (send, pieces) = mpsc::sync_channel(PIECES_AHEAD_MAX);
+        let read_all = move || {
+            // This thread frees the pieces: the allocator keeps hundreds of MiB that another has freed.
+            let mut kept = VecDeque::new();
+            files.iter().enumerate().try_for_each(|(number, file)| {
+                self.repository.read_table(file, &mut |offset, piece| {
+                    kept.truncate(PIECES_AHEAD_MAX + 1);
+                    kept.push_front(piece.clone());
+                    let sent = send.send((number, offset, piece));
+                    sent.map_err(|_| RepositoryError::Refused("the restore has ended".to_owned()))
+                })
+            })
+        };
+        thread::scope(|scope| {
+            let reader = scope.spawn(read_all);
+            for (number, offset, piece) in pieces {
+                on_read(piece.len() as u64);
+                staging.write(number, offset, &piece)?;
+            }
+            reader.join().unwrap_or_else(|panic| resume_unwind(panic))
         })
     }
 
