@@ -157,7 +157,7 @@ impl Plan {
     #[expect(clippy::disallowed_methods, reason = "no node runs during a restore")]
     fn copy_tables(&self, staging: &mut Staging, on_read: &dyn Fn(u64)) -> Result<()> {
         let files = self.generation.files()?;
-        let (send, pieces) = mpsc::sync_channel(PIECES_AHEAD_MAX);
+        let (queue, pieces) = mpsc::sync_channel(PIECES_AHEAD_MAX);
         let read_all = move || {
             // This thread frees the pieces: the allocator keeps hundreds of MiB that another has freed.
             let mut kept = VecDeque::new();
@@ -165,7 +165,7 @@ impl Plan {
                 self.repository.read_table(file, &mut |offset, piece| {
                     kept.truncate(PIECES_AHEAD_MAX + 1);
                     kept.push_front(piece.clone());
-                    let sent = send.send((number, offset, piece));
+                    let sent = queue.send((number, offset, piece));
                     sent.map_err(|_| RepositoryError::Refused("the restore has ended".to_owned()))
                 })
             })
