@@ -208,3 +208,6 @@ impl BackupTask {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

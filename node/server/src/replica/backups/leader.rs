@@ -14,6 +14,9 @@ use crate::base::lock::lock;
 /// The pause before a target that has failed is surveyed again.
 const SURVEY_PAUSE: Duration = Duration::from_secs(2);
 
+/// How often the first leader of a cluster looks for the announcement of its directory.
+const ANNOUNCEMENT_POLL: Duration = Duration::from_millis(50);
+
 /// The time for a majority to confirm the leader, and for the flush of a generation.
 pub(super) const CLUSTER_TIME_MAX: Duration = Duration::from_mins(1);
 
@@ -86,6 +89,7 @@ impl<'a> Leader<'a> {
 
     /// Checks that the target holds the past of this cluster, and finds the end of its archive.
     async fn survey(&self) -> Result<(), Failure> {
+        self.wait_until_announced().await?;
         let found = self.blocking(|repository, _| {
             repository.prepare()?;
             let Some(newest) = repository.newest()? else {
@@ -121,6 +125,17 @@ impl<'a> Leader<'a> {
         Ok(())
     }
 
+    /// Only the announced directories tell a cluster from one that has started again on empty
+    /// disks. Any later cluster could continue a generation that has none.
+    async fn wait_until_announced(&self) -> Result<(), Failure> {
+        let directory =
+            |_: &Repository, raft: &Raft| raft.state().view().directory_of(raft.status().node);
+        while self.blocking(directory).await?.is_none() {
+            sleep(ANNOUNCEMENT_POLL).await;
+        }
+        Ok(())
+    }
+
     async fn wait_until_current(&self) -> Result<(), Failure> {
         let raft = &self.task.replica.raft;
         let current = async {
@@ -146,7 +161,7 @@ fn own_end(
             let text = format!(
                 "the archive reaches revision {highest}, and the cluster only {revision}: it has lost data"
             );
-            return Err(text.into());
+            return Err(RepositoryError::OtherHistory(text).into());
         }
         Some((Some(last), _)) => (!differs(raft, &last)).then(|| last.through()),
         Some((None, _)) => Some(newest.name().revision),
