@@ -85,7 +85,7 @@ install_tools() {
     apt-get update -qq
     apt_install curl haproxy prometheus docker.io docker-compose busybox-static iproute2 iptables nftables openssl systemd \
         systemd-container python3-venv redis-server redis-tools mmdebstrap binutils openssh-client chromium shellcheck \
-        ruby-sidekiq bubblewrap
+        ruby-sidekiq bubblewrap valgrind
     # Debian 12 has Node.js 18, which Playwright refuses.
     if ! node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then
         echo "Node.js 20 or later is needed" >&2

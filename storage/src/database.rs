@@ -178,6 +178,7 @@ impl Database {
         name: &str,
         options: KeyspaceOptions,
     ) -> Result<Keyspace, StorageError> {
+        let options = options.stored();
         options.check()?;
         let shared = &self.shared;
         shared.damage.check_process()?;
@@ -281,7 +282,6 @@ impl Database {
     ///
     /// # Errors
     /// [`StorageError::ForeignKeyspace`], [`StorageError::KeyspaceDropped`].
-    /// [`StorageError::Unsupported`]: it is not an LSM keyspace.
     pub fn ingest(&self, keyspace: &Keyspace) -> Result<Ingest, StorageError> {
         let shared = &self.shared;
         shared.damage.check_process()?;
@@ -290,10 +290,10 @@ impl Database {
         if !own.is_some_and(|own| own.is(keyspace)) {
             return Err(StorageError::ForeignKeyspace);
         }
-        keyspace.check_has_tables("bulk loads")?;
         let parts = IngestParts {
             catalog: Arc::clone(&shared.catalog),
             commits: Arc::clone(&shared.commits),
+            control: Arc::clone(&shared.flush),
             compaction: shared.compaction.job.clone(),
         };
         Ok(Ingest::new(keyspace, parts, shared.options.table_bytes))
@@ -304,11 +304,11 @@ impl Database {
     /// # Errors
     /// [`StorageError::TooLarge`]: more than 16 MiB of description or 65,536 files.
     /// [`StorageError::BadDescription`]: the description is invalid.
+    /// [`StorageError::Unsupported`]: it describes another kind of keyspace.
     pub fn stage(&self, keyspace: &Keyspace, description: &[u8]) -> Result<Staging, StorageError> {
         self.shared.damage.check_process()?;
-        keyspace.check_has_tables("snapshots")?;
         tracing::debug!(keyspace = keyspace.name(), "taking over a shipped state");
-        Staging::new(&self.shared.catalog, description)
+        Staging::new(&self.shared.catalog, keyspace.kind(), description)
     }
 
     /// The random ID assigned at creation. An emptied directory gets a new one.

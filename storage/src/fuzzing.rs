@@ -307,6 +307,7 @@ pub fn sstable(bytes: &[u8]) {
     };
     for key in [b"".as_slice(), b"key \x01", &bytes[..bytes.len().min(8)]] {
         let _ = reader.get(key, SequenceNumber::MAX);
+        let _ = reader.get_omitting_value(key, SequenceNumber::MAX);
     }
     let mut cursor = EntryCursor::once(Arc::new(reader));
     let mut left = bytes.len();

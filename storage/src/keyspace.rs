@@ -39,6 +39,7 @@ pub(crate) mod subject;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transaction;
+pub(crate) mod update_lock;
 pub(crate) mod write;
 
 use std::fmt;
@@ -51,6 +52,7 @@ use self::notices::HandleId;
 use self::stalls::StallWaiters;
 use self::transaction::recent_writes::RecentWrites;
 use self::transaction::turns::Turns;
+use self::update_lock::UpdateLock;
 use crate::base::error::StorageError;
 use crate::base::event;
 use crate::base::kind::KeyspaceKind;
@@ -123,7 +125,10 @@ struct Shared {
     writer: Mutex<()>,
     /// Replaced as a whole. Readers hold the lock for one clone of the `Arc`.
     sources: RwLock<Arc<Sources>>,
+    /// How often `sources` was replaced.
+    replacement_count: AtomicU64,
     rows: Arc<RowCache>,
+    updates: UpdateLock,
     stalls: StallWaiters,
     flush_wanted: AtomicBool,
     listener: Mutex<Option<FlushListener>>,
@@ -171,7 +176,9 @@ impl Keyspace {
                 kind: sources.version().options().kind(),
                 limits,
                 writer: Mutex::new(()),
+                updates: UpdateLock::new(&sources),
                 sources: RwLock::new(Arc::new(sources.cached_in(&rows))),
+                replacement_count: AtomicU64::new(0),
                 rows,
                 stalls: StallWaiters::default(),
                 flush_wanted: AtomicBool::new(false),
@@ -239,10 +246,12 @@ impl Keyspace {
         self.shared.control.notify();
     }
 
-    /// The newest flushed state. Only that of an LSM keyspace can be sent or backed up. That of a
-    /// tree on a nearly full disk may include a part of later writes.
+    /// The newest flushed state, to read, send or back up. That of a tree on a nearly full disk may
+    /// include a part of later writes; see [`PinnedVersion::try_description`].
     pub fn pin(&self) -> PinnedVersion {
-        PinnedVersion::new(Arc::clone(self.sources().version()))
+        let mut pinned = PinnedVersion::new(Arc::clone(self.sources().version()));
+        pinned.is_partial = self.is_partial(pinned.version());
+        pinned
     }
 
     /// Sets the listener that is called after each committed flush, replacing any earlier one.
@@ -422,6 +431,7 @@ impl Keyspace {
         let has_room = changed.accept_writes(&shared.limits);
         let has_new_tables = !Arc::ptr_eq(sources.version(), changed.version());
         let before = std::mem::replace(&mut *sources, changed);
+        shared.replacement_count.fetch_add(1, Ordering::Release);
         let was_stalled = !before.accept_writes(&shared.limits);
         shared.control.count_stalled(was_stalled, !has_room);
         let stalled = shared.stalls.note(has_room);

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use kelp_seams::{Rng, SeededRng};
 
 use crate::data::{KEY_BYTES, VALUE_BYTES, Values, key};
-use crate::engine::{Suite, find};
+use crate::engine::{Setup, find};
 use crate::rounds::medians;
 
 const RECORD_BYTES: u64 = (KEY_BYTES + VALUE_BYTES) as u64;
@@ -28,7 +28,7 @@ pub fn amplification(engines: &[String], gibibytes: u64) -> Result<()> {
     println!("|---|---:|---:|---:|---:|---:|");
     for name in engines {
         let directory = tempfile::tempdir_in(".")?;
-        let engine = find(name)?(directory.path(), Suite::Workloads)?;
+        let engine = find(name)?(directory.path(), Setup::WORKLOADS)?;
         let (rng, mut values) = (SeededRng::new(1), Values::new(1));
         let mut written = Vec::new();
         let mut seconds = Vec::new();
@@ -124,7 +124,7 @@ pub fn reopen(engines: &[String], rounds: u64) -> Result<()> {
             // The child aborts, so its status is ignored.
             child.status()?;
             let started = Instant::now();
-            let engine = find(name)?(directory.path(), Suite::Workloads)?;
+            let engine = find(name)?(directory.path(), Setup::WORKLOADS)?;
             engine.get(&key(0))?;
             Ok(started.elapsed().as_secs_f64() * 1e3)
         })?;
@@ -135,7 +135,7 @@ pub fn reopen(engines: &[String], rounds: u64) -> Result<()> {
 
 /// Fills the log and aborts the process.
 pub fn fill_and_die(name: &str, directory: &Path) -> Result<()> {
-    let engine = find(name)?(directory, Suite::Workloads)?;
+    let engine = find(name)?(directory, Setup::WORKLOADS)?;
     let mut values = Values::new(1);
     for number in 0..LOG_BYTES / RECORD_BYTES {
         engine.put(&key(number), values.next(), false)?;

@@ -8,6 +8,8 @@ mod lmdb;
 mod redb;
 mod rocksdb;
 
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 
 pub use kelp::settle;
@@ -22,17 +24,32 @@ use crate::tally::Tally;
 pub enum Suite {
     /// Fills, seeks, synced writes and YCSB, with more data than cache.
     Workloads,
-    /// The kinds of keyspace from 1 to 1,000,000 keys, with all data in the cache.
+    /// The kinds of keyspace from 1 to 10,000,000 keys, mostly with all data in the cache.
     Kinds,
 }
 
-impl Suite {
-    /// The cache size of each engine.
-    pub const fn cache_bytes(self) -> usize {
-        match self {
-            Self::Workloads => 64 << 20,
+/// The configuration of an engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Setup {
+    suite: Suite,
+    cache_bytes: usize,
+}
+
+impl Setup {
+    pub const WORKLOADS: Self = Self::with_default_cache(Suite::Workloads);
+
+    /// Each engine gets a cache of Kelp's default size.
+    pub const fn with_default_cache(suite: Suite) -> Self {
+        let cache_bytes = 64 << 20;
+        Self { suite, cache_bytes }
+    }
+
+    /// For the suite `kinds`, with a cache that holds `keys` records.
+    pub const fn caching(keys: u64) -> Self {
+        Self {
+            suite: Suite::Kinds,
             // 1,000,000 records have 137 MiB. Half-full pages, or rows beside blocks, double that.
-            Self::Kinds => 512 << 20,
+            cache_bytes: keys.div_ceil(1_000_000) as usize * (512 << 20),
         }
     }
 }
@@ -94,12 +111,28 @@ pub trait Engine: Send + Sync {
         })
     }
 
+    /// Returns once all writes to the database in `directory` would survive a power failure.
+    fn sync(&self, directory: &Path) -> Result<()> {
+        Ok(sync_files(directory)?)
+    }
+
+    /// Returns once the memtables are flushed, if the engine has any.
+    fn flush(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns once nothing is left to flush or to compact.
     fn settle(&self) -> Result<()>;
 }
 
 /// Opens a database in a directory.
-pub type Open = fn(&Path, Suite) -> Result<Box<dyn Engine>>;
+pub type Open = fn(&Path, Setup) -> Result<Box<dyn Engine>>;
+
+/// A keyspace without the log. Unlike all others, it loses writes when its process is killed.
+pub const KELP_UNLOGGED: &str = "kelp-unlogged";
+
+/// LMDB for a caller that knows that its keys ascend.
+pub const LMDB_APPEND: &str = "lmdb-append";
 
 /// All engines by name; the first one is ours.
 const ENGINES: &[(&str, Open)] = &[
@@ -109,11 +142,13 @@ const ENGINES: &[(&str, Open)] = &[
     ("kelp-tree", kelp::open_tree),
     ("kelp-unmapped", kelp::open_unmapped),
     ("kelp-unflushed", kelp::open_unflushed),
+    (KELP_UNLOGGED, kelp::open_unlogged),
     ("rocksdb", rocksdb::open),
     ("fjall", fjall::open),
     ("leveldb", leveldb::open),
     ("redb", redb::open),
     ("lmdb", lmdb::open),
+    (LMDB_APPEND, lmdb::open_appending),
 ];
 
 /// The engine `name`.
@@ -121,4 +156,18 @@ pub fn find(name: &str) -> Result<Open> {
     let engine = ENGINES.iter().find(|(known, _)| *known == name);
     let (_, open) = engine.with_context(|| format!("there is no engine {name}"))?;
     Ok(*open)
+}
+
+/// Syncs `path` and all below it.
+fn sync_files(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        for entry in fs::read_dir(path)? {
+            sync_files(&entry?.path())?;
+        }
+    }
+    match File::open(path) {
+        // A flush or a compaction has replaced it.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        file => file?.sync_all(),
+    }
 }

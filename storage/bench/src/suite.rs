@@ -4,6 +4,7 @@
 //! each. This module runs the children in turns and writes the report.
 
 mod child;
+mod costs;
 mod graph;
 mod kinds;
 mod mix;
@@ -36,8 +37,8 @@ pub struct Options {
     /// The set of workloads.
     #[arg(long, value_enum, default_value_t = Suite::Workloads)]
     suite: Suite,
-    /// Engines, separated by commas. With `--suite kinds`, the default has kelp-lsm, kelp-hash and
-    /// kelp-tree in place of kelp.
+    /// Engines, separated by commas. With `--suite kinds`, the default has kelp-lsm, kelp-hash,
+    /// kelp-tree and kelp-unlogged in place of kelp, and also lmdb-append.
     #[arg(
         long,
         value_delimiter = ',',
@@ -46,7 +47,7 @@ pub struct Options {
     )]
     pub engines: Vec<String>,
     /// Sizes in keys, separated by commas. With `--suite kinds`, the default is each power of ten
-    /// up to 1,000,000.
+    /// up to 1,000,000; 10,000,000 is possible and takes up to 8 GiB of memory.
     #[arg(
         long,
         alias = "records",
@@ -74,7 +75,8 @@ pub struct Options {
     /// In `kinds`: a workload repeats until it has run this long.
     #[arg(long, default_value = "0.2", value_parser = seconds)]
     seconds_min: Duration,
-    /// In `kinds`: a workload that writes stops after this time, one that reads after a third of it.
+    /// In `kinds`: a workload that writes stops after this time for each million keys, one that
+    /// reads after a third of it.
     #[arg(long, default_value = "3", value_parser = seconds)]
     seconds_max: Duration,
     /// Also draw the largest size into this file.
@@ -140,6 +142,9 @@ pub fn run(options: &Options) -> Result<()> {
         Suite::Kinds => "records per second",
     };
     print!("{conditions}{}", report::tables(&results, unit));
+    if options.suite == Suite::Kinds {
+        print!("{}", report::details(&results));
+    }
     if let Some(path) = &options.svg {
         fs::write(path, graph::bars(&results, unit))?;
     }

@@ -1,4 +1,4 @@
-//! Memory-mapped file writes, and the other system calls of the engine that need unsafe code.
+//! Memory-mapped file writes, and the other system calls and buffers of the engine that need unsafe code.
 //!
 //! A `write` of 200 bytes takes more than a microsecond; a mapped write is only a copy. The data is
 //! in the page cache, so it survives a process crash, and a file sync makes it durable.
@@ -7,17 +7,28 @@
 //! its disk space is guaranteed ([ADR
 //! 16](../../../docs/adr/0016-the-log-is-written-through-memory.md)).
 
+mod chunk;
+mod frame;
+mod huge_pages;
+mod prefetch;
 mod process;
 mod readers;
+mod writeback;
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use memmap2::{MmapOptions, MmapRaw};
+use memmap2::{MmapOptions, MmapRaw, UncheckedAdvice};
 
+pub use chunk::{Appender, Chunk};
+pub use frame::Frame;
+pub use huge_pages::{HUGE_PAGE_BYTES, advise_huge_pages};
+pub use prefetch::prefetch;
 pub use process::OwnProcess;
 pub use readers::{announce, announced};
+pub use writeback::start_writeback;
 
 /// File systems that write in place, so that `fallocate` guarantees the space.
 const KNOWN: [i64; 3] = [
@@ -27,6 +38,9 @@ const KNOWN: [i64; 3] = [
     0x0102_1994,
 ];
 
+/// For fewer bytes, a further system call costs more than it saves.
+const RELEASED_BYTES_MIN: usize = 256 << 10;
+
 /// A writable mapping of the start of a file.
 ///
 /// Invariants:
@@ -34,8 +48,9 @@ const KNOWN: [i64; 3] = [
 /// - It does not extend past the end of the file.
 #[derive(Debug)]
 pub struct MappedFile {
-    /// The lock serializes writes.
-    map: Mutex<MmapRaw>,
+    map: MmapRaw,
+    /// From the first to the last write since pages were released. The lock serializes writes.
+    written: Mutex<Option<Range<usize>>>,
 }
 
 impl MappedFile {
@@ -54,13 +69,16 @@ impl MappedFile {
         }
         let map = MmapOptions::new().len(length).map_raw(file)?;
         Ok(Some(Self {
-            map: Mutex::new(map),
+            map,
+            written: Mutex::new(None),
         }))
     }
 
     /// Writes `data` at `offset`. Writes nothing and returns false if it exceeds the mapping.
+    #[inline]
     pub fn write_at(&self, data: &[u8], offset: u64) -> bool {
-        let map = self.map.lock().unwrap_or_else(PoisonError::into_inner);
+        let map = &self.map;
+        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
         let fits = start.checked_add(data.len());
         if fits.is_none_or(|end| end > map.len()) {
@@ -73,7 +91,30 @@ impl MappedFile {
             let target = map.as_mut_ptr().add(start);
             std::ptr::copy_nonoverlapping(data.as_ptr(), target, data.len());
         }
+        written.get_or_insert(start..start).end = start + data.len();
         true
+    }
+
+    /// Takes the written pages out of the mapping, if they are many. Call it before a sync, which
+    /// otherwise interrupts the writing thread once for each of them.
+    ///
+    /// # Errors
+    /// The system call failed; the data is unharmed.
+    pub fn release_written(&self) -> io::Result<()> {
+        let written = self
+            .written
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        let Some(range) = written.filter(|range| range.len() >= RELEASED_BYTES_MIN) else {
+            return Ok(());
+        };
+        // SAFETY: the range is within the mapping, which is shared. So the pages stay in the page
+        // cache with their content, also that of a concurrent write, and stay dirty.
+        unsafe {
+            self.map
+                .unchecked_advise_range(UncheckedAdvice::DontNeed, range.start, range.len())
+        }
     }
 }
 
@@ -104,6 +145,21 @@ mod tests {
         assert_eq!(&content[8_188..8_192], b"last");
         let written = content.iter().filter(|byte| **byte != 0).count();
         assert_eq!(written, 5 + 11 + 4);
+    }
+
+    #[test]
+    fn released_pages_keep_their_content_and_take_more() {
+        let (file, length) = (tempfile::tempfile().unwrap(), RELEASED_BYTES_MIN + 9);
+        file.set_len(1 << 20).unwrap();
+        let Some(mapped) = MappedFile::new(&file, 1 << 20).unwrap() else {
+            return;
+        };
+        assert!(mapped.write_at(&vec![7; length], 5));
+        mapped.release_written().unwrap();
+        assert!(mapped.write_at(&[7], length as u64 + 5));
+        let mut content = vec![0; length + 1];
+        file.read_exact_at(&mut content, 5).unwrap();
+        assert!(content.iter().all(|byte| *byte == 7));
     }
 
     #[test]

@@ -62,26 +62,31 @@ fn version_and_body(bytes: &[u8], magic: u32) -> Result<(u16, Reader<'_>), &'sta
 pub(crate) struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
 
+    #[inline]
     pub(crate) const fn rest(self) -> &'a [u8] {
         self.0
     }
 
+    #[inline]
     pub(crate) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(count)?;
         self.0 = rest;
         Some(taken)
     }
 
+    #[inline]
     pub(crate) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (taken, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(*taken)
     }
 
+    #[inline]
     pub(crate) fn u8(&mut self) -> Option<u8> {
         self.array::<1>().map(|[byte]| byte)
     }
@@ -90,6 +95,7 @@ impl<'a> Reader<'a> {
         self.array().map(u16::from_le_bytes)
     }
 
+    #[inline]
     pub(crate) fn u32(&mut self) -> Option<u32> {
         self.array().map(u32::from_le_bytes)
     }
@@ -161,6 +167,38 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// What an encoder appends to.
+pub(crate) trait Output {
+    fn put(&mut self, bytes: &[u8]);
+
+    #[inline]
+    fn put_byte(&mut self, byte: u8) {
+        self.put(&[byte]);
+    }
+}
+
+impl Output for Vec<u8> {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+
+    #[inline]
+    fn put_byte(&mut self, byte: u8) {
+        self.push(byte);
+    }
+}
+
+/// The unwritten rest of a buffer that is long enough.
+impl Output for &mut [u8] {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        let (first, rest) = std::mem::take(self).split_at_mut(bytes.len());
+        first.copy_from_slice(bytes);
+        *self = rest;
+    }
+}
+
 /// Up to `N` bytes, kept on the stack.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StackBuffer<const N: usize> {
@@ -202,16 +240,23 @@ impl<const N: usize> StackBuffer<N> {
 }
 
 /// Appends `value` in groups of seven bits, lowest first; all but the last have the high bit set.
-pub(crate) fn push_varint(out: &mut Vec<u8>, mut value: u64) {
+#[inline]
+pub(crate) fn push_varint(out: &mut impl Output, mut value: u64) {
     loop {
         let [low, ..] = value.to_le_bytes();
         value >>= 7;
         if value == 0 {
-            out.push(low);
+            out.put_byte(low);
             return;
         }
-        out.push(low | 0x80);
+        out.put_byte(low | 0x80);
     }
+}
+
+/// The length of what [`push_varint`] appends.
+#[inline]
+pub(crate) const fn varint_bytes(value: u64) -> usize {
+    (value | 1).ilog2() as usize / 7 + 1
 }
 
 /// Appends the tag, the length and `value`.
@@ -228,16 +273,19 @@ pub(crate) fn push_bytes32(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// Converts a length to a file length or offset.
+#[inline]
 pub(crate) fn long(length: usize) -> u64 {
     u64::try_from(length).expect("a length fits 64 bits")
 }
 
 /// Converts a length that was already checked against a limit.
+#[inline]
 pub(crate) fn short(length: usize) -> u32 {
     u32::try_from(length).expect("the length is bounded by a limit far below 4 GiB")
 }
 
 /// Converts an offset within an in-memory buffer.
+#[inline]
 pub(crate) fn index(distance: u64) -> usize {
     usize::try_from(distance).expect("a distance within a buffer fits the address space")
 }

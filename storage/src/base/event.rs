@@ -37,7 +37,7 @@ pub enum Event {
     Ingested {
         /// The keyspace name.
         keyspace: String,
-        /// The length of its tables.
+        /// The length of its files.
         bytes: u64,
     },
     /// A writer has waited until flushes and compactions caught up.

@@ -4,8 +4,8 @@
 /// add.
 pub const KEY_BYTES_MAX: usize = 128 * 1024;
 
-/// The largest batch, keys and values of all keyspaces together, and so the largest value. While it is written, it is in memory three
-/// times. A length below it fits the 32 bits of every durable format.
+/// The largest batch, keys and values of all keyspaces together, and so the largest value. While it is written, its short values are in memory
+/// three times. A length below it fits the 32 bits of every durable format.
 pub const BATCH_BYTES_MAX: usize = 1 << 30;
 
 /// The most keyspaces in one database. Each file of the write-ahead log begins with 12 bytes per

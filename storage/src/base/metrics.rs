@@ -50,6 +50,9 @@ pub struct StorageMetrics {
     pub memtables: usize,
     /// Memtables that wait to be flushed.
     pub frozen_memtables: usize,
+    /// For how many they count towards `memtables_max`: a memtable of hot keys may have grown to
+    /// several times `memtable_bytes`.
+    pub frozen_weight: usize,
     /// Full memtables that were rebuilt from their newest versions instead of flushed.
     pub memtable_rebuilds: u64,
     /// Flushes that were installed.
@@ -133,6 +136,9 @@ pub(crate) struct Counters {
 
 const NEVER: u64 = u64::MAX;
 
+/// The start of a wait for which no clock was read.
+const UNDATED: u64 = u64::MAX - 1;
+
 impl Counters {
     pub(crate) fn new() -> Self {
         Self {
@@ -162,10 +168,19 @@ impl Counters {
         self.queued.load(Ordering::Relaxed)
     }
 
+    /// Counts a group. The caller has the log's writer, so no atomic addition is needed.
+    #[inline]
     pub(crate) fn wrote(&self, bytes: usize, frames: usize) {
-        self.bytes.fetch_add(long(bytes), Ordering::Relaxed);
-        self.frames.fetch_add(long(frames), Ordering::Relaxed);
-        self.groups.fetch_add(1, Ordering::Relaxed);
+        for (count, more) in [
+            (&self.bytes, bytes),
+            (&self.frames, frames),
+            (&self.groups, 1),
+        ] {
+            count.store(
+                count.load(Ordering::Relaxed) + long(more),
+                Ordering::Relaxed,
+            );
+        }
     }
 
     /// Counts a witness frame, which follows a group.
@@ -178,6 +193,14 @@ impl Counters {
     pub(crate) fn disk_wait_began(&self, now: Monotonic) {
         if self.waiting_since.load(Ordering::Relaxed) == NEVER {
             self.waiting_since.store(now.as_nanos(), Ordering::Relaxed);
+        }
+    }
+
+    /// Like `disk_wait_began`. The wait counts from when it is first observed.
+    #[inline]
+    pub(crate) fn undated_disk_wait_began(&self) {
+        if self.waiting_since.load(Ordering::Relaxed) == NEVER {
+            self.waiting_since.store(UNDATED, Ordering::Relaxed);
         }
     }
 
@@ -210,7 +233,10 @@ impl Counters {
 
     /// How long the log has been waiting for its disk, if it is.
     pub(crate) fn disk_wait(&self, now: Monotonic) -> Option<Duration> {
-        let started = self.waiting_since.load(Ordering::Relaxed);
+        let (set, get) = (Ordering::Relaxed, Ordering::Relaxed);
+        let date = |started| (started == UNDATED).then_some(now.as_nanos());
+        let dated = self.waiting_since.fetch_update(set, get, date);
+        let started = dated.err().unwrap_or(now.as_nanos());
         (started != NEVER).then(|| Duration::from_nanos(now.as_nanos().saturating_sub(started)))
     }
 

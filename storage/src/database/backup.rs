@@ -3,6 +3,7 @@
 //! Tables are immutable, so a later backup into the same directory copies only new ones. Each is
 //! named by its birth (origin and original number), which is the same in every database. BACKUP is
 //! replaced last and atomically, so an interrupted backup leaves the previous one intact.
+//! A tree or hash keyspace has the image of its store in place of tables.
 //!
 //! ```text
 //! <birth>.sst.part --whole, right hash, synced--> <birth>.sst --all there--> BACKUP --> old tables are removed
@@ -24,7 +25,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::base::codec::{Reader, index, long, short, unseal};
 use crate::base::error::StorageError;
-use crate::tables::pinned::{DESCRIPTION_BYTES_MAX, Description};
+use crate::tables::pinned::{DESCRIPTION_BYTES_MAX, DescribedStore, Description};
 use crate::tables::table::TableMeta;
 
 pub use folder::{BackupFolder, CopyingFile};
@@ -173,7 +174,9 @@ impl Backup {
     pub fn files(&self) -> Result<Vec<BackupFile>, &'static str> {
         let description = Description::decode(&self.description)?;
         let tables = description.tables.iter();
-        Ok(tables.map(|(_, table)| BackupFile::of(table)).collect())
+        let tables = tables.map(|(_, table)| BackupFile::of(table));
+        let store = description.store.as_ref().map(BackupFile::of_store);
+        Ok(tables.chain(store).collect())
     }
 }
 
@@ -189,6 +192,16 @@ impl BackupFile {
             name: format!("{origin:032x}-{:06}.sst", table.birth.number.get()),
             bytes: table.bytes,
             hash: table.hash,
+        }
+    }
+
+    fn of_store(DescribedStore { meta, hash }: &DescribedStore) -> Self {
+        let origin = u128::from_be_bytes(*meta.birth.origin.as_bytes());
+        let (number, generation) = (meta.birth.number.get(), meta.root.generation);
+        Self {
+            name: format!("{origin:032x}-{number:06}-{generation}.store"),
+            bytes: meta.root.file_bytes,
+            hash: *hash,
         }
     }
 
@@ -218,4 +231,4 @@ impl BackupFile {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use super::Shared;
 use crate::base::error::StorageError;
 use crate::disk::identity;
-use crate::disk::vfs::{Vfs, read_full};
+use crate::disk::vfs::{Vfs, create_dir_synced, read_full};
 use crate::log::hard_state::HardState;
 use crate::tables::sstable::{BlockCache, SstableReader};
 use crate::tables::table::TableMeta;
@@ -29,7 +29,7 @@ pub(super) fn checkpoint(
     if vfs.exists(target)? && !vfs.list(target)?.is_empty() {
         return Err(io::Error::from(io::ErrorKind::DirectoryNotEmpty).into());
     }
-    vfs.create_dir_all(target)?;
+    create_dir_synced(vfs, target)?;
     let identity = super::lock(&shared.identity).clone();
     // An interrupted checkpoint may have incomplete files.
     let earlier = match earlier {

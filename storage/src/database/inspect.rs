@@ -360,6 +360,7 @@ fn manifest_line(record: &manifest::Record) -> String {
         Edited::NextKeyspace(next) => format!("the next keyspace is {}", next.get()),
         Edited::Time(time) => format!("values have expired up to {} ms", time.get()),
         Edited::AddKeyspace { id, name, options } => {
+            let options = options.for_caller();
             format!("keyspace {} is {name:?}: {options:?}", id.get())
         }
         Edited::DropKeyspace(id) => format!("keyspace {} is gone", id.get()),

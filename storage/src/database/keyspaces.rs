@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Database, Shared};
 use crate::base::error::StorageError;
 use crate::keyspace::{Keyspace, KeyspaceParts, Limits, Sources};
-use crate::tables::catalog::KeyspaceOptions;
+use crate::tables::catalog::{KeyspaceOptions, StoredOptions};
 
 impl Database {
     /// The names of all keyspaces in byte order, including those that were not opened yet.
@@ -16,7 +16,7 @@ impl Database {
     /// The options of keyspace `name`, if it exists. [`keyspace_with`](Self::keyspace_with) opens it
     /// with them, whatever its kind.
     pub fn keyspace_options(&self, name: &str) -> Option<KeyspaceOptions> {
-        self.shared.catalog.options_of(name)
+        Some(self.shared.catalog.options_of(name)?.for_caller())
     }
 
     /// Removes keyspace `name` with its data, and returns whether it existed. It is as fast and as
@@ -46,7 +46,7 @@ impl Shared {
     pub(super) fn open_keyspace(
         &self,
         name: &str,
-        options: KeyspaceOptions,
+        options: StoredOptions,
     ) -> Result<Keyspace, StorageError> {
         let version = self.catalog.keyspace(name, options)?;
         let is_logged = version.options().is_logged;

@@ -34,6 +34,7 @@ fn add_keyspaces(shared: &Shared, metrics: &mut StorageMetrics) {
             metrics.memtables += usize::from(!memtable.is_empty());
         }
         metrics.frozen_memtables += sources.frozen_count();
+        metrics.frozen_weight += sources.frozen_weight();
         for (level, table) in sources.version().tables() {
             metrics.level_tables[level] += 1;
             metrics.level_bytes[level] += table.meta().bytes;

@@ -16,7 +16,7 @@ use crate::base::durability::Durability;
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
-use crate::disk::vfs::{Vfs, VfsLock, absolute, exists};
+use crate::disk::vfs::{Vfs, VfsLock, absolute, exists, make_directory};
 use crate::keyspace::replay::ReplayKeyspaces;
 use crate::log::ReplayLogs;
 use crate::log::hard_state::{self, HardState};
@@ -125,32 +125,6 @@ pub(super) fn open_locked(
         durability: Durability::default(),
         is_held_by_keyspaces: false,
     })
-}
-
-/// Creates the directory and missing ancestors, and syncs their parents. Otherwise a crash could
-/// lose the directory, including its synced files.
-fn make_directory(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
-    let mut missing = Vec::new();
-    // The last ancestor of a relative path is empty and means the working directory.
-    for path in directory.ancestors().filter(|path| *path != Path::new("")) {
-        if exists(vfs, path)? {
-            break;
-        }
-        missing.push(path);
-    }
-    vfs.create_dir_all(directory)
-        .map_err(OpenError::io("make", directory))?;
-    for path in missing.into_iter().rev() {
-        let Some(mut parent) = path.parent() else {
-            continue;
-        };
-        if parent == Path::new("") {
-            parent = Path::new(".");
-        }
-        vfs.sync_dir(parent)
-            .map_err(OpenError::io("sync", parent))?;
-    }
-    Ok(())
 }
 
 /// The recovered state of a directory that passed all checks, and its catalog.

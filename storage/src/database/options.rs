@@ -28,7 +28,8 @@ pub struct DatabaseOptions {
     /// more are served from the disk. Default 64 MiB.
     pub hot_tail_bytes: usize,
     /// The size at which a memtable is flushed. Small ones cause more flushes and compactions;
-    /// large ones need more memory and longer replay after a crash. Default 32 MiB.
+    /// large ones need more memory and longer replay after a crash. A memtable is flushed at 4 GiB at
+    /// the latest. Default 32 MiB.
     ///
     /// If an unlogged keyspace mostly overwrites its keys, its memtable drops the old versions
     /// instead, up to 32 times this size. It may then take the memory of half of `memtables_max`.

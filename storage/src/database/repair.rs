@@ -282,7 +282,7 @@ fn save_log(
     for record in edits.flat_map(|(_, edit)| edit) {
         match record {
             Record::AddKeyspace { id, name, options } if options.is_logged => {
-                named.insert(*id, (name, *options));
+                named.insert(*id, (name, options.for_caller()));
             }
             Record::DropKeyspace(id) => drop(named.remove(id)),
             _ => {}

@@ -10,7 +10,7 @@ use crate::base::sync::Mutex;
 use crate::disk::identity::Identity;
 use crate::disk::quarantine::{DamageWatch, Fence, QuarantineJob, QuarantineParts};
 use crate::disk::vfs::VfsLock;
-use crate::keyspace::flush_control::FlushControl;
+use crate::keyspace::flush_control::{FlushControl, FlushJobs};
 use crate::keyspace::notices::Notices;
 use crate::keyspace::pace::L0Forecast;
 use crate::keyspace::replay::{ReplayKeyspaces, ReplayedKeyspace};
@@ -28,6 +28,7 @@ use crate::tables::catalog::Catalog;
 use crate::upkeep::compaction::{CompactionCounters, CompactionOptions, Compactor};
 use crate::upkeep::flush::{FLUSH_MEMTABLES_MAX, FlushJob, FlushParts, flush_at_open};
 use crate::upkeep::parts::Helpers;
+use crate::upkeep::rewrite::Rewriter;
 use crate::upkeep::scrub::{ScrubCounters, ScrubFiles, ScrubFilesParts, ScrubJob, ScrubParts};
 
 /// The state that an open has read from a directory, besides the catalog.
@@ -211,13 +212,16 @@ fn flush_helpers(options: &DatabaseOptions, seams: &Seams) -> Helpers {
 fn start_flush(parts: FlushParts, seams: &Seams, control: &Arc<FlushControl>) {
     let poison = Arc::clone(&parts.wal.poison);
     let board = parts.helpers.board();
-    let job = FlushJob::new(parts, Arc::clone(control));
-    let job = seams.executor.spawn_idle("flush", Box::new(job));
-    board.attach(job.clone());
-    control.attach(job);
-    if control.notices().has_flush_work() {
-        control.notify();
-    }
+    let rewriter = Rewriter::new(Arc::clone(&parts.catalog), Arc::clone(control));
+    let executor = &seams.executor;
+    let jobs = FlushJob::pair(parts, control);
+    let [main, second] = jobs.map(|job| executor.spawn_idle("flush", Box::new(job)));
+    board.attach(main.clone());
+    control.attach(FlushJobs {
+        main,
+        second,
+        rewriter: executor.spawn_idle("compaction", Box::new(rewriter)),
+    });
     let flush = Arc::downgrade(control);
     // Stalled writers would otherwise wait forever.
     poison.on_poisoned(Box::new(move |_| {

@@ -8,6 +8,7 @@ mod corruption;
 mod crash;
 mod crash_images;
 mod descriptors;
+mod direct_writes;
 mod directory;
 mod early_files;
 mod fault;

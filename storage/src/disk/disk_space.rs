@@ -55,6 +55,7 @@ impl DiskSpace {
     /// Claims `bytes` for puts; false if that would use the reserve. `unflushed` bytes are only in
     /// the log so far and need the same space again in a table. `reusable` bytes are free
     /// within a store. They count for up to half of the reserve, as the log cannot use them.
+    #[inline]
     pub(crate) fn claim(
         &self,
         bytes: u64,

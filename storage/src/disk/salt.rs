@@ -27,6 +27,7 @@ impl Salt {
     }
 
     /// Mixes the salt and `offset` into the checksum `check`.
+    #[inline]
     pub(crate) fn apply(self, check: u32, offset: u64) -> u32 {
         let place = (u64::from(self.0) << 32) ^ offset;
         let mixed = place.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;

@@ -114,6 +114,10 @@ pub trait VfsFile: Send + Sync {
     /// have been written.
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()>;
 
+    /// Lets the disk begin with what is written so far, where supported, so that the next sync is
+    /// shorter. Makes nothing durable; that sync reports any error.
+    fn start_writeback(&self) {}
+
     /// Makes content and length durable.
     fn sync_data(&self) -> io::Result<()>;
 
@@ -185,6 +189,40 @@ pub(crate) fn absolute(vfs: &dyn Vfs, directory: &Path) -> Result<PathBuf, OpenE
 /// Like [`Vfs::exists`], with the error of an open.
 pub(crate) fn exists(vfs: &dyn Vfs, path: &Path) -> Result<bool, OpenError> {
     vfs.exists(path).map_err(OpenError::io("look for", path))
+}
+
+/// Creates the directory and missing ancestors, and syncs their parents. Otherwise a crash could
+/// lose the directory, including its synced files.
+pub(crate) fn make_directory(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
+    let mut missing = Vec::new();
+    // The last ancestor of a relative path is empty and means the working directory.
+    for path in directory.ancestors().filter(|path| *path != Path::new("")) {
+        if exists(vfs, path)? {
+            break;
+        }
+        missing.push(path);
+    }
+    vfs.create_dir_all(directory)
+        .map_err(OpenError::io("make", directory))?;
+    for path in missing.into_iter().rev() {
+        let Some(mut parent) = path.parent() else {
+            continue;
+        };
+        if parent == Path::new("") {
+            parent = Path::new(".");
+        }
+        vfs.sync_dir(parent)
+            .map_err(OpenError::io("sync", parent))?;
+    }
+    Ok(())
+}
+
+/// Like [`make_directory`], with the error of the file system.
+pub(crate) fn create_dir_synced(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
+    make_directory(vfs, directory).map_err(|error| match error {
+        OpenError::Io { source, .. } => Arc::try_unwrap(source).unwrap_or_else(io::Error::other),
+        other => io::Error::other(other),
+    })
 }
 
 /// Reads until `out` is full or the file ends; returns the number of bytes read.

@@ -7,6 +7,7 @@
 
 mod calls;
 mod indexed;
+mod lent;
 #[cfg(test)]
 mod tests;
 
@@ -17,8 +18,10 @@ use kelp_seams::WallMillis;
 
 use crate::entries::expiring::{Expiring, expires_at};
 use crate::entries::internal_key::Kind;
+use crate::entries::memtable::COPIED_BYTES_MAX;
 
 pub use indexed::IndexedBatch;
+pub(crate) use lent::{Action, Lent, Operations};
 
 /// The effect of one operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,14 +96,6 @@ impl Operation {
             Self::DeleteRange { start, end } => start.len() + end.len(),
         }
     }
-
-    /// The length of its longest key.
-    fn key_bytes_longest(&self) -> usize {
-        match self {
-            Self::Point { key, .. } => key.len(),
-            Self::DeleteRange { start, end } => start.len().max(end.len()),
-        }
-    }
 }
 
 /// An ordered list of writes that a keyspace makes visible at once.
@@ -109,10 +104,14 @@ impl Operation {
 /// and [`delete`](Self::delete) do not: after the write, a slice keeps its whole buffer alive.
 #[derive(Clone, Debug, Default)]
 pub struct WriteBatch {
+    /// The first operations, as long as they are short and copied, as the write-ahead log has them.
+    encoded: Vec<u8>,
+    encoded_count: usize,
+    /// The operations after those.
     operations: Vec<Operation>,
     bytes: usize,
     key_bytes_longest: usize,
-    /// The positions of the puts that get an expiry time when the batch is written, ascending.
+    /// The positions in `operations` of the puts that get an expiry time when the batch is written, ascending.
     ttls: Vec<(usize, Duration)>,
 }
 
@@ -153,25 +152,17 @@ impl WriteBatch {
 
     /// The count of operations.
     pub fn len(&self) -> usize {
-        self.operations.len()
+        self.encoded_count + self.operations.len()
     }
 
     /// Whether there is no operation.
     pub fn is_empty(&self) -> bool {
-        self.operations.is_empty()
+        self.len() == 0
     }
 
     /// The bytes of all keys and values.
     pub fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    pub(crate) fn only_deletes(&self) -> bool {
-        let is_delete = |operation: &Operation| match operation {
-            Operation::Point { change, .. } => *change == Change::Delete,
-            Operation::DeleteRange { .. } => true,
-        };
-        self.operations.iter().all(is_delete)
     }
 
     /// The length of the longest key, 0 for an empty batch.
@@ -180,26 +171,57 @@ impl WriteBatch {
     }
 
     fn truncate(&mut self, length: usize) {
+        assert_eq!(self.encoded_count, 0, "an indexed batch encodes nothing");
         self.operations.truncate(length);
         self.ttls.retain(|(position, _)| *position < length);
         let operations = &self.operations;
         self.bytes = operations.iter().map(Operation::bytes).sum();
-        let keys = operations.iter().map(Operation::key_bytes_longest);
+        let keys = operations.lend().map(Lent::key_bytes_longest);
         self.key_bytes_longest = keys.max().unwrap_or(0);
     }
 
     /// The operations in the order of the calls.
-    pub(crate) fn operations(&self) -> &[Operation] {
-        &self.operations
-    }
-
+    #[cfg(test)]
     pub(crate) fn into_operations(self) -> Vec<Operation> {
-        self.operations
+        let copy = |operation: Lent<'_>| operation.to_operation(Bytes::copy_from_slice);
+        self.lend().map(copy).collect()
     }
 
     pub(crate) fn push(&mut self, operation: Operation) {
-        self.bytes += operation.bytes();
-        self.key_bytes_longest = self.key_bytes_longest.max(operation.key_bytes_longest());
+        self.note(Lent::from(&operation));
         self.operations.push(operation);
+    }
+
+    /// Appends a copy of a put or a delete. A long value gets a buffer that the memtable can keep.
+    pub(crate) fn push_copy(&mut self, operation: Lent<'_>) {
+        if !self.operations.is_empty() || operation.content_bytes() > COPIED_BYTES_MAX {
+            return self.push(operation.to_operation(Bytes::copy_from_slice));
+        }
+        self.note(operation);
+        self.encoded.reserve(operation.encoded_bytes());
+        operation.encode_head(&mut self.encoded);
+        self.encoded.extend_from_slice(operation.value);
+        self.encoded_count += 1;
+    }
+
+    #[inline]
+    fn note(&mut self, operation: Lent<'_>) {
+        self.bytes += operation.content_bytes();
+        self.key_bytes_longest = self.key_bytes_longest.max(operation.key_bytes_longest());
+    }
+}
+
+impl Operations for WriteBatch {
+    fn count(&self) -> usize {
+        self.len()
+    }
+
+    fn content_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    #[inline]
+    fn split(&self) -> (&[u8], impl Iterator<Item = Lent<'_>> + Clone) {
+        (&self.encoded, self.operations.iter().map(Lent::from))
     }
 }

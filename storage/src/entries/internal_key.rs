@@ -53,6 +53,17 @@ impl Trailer {
             .then(|| Self::new(SequenceNumber::new(sequence), kind))
     }
 
+    /// Its form in memory.
+    pub(crate) const fn to_word(self) -> u64 {
+        self.0
+    }
+
+    /// The inverse of `to_word`.
+    pub(crate) const fn from_word(word: u64) -> Self {
+        Self(word)
+    }
+
+    #[inline]
     pub(crate) fn sequence(self) -> SequenceNumber {
         SequenceNumber::new(self.0 >> 8)
     }

@@ -17,6 +17,7 @@ pub(crate) struct HashedKey<'a> {
 }
 
 impl<'a> HashedKey<'a> {
+    #[inline]
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         let hash = xxh3_64_with_seed(bytes, *SEED);
         Self { bytes, hash }

@@ -68,6 +68,32 @@ impl<S: KeySource> KeyMerge<S> {
         &self.sources
     }
 
+    /// Whether all sources but one have ended.
+    #[inline]
+    pub(crate) fn has_one_source(&self) -> bool {
+        self.waiting.len() == 1
+    }
+
+    /// The sources. The caller may advance one only if all others have ended.
+    #[inline]
+    pub(crate) fn sources_mut(&mut self) -> &mut [S] {
+        &mut self.sources
+    }
+
+    /// The source of the current key, and the next key of any other source. The caller may advance
+    /// the source over keys before that one, and must call `advance` next.
+    #[inline]
+    pub(crate) fn run(&mut self) -> Option<(&mut S, Option<&[u8]>)> {
+        match *self.waiting {
+            [] => None,
+            [place] => Some((&mut self.sources[place], None)),
+            [.., second, place] => {
+                let [source, other] = self.sources.get_disjoint_mut([place, second]).ok()?;
+                Some((source, Some(S::key(other))))
+            }
+        }
+    }
+
     /// The sources that are newer than the one at `place`, which the caller must not move, and that one.
     #[inline]
     pub(crate) fn split_at(&mut self, place: usize) -> (&mut [S], &S) {

@@ -6,12 +6,13 @@
 //! is inserted first and then made visible by [`Memtable::publish`], so readers of published numbers
 //! never see part of a batch.
 //!
-//! A write is an append and one update of a hash index ([`versions`]). Keys are sorted only for a
-//! scan ([`order`]) or a flush ([`merge`]); docs/adr/0022 has the measurements.
+//! A write is an append ([`arena`]) and at most one update of a hash index ([`versions`]). Keys are
+//! sorted only for a scan ([`order`]) or a flush ([`merge`]); see docs/adr/0022 and 0060.
 
+mod arena;
 mod cursor;
 mod hash_index;
-mod key;
+mod key_list;
 mod merge;
 mod order;
 mod rebuild;
@@ -20,35 +21,43 @@ mod sort;
 mod sorted_keys;
 #[cfg(test)]
 mod tests;
-mod values;
 mod versions;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
+use crate::base::codec::long;
 use crate::base::ids::Lsn;
-use crate::entries::batch::{Change, Operation, WriteBatch};
+use crate::entries::batch::{Action, Change, Operations};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::copied;
 use crate::entries::prefetch::Hashes;
 use crate::entries::range_tombstone::RangeVersions;
 use crate::entries::sequence_number::SequenceNumber;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+pub(crate) use arena::COPIED_BYTES_MAX;
+use arena::NewVersion;
 pub(crate) use cursor::MemtableCursor;
-use key::UserKey;
 pub(crate) use merge::MemtableMerge;
 pub(crate) use order::GroupOf;
 use order::Order;
 pub(crate) use rebuild::Contents;
 pub(crate) use reclaimer::Reclaimer;
-use values::Values;
-use versions::{PREFETCH_COUNT, Pushed, Versions};
+use versions::{PREFETCH_COUNT, Pushed, VersionWriter, Versions};
 
-/// Memory per entry besides key and value: 104 bytes in the list of versions, 32 to 64 in the hash
-/// indexes, and 4 in each sorted list.
-const ENTRY_OVERHEAD_BYTES: usize = 160;
+/// Memory per entry besides key and value: 28 bytes in the arena, 12 to 24 in the list of keys, 16
+/// to 32 in the hash index, and 4 in each sorted list.
+const ENTRY_OVERHEAD_BYTES: usize = 80;
+
+/// The part of that which keys without an index do not take. The first keys still count for it, in
+/// place of the fixed memory of a memtable.
+const INDEX_BYTES: usize = 40;
+const ALWAYS_INDEXED_KEYS: usize = 1_024;
+
+/// A memtable is full at this size, whatever the options say. Its positions reach 32 GiB, and a
+/// reader in another process keeps the writes of several memtables in one.
+pub(crate) const MEMTABLE_BYTES_MAX: usize = 4 << 30;
 
 /// Memory per group of keys: its bucket, its slots in the hash indexes, and its sorted list.
 const GROUP_BYTES: usize = 160;
@@ -76,13 +85,12 @@ pub(crate) struct Memtable {
     dropped_bytes: usize,
     weight: AtomicUsize,
     entries: AtomicUsize,
-    tombstones: AtomicU64,
+    tombstones: AtomicUsize,
     /// The log position of the first write, or [`NOT_LOGGED`].
     logged_from: AtomicU64,
     ranges: RangeVersions,
     /// Whether any value has an expiry time.
     expires: AtomicBool,
-    values: Values,
     reclaimer: Arc<Reclaimer>,
 }
 
@@ -102,13 +110,19 @@ impl Memtable {
             dropped_bytes: 0,
             weight: AtomicUsize::new(1),
             entries: AtomicUsize::new(0),
-            tombstones: AtomicU64::new(0),
+            tombstones: AtomicUsize::new(0),
             logged_from: AtomicU64::new(NOT_LOGGED),
             ranges: RangeVersions::default(),
             expires: AtomicBool::new(false),
-            values: Values::default(),
             reclaimer,
         }
+    }
+
+    /// Like `new`, for about as many keys as this one has.
+    pub(crate) fn similar(&self, start: SequenceNumber, reclaimer: Arc<Reclaimer>) -> Self {
+        let mut new = Self::new(start, reclaimer);
+        new.versions = Versions::expecting(self.key_count());
+        new
     }
 
     /// Says which keys are scanned together. The caller is the only writer, and has not written yet.
@@ -117,20 +131,18 @@ impl Memtable {
         self.order.group_of.get_or_init(|| group_of);
     }
 
-    /// The amount that `batch` would add to [`bytes`](Self::bytes), without new groups.
-    pub(crate) fn bytes_of(batch: &WriteBatch) -> usize {
-        batch.bytes() + batch.len() * ENTRY_OVERHEAD_BYTES
+    /// The most that `batch` would add to [`bytes`](Self::bytes), without new groups or a new index.
+    pub(crate) fn bytes_of(batch: &impl Operations) -> usize {
+        batch.content_bytes() + batch.count() * ENTRY_OVERHEAD_BYTES
     }
 
-    /// Like `bytes_of`, for operations replayed from the log.
-    pub(crate) fn bytes_of_operations(operations: &[Operation]) -> usize {
-        let content = operations.iter().map(Operation::bytes);
-        content.sum::<usize>() + operations.len() * ENTRY_OVERHEAD_BYTES
-    }
-
-    /// Records that a write was logged at `start`; the smallest position is kept.
+    /// Records that a write was logged at `start`; the smallest position is kept. The caller is the
+    /// only writer.
+    #[inline]
     pub(crate) fn note_logged(&self, start: Lsn) {
-        self.logged_from.fetch_min(start.0, Ordering::AcqRel);
+        if start.0 < self.logged_from.load(Ordering::Relaxed) {
+            self.logged_from.store(start.0, Ordering::Release);
+        }
     }
 
     /// The log position of the first write, if any was logged.
@@ -149,12 +161,14 @@ impl Memtable {
     }
 
     /// The highest sequence number visible to readers.
+    #[inline]
     pub(crate) fn published(&self) -> SequenceNumber {
         SequenceNumber::new(self.published.load(Ordering::Acquire))
     }
 
     /// Makes everything up to `last` visible. The caller is the only writer and has inserted it
     /// all.
+    #[inline]
     pub(crate) fn publish(&self, last: SequenceNumber) {
         let before = self.published.swap(last.get(), Ordering::AcqRel);
         assert!(
@@ -163,58 +177,84 @@ impl Memtable {
         );
     }
 
+    /// Begins to load what an insert of `key` needs, while the caller logs it.
+    #[inline]
+    pub(crate) fn expect_insert(&self, key: &[u8]) {
+        self.versions.prefetch_slot(key);
+    }
+
     /// Inserts `operations`, unpublished; the `k`th gets `first` + `k`. The caller is the only
     /// writer.
-    pub(crate) fn insert(&self, first: SequenceNumber, operations: Vec<Operation>) {
-        let entries = operations.len();
-        let mut rest = operations.into_iter();
-        let (mut bytes, mut expires, mut tombstones) = (0, false, 0);
-        for (at, sequence) in (first.get()..).map(SequenceNumber::new).enumerate() {
-            if at.is_multiple_of(PREFETCH_COUNT) && rest.len() >= PREFETCH_COUNT / 4 {
-                let next = rest.as_slice().iter().take(PREFETCH_COUNT);
-                self.versions.prefetch(next.filter_map(point_key));
+    #[inline]
+    pub(crate) fn insert(&self, first: SequenceNumber, operations: &impl Operations) {
+        let mut writer = self.versions.writer(operations.is_copied());
+        let mut rest = operations.lend();
+        let (count, mut bytes) = (operations.count(), 0);
+        let mut hashes = [None; PREFETCH_COUNT];
+        for at in 0..count {
+            if at.is_multiple_of(PREFETCH_COUNT) && count > 2 && !self.versions.ascends() {
+                self.prefetch_inserts(rest.clone().map(|next| next.key), &mut hashes);
             }
-            let Some(operation) = rest.next() else { break };
-            let (key, change) = match operation {
-                Operation::Point { key, change } => (key, change),
-                Operation::DeleteRange { start, end } => {
-                    bytes += self.ranges.insert(&start, &end, sequence);
-                    continue;
+            let operation = rest.next().expect("the operations were counted");
+            let (key, value, sequence) =
+                (operation.key, operation.value, first.advanced_by(long(at)));
+            bytes += match operation.action {
+                Action::DeleteRange => self.ranges.insert(&copied(key), &copied(value), sequence),
+                Action::Point(kind) => {
+                    let new = NewVersion {
+                        key,
+                        trailer: Trailer::new(sequence, kind),
+                        value,
+                        buffer: operation.buffer,
+                    };
+                    self.push(&mut writer, new, hashes[at % PREFETCH_COUNT])
                 }
             };
-            let (kind, value) = change.into_stored();
-            expires |= kind == Kind::PutUntil;
-            tombstones += u64::from(kind == Kind::Delete);
-            let (key, value) = (UserKey::new(key), self.values.keep(value));
-            bytes += self.push(key, Trailer::new(sequence, kind), value);
         }
-        if tombstones > 0 {
-            self.tombstones.fetch_add(tombstones, Ordering::Relaxed);
+        add(&self.entries, count);
+        add(&self.bytes, bytes);
+    }
+
+    /// Hashes the next keys, and loads their slots and versions. Each insert would wait for memory
+    /// twice; the loads of a short loop wait in parallel.
+    fn prefetch_inserts<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k [u8]>,
+        hashes: &mut [Option<u64>],
+    ) {
+        let mut count = 0;
+        for (hash, key) in hashes.iter_mut().zip(keys) {
+            *hash = self.versions.prefetch_slot(key);
+            count += 1;
         }
-        if expires {
-            self.expires.store(true, Ordering::Release);
+        for hash in hashes[..count].iter().flatten() {
+            self.versions.prefetch_version(*hash, 1);
         }
-        self.entries.fetch_add(entries, Ordering::Relaxed);
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Adds a version and returns the memory that it takes.
-    fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> usize {
-        let bytes_without_value = key.as_slice().len() + ENTRY_OVERHEAD_BYTES;
-        let bytes = bytes_without_value + value.len();
-        match self.versions.push(key, trailer, value) {
-            Pushed::First(position) if self.order.add(&self.versions, position) => {
+    fn push(
+        &self,
+        writer: &mut VersionWriter<'_>,
+        new: NewVersion<'_>,
+        hash: Option<u64>,
+    ) -> usize {
+        match new.trailer.kind() {
+            Kind::Put => {}
+            Kind::PutUntil => self.expires.store(true, Ordering::Release),
+            Kind::Delete => add(&self.tombstones, 1),
+        }
+        let bytes_without_value = new.key.len() + ENTRY_OVERHEAD_BYTES;
+        let bytes = bytes_without_value + new.value.len();
+        match writer.push(new, hash) {
+            Pushed::First(number) if self.order.add(&self.versions, new.key, number) => {
                 bytes + GROUP_BYTES
             }
             Pushed::First(_) => bytes,
-            Pushed::Overwrite(older) => {
-                // There is one writer, so no atomic addition is needed.
-                let old_bytes = self.old_bytes.load(Ordering::Relaxed);
-                let old_bytes = old_bytes + bytes_without_value + older.value.len();
-                self.old_bytes.store(old_bytes, Ordering::Relaxed);
-                if older.value.len() >= LARGE_ROW_BYTES {
-                    let large = &self.old_large_bytes;
-                    large.fetch_add(older.value.len(), Ordering::Relaxed);
+            Pushed::Overwrite(older_bytes) => {
+                add(&self.old_bytes, bytes_without_value + older_bytes);
+                if older_bytes >= LARGE_ROW_BYTES {
+                    add(&self.old_large_bytes, older_bytes);
                 }
                 bytes
             }
@@ -225,11 +265,11 @@ impl Memtable {
     /// version.
     pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Change> {
         let version = self.versions.newest_at(key, sequence);
-        let written = version.map_or(SequenceNumber::ZERO, |version| version.trailer.sequence());
+        let written = version.map_or(SequenceNumber::ZERO, |version| version.trailer().sequence());
         if self.ranges.is_deleted(key.bytes, written, sequence) {
             return Some(Change::Delete);
         }
-        version.map(|version| Change::from_stored(version.trailer.kind(), version.value.clone()))
+        version.map(|version| Change::from_stored(version.trailer().kind(), version.shared_value()))
     }
 
     /// Loads what `get` will need into the CPU cache, and takes out the hashes of the keys it has.
@@ -244,7 +284,7 @@ impl Memtable {
 
     /// The number of point tombstones.
     pub(crate) fn tombstones(&self) -> u64 {
-        self.tombstones.load(Ordering::Relaxed)
+        long(self.tombstones.load(Ordering::Relaxed))
     }
 
     /// The range tombstones.
@@ -253,8 +293,15 @@ impl Memtable {
     }
 
     /// Memory taken by all entries, estimated from the lengths of keys and values.
+    #[inline]
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
+        let bytes = self.bytes.load(Ordering::Relaxed);
+        if !self.versions.ascends() {
+            return bytes;
+        }
+        let unindexed = self.key_count().saturating_sub(ALWAYS_INDEXED_KEYS);
+        // During an insert, the keys are counted before their bytes.
+        bytes.saturating_sub(unindexed * INDEX_BYTES)
     }
 
     /// The bytes of the large values that have a newer version.
@@ -283,11 +330,10 @@ impl Memtable {
     }
 }
 
-fn point_key(operation: &Operation) -> Option<&[u8]> {
-    match operation {
-        Operation::Point { key, .. } => Some(key),
-        Operation::DeleteRange { .. } => None,
-    }
+/// Adds to a count that has one writer, and so needs no atomic addition.
+#[inline]
+fn add(count: &AtomicUsize, more: usize) {
+    count.store(count.load(Ordering::Relaxed) + more, Ordering::Relaxed);
 }
 
 impl Drop for Memtable {

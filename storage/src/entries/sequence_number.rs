@@ -22,6 +22,7 @@ impl SequenceNumber {
     ///
     /// # Panics
     /// If `number` is above [`SequenceNumber::MAX`].
+    #[inline]
     pub const fn new(number: u64) -> Self {
         assert!(number <= Self::MAX.0, "a sequence number has 56 bits");
         Self(number)
@@ -42,6 +43,7 @@ impl SequenceNumber {
     /// # Panics
     /// If that is above [`SequenceNumber::MAX`].
     #[must_use]
+    #[inline]
     pub const fn advanced_by(self, count: u64) -> Self {
         Self::new(self.0.saturating_add(count))
     }

@@ -60,14 +60,16 @@ fn exercise(file: &Arc<StoreFile>, pages: &[u8], root: &Root) -> Option<u64> {
         ControlFlow::Continue(())
     });
     let state = hash::open(Arc::clone(file), root.clone()).ok()?;
-    // The first lookup reads all records.
+    // The first lookup verifies all keys, and a walk all values.
     state.get(HashedKey::new(b"")).ok()?;
+    let all = || (Bound::Unbounded, Bound::Unbounded);
+    let mut walk = Arc::clone(&state).cursor(all(), Direction::Forward);
+    while walk.advance().ok()? {}
     assert_eq!(long(salvaged.len()), root.entries);
     // The open does not read the second copy of the directory, so this may fail.
     let _ = Arc::clone(&state).check().step(usize::MAX);
 
-    let all = (Bound::Unbounded, Bound::Unbounded);
-    let mut cursor = Arc::clone(&state).cursor(all, Direction::Forward);
+    let mut cursor = Arc::clone(&state).cursor(all(), Direction::Forward);
     let mut update = Arc::clone(&state).update(output, RangeSet::default());
     for (position, entry) in salvaged.into_iter().enumerate() {
         let found = state.get(HashedKey::new(&entry.0));

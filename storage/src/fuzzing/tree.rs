@@ -9,6 +9,7 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_seams::WallMillis;
 
 use super::{IN_MEMORY, store_file};
 use crate::base::codec::{Reader, long};
@@ -100,7 +101,10 @@ fn readers_find(state: &Arc<dyn State>, entries: &[(Bytes, Change)]) -> bool {
     });
     let found = entries.iter().filter(|(key, change)| {
         let found = state.get(HashedKey::new(key));
+        let ttl = |change: &Change| change.ttl(WallMillis::default());
+        let omitted = state.get_omitting_value(HashedKey::new(key));
         found.is_ok_and(|found| found.as_ref() == Some(change))
+            && omitted.is_ok_and(|found| found.as_ref().map(ttl) == Some(ttl(change)))
     });
     found.count() == entries.len() && forward == entries && reverse.iter().rev().eq(entries)
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::iter::Iter;
 use super::{Keyspace, Snapshot};
 use crate::base::error::StorageError;
-use crate::entries::batch::WriteBatch;
+use crate::entries::batch::{Lent, WriteBatch};
 use crate::entries::expiring::expiry_after;
 use crate::entries::key_range::{KeyRange, copied};
 use crate::log::wal::group_commit::GroupCommit;
@@ -25,7 +25,7 @@ impl Keyspace {
         key: impl AsRef<[u8]>,
         value: impl AsRef<[u8]>,
     ) -> Result<(), StorageError> {
-        self.write_one(|batch| batch.insert(key, value))
+        self.write_lent(Lent::put(key.as_ref(), value.as_ref()))
     }
 
     /// Sets `key` to a value that expires after `ttl`, which is rounded up to milliseconds.
@@ -45,7 +45,7 @@ impl Keyspace {
     /// Removes `key`, which need not exist. The old value is not read.
     #[doc(alias = "delete")]
     pub fn remove(&self, key: impl AsRef<[u8]>) -> Result<(), StorageError> {
-        self.write_one(|batch| batch.remove(key))
+        self.write_lent(Lent::delete(key.as_ref()))
     }
 
     /// Removes the keys in `range` with one range tombstone, however many they are. An open end
@@ -70,7 +70,7 @@ impl Keyspace {
         self.required_log()?.sync_queued()
     }
 
-    fn write_one(&self, fill: impl FnOnce(&mut WriteBatch)) -> Result<(), StorageError> {
+    pub(super) fn write_one(&self, fill: impl FnOnce(&mut WriteBatch)) -> Result<(), StorageError> {
         let mut batch = WriteBatch::for_one();
         fill(&mut batch);
         self.write(batch).map(drop)
@@ -142,7 +142,7 @@ impl Keyspace {
     /// The entries whose keys begin with `prefix`, as [`iter`](Self::iter) gives them.
     #[doc(alias = "scan_prefix")]
     pub fn prefix(&self, prefix: impl AsRef<[u8]>) -> Iter {
-        self.view().scan_prefix(prefix)
+        self.view().into_prefix_scan(prefix.as_ref())
     }
 
     /// The entry with the smallest key.
@@ -157,7 +157,7 @@ impl Keyspace {
         self.iter().next_back().transpose()
     }
 
-    /// Counts the entries by reading them all. [`approximate_len`](Self::approximate_len) reads
+    /// Counts the entries by reading all keys. [`approximate_len`](Self::approximate_len) reads
     /// nothing.
     pub fn len(&self) -> Result<usize, StorageError> {
         self.view().len()

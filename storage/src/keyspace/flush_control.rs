@@ -10,8 +10,8 @@ use super::install_request::{InstallCallback, InstallRequest};
 use crate::base::error::StorageError;
 use crate::base::event::Events;
 use crate::base::metrics::StorageMetrics;
-use crate::base::sync::Mutex;
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use crate::base::sync::{Mutex, RwLock};
 use crate::disk::quarantine::DamageWatch;
 use crate::entries::memtable::Reclaimer;
 use crate::keyspace::memory_budget::MemoryBudget;
@@ -39,7 +39,9 @@ pub(crate) struct FlushControl {
     failure: Mutex<(u64, Option<Failure>)>,
     damage: Arc<DamageWatch>,
     poison: Arc<PoisonWatch>,
-    job: OnceLock<JobHandle>,
+    jobs: OnceLock<FlushJobs>,
+    /// Whether each [`Role`] has a flush in flight.
+    flushing: [AtomicBool; 2],
     reclaimer: Arc<Reclaimer>,
     counters: Counters,
     events: Arc<Events>,
@@ -50,6 +52,23 @@ pub(crate) struct FlushControl {
     /// Whether the last flush failed because the disk was full.
     full: AtomicBool,
     closed: AtomicBool,
+    /// Read while a caller's thread updates a store. A close waits for that.
+    open: RwLock<()>,
+}
+
+/// The jobs that take [update locks](super::update_lock). Each gets a thread when it is first notified.
+pub(crate) struct FlushJobs {
+    pub(crate) main: JobHandle,
+    pub(crate) second: JobHandle,
+    pub(crate) rewriter: JobHandle,
+}
+
+/// One of the two flush jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Main,
+    /// It flushes other keyspaces while the main job flushes one.
+    Second,
 }
 
 /// Why a writer had to wait.
@@ -93,7 +112,8 @@ impl FlushControl {
             failure: Mutex::default(),
             damage: Arc::clone(&commits.wal().damage),
             poison: Arc::clone(&commits.wal().poison),
-            job: OnceLock::new(),
+            jobs: OnceLock::new(),
+            flushing: Default::default(),
             reclaimer,
             counters: Counters::default(),
             events: Arc::clone(catalog.events()),
@@ -102,6 +122,7 @@ impl FlushControl {
             installs: Mutex::default(),
             full: AtomicBool::new(false),
             closed: AtomicBool::new(false),
+            open: RwLock::default(),
         }
     }
 
@@ -148,6 +169,7 @@ impl FlushControl {
     }
 
     /// Refuses writes that could never be flushed: after damage, and once the log has failed.
+    #[inline]
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         self.damage.check()?;
         self.poison.check()
@@ -162,16 +184,48 @@ impl FlushControl {
         self.full.store(is_full, Ordering::Release);
     }
 
-    pub(crate) fn attach(&self, job: JobHandle) {
-        self.reclaimer.attach(job.clone());
-        let _ = self.job.set(job);
+    /// Sets the jobs, and wakes those that have work from before their start.
+    pub(crate) fn attach(&self, jobs: FlushJobs) {
+        self.reclaimer.attach(jobs.main.clone());
+        let _ = self.jobs.set(jobs);
+        if !self.notices.memtables.is_empty() {
+            self.notify();
+        }
+        if !self.notices.rewrites.is_empty() {
+            self.notify_rewriter();
+        }
     }
 
-    /// Wakes the job to check for work.
+    /// Wakes the flush jobs to check for work.
     pub(crate) fn notify(&self) {
-        if let Some(job) = self.job.get() {
-            job.notify();
+        if let Some(jobs) = self.jobs.get() {
+            jobs.main.notify();
         }
+        self.notify_second();
+    }
+
+    /// Wakes the second job if it can have work. With one keyspace it so never gets a thread.
+    fn notify_second(&self) {
+        let may_have_work = self.is_flushing(Role::Second)
+            || self.is_flushing(Role::Main) && self.budget.keyspace_count() > 1;
+        if may_have_work && let Some(jobs) = self.jobs.get() {
+            jobs.second.notify();
+        }
+    }
+
+    pub(super) fn notify_rewriter(&self) {
+        if let Some(jobs) = self.jobs.get() {
+            jobs.rewriter.notify();
+        }
+    }
+
+    pub(crate) fn is_flushing(&self, role: Role) -> bool {
+        self.flushing[role as usize].load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_flushing(&self, role: Role, is_flushing: bool) {
+        self.flushing[role as usize].store(is_flushing, Ordering::SeqCst);
+        self.notify_second();
     }
 
     pub(crate) fn reclaimer(&self) -> &Arc<Reclaimer> {
@@ -226,12 +280,28 @@ impl FlushControl {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Stops the job, waits for it, and fails all queued installs.
+    /// Runs `work` while the directory cannot pass to another owner. It must end soon after
+    /// [`is_closed`](Self::is_closed) turns true.
+    pub(crate) fn while_open<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        let _open = self.open.read();
+        if self.is_closed() {
+            return Err(StorageError::Closed);
+        }
+        work()
+    }
+
+    /// Stops the jobs, waits for them, and fails all queued installs.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
-        if let Some(job) = self.job.get() {
-            job.stop();
+        if let Some(jobs) = self.jobs.get() {
+            jobs.main.stop();
+            jobs.second.stop();
+            jobs.rewriter.stop();
         }
+        drop(self.open.write());
         let waiting = std::mem::take(&mut *lock(&self.installs));
         for request in waiting {
             request.answer(Err(StorageError::Closed));

@@ -173,7 +173,7 @@ impl Followed {
                     "operation {first} of keyspace {name} is out of sequence after {published}"
                 ));
             }
-            memtable.insert(part.first, part.operations.clone());
+            memtable.insert(part.first, &part.operations);
             memtable.publish(part.last);
             self.inserted += 1;
         }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use super::{Keyspace, Limits};
 use crate::base::sync::MutexGuard;
 use crate::base::sync::atomic::Ordering;
-use crate::entries::batch::WriteBatch;
-use crate::entries::memtable::{Contents, LARGE_ROW_BYTES, Memtable};
+use crate::entries::batch::Operations;
+use crate::entries::memtable::{Contents, LARGE_ROW_BYTES, MEMTABLE_BYTES_MAX, Memtable};
 
 /// The writer does the rebuild, so these two bound its pause: to inserting so many entries, and at
 /// worst copying so many bytes.
@@ -60,6 +60,7 @@ impl Full {
             dropped_bytes,
         } = self.contents;
         if old_bytes == 0
+            || live_bytes + old_bytes + self.added_bytes > MEMTABLE_BYTES_MAX
             || live_count > LIVE_COUNT_MAX
             || live_bytes > LIVE_BYTES_MAX
             || dropped_bytes >= limits.memtable_bytes.saturating_mul(DROPPED_MEMTABLES_MAX)
@@ -85,7 +86,9 @@ impl Keyspace {
     /// The size at which `active` is full.
     pub(super) fn bytes_max_of(&self, active: &Memtable) -> usize {
         let bytes = self.shared.limits.memtable_bytes;
-        bytes.saturating_mul(active.weight())
+        bytes
+            .saturating_mul(active.weight())
+            .min(MEMTABLE_BYTES_MAX)
     }
 
     /// Whether `active` is to be flushed for its overwritten large values.
@@ -98,9 +101,9 @@ impl Keyspace {
     /// A memtable that overflows with a large row is flushed. Rebuilds are for small writes to larger
     /// rows. A large value is as large in the embedder's log, so keeping such values from a flush
     /// mostly adds to what a restart replays.
-    pub(super) fn make_space_for(&self, writer: &MutexGuard<'_, ()>, batch: &WriteBatch) {
-        let mut operations = batch.operations().iter();
-        if operations.any(|operation| operation.bytes() >= LARGE_ROW_BYTES) {
+    pub(super) fn make_space_for(&self, writer: &MutexGuard<'_, ()>, batch: &impl Operations) {
+        let mut operations = batch.lend();
+        if operations.any(|operation| operation.content_bytes() >= LARGE_ROW_BYTES) {
             return self.freeze(writer);
         }
         self.relieve_active(writer, Memtable::bytes_of(batch));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::read_view::{RangeIterator, ReadView};
+use super::read_view::{Lent, RangeIterator, ReadView};
 use super::transaction::{PendingWrites, TransactionRange};
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
@@ -33,15 +33,10 @@ struct Open {
     /// The writes of a transaction, which take precedence over `view`.
     writes: Option<Arc<PendingWrites>>,
     bounds: Bounds,
-    front: Option<End>,
-    back: Option<End>,
-}
-
-/// An end that has been read.
-struct End {
-    scan: Scan,
-    /// The key that it returned last. A reused copy is cheaper than a reference count.
-    key: Vec<u8>,
+    omits_values: bool,
+    /// The ends that have been read. Each is at the entry that it returned last.
+    front: Option<Scan>,
+    back: Option<Scan>,
 }
 
 #[expect(
@@ -50,7 +45,8 @@ struct End {
 )]
 enum Scan {
     Stored(RangeIterator),
-    Transaction(Box<TransactionRange>),
+    /// With its current entry.
+    Transaction(Box<TransactionRange>, (Bytes, Bytes)),
 }
 
 impl Iter {
@@ -59,14 +55,54 @@ impl Iter {
             view,
             writes,
             bounds,
+            omits_values: false,
             front: None,
             back: None,
         };
         Self { open: Some(open) }
     }
 
-    /// Only the keys.
-    pub fn keys(self) -> impl DoubleEndedIterator<Item = Result<Bytes, StorageError>> {
+    /// Like [`next`](Iterator::next), but lends key and value until the next call, which costs
+    /// less. The calls can be mixed.
+    #[inline]
+    pub fn next_borrowed(&mut self) -> Option<Result<Lent<'_>, StorageError>> {
+        self.step(Direction::Forward, |scan| scan.entry())
+    }
+
+    /// Like [`next_borrowed`](Self::next_borrowed), from the other end.
+    #[inline]
+    pub fn next_back_borrowed(&mut self) -> Option<Result<Lent<'_>, StorageError>> {
+        self.step(Direction::Reverse, |scan| scan.entry())
+    }
+
+    /// Lends each remaining key and value to `visit`. This is the fastest way to read them all.
+    ///
+    /// # Errors
+    /// The first error of the scan, which ends it.
+    pub fn for_each_borrowed(
+        mut self,
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) -> Result<(), StorageError> {
+        while let Some((key, value)) = self.next_borrowed().transpose()? {
+            visit(key, value);
+            if let Some(open) = &mut self.open
+                && let (Some(Scan::Stored(scan)), None) = open.ends(Direction::Forward)
+            {
+                return scan.visit_rest(&mut visit);
+            }
+        }
+        Ok(())
+    }
+
+    /// Only the keys. Large values are not read.
+    pub fn keys(mut self) -> impl DoubleEndedIterator<Item = Result<Bytes, StorageError>> {
+        if let Some(open) = &mut self.open {
+            open.omits_values = true;
+            open.front
+                .iter_mut()
+                .chain(&mut open.back)
+                .for_each(Scan::omit_values);
+        }
         self.map(|entry| entry.map(|(key, _)| key))
     }
 
@@ -75,59 +111,90 @@ impl Iter {
         self.map(|entry| entry.map(|(_, value)| value))
     }
 
-    fn step(&mut self, direction: Direction) -> Option<Entry> {
-        let entry = self.open.as_mut()?.step(direction);
-        if !matches!(entry, Some(Ok(_))) {
-            self.open = None;
+    /// Moves one end to its next entry, and gives it to `read`.
+    #[inline]
+    fn step<'a, T>(
+        &'a mut self,
+        direction: Direction,
+        read: impl FnOnce(&'a mut Scan) -> T,
+    ) -> Option<Result<T, StorageError>> {
+        match self.open.as_mut()?.advance(direction) {
+            Ok(true) => Some(Ok(read(self.open.as_mut()?.ends(direction).0.as_mut()?))),
+            ended => {
+                self.open = None;
+                ended.err().map(|error| Err(*error))
+            }
         }
-        entry
     }
 }
 
-/// The number of `entries`, or their first error.
-pub(super) fn count(mut entries: impl Iterator<Item = Entry>) -> Result<usize, StorageError> {
-    entries.try_fold(0, |count, entry| entry.map(|_| count + 1))
-}
-
 impl Open {
-    fn step(&mut self, direction: Direction) -> Option<Entry> {
-        let (end, other) = match direction {
-            Direction::Forward => (&mut self.front, &self.back),
-            Direction::Reverse => (&mut self.back, &self.front),
-        };
-        let end = end.get_or_insert_with(|| End {
-            scan: Scan::new(&self.view, self.writes.as_ref(), &self.bounds, direction),
-            key: Vec::new(),
-        });
-        let entry = match &mut end.scan {
-            Scan::Stored(scan) => scan.next(),
-            Scan::Transaction(scan) => scan.next(),
-        };
-        if let Some(Ok((key, _))) = &entry {
-            if other.as_ref().is_some_and(|other| other.key == *key) {
-                return None;
-            }
-            end.key.clear();
-            end.key.extend_from_slice(key);
+    /// The end that moves in `direction`, and the other one.
+    #[inline]
+    fn ends(&mut self, direction: Direction) -> (&mut Option<Scan>, Option<&Scan>) {
+        match direction {
+            Direction::Forward => (&mut self.front, self.back.as_ref()),
+            Direction::Reverse => (&mut self.back, self.front.as_ref()),
         }
-        entry
+    }
+
+    #[inline]
+    fn advance(&mut self, direction: Direction) -> Result<bool, Box<StorageError>> {
+        let (Some(end), other) = self.ends(direction) else {
+            return self.begin(direction);
+        };
+        Ok(end.advance()? && other.is_none_or(|other| other.entry().0 != end.entry().0))
+    }
+
+    /// Opens an end, and moves it to its first entry.
+    #[inline(never)]
+    fn begin(&mut self, direction: Direction) -> Result<bool, Box<StorageError>> {
+        let bounds = self.bounds.clone();
+        let mut scan = match &self.writes {
+            None => Scan::Stored(self.view.range(bounds, direction)),
+            Some(writes) => {
+                let scan = TransactionRange::new(&self.view, writes, bounds, direction);
+                Scan::Transaction(Box::new(scan), Default::default())
+            }
+        };
+        if self.omits_values {
+            scan.omit_values();
+        }
+        *self.ends(direction).0 = Some(scan);
+        self.advance(direction)
     }
 }
 
 impl Scan {
-    fn new(
-        view: &ReadView,
-        writes: Option<&Arc<PendingWrites>>,
-        bounds: &Bounds,
-        direction: Direction,
-    ) -> Self {
-        let bounds = bounds.clone();
-        match writes {
-            None => Self::Stored(view.range(bounds, direction)),
-            Some(writes) => {
-                let scan = TransactionRange::new(view, writes, bounds, direction);
-                Self::Transaction(Box::new(scan))
-            }
+    #[inline]
+    fn advance(&mut self) -> Result<bool, Box<StorageError>> {
+        match self {
+            Self::Stored(scan) => scan.advance(),
+            Self::Transaction(scan, current) => scan.next_into(current),
+        }
+    }
+
+    #[inline]
+    fn entry(&self) -> Lent<'_> {
+        match self {
+            Self::Stored(scan) => scan.entry(),
+            Self::Transaction(_, (key, value)) => (key, value),
+        }
+    }
+
+    /// The current entry, to keep. Only its key can be read afterwards.
+    #[inline]
+    fn take_entry(&mut self) -> (Bytes, Bytes) {
+        match self {
+            Self::Stored(scan) => scan.owned_entry(),
+            Self::Transaction(_, (key, value)) => (key.clone(), std::mem::take(value)),
+        }
+    }
+
+    fn omit_values(&mut self) {
+        match self {
+            Self::Stored(scan) => scan.omit_values(),
+            Self::Transaction(scan, _) => scan.omit_values(),
         }
     }
 }
@@ -136,7 +203,7 @@ impl Iterator for Iter {
     type Item = Entry;
 
     fn next(&mut self) -> Option<Entry> {
-        self.step(Direction::Forward)
+        self.step(Direction::Forward, Scan::take_entry)
     }
 
     /// Reads only the last entry.
@@ -147,7 +214,7 @@ impl Iterator for Iter {
 
 impl DoubleEndedIterator for Iter {
     fn next_back(&mut self) -> Option<Entry> {
-        self.step(Direction::Reverse)
+        self.step(Direction::Reverse, Scan::take_entry)
     }
 }
 

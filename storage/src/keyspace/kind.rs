@@ -3,7 +3,7 @@
 use super::Keyspace;
 use crate::base::error::StorageError;
 use crate::base::kind::KeyspaceKind;
-use crate::entries::batch::{Operation, WriteBatch};
+use crate::entries::batch::{Action, Lent, Operations, WriteBatch};
 
 impl Keyspace {
     /// The kind that the keyspace was created with.
@@ -11,19 +11,11 @@ impl Keyspace {
         self.shared.kind
     }
 
-    /// Refuses `operation` unless this is an LSM keyspace.
-    pub(crate) fn check_has_tables(&self, operation: &'static str) -> Result<(), StorageError> {
-        match self.kind() {
-            KeyspaceKind::Lsm => Ok(()),
-            kind => Err(StorageError::Unsupported { kind, operation }),
-        }
-    }
-
     /// Refuses a range delete in a keyspace without order.
     pub(super) fn check_operations(&self, batch: &WriteBatch) -> Result<(), StorageError> {
-        let is_range = |operation: &Operation| matches!(operation, Operation::DeleteRange { .. });
+        let is_range = |operation: Lent<'_>| operation.action == Action::DeleteRange;
         let kind = self.kind();
-        if kind == KeyspaceKind::Hash && batch.operations().iter().any(is_range) {
+        if kind == KeyspaceKind::Hash && batch.split().1.any(is_range) {
             let operation = "range deletes";
             return Err(StorageError::Unsupported { kind, operation });
         }
@@ -39,9 +31,13 @@ impl Keyspace {
             .map_or(0, |store| store.free_bytes())
     }
 
-    /// Asks the flush job to rewrite the store, if that is still worthwhile then.
+    /// Asks for a rewrite of the store, if that is still worthwhile then.
     pub(crate) fn want_rewrite(&self) {
         self.shared.control.notices().rewrites.add(self);
-        self.shared.control.notify();
+        self.notify_rewriter();
+    }
+
+    pub(crate) fn notify_rewriter(&self) {
+        self.shared.control.notify_rewriter();
     }
 }

@@ -64,8 +64,9 @@ impl Keyspace {
     /// that take turns with other compactions and observe their rate limit.
     ///
     /// A tree or hash keyspace is copied to a new file instead. That needs free disk space for its
-    /// data; without it, it only gives up the free space within its file. The keyspace is not
-    /// flushed meanwhile.
+    /// data; without it, it only gives up the free space within its file. With less than three
+    /// times that space, the keyspace is not flushed meanwhile. Its flushes also wait for the copy
+    /// once their keys alone would fill a memtable, and its writes then stall.
     ///
     /// # Errors
     /// As for [`flush_and_wait`](Self::flush_and_wait); [`StorageError::Corruption`]: a table is

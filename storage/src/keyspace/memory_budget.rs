@@ -70,6 +70,11 @@ impl MemoryBudget {
         self.is_exhausted.load(Ordering::Acquire)
     }
 
+    /// How many keyspaces have unflushed data.
+    pub(super) fn keyspace_count(&self) -> usize {
+        lock(&self.accounts).usages.len()
+    }
+
     /// The keyspace whose active memtable should be flushed to free memory, if any should.
     pub(crate) fn largest_to_flush(&self) -> Option<HandleId> {
         let accounts = lock(&self.accounts);
@@ -132,8 +137,14 @@ impl Accounts {
     }
 }
 
+/// Whether a memtable of `bytes` counts for more than one of `before`.
+#[inline]
+pub(super) fn counts_more(bytes: usize, before: usize) -> bool {
+    bytes > before.next_multiple_of(MEMTABLE_BYTES_MIN) && bytes > rounded(before)
+}
+
 /// The size with which a memtable of `bytes` counts.
-pub(super) fn rounded(bytes: usize) -> usize {
+fn rounded(bytes: usize) -> usize {
     let Some(power) = bytes.checked_ilog2() else {
         return 0;
     };

@@ -25,7 +25,7 @@ pub(crate) struct Notices {
     pub(crate) waiters: KeyspaceSet,
     /// For the compactor: the tables changed, or a compaction was requested.
     pub(crate) tables: KeyspaceSet,
-    /// For the flush job: a rewrite of the store is due or was requested.
+    /// For the rewrite job: a rewrite of the store is due or was requested.
     pub(crate) rewrites: KeyspaceSet,
     compactor: OnceLock<JobHandle>,
 }
@@ -33,13 +33,6 @@ pub(crate) struct Notices {
 impl Notices {
     pub(crate) fn attach_compactor(&self, job: JobHandle) {
         let _ = self.compactor.set(job);
-    }
-
-    /// Whether the flush job has work from before its start.
-    pub(crate) fn has_flush_work(&self) -> bool {
-        [&self.memtables, &self.rewrites]
-            .iter()
-            .any(|set| !lock(&set.0).is_empty())
     }
 
     pub(crate) fn notify_compactor(&self) {
@@ -82,6 +75,10 @@ pub(crate) struct KeyspaceSet(Mutex<BTreeMap<HandleId, Weak<Shared>>>);
 impl KeyspaceSet {
     pub(crate) fn add(&self, keyspace: &Keyspace) {
         lock(&self.0).insert(keyspace.handle_id(), Arc::downgrade(&keyspace.shared));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        lock(&self.0).is_empty()
     }
 
     /// Removes one keyspace from the set.

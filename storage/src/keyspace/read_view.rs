@@ -11,6 +11,7 @@ pub(crate) mod outdated;
 mod passed_keys;
 mod range_iterator;
 mod walk;
+mod walk_start;
 
 use std::fmt;
 use std::ops::Bound;
@@ -33,6 +34,7 @@ use crate::tables::sstable::{CachedLookup, KeyVersion};
 use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
+pub(crate) use range_iterator::Lent;
 pub use range_iterator::RangeIterator;
 pub use walk::Walk;
 
@@ -194,6 +196,28 @@ impl ReadView {
         let found = self.sources.version().get(key, self.sequence);
         let found = found.map_err(|error| outdated::explain(self.origin.as_deref(), error))?;
         Ok(found.map(|found| self.change_from_table(hashed, found)))
+    }
+
+    /// Like `newest`, but the value may be empty instead.
+    fn newest_omitting_value(&self, key: &[u8]) -> Result<Option<Change>, StorageError> {
+        let hashed = HashedKey::new(key);
+        if let Some(change) = self.newest_above_tables(hashed) {
+            return Ok(Some(change));
+        }
+        self.sources.check_exists()?;
+        let found = self
+            .sources
+            .version()
+            .get_omitting_value(key, self.sequence);
+        let found = found.map_err(|error| outdated::explain(self.origin.as_deref(), error))?;
+        Ok(found.map(|found| {
+            // An omitted value must not reach the row cache.
+            if found.value.is_empty() {
+                found.into_change()
+            } else {
+                self.change_from_table(hashed, found)
+            }
+        }))
     }
 
     /// The change of `key` in the newest memtable that has one, or else in the row cache.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::Sources;
 use crate::base::ids::{KeyspaceId, Lsn};
-use crate::entries::batch::Operation;
-use crate::entries::memtable::{Memtable, Reclaimer};
+use crate::entries::batch::Operations;
+use crate::entries::memtable::{MEMTABLE_BYTES_MAX, Memtable, Reclaimer};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::wal::batch_record::{BatchPlace, DecodedBatch};
 use crate::log::wal::keyspaces::{KeyspaceMark, KeyspaceMarks};
@@ -43,7 +43,7 @@ impl ReplayKeyspaces {
         Self {
             known: known.collect(),
             reclaimer,
-            memtable_bytes,
+            memtable_bytes: memtable_bytes.min(MEMTABLE_BYTES_MAX),
         }
     }
 
@@ -73,7 +73,7 @@ impl ReplayKeyspaces {
         for (place, operations) in batch.parts {
             if let Some(keyspace) = self.known.get_mut(&place.keyspace) {
                 let (bytes_max, reclaimer) = (self.memtable_bytes, &self.reclaimer);
-                keyspace.apply(place, operations, start, bytes_max, reclaimer)?;
+                keyspace.apply(place, &operations, start, bytes_max, reclaimer)?;
             }
         }
         Ok(())
@@ -101,12 +101,12 @@ impl ReplayedKeyspace {
     fn apply(
         &mut self,
         place: BatchPlace,
-        operations: Vec<Operation>,
+        operations: &impl Operations,
         start: Lsn,
         memtable_bytes: usize,
         reclaimer: &Arc<Reclaimer>,
     ) -> Result<(), String> {
-        let count = u64::try_from(operations.len()).expect("a length fits 64 bits");
+        let count = u64::try_from(operations.count()).expect("a length fits 64 bits");
         let first = place.first;
         let last = SequenceNumber::from_encoded(first.get() + count - 1)
             .ok_or("an operation has an invalid sequence number")?;
@@ -120,7 +120,7 @@ impl ReplayedKeyspace {
                 "operation {first} of keyspace {name} is out of sequence after {published}"
             ));
         }
-        let bytes = Memtable::bytes_of_operations(&operations);
+        let bytes = Memtable::bytes_of(operations);
         let active = self.sources.active();
         if !active.is_empty() && active.bytes().saturating_add(bytes) > memtable_bytes {
             self.sources = self.sources.with_active_frozen(reclaimer);

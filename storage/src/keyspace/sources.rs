@@ -125,7 +125,7 @@ impl Sources {
     }
 
     /// For how many memtables the frozen ones count.
-    pub(super) fn frozen_weight(&self) -> usize {
+    pub(crate) fn frozen_weight(&self) -> usize {
         self.frozen.iter().map(|memtable| memtable.weight()).sum()
     }
 
@@ -171,6 +171,12 @@ impl Sources {
         logged.filter_map(|memtable| memtable.logged_from()).min()
     }
 
+    /// The log position of the first write after the memtable that ends at `last`, if any.
+    pub(crate) fn logged_after(&self, last: SequenceNumber) -> Option<Lsn> {
+        let later = self.memtables().filter(|memtable| memtable.start() >= last);
+        later.filter_map(|memtable| memtable.logged_from()).min()
+    }
+
     /// How full the memtables are.
     pub(super) fn pressure(&self, limits: &Limits) -> Pressure {
         long(self.frozen_weight()) * STOPPED_FROM / long(limits.memtables_max)
@@ -208,11 +214,13 @@ impl Sources {
         let start = self.active.published();
         let frozen: Vec<_> = self.memtables().cloned().collect();
         Self {
+            active: Arc::new(self.active.similar(start, Arc::clone(reclaimer))),
             frozen_bytes: bytes_of(&frozen),
             frozen,
+            version: Arc::clone(&self.version),
             deleted_runs: Arc::clone(&self.deleted_runs),
             rows: self.rows.clone(),
-            ..Self::new(Arc::clone(&self.version), start, reclaimer)
+            is_dropped: self.is_dropped,
         }
     }
 

@@ -81,7 +81,7 @@ impl Subject for Keyspace {
     fn take_requests(&self) -> Vec<CompactionRequest> {
         match self.kind() {
             KeyspaceKind::Lsm => self.take_compaction_requests(),
-            // The flush job serves these.
+            // The rewrite job serves these.
             KeyspaceKind::Tree | KeyspaceKind::Hash => Vec::new(),
         }
     }

@@ -167,6 +167,16 @@ fn the_keys_of_a_scan_share_few_buffers() {
 }
 
 #[test]
+fn a_key_whose_group_function_panics_is_written() {
+    let fixture = Fixture::with(DatabaseOptions::default(), KeyspaceOptions::default());
+    fixture.group_keys_by(|key| Some(usize::from(key[1] % 2) + 2));
+    for key in ["b00", "a00", "a", "c00"] {
+        fixture.insert(key, "value").unwrap();
+    }
+    assert_eq!(fixture.prefix("a").count(), 2);
+}
+
+#[test]
 fn a_prefix_is_a_range() {
     let keyspace = usual();
     let keys: [&[u8]; 7] = [

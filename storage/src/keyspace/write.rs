@@ -6,40 +6,68 @@
 
 pub(super) mod atomic_batch;
 pub(super) mod logged;
+mod throttle;
 pub(super) mod written;
 
 use std::sync::Arc;
 
 use super::{Keyspace, Logged, Sources, WriteTracking, Written};
+use crate::base::codec::long;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
-use crate::base::event::{self, Event};
 use crate::base::ids::Lsn;
 use crate::base::limits::{BATCH_BYTES_MAX, KEY_BYTES_MAX};
-use crate::base::sync::{MutexGuard, mpsc};
-use crate::entries::batch::WriteBatch;
-use crate::entries::memtable::Memtable;
+use crate::base::sync::MutexGuard;
+use crate::base::sync::atomic::Ordering;
+use crate::entries::batch::{Lent, Operations, WriteBatch};
+use crate::entries::memtable::{COPIED_BYTES_MAX, Memtable};
 use crate::entries::sequence_number::SequenceNumber;
-use crate::keyspace::flush_control::Stall;
-use crate::keyspace::memory_budget::rounded;
+use crate::keyspace::memory_budget::counts_more;
 use crate::keyspace::read_view::ReadView;
-use crate::log::wal::batch_record::{BatchPlace, EncodedBatch};
+use crate::log::wal::batch_record::{BatchPart, BatchPlace};
 use crate::log::wal::group_commit::GroupCommit;
 
 /// A keyspace's writer lock, and the sequence numbers for its part of a batch.
 struct WriteGuard<'a> {
     keyspace: &'a Keyspace,
-    writer: MutexGuard<'a, ()>,
+    /// `None` once the batch is published.
+    writer: Option<MutexGuard<'a, ()>>,
     sources: Arc<Sources>,
     first: SequenceNumber,
     last: SequenceNumber,
 }
 
+/// The sources of a keyspace as a writer found them before it had the lock.
+struct Seen {
+    replacement_count: u64,
+    sources: Arc<Sources>,
+}
+
+impl Seen {
+    #[inline]
+    fn of(keyspace: &Keyspace) -> Self {
+        Self {
+            // First, so that the sources are at least as new.
+            replacement_count: keyspace.shared.replacement_count.load(Ordering::Acquire),
+            sources: keyspace.sources(),
+        }
+    }
+}
+
 impl<'a> WriteGuard<'a> {
     /// Takes the writer lock, and makes space for the non-empty `batch` if it does not fit.
-    fn lock(keyspace: &'a Keyspace, batch: &WriteBatch) -> Result<Self, StorageError> {
+    #[expect(clippy::inline_always, reason = "a call costs each write")]
+    #[inline(always)]
+    fn lock(
+        keyspace: &'a Keyspace,
+        seen: Seen,
+        batch: &impl Operations,
+    ) -> Result<Self, StorageError> {
         let writer = keyspace.shared.lock_writer();
-        let mut sources = keyspace.sources();
+        let mut sources = seen.sources;
+        if keyspace.shared.replacement_count.load(Ordering::Acquire) != seen.replacement_count {
+            sources = keyspace.sources();
+        }
         sources.check_exists()?;
         let bytes = Memtable::bytes_of(batch);
         if sources.active().bytes().saturating_add(bytes) > keyspace.bytes_max_of(sources.active())
@@ -48,27 +76,29 @@ impl<'a> WriteGuard<'a> {
             sources = keyspace.sources();
         }
         let published = sources.active().published();
-        let operation_count = u64::try_from(batch.len()).expect("a length fits 64 bits");
         Ok(Self {
             keyspace,
-            writer,
+            writer: Some(writer),
             sources,
             first: published.advanced_by(1),
-            last: published.advanced_by(operation_count),
+            last: published.advanced_by(long(batch.count())),
         })
     }
 
-    fn place(&self) -> BatchPlace {
-        BatchPlace {
+    fn part<'o, O>(&self, operations: &'o O) -> BatchPart<'o, O> {
+        let place = BatchPlace {
             keyspace: self.sources.version().id(),
             first: self.first,
-        }
+        };
+        BatchPart { place, operations }
     }
 
     /// Inserts and publishes `batch`. `logged_at` is the start of its log record, if any.
-    fn insert(&self, batch: WriteBatch, logged_at: Option<Lsn>) {
+    #[inline]
+    fn insert(&self, batch: &impl Operations, logged_at: Option<Lsn>) {
+        let writer = self.writer.as_ref().expect("a guard is for one batch");
         let active = self.sources.active();
-        let (was_empty, counted_bytes) = (active.is_empty(), rounded(active.bytes()));
+        let (was_empty, bytes_before) = (active.is_empty(), active.bytes());
         if was_empty && let Some(group_of) = self.keyspace.shared.group_of.get() {
             active.group_keys_by(*group_of);
         }
@@ -76,30 +106,32 @@ impl<'a> WriteGuard<'a> {
             active.note_logged(start);
         }
         let recent = &self.keyspace.shared.recent;
-        recent.note(batch.operations(), self.last);
+        recent.note(batch, self.last);
         let deleted_runs = self.sources.deleted_runs();
-        deleted_runs.note(batch.operations(), self.first);
-        active.insert(self.first, batch.into_operations());
+        deleted_runs.note(batch, self.first);
+        active.insert(self.first, batch);
         active.publish(self.last);
+        let bytes = active.bytes();
         if self.keyspace.has_many_old_large_values(active) {
-            self.keyspace.freeze(&self.writer);
-        } else if active.bytes() >= self.keyspace.bytes_max_of(active) {
-            self.keyspace.relieve_active(&self.writer, 1);
+            self.keyspace.freeze(writer);
+        } else if bytes >= self.keyspace.bytes_max_of(active) {
+            self.keyspace.relieve_active(writer, 1);
         } else if was_empty {
             // Start the flush interval.
             self.keyspace.memtables_changed();
-        } else if active.bytes() > counted_bytes && self.keyspace.record_memory() {
+        } else if counts_more(bytes, bytes_before) && self.keyspace.record_memory() {
             self.keyspace.shared.control.notify();
         }
     }
 
     /// Releases the writer lock.
-    fn end(self, logged: Option<Logged>) -> Written {
+    #[inline]
+    fn end(self) -> Written {
         Written {
             first: self.first,
             last: self.last,
             sources: self.sources,
-            logged,
+            logged: None,
         }
     }
 }
@@ -126,31 +158,54 @@ impl Keyspace {
         self.start_ttls(&mut batch)?;
         check_limits(&batch)?;
         self.check_operations(&batch)?;
+        let (mut written, end) = if batch.is_empty() {
+            (self.nothing_written()?, Lsn::default())
+        } else {
+            self.apply(&batch, options)?
+        };
+        written.logged = self.shared.log.clone().map(|log| Logged { log, end });
+        Ok(written)
+    }
+
+    /// Writes one put or delete. A short one needs no batch, and so no allocation.
+    pub(super) fn write_lent(&self, operation: Lent<'_>) -> Result<(), StorageError> {
+        if operation.content_bytes() > COPIED_BYTES_MAX {
+            return self.write_one(|batch| batch.push_copy(operation));
+        }
+        self.apply(&operation, self.write_options())?;
+        Ok(())
+    }
+
+    /// Writes a batch that is valid and not empty. Also returns where its log record ends.
+    #[inline]
+    fn apply(
+        &self,
+        batch: &impl Operations,
+        options: WriteOptions,
+    ) -> Result<(Written, Lsn), StorageError> {
         self.shared.control.check()?;
         let Some(log) = &self.shared.log else {
-            return self.write_unlogged(batch);
+            let guard = WriteGuard::lock(self, Seen::of(self), batch)?;
+            guard.insert(batch, None);
+            return Ok((guard.end(), Lsn::default()));
         };
-        if batch.is_empty() {
-            let end = Lsn::default();
-            let log = Arc::clone(log);
-            return self.nothing_written(Some(Logged { log, end }));
+        self.wait_for_turn(options);
+        let seen = Seen::of(self);
+        if let Some(first) = batch.lend().next() {
+            seen.sources.active().expect_insert(first.key);
         }
-        self.throttle_write(options, &batch)?;
-        let encoded = EncodedBatch::new(std::iter::once(&batch));
+        self.throttle_write(log, &seen.sources, options, batch)?;
         log.check()?;
-        check_space(log, std::iter::once(&batch), || self.reusable_bytes())?;
-        let guard = WriteGuard::lock(self, &batch)?;
-        let parts = std::iter::once((guard.place(), guard.last));
-        // The record is queued first: a batch that the log refuses must not become visible.
-        let (start, end) = log.submit(encoded, parts)?;
-        guard.insert(batch, Some(start));
-        let log = Arc::clone(log);
-        // The wait comes after the lock is released, so that concurrent writers share a sync.
-        let written = guard.end(Some(Logged { log, end }));
-        if let Some(logged) = &written.logged {
-            logged.wait(options.durability)?;
-        }
-        Ok(written)
+        check_space(log, &[batch], || self.reusable_bytes())?;
+        let mut guard = WriteGuard::lock(self, seen, batch)?;
+        // The log comes first: a batch that it refuses must not become visible.
+        let end = log.submit_one(&guard.part(batch), options.durability, |start| {
+            guard.insert(batch, Some(start));
+            // Any wait comes after the lock is released, so that concurrent writers share a sync.
+            guard.writer = None;
+        })?;
+        log.reach(end, options.durability)?;
+        Ok((guard.end(), end))
     }
 
     /// Names groups of keys that are scanned together, such as the rows of one list. A scan sorts
@@ -158,7 +213,8 @@ impl Keyspace {
     /// within one group sorts only those of the group.
     ///
     /// `group_of` returns the length of the prefix that names the group of a key, or `None`. It must
-    /// return the same for all keys that begin with that prefix, or scans miss keys.
+    /// return the same for all keys that begin with that prefix, or scans miss keys. A key for which
+    /// it panics has no group.
     ///
     /// Only the first call counts. It holds for the memtables that get their first write later,
     /// until the database is closed.
@@ -166,29 +222,8 @@ impl Keyspace {
         self.shared.group_of.get_or_init(|| group_of);
     }
 
-    /// How long the writer of `batch` should pause, so that flushes and compactions keep up without a
-    /// write stall. Usually zero. A logged keyspace pauses its writers itself.
-    pub fn write_delay(&self, batch: &WriteBatch) -> std::time::Duration {
-        self.delay_in(&self.sources(), batch)
-    }
-
-    fn delay_in(&self, sources: &Sources, batch: &WriteBatch) -> std::time::Duration {
-        let (control, limits) = (&self.shared.control, &self.shared.limits);
-        let bytes = Memtable::bytes_of(batch);
-        let flushes = control.memtables().delay(bytes, sources.pressure(limits));
-        flushes.max(control.tables().delay(bytes, sources.level_0(limits)))
-    }
-
-    fn write_unlogged(&self, batch: WriteBatch) -> Result<Written, StorageError> {
-        if batch.is_empty() {
-            return self.nothing_written(None);
-        }
-        let guard = WriteGuard::lock(self, &batch)?;
-        guard.insert(batch, None);
-        Ok(guard.end(None))
-    }
-
-    fn nothing_written(&self, logged: Option<Logged>) -> Result<Written, StorageError> {
+    fn nothing_written(&self) -> Result<Written, StorageError> {
+        self.shared.control.check()?;
         let sources = self.sources();
         sources.check_exists()?;
         let published = sources.active().published();
@@ -196,7 +231,7 @@ impl Keyspace {
             first: published,
             last: published,
             sources,
-            logged,
+            logged: None,
         })
     }
 
@@ -208,83 +243,17 @@ impl Keyspace {
         }
         Err(StorageError::WrongKind { is_logged: false })
     }
-
-    /// Throttles the write, or blocks during a write stall. On a full disk a stall may never end,
-    /// so puts are refused, while deletes proceed because they let compaction free space.
-    fn throttle_write(
-        &self,
-        options: WriteOptions,
-        batch: &WriteBatch,
-    ) -> Result<(), StorageError> {
-        let (shared, Some(log)) = (&self.shared, &self.shared.log) else {
-            return Ok(());
-        };
-        if !options.no_stall && !event::is_notifying() {
-            shared.turns.wait();
-        }
-        let (sources, limits) = (self.sources(), &shared.limits);
-        let is_stopped = !self.is_within_limits(&sources) && !self.has_room();
-        let only_deletes = batch.only_deletes();
-        if is_stopped && log.is_short_of_space() {
-            match sources.stall(limits) {
-                _ if !only_deletes => return Err(StorageError::DiskFull { is_visible: false }),
-                Stall::Tables => return Ok(()),
-                // The memtables will be flushed soon.
-                Stall::Memtables | Stall::Paced => {}
-            }
-        }
-        if options.no_stall || event::is_notifying() {
-            return if is_stopped {
-                Err(StorageError::Stalled)
-            } else {
-                Ok(())
-            };
-        }
-        let control = &shared.control;
-        if !is_stopped {
-            let delay = self.delay_in(&sources, batch);
-            if !delay.is_zero()
-                && let Some(pause) = shared.throttle.add(delay, log.now())
-            {
-                log.pause(pause);
-                control.counters().count_wait(Stall::Paced, pause);
-            }
-            return Ok(());
-        }
-        let stall = sources.stall(limits);
-        let begun = log.now();
-        let (wake, woken) = mpsc::channel();
-        self.on_resume_or_full(Box::new(move || {
-            // The receiver is gone if the writer has given up.
-            let _ = wake.send(());
-        }));
-        // A dropped callback also ends the wait.
-        let _ = woken.recv();
-        let waited = log.now().saturating_duration_since(begun);
-        control.counters().count_wait(stall, waited);
-        let notification = control.events().notifier(|| Event::Stalled {
-            keyspace: self.name().to_owned(),
-            waited,
-        });
-        if let Some(callback) = notification {
-            callback();
-        }
-        let is_refused = control.is_full() || (log.is_short_of_space() && !only_deletes);
-        if is_refused && !self.has_room() {
-            return Err(StorageError::DiskFull { is_visible: false });
-        }
-        Ok(())
-    }
 }
 
 /// Refuses values that would take the disk space which deletes need.
-fn check_space<'a>(
+#[inline]
+fn check_space(
     log: &GroupCommit,
-    mut parts: impl Iterator<Item = &'a WriteBatch> + Clone,
+    parts: &[&impl Operations],
     reusable: impl FnOnce() -> u64,
 ) -> Result<(), StorageError> {
-    let bytes = parts.clone().map(WriteBatch::bytes).sum();
-    if log.claim_space(bytes, reusable) || parts.all(WriteBatch::only_deletes) {
+    let bytes = parts.iter().map(|part| part.content_bytes()).sum();
+    if log.claim_space(bytes, reusable) || parts.iter().all(|part| part.only_deletes()) {
         return Ok(());
     }
     Err(StorageError::DiskFull { is_visible: false })
@@ -304,7 +273,8 @@ pub(crate) fn write_atomically(
         keyspace.check_operations(part)?;
         keyspace.shared.control.check()?;
         keyspace.check_log(log)?;
-        keyspace.throttle_write(options, part)?;
+        keyspace.wait_for_turn(options);
+        keyspace.throttle_write(log, &keyspace.sources(), options, part)?;
     }
     let mut logged = Logged {
         log: Arc::clone(log),
@@ -317,29 +287,31 @@ pub(crate) fn write_atomically(
     }
     let batches: Vec<_> = written.map(|(_, part)| part).collect();
     check_bytes(batches.iter().map(|part| part.bytes()).sum())?;
-    let encoded = EncodedBatch::new(batches.iter().copied());
     log.check()?;
     let reusable = parts.iter().filter(|(_, part)| !part.only_deletes());
     let reusable = reusable.map(|(keyspace, _)| keyspace.reusable_bytes());
-    check_space(log, batches.iter().copied(), || reusable.min().unwrap_or(0))?;
+    check_space(log, &batches, || reusable.min().unwrap_or(0))?;
     let (mut guards, mut held) = (Vec::with_capacity(count), Vec::new());
     for (keyspace, part) in &*parts {
         if part.is_empty() {
             held.push(keyspace.shared.lock_writer());
         } else {
-            guards.push(WriteGuard::lock(keyspace, part)?);
+            guards.push(WriteGuard::lock(keyspace, Seen::of(keyspace), part)?);
         }
     }
     // Under all writer locks, so that no write comes between the check and the batch.
     check()?;
-    let places = guards.iter().map(|guard| (guard.place(), guard.last));
-    let (start, end) = log.submit(encoded, places)?;
+    let placed = guards
+        .iter()
+        .zip(&batches)
+        .map(|(guard, part)| guard.part(*part));
+    let (start, end) = log.submit(&placed.collect::<Vec<_>>())?;
     for (guard, part) in guards.iter().zip(batches) {
-        guard.insert(part.clone(), Some(start));
+        guard.insert(part, Some(start));
     }
     drop((guards, held));
     logged.end = end;
-    logged.wait(options.durability)?;
+    log.reach(end, options.durability)?;
     Ok(logged)
 }
 

@@ -12,6 +12,7 @@
 //! ```
 
 pub(crate) mod batch_record;
+mod buffer;
 pub(crate) mod check;
 pub(crate) mod files;
 pub(crate) mod flusher;
@@ -120,6 +121,7 @@ impl Wal {
 
     /// Lets `push` queue records. A callback wakes the flusher at once. Without one, the records
     /// are written with the next group or when the log is idle.
+    #[inline]
     pub(crate) fn submit<T>(
         &self,
         on_durable: Option<Durable>,
@@ -129,6 +131,7 @@ impl Wal {
     }
 
     /// Like `submit`; `sync` says whether the callback waits for a sync.
+    #[inline]
     pub(crate) fn submit_with<T>(
         &self,
         sync: SyncTime,
@@ -157,6 +160,7 @@ impl Wal {
         Ok(pushed)
     }
 
+    #[inline]
     pub(crate) fn lock(&self) -> MutexGuard<'_, Queue> {
         // Only a broken invariant panics under this lock, and that aborts the process.
         lock(&self.queue)

@@ -10,6 +10,7 @@ mod keyspaces;
 mod open;
 mod options;
 mod replay;
+mod stored_options;
 mod stores;
 mod tail;
 
@@ -40,6 +41,7 @@ use crate::base::sync::{Mutex, MutexGuard, TryLockError, lock};
 pub(crate) use dead_files::DeadFiles;
 pub(crate) use open::{CatalogRecovery, CatalogSetup};
 pub use options::{CompactionStyle, KeyspaceOptions};
+pub(crate) use stored_options::StoredOptions;
 pub(crate) use tail::{CatalogTail, Continuity, NamedVersion};
 
 /// Tables per edit when the full state is written: a few hundred kilobytes with typical keys.

@@ -11,7 +11,10 @@
 //! the next reader of each older row checks the row against it.
 
 mod deleted;
+mod row;
 mod shard;
+mod slabs;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +24,7 @@ use bytes::Bytes;
 use kelp_seams::mutant;
 
 use crate::base::codec::{index, long};
-use crate::base::sync::atomic::{AtomicU64, Ordering};
+use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock, lock};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::key_hash::HashedKey;
@@ -29,7 +32,9 @@ use crate::entries::prefetch::Hashes;
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 use deleted::DeletedRanges;
-use shard::{RowKey, Shard};
+use row::RowKey;
+use shard::Shard;
+use slabs::Slabs;
 
 /// A smaller cache has one shard, so that its evictions do not depend on the hash seed.
 const SHARDED_BYTES_MIN: u64 = 4 << 20;
@@ -41,8 +46,8 @@ const SHARD_COUNT_MIN: u64 = 64;
 /// grows, which takes time in proportion to its rows.
 const SHARD_BYTES_MAX: u64 = 4 << 20;
 
-/// Enough for 64 GiB. Empty shards take memory too.
-const SHARD_COUNT_MAX: u64 = 1 << 14;
+/// A shard can hold 8 MiB, so this is enough for 512 GiB. Empty shards take memory too.
+const SHARD_COUNT_MAX: u64 = 1 << 16;
 
 /// Rows up to a total size.
 pub(crate) struct RowCache {
@@ -62,7 +67,8 @@ impl RowCache {
             let count = bytes.div_ceil(SHARD_BYTES_MAX).next_power_of_two();
             count.clamp(SHARD_COUNT_MIN, SHARD_COUNT_MAX)
         };
-        let shard = |_| Mutex::new(Shard::new(index(bytes / count)));
+        let slabs = Arc::new(Slabs::new(index(bytes)));
+        let shard = |_| Mutex::new(Shard::new(index(bytes / count), Arc::clone(&slabs)));
         Self {
             shards: (0..count).map(shard).collect(),
             owner_count: AtomicU64::new(0),
@@ -94,6 +100,9 @@ impl RowCache {
 pub(crate) struct Rows {
     cache: Arc<RowCache>,
     owner: u64,
+    /// Set before the first row is added, and before `flushing_through` is checked for it. So a flush
+    /// that finds it unset after its begin has no older row to update.
+    is_used: AtomicBool,
     /// The last sequence number of the newest flush that has begun.
     flushing_through: AtomicU64,
     /// The last sequence number of the newest flush in `deleted`. Newer rows need no check.
@@ -107,6 +116,7 @@ impl Rows {
         Self {
             owner: cache.owner_count.fetch_add(1, Ordering::Relaxed),
             cache: Arc::clone(cache),
+            is_used: AtomicBool::new(false),
             flushing_through: AtomicU64::new(0),
             deleted_through: AtomicU64::new(0),
             deleted: RwLock::default(),
@@ -141,16 +151,20 @@ impl Rows {
             Some((shard.try_lock().ok()?, id))
         });
         for (shard, id) in locked.iter().flatten() {
-            shard.prefetch(*id);
+            shard.prefetch_entry(*id);
+        }
+        for (shard, id) in locked.iter().flatten() {
+            shard.prefetch_row(*id);
         }
     }
 
     /// Offers the value that such a view found in its tables.
     pub(crate) fn fill(&self, key: HashedKey<'_>, sequence: SequenceNumber, value: &[u8]) {
+        self.mark_used();
         let (mut shard, key) = self.lock(key);
         // A flush of writes that the view lacks may have passed this key. Checked under the lock,
         // so that a flush that begins later finds the row.
-        if sequence.get() >= self.flushing_through.load(Ordering::Acquire) {
+        if sequence.get() >= self.flushing_through.load(Ordering::SeqCst) {
             shard.offer(key, sequence.get(), value);
             self.cache.count_growth(&mut shard);
         }
@@ -163,7 +177,7 @@ impl Rows {
         deleted: &RangeSet,
     ) -> RowUpdates {
         let last = last.get();
-        self.flushing_through.fetch_max(last, Ordering::AcqRel);
+        self.flushing_through.fetch_max(last, Ordering::SeqCst);
         if !deleted.is_empty() {
             let mut known = self.deleted.write().unwrap_or_else(PoisonError::into_inner);
             known.add(last, deleted);
@@ -176,12 +190,21 @@ impl Rows {
         }
     }
 
+    #[inline]
+    fn mark_used(&self) {
+        if !self.is_used.load(Ordering::SeqCst) {
+            self.is_used.store(true, Ordering::SeqCst);
+        }
+    }
+
+    #[inline]
     fn lock<'k>(&self, key: HashedKey<'k>) -> (MutexGuard<'_, Shard>, RowKey<'k>) {
         let ((shard, id), bytes) = (self.place(key.hash), key.bytes);
         (lock(shard), RowKey { id, bytes })
     }
 
     /// The shard and the id of the row of a key with this hash.
+    #[inline]
     fn place(&self, hash: u64) -> (&Mutex<Shard>, u64) {
         // Equal keys of different owners never have the same id, so a row need not name its owner.
         let id = hash.wrapping_add(self.owner.wrapping_mul(0x9E37_79B9_7F4A_7C15));
@@ -203,13 +226,16 @@ pub(crate) struct RowUpdates {
 impl RowUpdates {
     /// Sets the row of `key` to the newest version in the flush.
     pub(crate) fn flushed(&self, key: &[u8], trailer: Trailer, value: &[u8]) {
-        if mutant!("keep_flushed_row") {
+        if self.adds_rows {
+            self.rows.mark_used();
+        }
+        if !self.rows.is_used.load(Ordering::SeqCst) || mutant!("keep_flushed_row") {
             return;
         }
         let (mut shard, key) = self.rows.lock(HashedKey::new(key));
         // A step of an abandoned flush may still run on another thread, and must not undo the
         // updates of a later flush.
-        if self.last < self.rows.flushing_through.load(Ordering::Acquire) {
+        if self.last < self.rows.flushing_through.load(Ordering::SeqCst) {
             return;
         }
         let since = trailer.sequence().get();

@@ -25,6 +25,7 @@ mod error;
 mod filter;
 mod format;
 mod index;
+mod large_entry;
 mod properties;
 mod reader;
 pub(crate) mod synthetic;

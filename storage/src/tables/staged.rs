@@ -36,6 +36,9 @@ impl Drop for StagedVersion {
         if self.joined {
             return;
         }
+        if let Some(store) = self.version.store() {
+            store.mark_dead();
+        }
         for (_, table) in self.version.tables() {
             table.mark_dead();
         }

@@ -13,10 +13,12 @@
 //! Stores know nothing of sequence numbers, memtables or the manifest.
 //! Format page: docs/formats/store.md.
 
+mod changed_keys;
 pub(crate) mod expiry;
 mod file;
 mod file_end;
 pub(crate) mod hash;
+mod image;
 mod meta;
 mod state;
 mod store;
@@ -25,7 +27,9 @@ mod testing;
 pub(crate) mod tree;
 mod writer;
 
+pub(crate) use changed_keys::ChangedKeys;
 pub(crate) use file::{DATA_START, FileParts, Pin, StoreFile, StoreKind};
+pub(crate) use image::Image;
 pub(crate) use meta::StoreMeta;
 pub(crate) use state::{
     CachedValue, DETAIL_BYTES_MAX, Root, Salvaged, Shrunk, State, StoreCursor, Update,

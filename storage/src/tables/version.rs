@@ -19,8 +19,8 @@ use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
 use crate::entries::batch::Change;
 use crate::entries::sequence_number::SequenceNumber;
-use crate::tables::catalog::KeyspaceOptions;
-use crate::tables::sstable::{CachedLookup, KeyVersion};
+use crate::tables::catalog::StoredOptions;
+use crate::tables::sstable::{CachedLookup, KeyVersion, SstableReader};
 use crate::tables::stores::{CachedValue, Store};
 use crate::tables::table::Table;
 
@@ -33,7 +33,7 @@ pub(crate) const LEVELS: usize = 7;
 /// The tables of one keyspace.
 pub(crate) struct Version {
     id: KeyspaceId,
-    options: KeyspaceOptions,
+    options: StoredOptions,
     last_sequence: SequenceNumber,
     levels: Levels,
     /// `None` in an LSM keyspace, and before the first flush.
@@ -47,7 +47,7 @@ pub(crate) struct Version {
 impl Version {
     pub(crate) fn new(
         id: KeyspaceId,
-        options: KeyspaceOptions,
+        options: StoredOptions,
         last_sequence: SequenceNumber,
         levels: Levels,
     ) -> Self {
@@ -67,13 +67,14 @@ impl Version {
 
     pub(crate) fn of_store(
         id: KeyspaceId,
-        options: KeyspaceOptions,
+        options: StoredOptions,
         last_sequence: SequenceNumber,
-        store: Store,
+        store: impl Into<Arc<Store>>,
     ) -> Self {
+        let store = store.into();
         Self {
             expires: !store.meta().expiry.is_empty(),
-            store: Some(Arc::new(store)),
+            store: Some(store),
             ..Self::new(id, options, last_sequence, Levels::default())
         }
     }
@@ -87,7 +88,7 @@ impl Version {
         self.id
     }
 
-    pub(crate) fn options(&self) -> KeyspaceOptions {
+    pub(crate) fn options(&self) -> StoredOptions {
         self.options
     }
 
@@ -139,12 +140,28 @@ impl Version {
         if let Some(store) = &self.store {
             return Ok(store.get(key)?.map(|change| self.found_in_store(change)));
         }
-        for table in self.levels.candidates(key) {
-            if let Some(found) = table.reader().get(key, sequence)? {
+        for table in self.readers_of(key) {
+            if let Some(found) = table.get(key, sequence)? {
                 return Ok(Some(found));
             }
         }
         Ok(None)
+    }
+
+    /// Like `get`, but may omit the value: its stored form is then only the expiry time, if any.
+    pub(crate) fn get_omitting_value(
+        &self,
+        key: &[u8],
+        sequence: SequenceNumber,
+    ) -> Result<Option<KeyVersion>, StorageError> {
+        let Some(store) = &self.store else {
+            let mut tables = self.readers_of(key);
+            let found =
+                tables.find_map(|table| table.get_omitting_value(key, sequence).transpose());
+            return Ok(found.transpose()?);
+        };
+        let found = store.get_omitting_value(key)?;
+        Ok(found.map(|change| self.found_in_store(change)))
     }
 
     /// Like `get`, but never waits for the disk.
@@ -156,13 +173,22 @@ impl Version {
             Some(CachedValue::NeedsDisk) => return CachedLookup::NeedsDisk,
             Some(CachedValue::Known(None)) | None => {}
         }
-        for table in self.levels.candidates(key) {
-            match table.reader().get_cached(key, sequence) {
+        for table in self.readers_of(key) {
+            match table.get_cached(key, sequence) {
                 CachedLookup::Absent => {}
                 decided => return decided,
             }
         }
         CachedLookup::Absent
+    }
+
+    /// The tables that a lookup of `key` asks, in order.
+    fn readers_of(&self, key: &[u8]) -> impl Iterator<Item = &SstableReader> {
+        let readers = || self.levels.candidates(key).map(|table| &**table.reader());
+        if !self.level(0).is_empty() {
+            SstableReader::prefetch_filters(readers(), key);
+        }
+        readers()
     }
 
     /// A store keeps no sequence numbers, so its entries count as written with its last flush.

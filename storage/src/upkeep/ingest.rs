@@ -1,13 +1,15 @@
-//! Ingest: bulk-loads sorted data into tables, bypassing the log and memtables.
+//! Ingest: bulk-loads sorted data into tables or a store, bypassing the log and memtables.
+
+mod store_load;
 
 use std::fmt;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kelp_seams::JobHandle;
 
+use self::store_load::StoreLoad;
 use crate::base::error::StorageError;
 use crate::base::event::Event;
 use crate::base::limits::{BATCH_BYTES_MAX, KEY_BYTES_MAX};
@@ -16,9 +18,12 @@ use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Keyspace;
+use crate::keyspace::flush_control::FlushControl;
+use crate::keyspace::subject::Subject;
 use crate::log::wal::group_commit::GroupCommit;
 use crate::tables::catalog::{Catalog, Committed, TableChange};
 use crate::tables::sstable::{BlockCache, EntryCursor, SstableReader};
+use crate::tables::stores::StoreKind;
 use crate::tables::version::Version;
 use crate::upkeep::flush::TableOutput;
 
@@ -28,11 +33,15 @@ const ROUNDS_MAX: usize = 100;
 /// A bulk load of sorted entries, from [`Database::ingest`](crate::Database::ingest). Each byte is
 /// written once. [`finish`](Self::finish) makes all entries visible atomically; dropping the load
 /// removes its files.
+///
+/// If a tree or hash keyspace has entries already, `finish` writes the load a second time, into them.
 pub struct Ingest {
     keyspace: Keyspace,
     parts: IngestParts,
+    /// For a tree or hash keyspace it has only the deleted keys.
     output: TableOutput,
-    last: Option<Bytes>,
+    store: Option<StoreLoad>,
+    last: Option<Vec<u8>>,
     /// The error that lost entries and so aborted the load.
     aborted: Option<StorageError>,
 }
@@ -41,6 +50,7 @@ pub struct Ingest {
 pub(crate) struct IngestParts {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) commits: Arc<GroupCommit>,
+    pub(crate) control: Arc<FlushControl>,
     /// Notified of new tables.
     pub(crate) compaction: JobHandle,
 }
@@ -51,6 +61,7 @@ impl Ingest {
         Self {
             keyspace: keyspace.clone(),
             output: TableOutput::new(&parts.catalog, &version, table_bytes, RangeSet::default()),
+            store: StoreKind::of(keyspace.kind()).map(|kind| StoreLoad::new(&parts.catalog, kind)),
             parts,
             last: None,
             aborted: None,
@@ -74,6 +85,7 @@ impl Ingest {
     /// # Errors
     /// As for [`add`](Self::add). [`StorageError::Corruption`], [`StorageError::Io`]: the file is
     /// unreadable or not a table. The load is aborted if part of the file was added.
+    /// [`StorageError::Unsupported`]: it deletes a range, which a hash keyspace cannot.
     pub fn add_table(&mut self, path: &Path) -> Result<(), StorageError> {
         self.check()?;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -91,9 +103,12 @@ impl Ingest {
         {
             return Err(StorageError::NotAscending);
         }
-        self.output.delete(&properties.deleted);
+        match &mut self.store {
+            Some(store) => store.delete(&properties.deleted)?,
+            None => self.output.delete(&properties.deleted),
+        }
         let copied = self.copy(&table);
-        self.last = Some(properties.largest.clone());
+        self.last = Some(properties.largest.to_vec());
         copied.inspect_err(|error| self.aborted = Some(error.clone()))
     }
 
@@ -139,17 +154,21 @@ impl Ingest {
         // become tombstones, need a nonzero number; the keyspace continues after it.
         let number = u64::from(kind != Kind::Put);
         let trailer = Trailer::new(SequenceNumber::new(number), kind);
-        if let Err(error) = self.output.add(key, trailer, value) {
+        let added = match &mut self.store {
+            Some(store) if kind != Kind::Delete => store.add(key, kind, value),
+            _ => self.output.add(key, trailer, value),
+        };
+        if let Err(error) = added {
             self.aborted = Some(error.clone());
             return Err(error);
         }
-        self.last = Some(Bytes::copy_from_slice(key));
+        key.clone_into(self.last.get_or_insert_default());
         Ok(())
     }
 
     /// Makes all entries visible and durable atomically, after all earlier writes. Waits for the
     /// memtables to be flushed, so that the load is newer, and blocks writers for one manifest
-    /// edit.
+    /// edit. Writers of a tree or hash keyspace that has entries also wait until the load is merged.
     ///
     /// # Errors
     /// As for [`Keyspace::write_with`]; [`StorageError::Conflict`] when others write all the time. Nothing is visible then.
@@ -157,52 +176,90 @@ impl Ingest {
         if let Some(error) = self.aborted.take() {
             return Err(error);
         }
-        let tables = self.output.finish()?;
-        if tables.is_empty() {
+        if self.last.is_none() {
             return Ok(());
         }
+        let (tables, parts) = (self.output.finish()?, &self.parts);
+        let mut bytes = tables.iter().map(|table| table.bytes).sum();
+        if let Some(mut load) = self.store.take() {
+            let store = load.finish()?;
+            bytes += store.meta().root.file_bytes;
+            self.after_all_writes(|version, publish| {
+                parts
+                    .control
+                    .while_open(|| load.commit(store, &tables, version, parts, publish))
+            })?;
+        } else {
+            self.after_all_writes(|version, publish| {
+                let change = TableChange {
+                    added: tables.iter().map(|table| (0, table.clone())).collect(),
+                    to_deepest: true,
+                    ..TableChange::default()
+                };
+                let committed =
+                    parts.edit(|| parts.catalog.commit(version.id(), change, publish))?;
+                Ok(matches!(committed, Committed::Published(_)))
+            })?;
+            self.output.keep();
+        }
+        parts.compaction.notify();
+        let notification = parts.catalog.events().notifier(|| Event::Ingested {
+            keyspace: self.keyspace.name().to_owned(),
+            bytes,
+        });
+        if let Some(callback) = notification {
+            callback();
+        }
+        Ok(())
+    }
+
+    /// Calls `commit` with a version that has all writes, while writers are blocked. It returns
+    /// whether the keyspace still existed.
+    fn after_all_writes(
+        &self,
+        commit: impl FnOnce(&Version, Publish<'_>) -> Result<bool, StorageError>,
+    ) -> Result<(), StorageError> {
+        let keyspace = &self.keyspace;
         for _ in 0..ROUNDS_MAX {
-            self.keyspace.flush_and_wait()?;
-            let replacement = self.keyspace.replace();
-            let sources = self.keyspace.sources();
-            if sources.version().last_sequence() < replacement.newest()
-                || sources.memtables().any(|memtable| !memtable.is_empty())
+            keyspace.flush_and_wait()?;
+            // Before the writer lock, which a flush takes while it has this one.
+            let has_store = StoreKind::of(keyspace.kind()).is_some();
+            let update_lock = has_store.then(|| keyspace.lock_updates()).transpose()?;
+            let replacement = keyspace.replace();
+            let version = keyspace.version();
+            if version.last_sequence() < replacement.newest()
+                || keyspace
+                    .sources()
+                    .memtables()
+                    .any(|memtable| !memtable.is_empty())
             {
                 // A write arrived after the flush.
                 continue;
             }
-            // Earlier writes to any keyspace must be durable before the load is.
-            self.parts.commits.sync_queued()?;
-            let change = TableChange {
-                added: tables.iter().map(|table| (0, table.clone())).collect(),
-                to_deepest: true,
-                ..TableChange::default()
-            };
-            let publish = |version: &Arc<Version>| replacement.publish(version);
-            let id = sources.version().id();
-            let committed = self.parts.catalog.commit(id, change, publish);
-            let committed = committed.inspect_err(|_| {
-                // A load that is reported as failed should not appear after a crash.
-                if let Err(doubt) = self.parts.catalog.settle() {
-                    tracing::warn!(%doubt, "a load that failed may appear after a crash");
-                }
-            })?;
-            if let Committed::Published(_) = committed {
-                self.output.keep();
-                self.parts.compaction.notify();
-                drop(replacement);
-                let notification = self.parts.catalog.events().notifier(|| Event::Ingested {
-                    keyspace: self.keyspace.name().to_owned(),
-                    bytes: tables.iter().map(|table| table.bytes).sum(),
-                });
-                if let Some(callback) = notification {
-                    callback();
-                }
-                return Ok(());
+            if let Some(lock) = &update_lock {
+                lock.end_tracking();
             }
-            return Err(StorageError::KeyspaceDropped);
+            let exists = commit(&version, &|version| replacement.publish(version))?;
+            return exists.then_some(()).ok_or(StorageError::KeyspaceDropped);
         }
         Err(StorageError::Conflict)
+    }
+}
+
+/// Makes the version with the load visible.
+type Publish<'a> = &'a dyn Fn(&Arc<Version>);
+
+impl IngestParts {
+    /// Makes the manifest `edit` that commits a load.
+    fn edit<T>(&self, edit: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
+        // Earlier writes to any keyspace must be durable before the load is.
+        self.commits.sync_queued()?;
+        edit().inspect_err(|_| {
+            // A load that is reported as failed should not appear after a crash.
+            if let Err(doubt) = self.catalog.settle() {
+                tracing::warn!(%doubt, "a load that failed may appear after a crash");
+            }
+        })
     }
 }
 

@@ -3,20 +3,26 @@
 //! Files get local numbers. They may arrive in any order, each sequentially, and are hashed as they
 //! arrive. A finished staging is durable and readable, but belongs to no keyspace until it is
 //! installed. If it is never installed, its files are removed.
+//!
+//! The checksums of a store depend on its file number, so its entries are copied to a new store.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use xxhash_rust::xxh3::Xxh3;
 
+use super::store_output::StoreOutput;
 use crate::base::codec::long;
 use crate::base::error::{Corruption, StorageError};
 use crate::base::ids::KeyspaceId;
+use crate::base::kind::KeyspaceKind;
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::VfsFile;
+use crate::entries::range_tombstone::RangeSet;
 use crate::tables::catalog::Catalog;
 use crate::tables::pinned::{DESCRIPTION_BYTES_MAX, Description};
 use crate::tables::staged::StagedVersion;
+use crate::tables::stores::{Store, StoreMeta};
 use crate::tables::table::TableMeta;
 use crate::tables::version::{Levels, Version};
 
@@ -27,7 +33,7 @@ const SYNC_BYTES: u64 = 8 << 20;
 pub struct Staging {
     catalog: Arc<Catalog>,
     description: Description,
-    /// One per table of the description.
+    /// One per file of the description.
     files: Vec<StagedFile>,
     /// The error that aborted the staging.
     aborted: Option<StorageError>,
@@ -36,6 +42,7 @@ pub struct Staging {
 
 struct StagedFile {
     number: FileNumber,
+    name: String,
     bytes: u64,
     hash: u64,
     state: FileState,
@@ -56,8 +63,12 @@ struct OpenFile {
 }
 
 impl Staging {
-    /// Begins to receive the files in `description`.
-    pub(crate) fn new(catalog: &Arc<Catalog>, description: &[u8]) -> Result<Self, StorageError> {
+    /// Begins to receive the files in `description`, for a keyspace of `kind`.
+    pub(crate) fn new(
+        catalog: &Arc<Catalog>,
+        kind: KeyspaceKind,
+        description: &[u8],
+    ) -> Result<Self, StorageError> {
         if description.len() > DESCRIPTION_BYTES_MAX {
             return Err(StorageError::TooLarge {
                 what: "description of a shipped state",
@@ -67,14 +78,23 @@ impl Staging {
         }
         let description = Description::decode(description)
             .map_err(|fault| StorageError::BadDescription { fault })?;
-        let file = |(_, table): &(usize, TableMeta)| StagedFile {
-            number: catalog.next_number(),
-            bytes: table.bytes,
-            hash: table.hash,
-            state: FileState::Waiting,
+        description.options.check_replaces(kind)?;
+        let file = |name: fn(FileNumber) -> String, bytes, hash| {
+            let number = catalog.next_number();
+            StagedFile {
+                number,
+                name: name(number),
+                bytes,
+                hash,
+                state: FileState::Waiting,
+            }
         };
+        let (tables, store) = (description.tables.iter(), description.store.iter());
+        let tables = tables.map(|(_, own)| file(FileNumber::sstable_name, own.bytes, own.hash));
+        let store =
+            store.map(|own| file(FileNumber::store_name, own.meta.root.file_bytes, own.hash));
         Ok(Self {
-            files: description.tables.iter().map(file).collect(),
+            files: tables.chain(store).collect(),
             catalog: Arc::clone(catalog),
             description,
             aborted: None,
@@ -132,7 +152,8 @@ impl Staging {
         }
     }
 
-    /// Checks that all files are complete, makes them durable and opens them.
+    /// Checks that all files are complete, makes them durable and opens them. The entries of a
+    /// tree or hash keyspace are copied once more, which needs disk space for them.
     ///
     /// # Errors
     /// As for [`Staging::write`]; the files are removed.
@@ -150,6 +171,13 @@ impl Staging {
             }
         }
         let catalog = &self.catalog;
+        if let Some(described) = &self.description.store {
+            let store = copy_image(catalog, &self.files[0].name, &described.meta)?;
+            let (options, last) = (self.description.options, self.description.last_sequence);
+            let version = Version::of_store(KeyspaceId::NONE, options, last, store);
+            // The drop removes the image.
+            return Ok(StagedVersion::new(Arc::new(version)));
+        }
         catalog.vfs().sync_dir(catalog.directory())?;
         let mut tables = Vec::with_capacity(self.files.len());
         for ((level, described), file) in self.description.tables.iter().zip(&self.files) {
@@ -171,6 +199,30 @@ impl Staging {
     }
 }
 
+/// Writes a durable store with the entries of the image `name`.
+fn copy_image(catalog: &Arc<Catalog>, name: &str, meta: &StoreMeta) -> Result<Store, StorageError> {
+    let check_open = || {
+        (!catalog.is_closed())
+            .then_some(())
+            .ok_or(StorageError::Closed)
+    };
+    check_open()?;
+    let path = catalog.directory().join(name);
+    let image = Store::open_image(catalog.vfs(), &path, meta.clone(), 0)?;
+    // It comes from outside, and a walk does not check the order of the keys.
+    image.verify()?;
+    let mut output = StoreOutput::new(catalog, meta.kind, None, RangeSet::default());
+    let mut cursor = image.walk();
+    while cursor.advance()? {
+        check_open()?;
+        let (key, kind, value) = cursor.entry();
+        output.add(key, kind, value)?;
+    }
+    let store = output.finish()?;
+    output.keep();
+    Ok(store)
+}
+
 impl Drop for Staging {
     fn drop(&mut self) {
         if self.finished {
@@ -181,7 +233,10 @@ impl Drop for Staging {
             .iter()
             .filter(|file| !matches!(file.state, FileState::Waiting));
         let made: Vec<_> = made.map(|file| file.number).collect();
-        self.catalog.discard(&made);
+        match (&self.description.store, &made[..]) {
+            (Some(_), [image]) => self.catalog.discard_store(*image),
+            _ => self.catalog.discard(&made),
+        }
     }
 }
 
@@ -211,7 +266,7 @@ impl StagedFile {
 
     /// Appends `bytes`, which must fit within the described length.
     fn write(&mut self, catalog: &Catalog, bytes: &[u8]) -> Result<(), WriteError> {
-        let path = catalog.directory().join(self.number.sstable_name());
+        let path = catalog.directory().join(&self.name);
         let open = self
             .open(catalog, &path)
             .map_err(|error| WriteError::Write(error.into()))?;

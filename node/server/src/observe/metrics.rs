@@ -146,7 +146,7 @@ families! {
     MEMTABLE_ENTRIES = Gauge "kelp_storage_memtable_entries" []
         "Versions of keys in all memtables.";
     MEMTABLES = Gauge "kelp_storage_memtables" ["state"]
-        "Memtables that hold something: active ones take writes, frozen ones wait for a flush.";
+        "Memtables that hold something: active ones take writes, frozen ones wait for a flush. A frozen one that has grown counts by its size.";
     MEMTABLE_REBUILDS = Counter "kelp_storage_memtable_rebuilds_total" []
         "Full memtables that were rebuilt from their newest versions instead of flushed.";
     FLUSHES = Counter "kelp_storage_flushes_total" []

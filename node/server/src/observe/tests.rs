@@ -160,7 +160,7 @@ fn state_of_the_parts_is_read_at_the_scrape() {
         "kelp_storage_disk_full 1",
         "kelp_storage_disk_free_bytes 1099511627776",
         "kelp_storage_memtables{state=\"active\"} 1",
-        "kelp_storage_memtables{state=\"frozen\"} 2",
+        "kelp_storage_memtables{state=\"frozen\"} 4",
         "kelp_storage_memtable_rebuilds_total 48",
         "kelp_storage_flushes_total 11",
         "kelp_storage_flush_bytes_total 12",

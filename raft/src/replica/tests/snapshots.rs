@@ -182,7 +182,9 @@ async fn log_held_for_a_transfer_is_purged_even_without_writes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
-    let (mut cluster, victim, keys) = left_behind(minimal_retention(3)).await;
+    let (mut cluster, victim, mut keys) = left_behind(minimal_retention(3)).await;
+    // The fault is at the second write, so the snapshot needs several tables.
+    keys.extend(cluster.put_many("more", VALUE, 600).await);
     cluster.restart(victim).await;
     cluster.node(victim).faults.add(FaultRule {
         name: Some("*.sst".to_owned()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
-use super::{Engine, Suite, WRITE_BYTES};
+use super::{Engine, Setup, WRITE_BYTES};
 use crate::data::Record;
 use crate::tally::Tally;
 
@@ -15,9 +15,9 @@ struct Fjall {
     keyspace: Keyspace,
 }
 
-pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     let database = Database::builder(directory)
-        .cache_size(u64::try_from(suite.cache_bytes())?)
+        .cache_size(u64::try_from(setup.cache_bytes)?)
         .open()?;
     let options = || {
         KeyspaceCreateOptions::default()
@@ -76,8 +76,12 @@ impl Engine for Fjall {
         Ok(bytes)
     }
 
+    fn flush(&self) -> Result<()> {
+        Ok(self.keyspace.rotate_memtable_and_wait()?)
+    }
+
     fn settle(&self) -> Result<()> {
-        self.keyspace.rotate_memtable_and_wait()?;
+        self.flush()?;
         while self.database.outstanding_flushes() > 0 || self.database.active_compactions() > 0 {
             std::thread::sleep(Duration::from_millis(5));
         }

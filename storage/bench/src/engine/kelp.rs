@@ -3,16 +3,17 @@
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::path::Path;
+use std::sync::mpsc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use kelp_storage::{
     Database, DatabaseOptions, Direction, Durability, Keyspace, KeyspaceOptions, Seams,
     StorageError, WriteBatch, WriteOptions,
 };
 
-use super::{Engine, Suite};
+use super::{Engine, Setup};
 use crate::data::Record;
 use crate::tally::Tally;
 
@@ -22,61 +23,66 @@ struct Kelp {
     is_ordered: bool,
 }
 
-pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     open_with(
         directory,
-        suite,
+        setup,
         DatabaseOptions::default(),
         KeyspaceOptions::default(),
     )
 }
 
-pub(super) fn open_hash(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open_hash(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     open_with(
         directory,
-        suite,
+        setup,
         DatabaseOptions::default(),
         KeyspaceOptions::hash(),
     )
 }
 
-pub(super) fn open_tree(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open_tree(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     open_with(
         directory,
-        suite,
+        setup,
         DatabaseOptions::default(),
         KeyspaceOptions::tree(),
     )
 }
 
+pub(super) fn open_unlogged(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
+    let options = DatabaseOptions::default();
+    open_with(directory, setup, options, KeyspaceOptions::unlogged())
+}
+
 /// Writes the write-ahead log with system calls instead of mmap.
-pub(super) fn open_unmapped(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open_unmapped(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     let options = DatabaseOptions {
         wal_mapped: false,
         ..DatabaseOptions::default()
     };
-    open_with(directory, suite, options, KeyspaceOptions::default())
+    open_with(directory, setup, options, KeyspaceOptions::default())
 }
 
 /// Uses memtables so large that nothing is flushed before a kill.
-pub(super) fn open_unflushed(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open_unflushed(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     let options = DatabaseOptions {
         memtable_bytes: 1 << 30,
         wal_bytes_max: 1 << 30,
         ..DatabaseOptions::default()
     };
-    open_with(directory, suite, options, KeyspaceOptions::default())
+    open_with(directory, setup, options, KeyspaceOptions::default())
 }
 
 fn open_with(
     directory: &Path,
-    suite: Suite,
+    setup: Setup,
     options: DatabaseOptions,
     kind: KeyspaceOptions,
 ) -> Result<Box<dyn Engine>> {
     // Memtables take 96 MiB by default.
     let options = DatabaseOptions {
-        block_cache_bytes: u64::try_from(suite.cache_bytes())?,
+        block_cache_bytes: u64::try_from(setup.cache_bytes)?,
         scrub_interval: None,
         ..options
     };
@@ -96,9 +102,25 @@ fn one(key: &[u8], value: &[u8]) -> WriteBatch {
     batch
 }
 
+impl Kelp {
+    /// Waits during a write stall. A keyspace without the log leaves that to its caller.
+    fn wait_if_stalled(&self) -> Result<()> {
+        if !self.keyspace.is_logged() && !self.keyspace.has_room() {
+            let (wake, woken) = mpsc::channel();
+            self.keyspace.on_room(Box::new(move || {
+                wake.send(()).expect("the writer waits");
+            }));
+            woken.recv()?;
+        }
+        Ok(())
+    }
+}
+
 impl Engine for Kelp {
     fn put(&self, key: &[u8], value: &[u8], sync: bool) -> Result<()> {
+        self.wait_if_stalled()?;
         if sync {
+            ensure!(self.keyspace.is_logged(), "a synced write needs the log");
             self.keyspace
                 .write_with(one(key, value), WriteOptions::new(Durability::Always))?;
         } else {
@@ -108,6 +130,7 @@ impl Engine for Kelp {
     }
 
     fn delete(&self, key: &[u8]) -> Result<()> {
+        self.wait_if_stalled()?;
         let mut batch = WriteBatch::new();
         batch.delete(Bytes::copy_from_slice(key));
         self.keyspace.write(batch)?;
@@ -115,6 +138,7 @@ impl Engine for Kelp {
     }
 
     fn put_batch(&self, records: &[Record<'_>]) -> Result<()> {
+        self.wait_if_stalled()?;
         let mut batch = WriteBatch::new();
         for record in records {
             batch.insert(record.key, record.value);
@@ -131,29 +155,34 @@ impl Engine for Kelp {
     }
 
     fn scan_all(&self) -> Result<Tally> {
-        Ok(if self.is_ordered {
-            Tally::of(self.keyspace.iter())?
+        let mut tally = Tally::default();
+        if self.is_ordered {
+            let entries = self.keyspace.iter();
+            entries.for_each_borrowed(|key, value| tally.add(key, value))?;
         } else {
-            Tally::of(self.keyspace.view().walk())?
-        })
+            let entries = self.keyspace.walk();
+            entries.for_each_borrowed(|key, value| tally.add(key, value))?;
+        }
+        Ok(tally)
     }
 
     fn scan_prefix(&self, prefix: &[u8]) -> Result<Option<Tally>> {
-        match Tally::of(self.keyspace.prefix(prefix)) {
+        let (entries, mut tally) = (self.keyspace.prefix(prefix), Tally::default());
+        match entries.for_each_borrowed(|key, value| tally.add(key, value)) {
             Err(StorageError::Unsupported { .. }) => Ok(None),
-            tally => Ok(Some(tally?)),
+            scanned => Ok(scanned.map(|()| Some(tally))?),
         }
     }
 
     fn scan(&self, start: &[u8], count: usize) -> Result<usize> {
         let start = Bound::Included(Bytes::copy_from_slice(start));
         let mut bytes = 0;
-        for entry in self
-            .keyspace
-            .view()
-            .range((start, Bound::Unbounded), Direction::Forward)
-            .take(count)
-        {
+        let view = self.keyspace.view();
+        let mut scan = view.range((start, Bound::Unbounded), Direction::Forward);
+        for _ in 0..count {
+            let Some(entry) = scan.next_borrowed() else {
+                break;
+            };
             let (key, value) = entry?;
             bytes += key.len() + value.len();
         }
@@ -161,6 +190,7 @@ impl Engine for Kelp {
     }
 
     fn put_in_flight(&self, pairs: &[(Vec<u8>, Vec<u8>)], in_flight: usize) -> Result<()> {
+        ensure!(self.keyspace.is_logged(), "a synced write needs the log");
         let mut pending = VecDeque::with_capacity(in_flight);
         for (key, value) in pairs {
             let buffered = WriteOptions::new(Durability::Buffered);
@@ -176,6 +206,18 @@ impl Engine for Kelp {
             .back()
             .map_or(Ok(()), kelp_storage::Logged::persist)?;
         Ok(())
+    }
+
+    fn sync(&self, _directory: &Path) -> Result<()> {
+        if self.keyspace.is_logged() {
+            Ok(self.database.sync()?)
+        } else {
+            self.flush()
+        }
+    }
+
+    fn flush(&self) -> Result<()> {
+        Ok(self.keyspace.flush_and_wait()?)
     }
 
     fn settle(&self) -> Result<()> {

@@ -9,7 +9,7 @@ use std::{ptr, slice};
 
 use anyhow::{Result, bail};
 
-use super::{Engine, Suite, WRITE_BYTES};
+use super::{Engine, Setup, WRITE_BYTES};
 use crate::data::Record;
 use crate::tally::Tally;
 
@@ -28,12 +28,12 @@ unsafe impl Send for LevelDb {}
 // SAFETY: as for `Send`.
 unsafe impl Sync for LevelDb {}
 
-pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     let name = CString::new(directory.as_os_str().as_bytes())?;
     // SAFETY: each object is paired with its destructor, and lives as long as it is used.
     unsafe {
         let cache = Owned(
-            ffi::leveldb_cache_create_lru(suite.cache_bytes()),
+            ffi::leveldb_cache_create_lru(setup.cache_bytes),
             ffi::leveldb_cache_destroy,
         );
         let filter = Owned(
@@ -185,6 +185,14 @@ impl Engine for LevelDb {
             })?;
         }
         Ok(bytes)
+    }
+
+    /// Compacts a range without keys, which begins with a flush.
+    fn flush(&self) -> Result<()> {
+        let bound = b"!".as_ptr();
+        // SAFETY: the database is alive, and the bound has one byte.
+        unsafe { ffi::leveldb_compact_range(self.database.0, bound, 1, bound, 1) };
+        Ok(())
     }
 
     /// Compacts everything, because no call waits for background work.

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use anyhow::Result;
 use heed::types::Bytes;
-use heed::{Database, Env, EnvFlags, EnvOpenOptions};
+use heed::{Database, Env, EnvFlags, EnvOpenOptions, MdbError, PutFlags, RwTxn};
 
-use super::{Engine, Suite};
+use super::{Engine, Setup, Suite};
 use crate::data::Record;
 use crate::tally::Tally;
 
@@ -17,31 +17,56 @@ const MAP_BYTES: usize = 16 << 30;
 struct Lmdb {
     environment: Env,
     database: Database<Bytes, Bytes>,
+    appends: bool,
 }
 
-pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
+    open_with(directory, setup, false)
+}
+
+/// Tries each write with `MDB_APPEND` first.
+pub(super) fn open_appending(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
+    open_with(directory, setup, true)
+}
+
+fn open_with(directory: &Path, setup: Setup, appends: bool) -> Result<Box<dyn Engine>> {
     let mut options = EnvOpenOptions::new();
     options.map_size(MAP_BYTES);
-    let flags = match suite {
+    let flags = match setup.suite {
         Suite::Workloads => EnvFlags::NO_SYNC,
         // A commit without system calls, as in Kelp's mapped log.
         Suite::Kinds => EnvFlags::NO_SYNC | EnvFlags::WRITE_MAP,
     };
     // SAFETY: the directory is this process's own, and opened once; a sync follows where one is asked for.
     let environment = unsafe { options.flags(flags).open(directory)? };
-    let mut setup = environment.write_txn()?;
-    let database = environment.create_database(&mut setup, None)?;
-    setup.commit()?;
+    let mut creation = environment.write_txn()?;
+    let database = environment.create_database(&mut creation, None)?;
+    creation.commit()?;
     Ok(Box::new(Lmdb {
         environment,
         database,
+        appends,
     }))
+}
+
+impl Lmdb {
+    fn insert(&self, transaction: &mut RwTxn<'_>, key: &[u8], value: &[u8]) -> heed::Result<()> {
+        let database = self.database;
+        if self.appends {
+            match database.put_with_flags(transaction, PutFlags::APPEND, key, value) {
+                // The key is not the greatest.
+                Err(heed::Error::Mdb(MdbError::KeyExist)) => {}
+                outcome => return outcome,
+            }
+        }
+        database.put(transaction, key, value)
+    }
 }
 
 impl Engine for Lmdb {
     fn put(&self, key: &[u8], value: &[u8], sync: bool) -> Result<()> {
         let mut transaction = self.environment.write_txn()?;
-        self.database.put(&mut transaction, key, value)?;
+        self.insert(&mut transaction, key, value)?;
         transaction.commit()?;
         if sync {
             self.environment.force_sync()?;
@@ -63,8 +88,7 @@ impl Engine for Lmdb {
     fn put_batch(&self, records: &[Record<'_>]) -> Result<()> {
         let mut transaction = self.environment.write_txn()?;
         for record in records {
-            self.database
-                .put(&mut transaction, &record.key, record.value)?;
+            self.insert(&mut transaction, &record.key, record.value)?;
         }
         Ok(transaction.commit()?)
     }

@@ -13,7 +13,7 @@ use redb::{
     TableDefinition, WriteTransaction,
 };
 
-use super::{Engine, Suite, WRITE_BYTES};
+use super::{Engine, Setup, Suite, WRITE_BYTES};
 use crate::data::Record;
 use crate::tally::Tally;
 
@@ -24,20 +24,23 @@ struct Redb {
     suite: Suite,
 }
 
-pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     let path = directory.join("bench.redb");
     let mut builder = Database::builder();
-    builder.set_cache_size(suite.cache_bytes() + WRITE_BYTES);
-    let database = match suite {
+    builder.set_cache_size(setup.cache_bytes + WRITE_BYTES);
+    let database = match setup.suite {
         Suite::Workloads => builder.create(path)?,
         Suite::Kinds => {
             builder.create_with_backend(Unsynced(FileBackend::new(File::create_new(path)?)))?
         }
     };
-    let setup = database.begin_write()?;
-    setup.open_table(TABLE)?;
-    setup.commit()?;
-    Ok(Box::new(Redb { database, suite }))
+    let creation = database.begin_write()?;
+    creation.open_table(TABLE)?;
+    creation.commit()?;
+    Ok(Box::new(Redb {
+        database,
+        suite: setup.suite,
+    }))
 }
 
 impl Redb {

@@ -8,15 +8,15 @@ use rocksdb::{
     WaitForCompactOptions, WriteBatch, WriteOptions,
 };
 
-use super::{Engine, Suite, WRITE_BYTES};
+use super::{Engine, Setup, WRITE_BYTES};
 use crate::data::Record;
 use crate::tally::Tally;
 
 struct RocksDb(DB);
 
-pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, setup: Setup) -> Result<Box<dyn Engine>> {
     let mut tables = BlockBasedOptions::default();
-    tables.set_block_cache(&Cache::new_lru_cache(suite.cache_bytes()));
+    tables.set_block_cache(&Cache::new_lru_cache(setup.cache_bytes));
     tables.set_bloom_filter(10.0, false);
     tables.set_cache_index_and_filter_blocks(false);
     let mut options = Options::default();
@@ -82,6 +82,10 @@ impl Engine for RocksDb {
             bytes += key.len() + value.len();
         }
         Ok(bytes)
+    }
+
+    fn flush(&self) -> Result<()> {
+        Ok(self.0.flush()?)
     }
 
     fn settle(&self) -> Result<()> {

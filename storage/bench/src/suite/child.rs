@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::Options;
 use super::profile::Recording;
 use super::results::{self, Figure};
-use crate::engine::{self, Engine, Suite};
+use crate::engine::{self, Engine, Setup};
 
 pub struct Child<'a> {
     pub options: &'a Options,
@@ -30,8 +30,8 @@ impl<'a> Child<'a> {
         })
     }
 
-    pub fn create_database(&self) -> Result<Database> {
-        Database::create(self.engine, self.options.suite)
+    pub fn create_database(&self, setup: Setup) -> Result<Database> {
+        Database::create(self.engine, setup)
     }
 
     /// Runs `measure`, with the profiler if it was asked for, and prints its figure. `measure`
@@ -62,15 +62,15 @@ impl<'a> Child<'a> {
 /// An engine in a directory that is removed after the engine has closed.
 pub struct Database {
     pub engine: Box<dyn Engine>,
-    _directory: TempDir,
+    pub directory: TempDir,
 }
 
 impl Database {
-    pub fn create(engine: &str, suite: Suite) -> Result<Self> {
+    pub fn create(engine: &str, setup: Setup) -> Result<Self> {
         let directory = tempfile::tempdir_in(".")?;
         Ok(Self {
-            engine: engine::find(engine)?(directory.path(), suite)?,
-            _directory: directory,
+            engine: engine::find(engine)?(directory.path(), setup)?,
+            directory,
         })
     }
 }

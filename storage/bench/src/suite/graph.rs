@@ -8,12 +8,12 @@ const COLOURS: [&str; 8] = [
     "#009e73", "#0072b2", "#d55e00", "#000000", "#e69f00", "#cc79a7", "#56b4e9", "#888888",
 ];
 const COLUMNS: usize = 3;
-const PANEL_WIDTH: f64 = 310.0;
+const PANEL_WIDTH: f64 = 322.0;
 /// Space above the panels, for the title.
 const HEADER_HEIGHT: f64 = 34.0;
 /// Space above the content of a panel, for its name.
 const NAME_HEIGHT: f64 = 28.0;
-const BAR_LEFT: f64 = 76.0;
+const BAR_LEFT: f64 = 88.0;
 const BAR_LENGTH: f64 = 175.0;
 const ROW_HEIGHT: f64 = 19.0;
 

@@ -1,34 +1,38 @@
-//! Six workloads with all data in the cache, for Kelp's kinds of keyspace and other engines.
+//! Workloads for Kelp's kinds of keyspace and other engines. All but one have all data in the cache.
 //!
 //! Keys, values and expected results are prepared outside the measured time.
 
+use std::thread;
 use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 
 use super::child::{Child, Database};
+use super::costs;
 use super::timing::{Limits, Measured, repeat};
 use crate::data::{KEY_BYTES, Record, Values, shuffled};
-use crate::engine::Engine;
+use crate::engine::{Engine, KELP_UNLOGGED, LMDB_APPEND, Setup, Suite};
 use crate::tally::Tally;
 
 /// The default engines.
-pub const ENGINES: [&str; 8] = [
+pub const ENGINES: [&str; 10] = [
     "kelp-lsm",
     "kelp-hash",
     "kelp-tree",
+    KELP_UNLOGGED,
     "leveldb",
     "rocksdb",
     "fjall",
     "redb",
     "lmdb",
+    LMDB_APPEND,
 ];
 
 /// The default sizes.
 pub const SIZES: [&str; 7] = ["1", "10", "100", "1000", "10000", "100000", "1000000"];
 
-/// The largest size. The caches are sized for it.
-pub const KEYS_MAX: u64 = 1_000_000;
+/// The largest size. Its cache takes 5 GiB.
+pub const KEYS_MAX: u64 = 10_000_000;
 
 const BATCH_RECORDS: usize = 1_000;
 
@@ -47,19 +51,25 @@ pub enum Workload {
     SequentialWrites,
     RandomWrites,
     BatchWrites,
+    RandomBatches,
     RandomReads,
+    TwoReaders,
     FullScan,
     PrefixScan,
+    DefaultCacheReads,
 }
 
 impl Workload {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 9] = [
         Self::SequentialWrites,
         Self::RandomWrites,
         Self::BatchWrites,
+        Self::RandomBatches,
         Self::RandomReads,
+        Self::TwoReaders,
         Self::FullScan,
         Self::PrefixScan,
+        Self::DefaultCacheReads,
     ];
 
     pub const fn name(self) -> &'static str {
@@ -67,16 +77,19 @@ impl Workload {
             Self::SequentialWrites => "sequential writes",
             Self::RandomWrites => "random writes",
             Self::BatchWrites => "batch writes",
+            Self::RandomBatches => "random batches",
             Self::RandomReads => "random reads",
+            Self::TwoReaders => "reads, two threads",
             Self::FullScan => "full scan",
             Self::PrefixScan => "prefix scan",
+            Self::DefaultCacheReads => "reads, default cache",
         }
     }
 
     pub const fn writes(self) -> bool {
         matches!(
             self,
-            Self::SequentialWrites | Self::RandomWrites | Self::BatchWrites
+            Self::SequentialWrites | Self::RandomWrites | Self::BatchWrites | Self::RandomBatches
         )
     }
 }
@@ -95,18 +108,31 @@ pub fn run(child: &Child<'_>) -> Result<()> {
         if !child.options.wants(name) {
             continue;
         }
+        let mut setup = Setup::caching(child.keys);
+        if workload == Workload::DefaultCacheReads {
+            (setup, loaded) = (Setup::with_default_cache(Suite::Kinds), None);
+        }
+        let create = || child.create_database(setup);
         // Each write workload has an empty database; the read workloads share a loaded one.
         let empty;
         let database = match &mut loaded {
             _ if workload.writes() => {
-                empty = child.create_database()?;
+                empty = create()?;
                 &empty
             }
             Some(database) => database,
-            None => loaded.insert(cells.load(child.create_database()?).context("loading")?),
+            None => loaded.insert(cells.load(create()?).context("loading")?),
         };
         let engine = &*database.engine;
-        if let Some(measured) = child.report(name, || cells.measure(workload, engine, limits))? {
+        let run = || cells.measure(workload, engine, limits);
+        let outcome = child.report(name, || {
+            if !workload.writes() {
+                return Ok(run()?.map(|measured| (measured, None)));
+            }
+            let (measured, costs) = costs::measure(database, || run()?.context("refused"))?;
+            Ok(Some((measured, Some(costs))))
+        })?;
+        if let Some((measured, _)) = outcome {
             cells.verify(workload, engine, measured).context(name)?;
         }
     }
@@ -172,7 +198,9 @@ impl<'a> Cells<'a> {
         if workload == Workload::PrefixScan && engine.scan_prefix(&self.prefixes[0].0)?.is_none() {
             return Ok(None);
         }
-        if !workload.writes() {
+        if workload.writes() {
+            limits.max *= u32::try_from(self.sorted.len().div_ceil(1_000_000))?;
+        } else {
             limits.max = limits.min.max(limits.max / READ_TIME_DIVISOR);
         }
         let records = self.records(workload);
@@ -185,12 +213,15 @@ impl<'a> Cells<'a> {
                     engine.put(&record.key, record.value, false).map(|()| 1)
                 })
             }
-            Workload::BatchWrites => repeat(&batches, limits, clock, |batch| {
-                engine.put_batch(batch).map(|()| batch.len() as u64)
-            }),
-            Workload::RandomReads => repeat(records, limits, clock, |record| {
-                read(engine, record).map(|()| 1)
-            }),
+            Workload::BatchWrites | Workload::RandomBatches => {
+                repeat(&batches, limits, clock, |batch| {
+                    engine.put_batch(batch).map(|()| batch.len() as u64)
+                })
+            }
+            Workload::RandomReads | Workload::DefaultCacheReads => {
+                read_each(engine, records, limits)
+            }
+            Workload::TwoReaders => read_in_two_threads(engine, records, limits),
             Workload::FullScan => repeat(&[self.all], limits, clock, |all| {
                 scanned(engine.scan_all()?, *all)
             }),
@@ -228,8 +259,8 @@ impl<'a> Cells<'a> {
 
     fn records(&self, workload: Workload) -> &[Record<'a>] {
         match workload {
-            Workload::RandomWrites | Workload::RandomReads => &self.shuffled,
-            _ => &self.sorted,
+            Workload::SequentialWrites | Workload::BatchWrites => &self.sorted,
+            _ => &self.shuffled,
         }
     }
 }
@@ -240,6 +271,29 @@ fn tally(records: &[Record<'_>]) -> Tally {
         tally.add(&record.key, record.value);
     }
     tally
+}
+
+fn read_each(engine: &dyn Engine, records: &[Record<'_>], limits: Limits) -> Result<Measured> {
+    let started = Instant::now();
+    let read = |record: &Record<'_>| read(engine, record).map(|()| 1);
+    repeat(records, limits, || started.elapsed(), read)
+}
+
+/// Each thread reads half of the records; both read the middle one of an odd count.
+fn read_in_two_threads(
+    engine: &dyn Engine,
+    records: &[Record<'_>],
+    limits: Limits,
+) -> Result<Measured> {
+    let (count, started) = (records.len(), Instant::now());
+    thread::scope(|scope| {
+        let other = scope.spawn(|| read_each(engine, &records[count / 2..], limits));
+        let mut both = read_each(engine, &records[..count.div_ceil(2)], limits)?;
+        let other = other.join().map_err(|_| anyhow!("a reader panicked"))??;
+        both.records += other.records;
+        both.rate = both.records as f64 / started.elapsed().as_secs_f64();
+        Ok(both)
+    })
 }
 
 fn read(engine: &dyn Engine, record: &Record<'_>) -> Result<()> {

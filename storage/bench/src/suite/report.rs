@@ -1,6 +1,8 @@
 //! Formats results as markdown.
 
+use super::costs::HEADINGS;
 use super::results::{Figure, Results};
+use crate::engine::{KELP_UNLOGGED, LMDB_APPEND};
 
 /// A table for each size, the largest first, with the fastest engine of each row in bold.
 /// The second of two engines also has the rate of the first divided by its own.
@@ -33,6 +35,73 @@ pub fn tables(results: &Results, unit: &str) -> String {
         }
     }
     tables
+}
+
+/// For each size, Kelp's ratios to other engines and the costs of writes.
+pub fn details(results: &Results) -> String {
+    let mut details = String::new();
+    for &keys in results.sizes.iter().rev() {
+        let costs = (0..HEADINGS.len()).map(|place| costs(results, keys, place));
+        let tables = ratios(results, keys) + &costs.collect::<String>();
+        if !tables.is_empty() {
+            details += &format!("\n### {}: ratios and costs\n{tables}", size(keys));
+        }
+    }
+    details
+}
+
+/// Kelp's rates divided by that of the fastest other engine. Writes get a further row if LMDB with
+/// `MDB_APPEND` is faster still, and one for `LevelDB` if a keyspace without the log was measured.
+fn ratios(results: &Results, keys: u64) -> String {
+    let is_ours = |engine: &str| engine.starts_with("kelp");
+    let mut ours = results.engines.clone();
+    ours.retain(|engine| is_ours(engine));
+    let has_unlogged = ours.iter().any(|engine| engine == KELP_UNLOGGED);
+    let mut rows = Vec::new();
+    for &workload in &results.workloads {
+        let fastest =
+            |is_wanted: &dyn Fn(&str) -> bool| results.fastest_of(workload, keys, is_wanted);
+        let figures = ours.iter().map(|ours| results.median(workload, keys, ours));
+        let first = fastest(&|engine| !is_ours(engine) && engine != LMDB_APPEND);
+        let writes = figures.clone().flatten().any(|own| own.costs.is_some());
+        let further = [
+            fastest(&|engine| !is_ours(engine)),
+            fastest(&|engine| has_unlogged && engine == "leveldb"),
+        ];
+        let further = further
+            .into_iter()
+            .filter(|other| writes && *other != first);
+        for (other, rate) in first.into_iter().chain(further.flatten()) {
+            let ratio = |own: Figure| format!("{:.2}", own.rate / rate);
+            let cells = figures.clone().map(|own| own.map_or(cell(None), ratio));
+            rows.push((format!("{workload} ({other})"), cells.collect()));
+        }
+    }
+    table("times the fastest other engine", &ours, &rows)
+}
+
+fn costs(results: &Results, keys: u64, place: usize) -> String {
+    let rows = results.workloads.iter().filter_map(|&workload| {
+        let cells = results.engines.iter().map(|engine| {
+            let costs = results.median(workload, keys, engine)?.costs?;
+            Some(grouped(costs[place].round() as u64))
+        });
+        Some((workload.to_owned(), cells.collect::<Option<_>>()?))
+    });
+    table(HEADINGS[place], &results.engines, &rows.collect::<Vec<_>>())
+}
+
+/// Empty if there are no cells.
+fn table(heading: &str, columns: &[String], rows: &[(String, Vec<String>)]) -> String {
+    if columns.is_empty() || rows.is_empty() {
+        return String::new();
+    }
+    let rule = "---:|".repeat(columns.len());
+    let mut table = format!("\n| {heading} | {} |\n|---|{rule}\n", columns.join(" | "));
+    for (name, cells) in rows {
+        table += &format!("| {name} | {} |\n", cells.join(" | "));
+    }
+    table
 }
 
 pub fn cell(figure: Option<Figure>) -> String {

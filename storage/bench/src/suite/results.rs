@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
 
+use super::costs::Costs;
 use super::timing::Measured;
 use crate::rounds::median;
 
@@ -22,11 +23,17 @@ pub struct Figure {
     pub rate: f64,
     /// Whether writes stopped before they had written every key, in any round.
     pub is_cut: bool,
+    /// Only writes of the suite `kinds` have them.
+    pub costs: Option<Costs>,
 }
 
-impl From<Measured> for Figure {
-    fn from(Measured { rate, is_cut, .. }: Measured) -> Self {
-        Self { rate, is_cut }
+impl From<(Measured, Option<Costs>)> for Figure {
+    fn from((Measured { rate, is_cut, .. }, costs): (Measured, Option<Costs>)) -> Self {
+        Self {
+            rate,
+            is_cut,
+            costs,
+        }
     }
 }
 
@@ -34,7 +41,14 @@ impl From<Measured> for Figure {
 pub fn line(workload: &str, figure: Option<Figure>) -> String {
     match figure {
         None => format!("{workload}\trefused"),
-        Some(Figure { rate, is_cut }) => format!("{workload}\t{rate}\t{is_cut}"),
+        Some(Figure {
+            rate,
+            is_cut,
+            costs,
+        }) => {
+            let costs = costs.iter().flatten().map(|cost| format!("\t{cost}"));
+            format!("{workload}\t{rate}\t{is_cut}{}", costs.collect::<String>())
+        }
     }
 }
 
@@ -63,9 +77,10 @@ impl Results {
                 .or_default();
             match fields[1..] {
                 ["refused"] => {}
-                [rate, is_cut] => rounds.push(Figure {
+                [rate, is_cut, ref costs @ ..] => rounds.push(Figure {
                     rate: rate.parse()?,
                     is_cut: is_cut.parse()?,
+                    costs: parse_costs(costs)?,
                 }),
                 _ => bail!("{engine} printed {line:?}"),
             }
@@ -79,14 +94,43 @@ impl Results {
         Some(Figure {
             rate: median(rounds.iter().map(|figure| figure.rate).collect())?,
             is_cut: rounds.iter().any(|figure| figure.is_cut),
+            costs: median_costs(rounds),
         })
     }
 
     /// The fastest engine, and its rate.
     pub fn fastest(&self, workload: &'static str, keys: u64) -> Option<(&str, f64)> {
+        self.fastest_of(workload, keys, |_| true)
+    }
+
+    /// The fastest of the engines that `is_wanted` accepts, and its rate.
+    pub fn fastest_of(
+        &self,
+        workload: &'static str,
+        keys: u64,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Option<(&str, f64)> {
         self.engines
             .iter()
+            .filter(|engine| is_wanted(engine))
             .filter_map(|engine| Some((engine.as_str(), self.median(workload, keys, engine)?.rate)))
             .max_by(|one, other| one.1.total_cmp(&other.1))
     }
+}
+
+fn parse_costs(fields: &[&str]) -> Result<Option<Costs>> {
+    if fields.is_empty() {
+        return Ok(None);
+    }
+    let costs: Result<Vec<f64>, _> = fields.iter().map(|field| field.parse()).collect();
+    Ok(Some(costs?[..].try_into()?))
+}
+
+fn median_costs(rounds: &[Figure]) -> Option<Costs> {
+    let mut medians = Costs::default();
+    for (place, cost) in medians.iter_mut().enumerate() {
+        let costs = rounds.iter().filter_map(|figure| figure.costs);
+        *cost = median(costs.map(|costs| costs[place]).collect())?;
+    }
+    Some(medians)
 }

@@ -10,6 +10,7 @@ use super::timing::{Limits, Measured, repeat};
 use super::*;
 use crate::Arguments;
 use crate::data::Values;
+use crate::engine::Setup;
 
 const BRIEF: Limits = Limits {
     min: Duration::from_nanos(1),
@@ -29,6 +30,7 @@ fn repeated(steps: usize) -> (u64, bool) {
     };
     let measured = repeat(&vec![(); steps], limits, || now.get(), step).unwrap();
     assert_eq!(measured.rate.round(), 1_000.0);
+    assert_eq!(measured.slowest, Duration::from_millis(256));
     (measured.records, measured.is_cut)
 }
 
@@ -47,7 +49,7 @@ fn every_engine_passes_every_workload_and_only_the_hash_index_refuses_one() {
     let mut refused = Vec::new();
     for name in ENGINES {
         let database = cells
-            .load(Database::create(name, Suite::Kinds).unwrap())
+            .load(Database::create(name, Setup::caching(1_050)).unwrap())
             .expect(name);
         for workload in Workload::ALL {
             match cells
@@ -67,7 +69,7 @@ fn a_wrong_or_missing_value_fails_every_workload() {
     let values = Values::new(1);
     let cells = Cells::new(&values, 150, 1);
     let database = cells
-        .load(Database::create("lmdb", Suite::Kinds).unwrap())
+        .load(Database::create("lmdb", Setup::caching(150)).unwrap())
         .unwrap();
     let engine = &*database.engine;
     let check = || {
@@ -76,6 +78,7 @@ fn a_wrong_or_missing_value_fails_every_workload() {
                 rate: 1.0,
                 records: 150,
                 is_cut: false,
+                slowest: Duration::ZERO,
             };
             let failed = if workload.writes() {
                 cells.verify(workload, engine, measured).is_err()
@@ -99,7 +102,14 @@ fn results(keys: u64, rows: &[(&'static str, [f64; 4])]) -> Results {
     for &(workload, rates) in rows {
         for (engine, rate) in engines.iter().zip(rates) {
             let is_cut = engine == "leveldb" && workload.ends_with("writes");
-            let line = results::line(workload, (rate > 0.0).then_some(Figure { rate, is_cut }));
+            let line = results::line(
+                workload,
+                (rate > 0.0).then_some(Figure {
+                    rate,
+                    is_cut,
+                    costs: None,
+                }),
+            );
             results.add(engine, keys, &line).unwrap();
         }
     }
@@ -151,6 +161,29 @@ fn a_median_of_an_even_count_lies_between_the_middle_rounds() {
     for wrong in ["full scan", "full scan\tfast\tfalse", "other\t1\tfalse"] {
         assert!(results.add("lmdb", 1, wrong).is_err(), "{wrong}");
     }
+}
+
+#[test]
+fn details_have_the_ratios_and_the_costs_of_writes() {
+    let engines = ["kelp-unlogged", "leveldb", "lmdb", "lmdb-append"].map(str::to_owned);
+    let mut results = Results::new(&engines, &[1], vec!["writes", "scan"]);
+    for (engine, rate) in engines.iter().zip([6, 1, 3, 4]) {
+        let lines = format!("writes\t{rate}\tfalse\t{rate}000\t0\t0\t0\nscan\t{rate}\tfalse");
+        results.add(engine, 1, &lines).unwrap();
+    }
+    let expected = "\
+| writes (lmdb) | 2.00 |
+| writes (lmdb-append) | 1.50 |
+| writes (leveldb) | 6.00 |
+| scan (lmdb) | 2.00 |
+
+| ns per record until all is durable | kelp-unlogged | leveldb | lmdb | lmdb-append |
+|---|---:|---:|---:|---:|
+| writes | 6,000 | 1,000 | 3,000 | 4,000 |
+
+";
+    let details = report::details(&results);
+    assert!(details.contains(expected), "{details}");
 }
 
 #[test]

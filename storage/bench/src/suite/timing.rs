@@ -23,6 +23,8 @@ pub struct Measured {
     pub records: u64,
     /// Whether the time ended before each step had run once.
     pub is_cut: bool,
+    /// The longest time between two readings of the clock.
+    pub slowest: Duration,
 }
 
 /// Runs `steps`, which is not empty, in a cycle. `run` returns the records of its step, at least
@@ -34,6 +36,7 @@ pub fn repeat<T>(
     mut run: impl FnMut(&T) -> Result<u64>,
 ) -> Result<Measured> {
     let (mut records, mut next_reading) = (0, RECORDS_PER_READING);
+    let (mut last_reading, mut slowest) = (Duration::ZERO, Duration::ZERO);
     for (earlier, step) in steps.iter().cycle().enumerate() {
         records += run(step)?;
         if records < next_reading {
@@ -41,12 +44,15 @@ pub fn repeat<T>(
         }
         next_reading = records + RECORDS_PER_READING;
         let (elapsed, is_cut) = (clock(), earlier + 1 < steps.len());
+        slowest = slowest.max(elapsed - last_reading);
+        last_reading = elapsed;
         if elapsed >= if is_cut { limits.max } else { limits.min } {
             let rate = records as f64 / elapsed.as_secs_f64();
             return Ok(Measured {
                 rate,
                 records,
                 is_cut,
+                slowest,
             });
         }
     }

@@ -12,7 +12,7 @@ use super::child::Child;
 use super::mix;
 use super::results::Figure;
 use crate::data::{Values, key, shuffled};
-use crate::engine::Engine;
+use crate::engine::{Engine, Setup};
 use crate::rounds::rate;
 
 /// Runs one measurement; returns operations per second.
@@ -86,15 +86,21 @@ pub fn run(child: &Child<'_>) -> Result<()> {
         seed: child.seed,
     };
     for workloads in [FILLS, REST, MIXES] {
-        let database = child.create_database()?;
+        let database = child.create_database(Setup::WORKLOADS)?;
         let engine = &*database.engine;
         for &(name, is_settled, measure) in workloads {
             if child.options.wants(name) {
                 if is_settled {
                     engine.settle()?;
                 }
-                let is_cut = false;
-                let figure = |rate| Some(Figure { rate, is_cut });
+                let (is_cut, costs) = (false, None);
+                let figure = |rate| {
+                    Some(Figure {
+                        rate,
+                        is_cut,
+                        costs,
+                    })
+                };
                 child.report(name, || measure(engine, &scale).map(figure))?;
             } else if !is_settled {
                 measure(engine, &scale)?;

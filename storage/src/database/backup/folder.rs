@@ -10,7 +10,7 @@ use super::{Backup, BackupError, BackupFile, PIECE_BYTES};
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::database::Database;
-use crate::disk::vfs::{Vfs, VfsFile, VfsLock};
+use crate::disk::vfs::{Vfs, VfsFile, VfsLock, create_dir_synced};
 use crate::keyspace::Keyspace;
 use crate::tables::staged::StagedVersion;
 
@@ -27,6 +27,7 @@ const WAITING_SUFFIX: &str = ".new";
 const LOCK_NAME: &str = "LOCK";
 
 const TABLE_SUFFIX: &str = ".sst";
+const STORE_SUFFIX: &str = ".store";
 
 /// A directory that holds, or will hold, a backup.
 #[derive(Clone)]
@@ -65,7 +66,7 @@ impl BackupFolder {
     /// # Errors
     /// [`BackupError::Foreign`] for one that holds something else, [`BackupError::Busy`], [`BackupError::Io`].
     pub fn prepare(&self) -> Result<Box<dyn VfsLock>, BackupError> {
-        let made = self.vfs.create_dir_all(&self.path);
+        let made = create_dir_synced(&*self.vfs, &self.path);
         made.map_err(at(&self.path))?;
         let names = self.vfs.list(&self.path).map_err(at(&self.path))?;
         if !names.iter().all(|name| is_own(name)) {
@@ -357,16 +358,21 @@ fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
     let waiting = name.strip_suffix(WAITING_SUFFIX);
     let waiting = waiting.and_then(|stem| stem.rsplit_once('.'));
-    let birth = waiting
-        .map_or(name, |(table, _hash)| table)
+    let file = waiting.map_or(name, |(file, _hash)| file);
+    let of_store = || {
+        let (birth, generation) = file.strip_suffix(STORE_SUFFIX)?.rsplit_once('-')?;
+        generation.parse::<u64>().is_ok().then_some(birth)
+    };
+    let birth = file
         .strip_suffix(TABLE_SUFFIX)
+        .or_else(of_store)
         .and_then(|stem| stem.split_once('-'));
-    let is_table = birth.is_some_and(|(origin, number)| {
+    let is_data = birth.is_some_and(|(origin, number)| {
         origin.len() == 32
             && u128::from_str_radix(origin, 16).is_ok()
             && number.parse::<u64>().is_ok()
     });
-    name == FILE_NAME || name == LOCK_NAME || is_table
+    name == FILE_NAME || name == LOCK_NAME || is_data
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {

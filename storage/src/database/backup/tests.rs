@@ -8,7 +8,7 @@ use crate::golden;
 use crate::tables::catalog::tests::fixture::{Fixture, flush, merge, state};
 use crate::tables::pinned::PinnedVersion;
 
-fn folder(disk: &MemFs) -> BackupFolder {
+pub(crate) fn folder(disk: &MemFs) -> BackupFolder {
     BackupFolder::new(Arc::new(disk.clone()), Path::new("/backup"))
 }
 
@@ -22,8 +22,9 @@ fn backup_of(pinned: &PinnedVersion) -> Backup {
 }
 
 /// Copies the missing files and returns their number.
-fn back_up(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, BackupError> {
+pub(crate) fn back_up(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, BackupError> {
     let _lock = folder.prepare()?;
+    pinned.try_description()?;
     let backup = backup_of(pinned);
     let mut copied = 0;
     for (number, file) in backup.files().unwrap().iter().enumerate() {
@@ -31,8 +32,9 @@ fn back_up(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, Backu
             continue;
         }
         let mut copy = folder.copy(file)?;
+        let piece_bytes = index(file.bytes / 7).max(100);
         while copy.written() < file.bytes {
-            copy.write(&pinned.read(number, copy.written(), 100).unwrap())?;
+            copy.write(&pinned.read(number, copy.written(), piece_bytes)?)?;
         }
         copy.finish()?;
         copied += 1;
@@ -212,5 +214,15 @@ fn the_golden_backup_is_written_and_read() {
         let mut wrong = bytes.clone();
         wrong[position] ^= 1;
         Backup::decode(&wrong).unwrap_err();
+    }
+}
+
+#[test]
+fn the_parents_of_a_new_folder_are_synced() {
+    for parent in ["outer", "inner"] {
+        let faults = FaultFs::over(MemFs::new());
+        faults.fail_times(FaultOperation::Sync, parent, 1, ENOSPC);
+        let folder = BackupFolder::new(Arc::new(faults), Path::new("/outer/inner/backup"));
+        assert!(folder.prepare().is_err(), "{parent}");
     }
 }

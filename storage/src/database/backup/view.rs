@@ -8,6 +8,7 @@ use crate::base::ids::KeyspaceId;
 use crate::keyspace::read_view::ReadView;
 use crate::tables::pinned::{Description, PinnedVersion};
 use crate::tables::sstable::{BlockCache, OpenFiles};
+use crate::tables::stores::Store;
 use crate::tables::table::Table;
 use crate::tables::version::{Levels, Version};
 
@@ -26,6 +27,17 @@ impl BackupFolder {
     pub fn view(&self, backup: &Backup) -> Result<ReadView, StorageError> {
         let invalid = |fault| StorageError::BadDescription { fault };
         let description = Description::decode(&backup.description).map_err(invalid)?;
+        let (id, options, last) = (
+            KeyspaceId::NONE,
+            description.options,
+            description.last_sequence,
+        );
+        if let Some(described) = description.store {
+            let path = self.path_of(&BackupFile::of_store(&described))?;
+            let store = Store::open_image(&self.vfs, &path, described.meta, CACHE_BYTES)?;
+            let version = Version::of_store(id, options, last, store);
+            return Ok(PinnedVersion::new(Arc::new(version)).view());
+        }
         let files = OpenFiles::new(Arc::clone(&self.vfs), OPEN_FILES_MAX);
         let cache = Arc::new(BlockCache::with_files(CACHE_BYTES, files));
         let dead_files = Arc::default();
@@ -36,9 +48,9 @@ impl BackupFolder {
             tables.push((*level, Arc::new(table)));
         }
         let version = Version::new(
-            KeyspaceId::NONE,
-            description.options,
-            description.last_sequence,
+            id,
+            options,
+            last,
             Levels::new(tables).map_err(|fault| invalid(fault.0))?,
         );
         Ok(PinnedVersion::new(Arc::new(version)).view())

@@ -58,3 +58,25 @@ fn a_checkpoint_links_no_file_before_it_is_durable() {
     fixture.database.checkpoint(Path::new("/copy")).unwrap();
     assert_eq!(fixture.metrics().wal_syncs, 1);
 }
+
+#[test]
+fn a_flush_is_never_durable_before_an_earlier_write_to_another_keyspace() {
+    for seed in 0..20 {
+        let (site, rng) = (Site::new(), SeededRng::new(seed));
+        let (slow, fast) = (site.keyspace("slow"), site.keyspace("fast"));
+        for key in 0..60_u8 {
+            slow.insert([key], "").unwrap();
+            fast.insert([key], [7; 600]).unwrap();
+            while !fast.has_room() || kelp_seams::Rng::next_u64(&rng) % 3 > 0 {
+                site.stage.executor.step_one();
+            }
+            let recovered = Site::on(site.disk.crash_clone(&rng));
+            let [slow, fast] = ["slow", "fast"].map(|name| recovered.keyspace(name).len().unwrap());
+            assert!(
+                (fast..=fast + 1).contains(&slow),
+                "seed {seed}: {slow}, {fast}"
+            );
+        }
+        assert!(site.database.metrics().flushes > 0);
+    }
+}

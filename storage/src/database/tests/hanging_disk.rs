@@ -49,8 +49,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// A database on a disk with that hook, with real threads.
 struct HangingDisk {
     /// Dropped first: a database that closes waits for its jobs.
-    _release: Sender<()>,
-    _database: Database,
+    release: Sender<()>,
+    database: Database,
     keyspace: Keyspace,
     executor: Arc<dyn Executor>,
     disk: HookedFs<Hangs>,
@@ -87,9 +87,9 @@ impl HangingDisk {
         let executor = Arc::clone(&seams.executor);
         let database = Database::open(directory(), options(2), seams).unwrap();
         let hanging = Self {
-            _release: release,
+            release,
             keyspace: database.keyspace("test").unwrap(),
-            _database: database,
+            database,
             executor,
             disk,
             reached,
@@ -190,4 +190,65 @@ fn writes_that_wait_for_no_sync_go_on_while_one_hangs() {
             put(keyspace, "written", Durability::Os)
         })
     });
+}
+
+#[test]
+fn a_keyspace_is_flushed_while_the_flush_of_another_hangs() {
+    let hanging = HangingDisk::new();
+    let hash = hanging
+        .database
+        .keyspace_with("hash", KeyspaceOptions::hash())
+        .unwrap();
+    put(&hash, "key", Durability::Os).unwrap();
+    hanging.hang(Call::Write, ".store", move |_| hash.flush());
+    for _ in 0..3 {
+        hanging.call_meanwhile(|keyspace| put(keyspace, "key", Durability::Os));
+        hanging.call_meanwhile(Keyspace::flush_and_wait);
+    }
+}
+
+#[test]
+fn a_store_is_flushed_while_its_rewrite_hangs() {
+    let hanging = HangingDisk::new();
+    let tree = hanging
+        .database
+        .keyspace_with("tree", KeyspaceOptions::tree())
+        .unwrap();
+    let rewritten = tree.clone();
+    let flush = move |_: &Keyspace| put(&tree, "key", Durability::Os).and(tree.flush_and_wait());
+    hanging.call_meanwhile(flush.clone());
+    hanging.hang(Call::Create, ".store", move |_| {
+        drop(rewritten.request_compaction());
+    });
+    hanging.call_meanwhile(flush);
+}
+
+#[test]
+fn a_close_ends_the_merge_of_a_load() {
+    let hanging = HangingDisk::new();
+    let database = hanging.database.clone();
+    let tree = database
+        .keyspace_with("tree", KeyspaceOptions::tree())
+        .unwrap();
+    put(&tree, "key", Durability::Os).unwrap();
+    tree.flush_and_wait().unwrap();
+    let mut ingest = database.ingest(&tree).unwrap();
+    for number in 0..1_000_u32 {
+        ingest.add(&number.to_be_bytes(), b"value").unwrap();
+    }
+    let (sender, outcome) = channel();
+    hanging.hang(Call::Open, ".store", move |_| {
+        sender.send(ingest.finish()).unwrap();
+    });
+    let control = Arc::clone(&database.shared.flush);
+    drop(blocking(&*hanging.executor, move || database.close()));
+    while !control.is_closed() {
+        std::hint::spin_loop();
+    }
+    drop(hanging.release);
+    assert!(matches!(
+        outcome.recv_timeout(TIMEOUT),
+        Ok(Err(StorageError::Closed))
+    ));
+    assert_eq!(tree.len().unwrap(), 1);
 }

@@ -1,10 +1,16 @@
 //! What is particular to tree and hash keyspaces. The crash, fault and metamorphic suites run with
 //! them too.
 
+mod backups;
 mod damage;
 mod golden;
+mod lending;
+mod loads;
+mod read_costs;
 mod readers;
+mod rewrites;
 mod space;
+mod tree_values;
 
 use std::ops::{Deref, Range};
 
@@ -109,15 +115,70 @@ impl Modelled {
         assert!(rows_of(&self.keyspace.view(), self.keyspace.kind()) == self.expected);
     }
 
+    /// Runs the jobs until a rewrite has created its file, and returns where its outcome arrives.
+    fn begin_rewrite(&self) -> crate::base::sync::mpsc::Receiver<Result<(), StorageError>> {
+        let (count, outcome) = (self.stores().len(), self.request_compaction());
+        while self.stores().len() == count {
+            assert!(self.stage.executor.step_one());
+        }
+        outcome
+    }
+
     /// The paths and lengths of the store files.
     fn stores(&self) -> Vec<(PathBuf, u64)> {
-        let mut files = self.disk.files();
-        files.retain(|(path, _)| path.extension().is_some_and(|name| name == "store"));
-        files
+        stores_on(&self.disk)
     }
 
     fn store_bytes(&self) -> u64 {
         self.stores().iter().map(|(_, bytes)| bytes).sum()
+    }
+}
+
+fn stores_on(disk: &MemFs) -> Vec<(PathBuf, u64)> {
+    let mut files = disk.files();
+    files.retain(|(path, _)| path.extension().is_some_and(|name| name == "store"));
+    files
+}
+
+/// Checks that `change` takes what `prepare` makes to `after` or, if it fails, changes nothing: with a
+/// fault at each of its operations, and a crash at each sync.
+fn check_atomic(prepare: impl Fn() -> Modelled, after: &Rows, change: impl Fn(&Modelled) -> bool) {
+    for skip in 0.. {
+        let mut fixture = prepare();
+        let (kind, before) = (fixture.kind(), fixture.faults.operation_count());
+        let errno = if skip % 2 == 0 { EIO } else { ENOSPC };
+        fixture
+            .faults
+            .add(FaultRule::once(None, skip, Fault::Errno(errno)));
+        let crashes = crate::crash_driver::Crashes::POWER_CUT_AND_KILL;
+        let (is_done, images) = crashes.during(&fixture.disk, skip, || change(&fixture));
+        let had_fault = fixture.faults.operation_count() - before > skip;
+        fixture.faults.clear();
+        for found in images.into_iter().map(|image| reopened(image, kind)) {
+            assert!(
+                found == fixture.expected || found == *after,
+                "{kind} {skip}"
+            );
+        }
+        if is_done {
+            fixture.expected.clone_from(after);
+        }
+        fixture.check();
+        let cut = fixture.disk.crash_clone(&SeededRng::new(skip));
+        assert!(reopened(cut, kind) == fixture.expected, "{kind} {skip}");
+        if !fixture.metrics().poisoned {
+            fixture.put(0..20, 99);
+            fixture.flush();
+            assert!(reopened(fixture.disk.kill_clone(), kind) == fixture.expected);
+            // The fault of a change that is done may have been in the removal of a file.
+            assert!(
+                is_done && had_fault || fixture.stores().len() == 1,
+                "{kind} {skip}"
+            );
+        }
+        if !had_fault {
+            return assert!(is_done && skip >= 6, "{kind} {skip}");
+        }
     }
 }
 
@@ -178,7 +239,7 @@ fn a_hash_keyspace_refuses_what_needs_an_order() {
 }
 
 #[test]
-fn stores_refuse_bulk_loads_and_snapshots() {
+fn a_snapshot_of_another_kind_is_refused() {
     for kind in KINDS {
         let mut fixture = Modelled::new(kind);
         fixture.put(0..10, 0);
@@ -186,12 +247,11 @@ fn stores_refuse_bulk_loads_and_snapshots() {
         let (database, keyspace) = (&fixture.database, &fixture.keyspace);
         let lsm = database.keyspace("lsm").unwrap();
         let is_refused = |error| matches!(error, Some(StorageError::Unsupported { .. }));
-        assert!(is_refused(database.ingest(keyspace).err()));
         assert!(is_refused(
             database.stage(keyspace, &lsm.pin().description()).err()
         ));
         let staged = database.stage(&lsm, &keyspace.pin().description());
-        assert!(matches!(staged, Err(StorageError::BadDescription { .. })));
+        assert!(is_refused(staged.err()));
         let staged = database.stage(&lsm, &lsm.pin().description()).unwrap();
         let (sender, installed) = std::sync::mpsc::channel();
         let done = Box::new(move |result| sender.send(result).unwrap());
@@ -229,6 +289,22 @@ fn a_transaction_over_all_kinds_is_atomic_and_sees_conflicts() {
                 .is_some_and(|value| value == "mine");
             assert_eq!(is_mine, conflicting.is_none());
         }
+    }
+}
+
+#[test]
+fn a_tree_merges_its_memtables_unless_their_keys_ascend() {
+    for (starts, flushes) in [([0, 10, 20], 3), ([0, 10, 15], 1)] {
+        let mut fixture = Modelled::new(KeyspaceKind::Tree);
+        let guard = fixture.try_lock_updates();
+        for start in starts {
+            fixture.put(start..start + 10, start);
+            fixture.freeze_active();
+        }
+        drop(guard);
+        fixture.flush();
+        assert_eq!(fixture.metrics().flushes, flushes);
+        fixture.check();
     }
 }
 

@@ -328,3 +328,74 @@ fn read_beside_flushes() {
 fn the_row_cache_is_never_stale_in_every_order() {
     in_many_orders(read_beside_flushes);
 }
+
+/// Two threads fill several files without waiting for a sync, while a third syncs and cuts the power.
+fn unsynced_writes_beside_syncs() {
+    let disk = MemFs::new();
+    let database = open(&disk);
+    let names = ["one", "two"];
+    let writers = names.map(|name| {
+        let keyspace = database.keyspace(name).unwrap();
+        let insert = move |number| keyspace.insert([number], [7; 300]).unwrap();
+        thread::spawn(move || (0..12_u8).for_each(insert))
+    });
+    let pause =
+        || (0..thread_rng().gen_range(0..4 * CRASH_STEP_MAX)).for_each(|_| thread::yield_now());
+    pause();
+    let synced = names.map(|name| keys(&database, name).len());
+    database.sync().unwrap();
+    pause();
+    let crashes = SeededRng::new(thread_rng().gen_range(0..u64::MAX));
+    let cut = [(); 4].map(|()| (disk.crash_clone(&crashes), synced));
+    for writer in writers {
+        writer.join().unwrap();
+    }
+    let killed = (disk.kill_clone(), [12; 2]);
+    database.close();
+    for (image, counts) in cut.into_iter().chain([killed]) {
+        let recovered = Stage::new(Arc::new(image)).open().unwrap();
+        for (name, count_min) in names.into_iter().zip(counts) {
+            let found = keys(&recovered, name);
+            assert!(found.len() >= count_min, "{found:?}, not {count_min}");
+            assert!(
+                (0..).zip(&found).all(|(number, key)| key[0] == number),
+                "{found:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn unsynced_writers_syncs_and_a_power_cut_in_every_order() {
+    in_many_orders(unsynced_writes_beside_syncs);
+}
+
+/// Lookups and a write out of order race to build the index of an ascending memtable.
+fn index_is_built_beside_lookups() {
+    const KEYS: [u8; 7] = [2, 4, 6, 8, 1, 5, 9];
+    let database = open(&MemFs::new());
+    let keyspace = database.unlogged_keyspace("test").unwrap();
+    let readers = [keyspace.clone(), keyspace.clone()].map(|keyspace| {
+        thread::spawn(move || {
+            for _ in 0..4 {
+                let view = keyspace.view();
+                for (sequence, key) in (1..).zip(KEYS) {
+                    let is_written = sequence <= view.sequence().get();
+                    assert_eq!(view.get(&[key]).unwrap().is_some(), is_written);
+                }
+            }
+        })
+    });
+    for key in KEYS {
+        keyspace.insert([key], "").unwrap();
+    }
+    for reader in readers {
+        reader.join().unwrap();
+    }
+    database.close();
+}
+
+#[test]
+fn the_index_of_a_memtable_in_every_order() {
+    in_many_orders(index_is_built_beside_lookups);
+}

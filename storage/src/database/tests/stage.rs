@@ -219,7 +219,8 @@ impl Fixture {
             options: self.options.clone(),
             database: self.stage.open_with(self.options.clone()).unwrap(),
         };
-        site.with_keyspace(self.name(), self.sources().version().options())
+        let options = self.sources().version().options();
+        site.with_keyspace(self.name(), options.for_caller())
     }
 
     pub(crate) fn run(&self) {

@@ -92,6 +92,7 @@ impl DamageWatch {
 
     /// Fails in a forked child: locks may be held forever, no jobs run, and the parent owns the
     /// files.
+    #[inline]
     pub(crate) fn check_process(&self) -> Result<(), StorageError> {
         if self.process.is_current() {
             return Ok(());
@@ -100,6 +101,7 @@ impl DamageWatch {
     }
 
     /// Refuses work once damage was found, and where [`check_process`](Self::check_process) does.
+    #[inline]
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         self.check_process()?;
         match self.damage.get() {

@@ -206,6 +206,12 @@ impl<H: Hook> VfsFile for HookedFile<H> {
         self.hook.write_small(file, data, offset)
     }
 
+    fn start_writeback(&self) {
+        if self.hook.is_durable() {
+            self.inner.start_writeback();
+        }
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         let file = self.after_hook(Call::Sync);
         if_durable(&*self.hook, || file.sync_data())

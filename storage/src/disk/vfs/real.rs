@@ -198,7 +198,16 @@ impl VfsFile for RealFile {
         self.file.write_all_at(data, offset)
     }
 
+    fn start_writeback(&self) {
+        kelp_mapped::start_writeback(&self.file);
+    }
+
     fn sync_data(&self) -> io::Result<()> {
+        let mapped = self.mapped.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(Err(error)) = mapped.as_ref().map(MappedFile::release_written) {
+            tracing::debug!(%error, "a file is synced with its pages mapped");
+        }
+        drop(mapped);
         self.file.sync_data()
     }
 

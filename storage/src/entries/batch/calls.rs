@@ -5,14 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
-use super::{Change, Operation, WriteBatch};
+use super::{Change, Lent, Operation, WriteBatch};
 use crate::entries::expiring::{Expiring, expiry_after};
 use crate::entries::key_range::{KeyRange, Removal, copied, prefix_bounds};
 
 impl WriteBatch {
     /// Sets `key` to `value`. Both are copied; [`put`](Self::put) takes owned ones without a copy.
     pub fn insert(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        self.put(copied(key), copied(value));
+        self.push_copy(Lent::put(key.as_ref(), value.as_ref()));
     }
 
     /// Sets `key` to a value that expires `ttl` after the batch is written. An unlogged keyspace
@@ -28,7 +28,7 @@ impl WriteBatch {
 
     /// Removes `key`, which need not exist.
     pub fn remove(&mut self, key: impl AsRef<[u8]>) {
-        self.delete(copied(key));
+        self.push_copy(Lent::delete(key.as_ref()));
     }
 
     /// Removes the keys in `range`; see [`Keyspace::remove_range`](crate::Keyspace::remove_range).
@@ -56,7 +56,7 @@ impl WriteBatch {
     }
 
     pub(crate) fn put_with_ttl(&mut self, key: Bytes, value: Bytes, ttl: Duration) {
-        self.ttls.push((self.len(), ttl));
+        self.ttls.push((self.operations.len(), ttl));
         self.put(key, value);
     }
 

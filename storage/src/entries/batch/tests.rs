@@ -101,3 +101,19 @@ fn a_range_delete_hides_earlier_puts_and_not_later_ones() {
         [None, Some(Some("old".into()))]
     );
 }
+
+#[test]
+fn copied_and_owned_operations_keep_their_order_and_their_ttls() {
+    let (mut mixed, mut owned) = (WriteBatch::new(), WriteBatch::new());
+    mixed.insert("a", "1");
+    mixed.remove("a");
+    mixed.insert_with_ttl("a", "2", std::time::Duration::from_millis(5));
+    mixed.insert("a", "3");
+    mixed.start_ttls(crate::WallMillis::new(10));
+    owned.put("a", "1");
+    owned.delete("a");
+    owned.put_until("a", b"2", crate::WallMillis::new(15));
+    owned.put("a", "3");
+    assert_eq!((mixed.len(), mixed.bytes()), (4, owned.bytes()));
+    assert_eq!(mixed.into_operations(), owned.into_operations());
+}

@@ -85,35 +85,34 @@ impl MemtableCursor {
     pub(crate) fn advance(&mut self, bounds: &Bounds) -> bool {
         loop {
             let direction = self.direction;
-            let Some(first) = self.keys.as_mut().and_then(|keys| keys.next(direction)) else {
+            let Some(number) = self.keys.as_mut().and_then(|keys| keys.next(direction)) else {
                 if self.enter_bucket(bounds) {
                     continue;
                 }
                 return false;
             };
             let versions = &self.memtable.versions;
-            let visible = versions.newest_from(first, self.sequence);
-            let version = visible.map_or_else(|| versions.at(first), |(_, version)| version);
-            let key = version.key.as_slice();
+            let newest = versions.newest(number);
+            let key = newest.key();
             if is_beyond(key, bounds, direction) {
                 (self.keys, self.buckets) = (None, Buckets::None);
                 return false;
             }
-            if let Some((position, _)) = visible {
-                self.position = position;
+            if let Some(version) = versions.back_to(newest, self.sequence) {
+                self.position = version.position;
                 self.kind = match self.ranges.newest(&self.memtable.ranges, key) {
-                    Some((by, _)) if by > version.trailer.sequence() => Kind::Delete,
-                    _ => version.trailer.kind(),
+                    Some((by, _)) if by > version.trailer().sequence() => Kind::Delete,
+                    _ => version.trailer().kind(),
                 };
                 return true;
             }
         }
     }
 
-    /// The current key. This and the next two calls need a successful `advance`.
+    /// The current key. This and the next three calls need a successful `advance`.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
-        self.memtable.versions.key(self.position)
+        self.memtable.versions.at(self.position).key()
     }
 
     /// The kind of its version: a tombstone if a later range tombstone covers it.
@@ -123,8 +122,14 @@ impl MemtableCursor {
 
     /// Its stored value.
     #[inline]
-    pub(crate) fn value(&self) -> &Bytes {
-        &self.memtable.versions.at(self.position).value
+    pub(crate) fn value(&self) -> &[u8] {
+        self.memtable.versions.at(self.position).value()
+    }
+
+    /// Like `value`, to be kept.
+    #[inline]
+    pub(crate) fn shared_value(&self) -> Bytes {
+        self.memtable.versions.at(self.position).shared_value()
     }
 
     /// Returns false if there is no further bucket.

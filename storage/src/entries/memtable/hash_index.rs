@@ -9,7 +9,10 @@ use crate::base::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 /// The slots of the first table. There may be thousands of nearly empty memtables.
 const SLOTS_MIN: usize = 16;
 
-/// Each table is twice as large as the one before; the last has a slot for every 32-bit hash.
+/// An index that outgrows so many slots is busy, and grows to the expected size at once.
+const BUSY_SLOTS: usize = 4_096;
+
+/// Each table is at least twice as large as the one before; the last has a slot for every 32-bit hash.
 const TABLES_MAX: usize = 29;
 
 /// An unused slot. A used one has the upper half of a hash, and a number below `u32::MAX`.
@@ -23,6 +26,7 @@ pub(super) struct HashIndex {
     tables: [OnceLock<Box<[AtomicU64]>>; TABLES_MAX],
     in_use: AtomicUsize,
     count: AtomicUsize,
+    expected_count: usize,
 }
 
 /// The place of one string's number.
@@ -40,6 +44,19 @@ impl Slot<'_> {
 }
 
 impl HashIndex {
+    /// An empty index that will probably get `count` numbers.
+    pub(super) fn expecting(count: usize) -> Self {
+        Self {
+            expected_count: count,
+            ..Self::default()
+        }
+    }
+
+    /// Makes space for `count` numbers in all. The caller is the only writer.
+    pub(super) fn reserve(&self, count: usize) {
+        self.table_for(count);
+    }
+
     /// What `matching` makes of the first number under `hash` that it accepts.
     #[inline]
     pub(super) fn get<T>(&self, hash: u64, matching: impl Fn(u32) -> Option<T>) -> Option<T> {
@@ -53,7 +70,7 @@ impl HashIndex {
         hash: u64,
         matching: impl Fn(u32) -> Option<T>,
     ) -> (Slot<'_>, Option<T>) {
-        let count = self.len() + 1;
+        let count = self.count.load(Ordering::Relaxed) + 1;
         let (slot, found) = find(self.table_for(count), hash, matching);
         if found.is_none() {
             self.count.store(count, Ordering::Relaxed);
@@ -61,13 +78,12 @@ impl HashIndex {
         (slot, found)
     }
 
-    /// The number in the first slot for `hash`, which may stand for another string or for none.
+    /// Begins to load the first slot for `hash`.
     #[inline]
-    pub(super) fn first_candidate(&self, hash: u64) -> Option<u32> {
-        let table = self.table()?;
-        let (tag, _) = split(hash);
-        let content = table[tag as usize & (table.len() - 1)].load(Ordering::Relaxed);
-        Some(split(content).1)
+    pub(super) fn prefetch(&self, hash: u64) {
+        if let Some(table) = self.table() {
+            kelp_mapped::prefetch(&table[split(hash).0 as usize & (table.len() - 1)]);
+        }
     }
 
     /// The first number under `hash`. It rarely stands for another string.
@@ -76,33 +92,32 @@ impl HashIndex {
         self.get(hash, Some)
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.count.load(Ordering::Relaxed)
-    }
-
-    /// All numbers, in an order that differs between processes.
-    pub(super) fn numbers(&self) -> impl Iterator<Item = u32> {
-        let used = self.table().into_iter().flat_map(used_slots);
-        used.map(|word| split(word).1)
-    }
-
     /// `None` before the first write.
+    #[inline]
     fn table(&self) -> Option<&[AtomicU64]> {
         let table = &self.tables[self.in_use.load(Ordering::Acquire)];
         table.get().map(|table| &**table)
     }
 
-    /// The table, doubled if `count` numbers would fill more than half of it.
+    /// The table, enlarged if `count` numbers would fill more than half of it.
+    #[inline]
     fn table_for(&self, count: usize) -> &[AtomicU64] {
-        let in_use = self.in_use.load(Ordering::Relaxed);
-        let table = self.tables[in_use].get_or_init(|| rehashed(&[], SLOTS_MIN));
-        if count * 2 <= table.len() {
-            return table;
+        match self.table() {
+            Some(table) if count * 2 <= table.len() => table,
+            outgrown => self.grow(outgrown, count),
         }
-        let doubled = rehashed(table, table.len() * 2);
-        let doubled = self.tables[in_use + 1].get_or_init(|| doubled);
-        self.in_use.store(in_use + 1, Ordering::Release);
-        doubled
+    }
+
+    #[cold]
+    fn grow(&self, outgrown: Option<&[AtomicU64]>, count: usize) -> &[AtomicU64] {
+        let is_busy = count * 2 > BUSY_SLOTS;
+        let count = count.max(if is_busy { self.expected_count } else { 0 });
+        let slot_count = (count * 2).next_power_of_two().max(SLOTS_MIN);
+        let table = rehashed(outgrown.unwrap_or_default(), slot_count);
+        let next = self.in_use.load(Ordering::Relaxed) + usize::from(outgrown.is_some());
+        let table = self.tables[next].get_or_init(|| table);
+        self.in_use.store(next, Ordering::Release);
+        table
     }
 }
 
@@ -133,7 +148,9 @@ fn find<T>(
 
 /// A copy of `table` with `slot_count` slots, a power of two.
 fn rehashed(table: &[AtomicU64], slot_count: usize) -> Box<[AtomicU64]> {
-    let mut slots = vec![EMPTY; slot_count];
+    let mut slots = Vec::with_capacity(slot_count);
+    kelp_mapped::advise_huge_pages(slots.spare_capacity_mut());
+    slots.resize(slot_count, EMPTY);
     for used in used_slots(table) {
         let mut at = split(used).0 as usize & (slot_count - 1);
         while slots[at] != EMPTY {

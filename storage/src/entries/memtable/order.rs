@@ -9,6 +9,7 @@
 //! the same work, but none waits for another.
 
 use std::ops::{Bound, Range};
+use std::panic::catch_unwind;
 use std::sync::{Arc, OnceLock};
 
 use super::hash_index::HashIndex;
@@ -40,6 +41,8 @@ pub(super) struct Order {
 struct Bucket {
     /// The key that was added last, where the chain begins.
     latest: AtomicU32,
+    /// The key that was added first, where it ends.
+    earliest: u32,
     /// The length of the group's prefix; 0 in the bucket of a first byte.
     prefix_bytes: usize,
     /// Locked only to clone or replace the `Arc`.
@@ -54,25 +57,27 @@ pub(super) enum Buckets {
 }
 
 impl Order {
-    /// Adds the key whose first version is at `position`, and returns whether it begins a group.
+    /// Adds `key`, which has `key_number`, and returns whether it begins a group.
     /// The caller is the only writer.
-    pub(super) fn add(&self, versions: &Versions, position: u32) -> bool {
-        let key = versions.key(position);
+    #[inline]
+    pub(super) fn add(&self, versions: &Versions, key: &[u8], key_number: u32) -> bool {
         let unused = || (0..=u8::MAX).map(|_| AtomicU32::new(NONE)).collect();
         let first_byte = key.first().map_or(0, |byte| usize::from(*byte));
         let number = &self.by_first_byte.get_or_init(unused)[first_byte];
         match number.load(Ordering::Relaxed) {
-            NONE => number.store(self.begin_bucket(position, 0), Ordering::Release),
-            number => self.bucket(number).add(versions, position),
+            NONE => number.store(self.begin_bucket(key_number, 0), Ordering::Release),
+            number => self.bucket(number).add(versions, key_number),
         }
-        let Some(prefix) = self.group(key) else {
-            return false;
-        };
+        let group = self.group(key);
+        group.is_some_and(|prefix| self.add_to_group(versions, prefix, key_number))
+    }
+
+    fn add_to_group(&self, versions: &Versions, prefix: &[u8], key_number: u32) -> bool {
         let matching = |number| self.is_of(versions, number, prefix).then_some(number);
         let (slot, found) = self.by_group.entry(HashedKey::new(prefix).hash, matching);
         match found {
-            Some(number) => self.bucket(number).add(versions, position),
-            None => slot.set(self.begin_bucket(position, prefix.len())),
+            Some(number) => self.bucket(number).add(versions, key_number),
+            None => slot.set(self.begin_bucket(key_number, prefix.len())),
         }
         found.is_none()
     }
@@ -127,8 +132,11 @@ impl Order {
     }
 
     /// The prefix of the group of `key`.
+    #[inline]
     fn group<'a>(&self, key: &'a [u8]) -> Option<&'a [u8]> {
-        let length = self.group_of.get()?(key)?;
+        let group_of = self.group_of.get()?;
+        // The writer has its place in the log already, and must go on to fill it.
+        let length = catch_unwind(|| group_of(key)).ok()??;
         key.get(..length).filter(|prefix| !prefix.is_empty())
     }
 
@@ -144,15 +152,17 @@ impl Order {
         (number != NONE).then_some(number)
     }
 
-    fn begin_bucket(&self, position: u32, prefix_bytes: usize) -> u32 {
+    fn begin_bucket(&self, key_number: u32, prefix_bytes: usize) -> u32 {
         let number = self.buckets.push(Bucket {
-            latest: AtomicU32::new(position),
+            latest: AtomicU32::new(key_number),
+            earliest: key_number,
             prefix_bytes,
             sorted: Mutex::new(None),
         });
         u32::try_from(number).expect("2^32 buckets would take 500 GiB")
     }
 
+    #[inline]
     fn bucket(&self, number: u32) -> &Bucket {
         let bucket = self.buckets.get(number as usize);
         bucket.expect("buckets are never removed")
@@ -167,10 +177,11 @@ impl Bucket {
         }
     }
 
-    fn add(&self, versions: &Versions, position: u32) {
-        let earlier = versions.earlier(position, self.chain());
+    #[inline]
+    fn add(&self, versions: &Versions, key_number: u32) {
+        let earlier = versions.earlier(key_number, self.chain());
         earlier.store(self.latest.load(Ordering::Relaxed), Ordering::Relaxed);
-        self.latest.store(position, Ordering::Release);
+        self.latest.store(key_number, Ordering::Release);
     }
 
     fn sorted(&self, versions: &Versions) -> Arc<SortedKeys> {
@@ -181,12 +192,15 @@ impl Bucket {
             known => known,
         };
         let end = known.as_ref().map_or(NONE, |keys| keys.latest());
-        let earlier = |position: &u32| {
-            let link = versions.earlier(*position, self.chain());
-            Some(link.load(Ordering::Relaxed)).filter(|earlier| *earlier != end)
+        let earlier = |key_number: &u32| {
+            let link = versions.earlier(*key_number, self.chain());
+            let earlier = (*key_number != self.earliest).then(|| link.load(Ordering::Relaxed));
+            earlier.filter(|earlier| *earlier != end)
         };
         let added = std::iter::successors(Some(latest), earlier);
-        let added = sorted(added, self.prefix_bytes, |position| versions.at(position));
+        let added = sorted(added, self.prefix_bytes, |key_number| {
+            versions.key(key_number)
+        });
         let keys = Arc::new(match known {
             Some(known) => known.with(versions, &added, latest),
             None => SortedKeys::new(added, latest),

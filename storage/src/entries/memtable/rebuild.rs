@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use super::key::UserKey;
 use super::{Memtable, Ordering};
-use crate::base::codec::long;
-use crate::entries::internal_key::Kind;
 
 /// What a memtable holds, in the measure of [`Memtable::bytes`].
 #[derive(Clone, Copy, Debug)]
@@ -40,33 +37,24 @@ impl Memtable {
     pub(crate) fn rebuilt(&self) -> Self {
         assert!(self.logged_from().is_none(), "a logged memtable is flushed");
         let published = self.published();
-        let mut new = Self::new(self.start, Arc::clone(&self.reclaimer));
+        let mut new = self.similar(self.start, Arc::clone(&self.reclaimer));
         if let Some(group_of) = self.order.group_of.get() {
             new.group_keys_by(*group_of);
         }
         let (ranges, mut bytes) = self.ranges.newest_only();
         new.ranges = ranges;
-        let mut tombstones = 0;
-        for position in self.versions.newest() {
-            let version = self.versions.at(position);
-            let (key, trailer) = (&version.key, version.trailer);
-            if self
-                .ranges
-                .is_deleted(key.as_slice(), trailer.sequence(), published)
-            {
-                continue;
+        let mut writer = new.versions.writer(false);
+        for position in self.versions.newest_positions() {
+            let version = self.versions.at(position).to_new();
+            let written = version.trailer.sequence();
+            if !self.ranges.is_deleted(version.key, written, published) {
+                bytes += new.push(&mut writer, version, None);
             }
-            let key = match key {
-                UserKey::Shared(key) => UserKey::Shared(new.values.adopt(key)),
-                UserKey::Inline { .. } => key.clone(),
-            };
-            tombstones += usize::from(trailer.kind() == Kind::Delete);
-            bytes += new.push(key, trailer, new.values.adopt(&version.value));
         }
+        drop(writer);
         let entries = new.key_count() + new.ranges.part_count();
         new.entries.store(entries, Ordering::Relaxed);
         new.bytes.store(bytes, Ordering::Relaxed);
-        new.tombstones.store(long(tombstones), Ordering::Relaxed);
         new.expires.store(self.expires(), Ordering::Release);
         new.dropped_bytes = self.dropped_bytes + self.bytes().saturating_sub(bytes);
         new.set_weight(self.weight());

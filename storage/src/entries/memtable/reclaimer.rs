@@ -1,6 +1,6 @@
 //! Frees large memtables in the background.
 //!
-//! Freeing hundreds of thousands of nodes would stall the reader or writer that drops the last
+//! Freeing thousands of buffers would stall the reader or writer that drops the last
 //! handle. So large lists go to a background job, which frees one per call.
 
 use std::sync::OnceLock;

@@ -14,19 +14,19 @@ use crate::entries::key_range::{Bounds, is_after_start, is_before_end};
 /// come to about 2 KB for each addition.
 const RECENT_MAX: usize = 256;
 
-/// Keys, as the positions of their first versions.
+/// Keys, as their numbers.
 ///
 /// Invariant: both arrays are in key order, and have no key in common.
 pub(super) struct SortedKeys {
     settled: Arc<[u32]>,
     recent: Vec<Recent>,
-    /// The highest of all positions.
+    /// The highest of all numbers.
     latest: u32,
 }
 
 #[derive(Clone, Copy)]
 struct Recent {
-    position: u32,
+    number: u32,
     /// The number of settled keys before it.
     rank: u32,
 }
@@ -39,7 +39,7 @@ pub(super) struct KeyWalk {
 }
 
 impl SortedKeys {
-    /// The list of `sorted`, whose highest position is `latest`.
+    /// The list of `sorted`, whose highest number is `latest`.
     pub(super) fn new(sorted: Vec<u32>, latest: u32) -> Self {
         Self {
             settled: sorted.into(),
@@ -48,22 +48,22 @@ impl SortedKeys {
         }
     }
 
-    /// This list and the sorted, later keys `added`, whose highest position is `latest`.
+    /// This list and the sorted, later keys `added`, whose highest number is `latest`.
     pub(super) fn with(&self, versions: &Versions, added: &[u32], latest: u32) -> Self {
         let mut recent = Vec::with_capacity(self.recent.len() + added.len());
         let (mut rank, mut rest) = (0, self.recent.as_slice());
-        for &position in added {
-            let key = versions.key(position);
+        for &number in added {
+            let key = versions.key(number);
             rank += self.settled[rank..].partition_point(|other| versions.key(*other) < key);
             let before = rest.partition_point(|other| {
                 let by_rank = (other.rank as usize).cmp(&rank);
-                let by_key = || versions.key(other.position).cmp(key);
+                let by_key = || versions.key(other.number).cmp(key);
                 by_rank.then_with(by_key).is_lt()
             });
             recent.extend_from_slice(&rest[..before]);
             rest = &rest[before..];
-            let rank = u32::try_from(rank).expect("each key has a 32-bit position");
-            recent.push(Recent { position, rank });
+            let rank = u32::try_from(rank).expect("each key has a 32-bit number");
+            recent.push(Recent { number, rank });
         }
         recent.extend_from_slice(rest);
         if recent.len() > RECENT_MAX {
@@ -90,7 +90,7 @@ impl SortedKeys {
         let settled = self.settled.partition_point(|key| is_before(*key));
         let recent = self.recent.partition_point(|key| {
             let rank = key.rank as usize;
-            rank < settled || (rank == settled && is_before(key.position))
+            rank < settled || (rank == settled && is_before(key.number))
         });
         (settled, recent)
     }
@@ -102,7 +102,7 @@ fn merged(settled: &[u32], recent: &[Recent]) -> Vec<u32> {
     for key in recent {
         all.extend_from_slice(&settled[copied..key.rank as usize]);
         copied = key.rank as usize;
-        all.push(key.position);
+        all.push(key.number);
     }
     all.extend_from_slice(&settled[copied..]);
     all
@@ -135,18 +135,18 @@ impl KeyWalk {
         }
     }
 
-    /// The position of the next key's first version.
+    /// The number of the next key.
     #[inline]
     pub(super) fn next(&mut self, direction: Direction) -> Option<u32> {
         let recent = &self.keys.recent[self.recent.clone()];
         let settled = match (direction, recent) {
             (Direction::Forward, [key, ..]) if key.rank as usize <= self.settled.start => {
                 self.recent.start += 1;
-                return Some(key.position);
+                return Some(key.number);
             }
             (Direction::Reverse, [.., key]) if key.rank as usize >= self.settled.end => {
                 self.recent.end -= 1;
-                return Some(key.position);
+                return Some(key.number);
             }
             (Direction::Forward, _) => self.settled.next(),
             (Direction::Reverse, _) => self.settled.next_back(),

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::cursor::MemtableCursor;
-use super::{ENTRY_OVERHEAD_BYTES, HashedKey, Memtable, MemtableMerge};
+use super::{COPIED_BYTES_MAX, ENTRY_OVERHEAD_BYTES, HashedKey, Memtable, MemtableMerge};
 use crate::base::direction::Direction;
 use crate::entries::batch::{Change, WriteBatch};
 use crate::entries::key_range::{Bounds, prefix_bounds};
@@ -17,19 +17,20 @@ use crate::entries::sequence_number::SequenceNumber;
 /// Keys that often share eight bytes, or are each other's prefix.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     let byte = || select(&[0, 0xFF, b'a']);
-    let around_inline_max =
-        (vec(byte(), 4), 33..36_usize).prop_map(|(end, length)| [vec![0xFF; length], end].concat());
-    prop_oneof![3 => vec(byte(), 0..11), 1 => around_inline_max]
+    let lengths = select(&[13, 14, 33, COPIED_BYTES_MAX - 4, COPIED_BYTES_MAX - 3]);
+    let long =
+        (vec(byte(), 4), lengths).prop_map(|(end, length)| [vec![0xFF; length], end].concat());
+    prop_oneof![3 => vec(byte(), 0..11), 1 => long]
 }
 
 fn memtable(start: u64) -> Memtable {
     Memtable::new(SequenceNumber::new(start), Arc::default())
 }
 
-fn write(memtable: &Memtable, batch: WriteBatch) {
+fn write(memtable: &Memtable, batch: &WriteBatch) {
     let published = memtable.published();
     let count = u64::try_from(batch.len()).unwrap();
-    memtable.insert(published.advanced_by(1), batch.into_operations());
+    memtable.insert(published.advanced_by(1), batch);
     memtable.publish(published.advanced_by(count));
 }
 
@@ -52,10 +53,34 @@ fn stops_within(
     while let Some(cursor) = &mut cursor
         && cursor.advance(bounds)
     {
-        let change = Change::from_stored(cursor.kind(), cursor.value().clone());
+        let change = Change::from_stored(cursor.kind(), cursor.shared_value());
         stops.push((Bytes::copy_from_slice(cursor.key()), change));
     }
     stops
+}
+
+fn merged(mut merge: MemtableMerge) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let next = || {
+        merge
+            .next()
+            .map(|(key, _, value)| (key.to_vec(), value.to_vec()))
+    };
+    std::iter::from_fn(next).collect()
+}
+
+/// A memtable with the even `numbers` as keys, which all have the value `start`.
+fn ascending(start: u64, numbers: std::ops::Range<u16>) -> Arc<Memtable> {
+    let (memtable, mut batch) = (memtable(start), WriteBatch::new());
+    for number in numbers.step_by(2) {
+        batch.insert(number.to_be_bytes(), start.to_string());
+    }
+    write(&memtable, &batch);
+    Arc::new(memtable)
+}
+
+fn has(memtable: &Memtable, number: u16) -> bool {
+    let found = memtable.get(HashedKey::new(&number.to_be_bytes()), SequenceNumber::MAX);
+    found.is_some()
 }
 
 /// A memtable in which a group is named by everything up to the first byte 0xFF.
@@ -83,9 +108,14 @@ proptest! {
     fn a_merge_yields_the_newest_version_of_each_key_in_order(
         tables in vec(vec(key(), 1..80), 1..4),
         shared_bytes in select(&[0, 7, 60]),
+        ascends in any::<bool>(),
     ) {
         let (mut memtables, mut model, mut sequence) = (Vec::new(), BTreeMap::new(), 0_u64);
-        for keys in tables {
+        for mut keys in tables {
+            if ascends {
+                keys.sort();
+                keys.dedup();
+            }
             let (memtable, mut batch) = (memtable(sequence), WriteBatch::new());
             for key in keys {
                 let key = [vec![0; shared_bytes], key].concat();
@@ -93,13 +123,14 @@ proptest! {
                 batch.put(key.clone(), sequence.to_string());
                 model.insert(key, sequence.to_string().into_bytes());
             }
-            write(&memtable, batch);
+            write(&memtable, &batch);
             memtables.insert(0, Arc::new(memtable));
         }
-        let mut merge = MemtableMerge::new(&memtables);
-        let next = || merge.next().map(|(key, _, value)| (key.to_vec(), value.to_vec()));
-        let merged: Vec<_> = std::iter::from_fn(next).collect();
-        prop_assert_eq!(merged, model.into_iter().collect::<Vec<_>>());
+        let expected: Vec<_> = model.into_iter().collect();
+        prop_assert_eq!(&merged(MemtableMerge::new(&memtables)), &expected);
+        let mut unordered = merged(MemtableMerge::unordered(&memtables));
+        unordered.sort();
+        prop_assert_eq!(unordered, expected);
     }
 
     #[test]
@@ -113,7 +144,7 @@ proptest! {
                 batch.put(key.clone(), value.clone());
                 model.insert(Bytes::from(key), Change::Put(value.clone()));
             }
-            write(&memtable, batch);
+            write(&memtable, &batch);
             let within = model.clone().into_iter().filter(|(key, _)| bounds.contains(key));
             let mut expected: Vec<_> = within.collect();
             for direction in [Direction::Forward, Direction::Reverse] {
@@ -132,7 +163,7 @@ fn a_cursor_stops_at_tombstones() {
     batch.put("a", "1");
     batch.delete("a");
     batch.put("b", "2");
-    write(&memtable, batch);
+    write(&memtable, &batch);
     let expected = vec![
         (Bytes::from("a"), Change::Delete),
         (Bytes::from("b"), Change::Put(Bytes::from("2"))),
@@ -150,12 +181,12 @@ fn a_cursor_leaps_over_any_number_of_versions() {
     for version in 1..=1_000_u64 {
         let mut batch = WriteBatch::new();
         batch.put("hot", version.to_be_bytes().to_vec());
-        write(&memtable, batch);
+        write(&memtable, &batch);
     }
     let mut batch = WriteBatch::new();
     batch.put("a", "first");
     batch.put("z", "last");
-    write(&memtable, batch);
+    write(&memtable, &batch);
     for sequence in [1, 2, 8, 9, 500, 991, 992, 1_000] {
         let hot = (
             Bytes::from("hot"),
@@ -182,7 +213,7 @@ fn usage_counts_every_version() {
     batch.put("key", "value");
     batch.put("key", "value");
     batch.delete("key");
-    write(&memtable, batch);
+    write(&memtable, &batch);
     assert_eq!(memtable.entries(), 3);
     assert_eq!(memtable.bytes(), 19 + 3 * ENTRY_OVERHEAD_BYTES);
 }
@@ -201,7 +232,7 @@ fn a_lookup_finds_every_version_while_the_index_grows() {
         let mut batch = WriteBatch::new();
         batch.put(number.to_string(), number.to_string());
         batch.put("hot", number.to_string());
-        write(&memtable, batch);
+        write(&memtable, &batch);
     }
     let get = |key: &str, sequence| {
         memtable.get(
@@ -225,7 +256,7 @@ fn a_scan_sorts_only_the_keys_with_its_first_bytes_and_each_once() {
     for key in ["", "a1", "b1", "b2", "b2", "c1"] {
         batch.put(key, "");
     }
-    write(&memtable, batch);
+    write(&memtable, &batch);
     let sorted_after = |start: &'static str, end: &'static str| {
         let bounds = (Bound::Included(start.into()), Bound::Excluded(end.into()));
         stops_within(&memtable, 6, &bounds, Direction::Forward);
@@ -248,7 +279,7 @@ fn a_scan_within_a_group_sorts_no_other_key() {
     for row in [&b"kb\xFF2"[..], b"kb\xFF", b"kb\xFF1"] {
         batch.put(row, "");
     }
-    write(&memtable, batch);
+    write(&memtable, &batch);
     for direction in [Direction::Forward, Direction::Reverse] {
         let count =
             |prefix: &[u8]| stops_within(&memtable, 2_003, &prefix_bounds(prefix), direction).len();
@@ -265,7 +296,7 @@ fn keys_that_are_added_one_by_one_between_scans_stay_in_order() {
     let (memtable, mut model) = (Arc::new(memtable(0)), std::collections::BTreeSet::new());
     for number in 0..700_u16 {
         let key = Bytes::from([&b"k"[..], &number.wrapping_mul(40_503).to_be_bytes()].concat());
-        write(&memtable, WriteBatch::of_put(key.clone(), ""));
+        write(&memtable, &WriteBatch::of_put(key.clone(), ""));
         model.insert(key.clone());
         let keys = |bounds, direction| {
             let stops = stops_within(&memtable, 700, &bounds, direction);
@@ -276,5 +307,84 @@ fn keys_that_are_added_one_by_one_between_scans_stay_in_order() {
         assert!(forward.eq(model.range(key.clone()..).cloned()));
         let reverse = keys((Bound::Unbounded, to), Direction::Reverse);
         assert!(reverse.eq(model.range(..key).rev().cloned()));
+    }
+}
+
+#[test]
+fn ascending_keys_get_an_index_only_once_lookups_pay_for_it() {
+    let memtable = ascending(0, 1_000..5_000);
+    assert!(
+        !(0..1_000)
+            .chain(4_999..6_000)
+            .any(|number| has(&memtable, number))
+    );
+    let found = [1_000, 1_001, 3_000, 4_997, 4_998].map(|number| has(&memtable, number));
+    assert_eq!(found, [true, false, true, false, true]);
+    assert!(memtable.versions.ascends());
+    let indexed_bytes = 2_000 * (3 + ENTRY_OVERHEAD_BYTES);
+    assert!(memtable.bytes() < indexed_bytes);
+    assert!((1_000..5_000).all(|number| has(&memtable, number) == (number % 2 == 0)));
+    assert!(!memtable.versions.ascends());
+    assert_eq!(memtable.bytes(), indexed_bytes);
+}
+
+#[test]
+fn the_first_key_out_of_order_builds_the_index() {
+    for (number, key_count) in [(198_u16, 100), (7, 101)] {
+        let memtable = ascending(0, 0..200);
+        write(
+            &memtable,
+            &WriteBatch::of_put(number.to_be_bytes().to_vec(), ""),
+        );
+        assert!(!memtable.versions.ascends());
+        assert_eq!(memtable.key_count(), key_count);
+        assert!((0..200).all(|other| has(&memtable, other) == (other % 2 == 0 || other == number)));
+    }
+}
+
+#[test]
+fn ascending_memtables_that_share_one_key_yield_it_once() {
+    for merge in [MemtableMerge::new, MemtableMerge::unordered] {
+        for (first, expected) in [(4, "0099"), (2, "0999")] {
+            let entries = merged(merge(&[ascending(9, first..8), ascending(0, 0..4)]));
+            let values: Vec<_> = entries.into_iter().flat_map(|(_, value)| value).collect();
+            assert_eq!(values, expected.as_bytes());
+        }
+    }
+}
+
+#[test]
+fn values_of_each_length_outlive_the_memtable_and_its_rebuild() {
+    let value = |length: usize| Bytes::from(vec![length.to_le_bytes()[0]; length]);
+    let (memtable, lengths) = (memtable(0), 0..COPIED_BYTES_MAX + 9);
+    let shared: Vec<_> = lengths.clone().map(value).collect();
+    for length in lengths.clone() {
+        let mut batch = WriteBatch::new();
+        batch.insert(format!("a{length}"), value(length));
+        batch.put(format!("b{length}"), value(length));
+        batch.put(format!("c{length}"), shared[length].clone());
+        write(&memtable, &batch);
+    }
+    for memtable in [memtable.rebuilt(), memtable] {
+        let found = stops(&Arc::new(memtable), 1 << 20, Direction::Forward);
+        assert_eq!(found.len(), 3 * lengths.len());
+        for (key, change) in found {
+            let length = str::from_utf8(&key[1..]).unwrap().parse().unwrap();
+            assert_eq!(change, Change::Put(value(length)));
+        }
+    }
+}
+
+#[test]
+fn a_memtable_that_grows_into_huge_pages_keeps_all_values() {
+    let (memtable, mut batch) = (memtable(0), WriteBatch::new());
+    for number in 0..9_000_u16 {
+        batch.insert(number.to_le_bytes(), number.to_le_bytes().repeat(500));
+    }
+    write(&memtable, &batch);
+    let found = stops(&Arc::new(memtable), 9_000, Direction::Forward);
+    assert_eq!(found.len(), 9_000);
+    for (key, change) in found {
+        assert_eq!(change, Change::Put(key.repeat(500).into()));
     }
 }

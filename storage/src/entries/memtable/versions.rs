@@ -1,59 +1,40 @@
-//! The versions of a memtable in write order, with a hash index for point lookups.
+//! The versions of a memtable, and the two ways to the newest one of a key.
 //!
 //! ```text
-//! index slot (hash, position) -> newest version of a key -> previous -> ... -> first version
-//!                                          ^------------------------------------------'
+//! index slot (hash, position) -.
+//!                               >- newest version of a key -> previous -> ... -> first version
+//! key number ------------------'
 //! ```
 //!
-//! The position of its first version identifies a key, so an overwrite changes no order of keys.
+//! Its number identifies a key, so an overwrite changes no order of keys. While each write has a
+//! higher key than the one before, the numbers are in key order and a lookup searches them by halves.
+//! The index is built by the first other write, or once lookups have cost as much as it does.
 //!
-//! There is one writer at a time. Readers take no lock: key and value of a version never change,
-//! and it is complete before anything points to it.
+//! There is one writer at a time. Readers wait for no lock: a version never changes, and it is
+//! complete before anything points to it.
 
-use std::hint::black_box;
+use std::cmp::Ordering::{Equal, Greater, Less};
 
-use bytes::Bytes;
-
+use super::arena::{Arena, ArenaEnd, Links, NewVersion, Version};
 use super::hash_index::HashIndex;
-use super::key::UserKey;
-use crate::base::sync::atomic::{AtomicU32, Ordering};
-use crate::entries::internal_key::Trailer;
+use super::key_list::KeyList;
+use crate::base::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use crate::base::sync::{Mutex, MutexGuard, lock};
 use crate::entries::key_hash::HashedKey;
-use crate::entries::prefetch::{Hashes, touch};
+use crate::entries::prefetch::Hashes;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// The position of no version.
+/// The position of no version, and the number of no key.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// Versions that are prefetched together; their cache lines fit the first-level cache.
-pub(super) const PREFETCH_COUNT: usize = 32;
+pub(super) const PREFETCH_COUNT: usize = 16;
 
-/// One write to one key.
-pub(super) struct Version {
-    pub(super) key: UserKey,
-    pub(super) trailer: Trailer,
-    pub(super) value: Bytes,
-    links: Links,
-}
+/// The cache lines after the first that a short row has. The processor continues a longer one itself.
+pub(super) const ROW_LINES: usize = 3;
 
-/// The positions of related versions.
-enum Links {
-    First {
-        newest: AtomicU32,
-        /// The key that was added before this one, by [`Chain`].
-        earlier: [AtomicU32; 2],
-    },
-    Later {
-        first: u32,
-        /// The next older version of the key.
-        previous: u32,
-        /// The nearest older version that is the first or has `ordinal` 0. An old view of a key
-        /// that is written often skips 256 versions per step.
-        skip: u32,
-        /// The number of older versions, modulo 256.
-        ordinal: u8,
-    },
-}
+/// One search by halves takes about as long as adding so many keys to the index.
+const KEYS_PER_SEARCH: u32 = 16;
 
 /// A list of keys from the latest to the earliest; see [`Order`](super::order::Order).
 #[derive(Clone, Copy)]
@@ -63,85 +44,126 @@ pub(super) enum Chain {
 }
 
 /// What a new version was for its key.
-pub(super) enum Pushed<'a> {
-    /// The first one, at this position.
+pub(super) enum Pushed {
+    /// The first one of the key with this number.
     First(u32),
-    /// The successor of this version.
-    Overwrite(&'a Version),
+    /// The successor of a version whose value has this length.
+    Overwrite(usize),
 }
 
 /// Invariants:
 /// - The versions of a key are pushed in ascending sequence order.
-/// - `index` and the first version of every key point to its newest version.
+/// - `keys`, and `index` if `is_indexed`, point to the newest version of each key.
+/// - Each key has one version, and the numbers are in key order, for the keys that were added
+///   before `is_indexed` was set.
 #[derive(Default)]
 pub(super) struct Versions {
-    all: boxcar::Vec<Version>,
+    arena: Arena,
+    keys: KeyList,
     index: HashIndex,
+    is_indexed: AtomicBool,
+    search_count: AtomicU32,
+    /// Held for writes, and to build the index.
+    end: Mutex<End>,
+}
+
+#[derive(Default)]
+struct End {
+    arena: ArenaEnd,
+    /// The start of the highest key and the position of its version, while there is no index.
+    highest: Option<(Option<u128>, u32)>,
+}
+
+/// The right to add versions.
+pub(super) struct VersionWriter<'a> {
+    versions: &'a Versions,
+    end: MutexGuard<'a, End>,
+}
+
+impl VersionWriter<'_> {
+    /// Adds the newest version of a key. `hash` is that of the key, if the caller has it.
+    #[inline]
+    pub(super) fn push(&mut self, new: NewVersion<'_>, hash: Option<u64>) -> Pushed {
+        let (versions, end) = (self.versions, &mut *self.end);
+        let start = || new.key.first_chunk().copied().map(u128::from_be_bytes);
+        let is_lower = |(known, position): (Option<u128>, u32)| {
+            known.is_some() && known < start() || versions.at(position).key() < new.key
+        };
+        let (slot, older) = if versions.ascends() && end.highest.is_none_or(is_lower) {
+            (None, None)
+        } else {
+            if versions.ascends() {
+                versions.build_index(end);
+            }
+            let hash = hash.unwrap_or_else(|| HashedKey::new(new.key).hash);
+            let matching = |position| versions.of_key(position, new.key);
+            let (slot, older) = versions.index.entry(hash, matching);
+            (Some(slot), older)
+        };
+        let links = older.map_or_else(|| first_links(versions.keys.len()), links_after);
+        let position = versions.arena.push(&mut end.arena, new, links);
+        match slot {
+            Some(slot) => slot.set(position),
+            None => end.highest = Some((start(), position)),
+        }
+        let Some(older) = older else {
+            versions.keys.push(position);
+            return Pushed::First(links.key_number);
+        };
+        let key = versions.keys.at(links.key_number);
+        key.newest.store(position, Ordering::Release);
+        Pushed::Overwrite(older.value().len())
+    }
 }
 
 impl Versions {
-    /// Adds the newest version of `key`. The caller is the only writer.
-    pub(super) fn push(&self, key: UserKey, trailer: Trailer, value: Bytes) -> Pushed<'_> {
-        let hashed = HashedKey::new(key.as_slice());
-        let matching = |position| Some((position, self.of_key(position, hashed)?));
-        let (slot, older) = self.index.entry(hashed.hash, matching);
-        let links = match older {
-            Some((position, older)) => older.links.of_successor(position),
-            None => Links::First {
-                newest: AtomicU32::new(NONE),
-                earlier: [NONE; 2].map(AtomicU32::new),
-            },
-        };
-        let first = match links {
-            Links::First { .. } => None,
-            Links::Later { first, .. } => Some(first),
-        };
-        let position = self.all.push(Version {
-            key,
-            trailer,
-            value,
-            links,
-        });
-        let position = u32::try_from(position).expect("2^32 versions would take 400 GiB");
-        slot.set(position);
-        let Some((first, (_, older))) = first.zip(older) else {
-            return Pushed::First(position);
-        };
-        let (newest, _) = self.at(first).first_links();
-        newest.store(position, Ordering::Release);
-        Pushed::Overwrite(older)
-    }
-
-    /// Loads what `push` will need for the first [`PREFETCH_COUNT`] keys into the CPU cache. Each push
-    /// would wait for memory three times; the loads of a short loop wait in parallel.
-    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
-        let mut hashes = [0; PREFETCH_COUNT];
-        for (hash, key) in hashes.iter_mut().zip(keys) {
-            *hash = HashedKey::new(key).hash;
+    /// An empty list that will probably get `key_count` keys.
+    pub(super) fn expecting(key_count: usize) -> Self {
+        Self {
+            index: HashIndex::expecting(key_count),
+            ..Self::default()
         }
-        let newest = hashes.map(|hash| self.index.first_candidate(hash).unwrap_or(NONE));
-        let load = |position: u32| {
-            let version = self.all.get(position as usize)?;
-            black_box((version.key.as_slice().len(), version.value.len()));
-            match version.links {
-                Links::First { .. } => None,
-                Links::Later { first, .. } => Some(first),
-            }
-        };
-        black_box(newest.map(load).map(|first| first.and_then(load)));
     }
 
-    /// Like `prefetch`, for lookups. It takes out the hashes of the keys that it has found.
+    /// See [`ArenaEnd`] for `wants_huge_pages`.
+    #[inline]
+    pub(super) fn writer(&self, wants_huge_pages: bool) -> VersionWriter<'_> {
+        let mut end = lock(&self.end);
+        end.arena.wants_huge_pages = wants_huge_pages;
+        VersionWriter {
+            versions: self,
+            end,
+        }
+    }
+
+    /// Whether the numbers of all keys so far are known to be in key order.
+    #[inline]
+    pub(super) fn ascends(&self) -> bool {
+        !self.is_indexed.load(Ordering::Acquire)
+    }
+
+    /// Begins to load the index slot of `key`, and returns its hash. `None` if there is no index.
+    #[inline]
+    pub(super) fn prefetch_slot(&self, key: &[u8]) -> Option<u64> {
+        let hash = (!self.ascends()).then(|| HashedKey::new(key).hash)?;
+        self.index.prefetch(hash);
+        Some(hash)
+    }
+
+    /// Begins to load the version that the index has for `hash`. Returns false if it has none.
+    #[inline]
+    pub(super) fn prefetch_version(&self, hash: u64, line_count: usize) -> bool {
+        let prefetch = |position| self.at(position).prefetch(line_count);
+        self.index.likely(hash).map(prefetch).is_some()
+    }
+
+    /// Prepares lookups, and takes out the hashes of the keys that it has found.
     pub(super) fn prefetch_lookups(&self, hashes: &mut Hashes) {
-        // Whether a key is found cannot be predicted, so the slots are loaded before that is asked.
-        black_box(hashes.map(|hash| self.index.first_candidate(hash?)));
-        let found = hashes.map(|hash| self.all.get(self.index.likely(hash?)? as usize));
-        for (hash, version) in hashes.iter_mut().zip(found) {
-            if let Some(version) = version {
-                black_box(version.key.as_slice().first().copied());
-                touch(&version.value);
-                *hash = None;
-            }
+        for hash in hashes.iter().flatten() {
+            self.index.prefetch(*hash);
+        }
+        for hash in hashes {
+            hash.take_if(|hash| self.prefetch_version(*hash, ROW_LINES));
         }
     }
 
@@ -151,121 +173,147 @@ impl Versions {
         &self,
         key: HashedKey<'_>,
         sequence: SequenceNumber,
-    ) -> Option<&Version> {
-        let matching = |position| Some((position, self.of_key(position, key)?));
-        let newest = self.index.get(key.hash, matching)?;
-        self.back_to(newest, sequence).map(|(_, version)| version)
-    }
-
-    /// Like `newest_at`, with the position, for the key whose first version is at `first`.
-    #[inline]
-    pub(super) fn newest_from(
-        &self,
-        first: u32,
-        sequence: SequenceNumber,
-    ) -> Option<(u32, &Version)> {
-        let version = self.at(first);
-        let newest = match version.first_links().0.load(Ordering::Acquire) {
-            NONE => (first, version),
-            position => (position, self.at(position)),
+    ) -> Option<Version<'_>> {
+        // Before `ascends`, which then holds for so many keys.
+        let last = self.keys.len().checked_sub(1)?;
+        let newest = if self.ascends() {
+            self.at(self.search(key.bytes, last)?)
+        } else {
+            let matching = |position| self.of_key(position, key.bytes);
+            self.index.get(key.hash, matching)?
         };
         self.back_to(newest, sequence)
     }
 
-    /// The link in `chain` of the key whose first version is at `first`.
-    pub(super) fn earlier(&self, first: u32, chain: Chain) -> &AtomicU32 {
-        &self.at(first).first_links().1[chain as usize]
-    }
-
-    pub(super) fn key_count(&self) -> usize {
-        self.index.len()
-    }
-
-    /// The version at a position that this list has returned.
+    /// The newest version of the key with this number.
     #[inline]
-    pub(super) fn at(&self, position: u32) -> &Version {
-        let version = self.all.get(position as usize);
-        version.expect("versions are never removed")
+    pub(super) fn newest(&self, number: u32) -> Version<'_> {
+        self.at(self.newest_position(number))
     }
 
-    /// The key of the version at `position`.
-    #[inline]
-    pub(super) fn key(&self, position: u32) -> &[u8] {
-        self.at(position).key.as_slice()
-    }
-
-    /// The position of each key's newest version, in write order. There must be no writer.
-    pub(super) fn newest(&self) -> impl Iterator<Item = u32> + use<> {
-        let mut is_newest = vec![false; self.all.count()];
-        for position in self.index.numbers() {
-            is_newest[position as usize] = true;
-        }
-        (0..)
-            .zip(is_newest)
-            .filter_map(|(position, is_newest)| is_newest.then_some(position))
-    }
-
-    /// The version at `position`, if it is one of `key`.
-    #[inline]
-    fn of_key(&self, position: u32, key: HashedKey<'_>) -> Option<&Version> {
-        let version = self.at(position);
-        (version.key.as_slice() == key.bytes).then_some(version)
+    /// The position of each key's newest version, by key number.
+    pub(super) fn newest_positions(&self) -> impl ExactSizeIterator<Item = u32> {
+        (0..self.keys.len()).map(|number| self.newest_position(number))
     }
 
     /// Goes from a version to the first at or below `sequence`.
     #[inline]
-    fn back_to<'a>(
+    pub(super) fn back_to<'a>(
         &'a self,
-        (mut position, mut version): (u32, &'a Version),
+        version: Version<'a>,
         sequence: SequenceNumber,
-    ) -> Option<(u32, &'a Version)> {
-        let is_too_new = |version: &Version| version.trailer.sequence() > sequence;
-        while is_too_new(version) {
-            let Links::Later { previous, skip, .. } = version.links else {
-                return None;
-            };
-            position = if is_too_new(self.at(skip)) {
-                skip
-            } else {
-                previous
-            };
-            version = self.at(position);
+    ) -> Option<Version<'a>> {
+        if version.trailer().sequence() <= sequence {
+            return Some(version);
         }
-        Some((position, version))
+        Some(self.at(self.older_position(version.position, sequence)?))
     }
-}
 
-impl Version {
-    /// The position of the newest version, or [`NONE`] if it is this one, and the chain links.
+    /// The link in `chain` of the key with this number.
     #[inline]
-    fn first_links(&self) -> (&AtomicU32, &[AtomicU32; 2]) {
-        match &self.links {
-            Links::First { newest, earlier } => (newest, earlier),
-            Links::Later { .. } => unreachable!("a key is identified by its first version"),
+    pub(super) fn earlier(&self, number: u32, chain: Chain) -> &AtomicU32 {
+        &self.keys.at(number).earlier[chain as usize]
+    }
+
+    #[inline]
+    pub(super) fn key_count(&self) -> usize {
+        self.keys.len() as usize
+    }
+
+    #[inline]
+    pub(super) fn at(&self, position: u32) -> Version<'_> {
+        self.arena.at(position)
+    }
+
+    /// The key with this number.
+    #[inline]
+    pub(super) fn key(&self, number: u32) -> &[u8] {
+        self.newest(number).key()
+    }
+
+    #[inline]
+    fn newest_position(&self, number: u32) -> u32 {
+        self.keys.at(number).newest.load(Ordering::Acquire)
+    }
+
+    /// The version at `position`, if it is one of `key`.
+    #[inline]
+    fn of_key(&self, position: u32, key: &[u8]) -> Option<Version<'_>> {
+        let version = self.at(position);
+        (version.key() == key).then_some(version)
+    }
+
+    #[inline(never)]
+    fn older_position(&self, mut position: u32, sequence: SequenceNumber) -> Option<u32> {
+        let is_too_new = |position| self.at(position).trailer().sequence() > sequence;
+        while is_too_new(position) {
+            position = match self.at(position).links() {
+                Links { previous: NONE, .. } => return None,
+                Links { skip, .. } if is_too_new(skip) => skip,
+                Links { previous, .. } => previous,
+            };
         }
+        Some(position)
+    }
+
+    /// The position of the newest version of `key` among the ascending keys up to number `last`.
+    #[inline(never)]
+    fn search(&self, key: &[u8], last: u32) -> Option<u32> {
+        if key > self.key(last) || key < self.key(0) {
+            return None;
+        }
+        if self.search_count.fetch_add(1, Ordering::Relaxed) > last / KEYS_PER_SEARCH
+            && let Ok(mut end) = self.end.try_lock()
+            && self.ascends()
+        {
+            self.build_index(&mut end);
+        }
+        let mut numbers = 0..last + 1;
+        while !numbers.is_empty() {
+            let middle = numbers.start.midpoint(numbers.end);
+            let version = self.newest(middle);
+            match version.key().cmp(key) {
+                Less => numbers.start = middle + 1,
+                Greater => numbers.end = middle,
+                Equal => return Some(version.position),
+            }
+        }
+        None
+    }
+
+    #[cold]
+    fn build_index(&self, end: &mut End) {
+        self.index.reserve(self.key_count());
+        for position in self.newest_positions() {
+            let hash = HashedKey::new(self.at(position).key()).hash;
+            let (slot, _) = self.index.entry(hash, |_| None::<()>);
+            slot.set(position);
+        }
+        end.highest = None;
+        self.is_indexed.store(true, Ordering::Release);
     }
 }
 
-impl Links {
-    /// The links of the version that follows this one, which is at `position`.
-    fn of_successor(&self, position: u32) -> Self {
-        let (first, skip, ordinal) = match *self {
-            Self::First { .. } => (position, position, 1),
-            Self::Later {
-                first, ordinal: 0, ..
-            } => (first, position, 1),
-            Self::Later {
-                first,
-                skip,
-                ordinal,
-                ..
-            } => (first, skip, ordinal.wrapping_add(1)),
-        };
-        Self::Later {
-            first,
-            previous: position,
-            skip,
-            ordinal,
-        }
+fn first_links(key_number: u32) -> Links {
+    Links {
+        key_number,
+        previous: NONE,
+        skip: NONE,
+        ordinal: 0,
+    }
+}
+
+/// The links of the version that follows `older`.
+#[inline]
+fn links_after(older: Version<'_>) -> Links {
+    let (links, previous) = (older.links(), older.position);
+    Links {
+        key_number: links.key_number,
+        previous,
+        skip: match links.ordinal {
+            0 => previous,
+            _ => links.skip,
+        },
+        ordinal: links.ordinal.wrapping_add(1),
     }
 }

@@ -7,18 +7,21 @@ use bytes::Bytes;
 use super::ReadView;
 use crate::base::error::StorageError;
 use crate::entries::key_range::{KeyRange, owned_bounds, prefix_bounds};
-use crate::keyspace::iter::{Iter, count};
+use crate::keyspace::iter::Iter;
 
 /// Each of these may read the disk, and fails as [`get`](Self::get) does.
 impl ReadView {
     /// Whether `key` has a value.
     pub fn contains_key(&self, key: impl AsRef<[u8]>) -> Result<bool, StorageError> {
-        Ok(self.get(key.as_ref())?.is_some())
+        let newest = self.newest_omitting_value(key.as_ref())?;
+        Ok(newest.is_some_and(|change| change.into_value(self.time).is_some()))
     }
 
     /// The time from the view's time until `key` expires; `None` if it is absent or has no TTL.
     pub fn ttl(&self, key: impl AsRef<[u8]>) -> Result<Option<Duration>, StorageError> {
-        Ok(self.get_with_ttl(key)?.and_then(|(_, ttl)| ttl))
+        let newest = self.newest_omitting_value(key.as_ref())?;
+        let ttl = newest.and_then(|change| change.ttl(self.time));
+        Ok(ttl.filter(|ttl| !ttl.is_zero()))
     }
 
     /// The value of `key` and its [`ttl`](Self::ttl).
@@ -46,7 +49,7 @@ impl ReadView {
     /// The entries whose keys begin with `prefix`. A [`Snapshot`](crate::Snapshot) calls this
     /// `prefix`.
     pub fn scan_prefix(&self, prefix: impl AsRef<[u8]>) -> Iter {
-        Iter::new(self.clone(), None, prefix_bounds(prefix.as_ref()))
+        self.clone().into_prefix_scan(prefix.as_ref())
     }
 
     /// The entry with the smallest key.
@@ -59,14 +62,21 @@ impl ReadView {
         self.iter().next_back().transpose()
     }
 
-    /// Counts the entries by reading them all.
+    /// Counts the entries by reading all keys.
     pub fn len(&self) -> Result<usize, StorageError> {
-        count(self.walk())
+        let (walk, mut count) = (self.walk().omitting_values(), 0);
+        walk.for_each_borrowed(|_, _| count += 1)?;
+        Ok(count)
     }
 
     /// Whether there is no entry.
     pub fn is_empty(&self) -> Result<bool, StorageError> {
-        Ok(self.walk().next().transpose()?.is_none())
+        let mut walk = self.walk().omitting_values();
+        Ok(walk.next_borrowed().transpose()?.is_none())
+    }
+
+    pub(crate) fn into_prefix_scan(self, prefix: &[u8]) -> Iter {
+        Iter::new(self, None, prefix_bounds(prefix))
     }
 
     pub(crate) fn into_scan(self, range: &impl KeyRange) -> Iter {

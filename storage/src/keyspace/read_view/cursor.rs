@@ -3,41 +3,30 @@
 use bytes::Bytes;
 
 use super::key_buffer::KeyBuffer;
-use crate::base::direction::Direction;
 use crate::base::error::StorageError;
 use crate::entries::internal_key::Kind;
 use crate::entries::key_merge::KeySource;
 use crate::entries::key_range::Bounds;
 use crate::entries::memtable::MemtableCursor;
 use crate::tables::stores::StoreCursor;
+use crate::tables::stores::tree::TreeCursor;
 use crate::tables::version::VersionCursor;
 
 /// A scan of one source. Memory cannot fail, so errors are those of a file.
 pub(super) enum Cursor {
     Memtable(MemtableCursor),
     Tables(VersionCursor),
-    Tree(TreeScan),
-}
-
-/// The cursor of a tree, with the entry that it returned last.
-pub(super) struct TreeScan {
-    cursor: Box<dyn StoreCursor>,
-    direction: Direction,
-    key: Bytes,
-    kind: Kind,
-    value: Bytes,
+    Tree(Box<TreeCursor>),
 }
 
 impl Cursor {
-    /// The scan of a tree, whose `cursor` has the bounds and walks in `direction`.
-    pub(super) fn tree(cursor: Box<dyn StoreCursor>, direction: Direction) -> Self {
-        Self::Tree(TreeScan {
-            cursor,
-            direction,
-            key: Bytes::new(),
-            kind: Kind::Delete,
-            value: Bytes::new(),
-        })
+    /// See [`StoreCursor::omit_values`].
+    pub(super) fn omit_values(&mut self) {
+        match self {
+            Self::Memtable(_) => {}
+            Self::Tables(cursor) => cursor.omit_values(),
+            Self::Tree(cursor) => cursor.omit_values(),
+        }
     }
 
     /// Whether it may have deleted a range within the bounds of the scan.
@@ -64,7 +53,7 @@ impl Cursor {
         match self {
             Self::Memtable(cursor) => cursor.kind(),
             Self::Tables(cursor) => cursor.current().kind(),
-            Self::Tree(scan) => scan.kind,
+            Self::Tree(cursor) => cursor.kind(),
         }
     }
 
@@ -74,7 +63,7 @@ impl Cursor {
         match self {
             Self::Memtable(cursor) => cursor.value(),
             Self::Tables(cursor) => cursor.current().value_slice(),
-            Self::Tree(scan) => &scan.value,
+            Self::Tree(cursor) => cursor.value(),
         }
     }
 
@@ -82,9 +71,9 @@ impl Cursor {
     #[inline]
     pub(super) fn owned_entry(&self, keys: &mut KeyBuffer) -> (Bytes, Bytes) {
         match self {
-            Self::Memtable(cursor) => (keys.copy(cursor.key()), cursor.value().clone()),
+            Self::Memtable(cursor) => (keys.copy(cursor.key()), cursor.shared_value()),
             Self::Tables(cursor) => (keys.copy(cursor.current().key()), cursor.current().value()),
-            Self::Tree(scan) => (scan.key.clone(), scan.value.clone()),
+            Self::Tree(cursor) => cursor.owned_entry_with(|key| keys.copy(key)),
         }
     }
 }
@@ -97,7 +86,7 @@ impl KeySource for Cursor {
         match self {
             Self::Memtable(cursor) => Ok(cursor.advance(bounds)),
             Self::Tables(cursor) => Ok(cursor.advance(bounds)?),
-            Self::Tree(scan) => scan.advance(),
+            Self::Tree(cursor) => Ok(cursor.advance()?),
         }
     }
 
@@ -106,7 +95,7 @@ impl KeySource for Cursor {
         match self {
             Self::Memtable(cursor) => cursor.key(),
             Self::Tables(cursor) => cursor.current().key(),
-            Self::Tree(scan) => &scan.key,
+            Self::Tree(cursor) => cursor.key(),
         }
     }
 
@@ -114,21 +103,7 @@ impl KeySource for Cursor {
         match self {
             Self::Memtable(cursor) => cursor.restart(bounds),
             Self::Tables(cursor) => cursor.restart(bounds),
-            Self::Tree(scan) => scan.cursor.skip_to(match scan.direction {
-                Direction::Forward => bounds.0.clone(),
-                Direction::Reverse => bounds.1.clone(),
-            }),
+            Self::Tree(cursor) => cursor.restart(bounds),
         }
-    }
-}
-
-impl TreeScan {
-    fn advance(&mut self) -> Result<bool, StorageError> {
-        let Some((key, change)) = self.cursor.next()? else {
-            return Ok(false);
-        };
-        self.key = key;
-        (self.kind, self.value) = change.into_stored();
-        Ok(true)
     }
 }

@@ -13,9 +13,10 @@ use std::ops::Bound;
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
-use crate::base::sync::atomic::{AtomicBool, Ordering};
+use super::walk_start::WalkStart;
+use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::base::sync::{Mutex, lock};
-use crate::entries::batch::{Change, Operation};
+use crate::entries::batch::Operations;
 use crate::entries::internal_key::successor;
 use crate::entries::sequence_number::SequenceNumber;
 
@@ -37,6 +38,10 @@ pub(crate) struct DeletedRuns {
     /// Whether writers track their puts.
     is_wanted: AtomicBool,
     state: Mutex<State>,
+    /// The runs of a hash keyspace are those of its memtables. They say nothing of the writes up to
+    /// this number, which were flushed when a run was found. It is raised before the run is added.
+    pub(super) unseen_through: AtomicU64,
+    pub(super) walk_start: WalkStart,
 }
 
 /// Invariants:
@@ -112,21 +117,17 @@ impl DeletedRuns {
     }
 
     /// Tracks a batch that starts at `first`. Call it under the writer lock, before publishing.
-    pub(crate) fn note(&self, operations: &[Operation], first: SequenceNumber) {
+    #[inline]
+    pub(crate) fn note(&self, operations: &impl Operations, first: SequenceNumber) {
         if !self.is_wanted.load(Ordering::Acquire) {
             return;
         }
         let mut state = lock(&self.state);
         let before = SequenceNumber::new(first.get().saturating_sub(1));
         state.noted_from.get_or_insert(before);
-        for (sequence, operation) in (first.get()..).map(SequenceNumber::new).zip(operations) {
-            match operation {
-                Operation::Point {
-                    change: Change::Delete,
-                    ..
-                }
-                | Operation::DeleteRange { .. } => {}
-                Operation::Point { key, .. } => state.note_put(sequence, key),
+        for (sequence, operation) in (first.get()..).zip(operations.lend()) {
+            if operation.is_put() {
+                state.note_put(SequenceNumber::new(sequence), operation.key);
             }
         }
         if state.unused_puts > UNUSED_PUTS_MAX {
@@ -144,7 +145,7 @@ impl State {
         before.filter(|(_, run)| *key < *run.end)
     }
 
-    fn note_put(&mut self, sequence: SequenceNumber, key: &Bytes) {
+    fn note_put(&mut self, sequence: SequenceNumber, key: &[u8]) {
         self.unused_puts += 1;
         self.cut(key);
         if key.len() > KEY_BYTES_MAX {
@@ -155,7 +156,6 @@ impl State {
         if self.puts.len() == PUTS_MAX {
             self.noted_from = self.puts.pop_front().map(|(oldest, _)| oldest);
         }
-        // A copy, as the key may be a part of a large buffer.
         let key = Bytes::copy_from_slice(key);
         self.puts.push_back((sequence, key));
     }
@@ -203,6 +203,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::entries::batch::{Change, Operation};
 
     fn puts(keys: &[&'static str]) -> Vec<Operation> {
         let put = |key: &&'static str| Operation::Point {

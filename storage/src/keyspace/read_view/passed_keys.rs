@@ -5,7 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
+use super::ReadView;
 use crate::base::direction::Direction;
+use crate::base::kind::KeyspaceKind;
+use crate::base::sync::atomic::Ordering;
 use crate::entries::internal_key::successor;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::DeletedRuns;
@@ -24,6 +27,8 @@ pub(super) struct PassedKeys {
     /// The state that is scanned.
     sequence: SequenceNumber,
     time: WallMillis,
+    /// The scan does not see the writes up to this number, because they are in a hash store.
+    unseen_through: u64,
     direction: Direction,
     /// Whether a key was passed. If so, the first and the last one, in the order of the scan.
     has_passed: bool,
@@ -34,16 +39,16 @@ pub(super) struct PassedKeys {
 }
 
 impl PassedKeys {
-    pub(super) fn new(
-        runs: &Arc<DeletedRuns>,
-        sequence: SequenceNumber,
-        time: WallMillis,
-        direction: Direction,
-    ) -> Self {
+    pub(super) fn new(view: &ReadView, direction: Direction) -> Self {
+        let version = view.sources.version();
         Self {
-            runs: Arc::clone(runs),
-            sequence,
-            time,
+            runs: Arc::clone(view.sources.deleted_runs()),
+            sequence: view.sequence,
+            time: view.time,
+            unseen_through: match version.options().kind() {
+                KeyspaceKind::Hash => version.last_sequence().get(),
+                KeyspaceKind::Lsm | KeyspaceKind::Tree => 0,
+            },
             direction,
             has_passed: false,
             first: Vec::new(),
@@ -57,7 +62,8 @@ impl PassedKeys {
         self.steps += 1;
         let is_lookup_due = self.steps >= STEPS_BEFORE_LOOKUP && self.steps.is_power_of_two();
         let known = if is_lookup_due {
-            self.runs.find(key, self.sequence, self.time)
+            let run = self.runs.find(key, self.sequence, self.time);
+            run.filter(|_| self.runs.unseen_through.load(Ordering::Acquire) <= self.unseen_through)
         } else {
             None
         };
@@ -95,6 +101,9 @@ impl PassedKeys {
             Direction::Reverse => (last, first),
         };
         let (start, end) = (Bytes::copy_from_slice(smallest), successor(largest));
+        self.runs
+            .unseen_through
+            .fetch_max(self.unseen_through, Ordering::AcqRel);
         self.runs.add(start, end, self.sequence, self.time);
     }
 }

@@ -25,13 +25,12 @@ use crate::entries::internal_key::Kind;
 use crate::entries::key_merge::{KeyMerge, KeySource};
 use crate::entries::key_range::Bounds;
 use crate::entries::memtable::MemtableCursor;
-use crate::tables::stores::StoreKind;
 
 /// Keys of a deleted range to step over before seeking past it, which costs a search per source.
 const STEPS_BEFORE_SEEK: usize = 8;
 
 /// A key and its value, until the next step of the scan.
-type Lent<'a> = (&'a [u8], &'a [u8]);
+pub(crate) type Lent<'a> = (&'a [u8], &'a [u8]);
 
 /// An owned scan over a [`ReadView`](super::ReadView), which it keeps alive. Yields key and value.
 /// It is fused, and ends after any error except [`StorageError::ManyDeleted`].
@@ -40,6 +39,9 @@ type Lent<'a> = (&'a [u8], &'a [u8]);
 pub struct RangeIterator {
     /// Has no sources once the scan has ended.
     merge: KeyMerge<Cursor>,
+    found: Found,
+    /// Whether the scan is at a plain value of the only source that is left, and no range is deleted.
+    is_direct: bool,
     time: WallMillis,
     direction: Direction,
     /// Whether a source may have deleted a range within the bounds.
@@ -57,7 +59,7 @@ pub struct RangeIterator {
 }
 
 /// Where the current entry is.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Found {
     /// The place of its source in the merge.
     place: usize,
@@ -101,25 +103,19 @@ impl RangeIterator {
         let tables = sources.version().cursors(sequence, &bounds, direction);
         cursors.extend(tables.map(|table| Cursor::Tables(table.cached_only(is_cached_only))));
         let store = sources.version().store();
-        if let Some(tree) = store.filter(|store| store.meta().kind == StoreKind::Tree) {
-            cursors.push(Cursor::tree(
-                tree.cursor(bounds.clone(), direction),
-                direction,
-            ));
-        }
-        // Without its store, a scan of a hash keyspace cannot tell that a run has no live key.
-        let own_runs =
-            (sources.version().options().kind() == KeyspaceKind::Hash).then(Arc::default);
-        let runs = own_runs.as_ref().unwrap_or(sources.deleted_runs());
+        let tree = store.and_then(|store| store.tree_cursor(&bounds, direction));
+        cursors.extend(tree.map(Cursor::Tree));
         Self {
             has_ranges: cursors.iter().any(Cursor::has_ranges),
             merge: KeyMerge::new(cursors, bounds, direction),
+            found: Found::default(),
+            is_direct: false,
             time: view.time,
             direction,
             steps: 0,
             deleted_max: usize::MAX,
             deleted: 0,
-            passed: PassedKeys::new(runs, sequence, view.time, direction),
+            passed: PassedKeys::new(view, direction),
             keys: KeyBuffer::default(),
             refusal: sources.check_exists().err().map(Box::new),
             origin: view.origin.clone(),
@@ -137,20 +133,76 @@ impl RangeIterator {
 
     /// Like [`next`](Iterator::next), but lends key and value until the next call, which costs
     /// less. The two calls can be mixed.
+    #[inline]
     pub fn next_borrowed(&mut self) -> Option<Result<Lent<'_>, StorageError>> {
-        let found = match self.advance() {
-            Ok(found) => found?,
-            Err(error) => return Some(Err(*error)),
-        };
-        let source = &self.merge.sources()[found.place];
-        Some(Ok((
-            source.key(),
-            &source.value_slice()[found.value_start..],
-        )))
+        match self.advance() {
+            Ok(has_entry) => has_entry.then(|| Ok(self.entry())),
+            Err(error) => Some(Err(*error)),
+        }
     }
 
-    /// Moves to the next key that has a value. The error is boxed, so that the result is small.
-    fn advance(&mut self) -> Result<Option<Found>, Box<StorageError>> {
+    /// Gives `visit` all entries that are left, up to the first error.
+    #[inline]
+    pub(crate) fn visit_rest(
+        &mut self,
+        visit: &mut impl FnMut(&[u8], &[u8]),
+    ) -> Result<(), StorageError> {
+        while self.advance_merged().map_err(|error| *error)? {
+            let (key, value) = self.entry();
+            visit(key, value);
+            if !self.has_ranges
+                && matches!(self.merge.sources()[self.found.place], Cursor::Tree(_))
+                && let Some((Cursor::Tree(tree), limit)) = self.merge.run()
+            {
+                tree.visit_plain(limit, visit);
+            }
+        }
+        Ok(())
+    }
+
+    /// Allows the scan to yield an empty value where that saves reading the real one.
+    pub(crate) fn omit_values(&mut self) {
+        self.merge
+            .sources_mut()
+            .iter_mut()
+            .for_each(Cursor::omit_values);
+    }
+
+    /// The entry that `advance` has found.
+    #[inline]
+    pub(crate) fn entry(&self) -> Lent<'_> {
+        let source = &self.merge.sources()[self.found.place];
+        (
+            source.key(),
+            &source.value_slice()[self.found.value_start..],
+        )
+    }
+
+    /// The entry that `advance` has found, to keep.
+    #[inline]
+    pub(crate) fn owned_entry(&mut self) -> (Bytes, Bytes) {
+        let (key, mut value) = self.merge.sources()[self.found.place].owned_entry(&mut self.keys);
+        if self.found.value_start > 0 {
+            value.advance(self.found.value_start);
+        }
+        (key, value)
+    }
+
+    /// Moves to the next key that has a value; false if there is none. The error is boxed, so that
+    /// the result is small.
+    #[inline]
+    pub(crate) fn advance(&mut self) -> Result<bool, Box<StorageError>> {
+        if self.is_direct
+            && let Cursor::Tree(tree) = &mut self.merge.sources_mut()[self.found.place]
+            && tree.advance_to_plain()
+        {
+            return Ok(true);
+        }
+        self.advance_merged()
+    }
+
+    fn advance_merged(&mut self) -> Result<bool, Box<StorageError>> {
+        self.is_direct = false;
         loop {
             let place = match self.merge.advance() {
                 Ok(Some(place)) => place,
@@ -163,16 +215,17 @@ impl RangeIterator {
                 None
             };
             let source = &self.merge.sources()[place];
-            let value_start = match source.kind() {
-                _ if deleted_by.is_some() => None,
-                Kind::Put => Some(0),
-                Kind::PutUntil if !has_expired(source.value_slice(), self.time) => Some(TIME_BYTES),
-                Kind::PutUntil | Kind::Delete => None,
+            let value_start = match deleted_by {
+                None => value_start(source.kind(), || source.value_slice(), self.time),
+                Some(_) => None,
             };
             if let Some(value_start) = value_start {
                 (self.deleted, self.steps) = (0, 0);
                 self.passed.end();
-                return Ok(Some(Found { place, value_start }));
+                self.found = Found { place, value_start };
+                self.is_direct =
+                    self.merge.has_one_source() && value_start == 0 && !self.has_ranges;
+                return Ok(true);
             }
             self.pass(place, deleted_by)?;
         }
@@ -220,10 +273,10 @@ impl RangeIterator {
 
     /// Ends the scan after its last key.
     #[inline(never)]
-    fn end(&mut self) -> Result<Option<Found>, Box<StorageError>> {
+    fn end(&mut self) -> Result<bool, Box<StorageError>> {
         self.passed.end();
         self.merge.close();
-        self.refusal.take().map_or(Ok(None), Err)
+        self.refusal.take().map_or(Ok(false), Err)
     }
 
     /// Ends the scan after a failed read.
@@ -234,19 +287,28 @@ impl RangeIterator {
     }
 }
 
+/// Where the value starts in its `stored` form, unless it is deleted or has expired by `time`.
+#[inline]
+pub(super) fn value_start<'a>(
+    kind: Kind,
+    stored: impl FnOnce() -> &'a [u8],
+    time: WallMillis,
+) -> Option<usize> {
+    match kind {
+        Kind::Put => Some(0),
+        Kind::PutUntil if !has_expired(stored(), time) => Some(TIME_BYTES),
+        Kind::PutUntil | Kind::Delete => None,
+    }
+}
+
 impl Iterator for RangeIterator {
     type Item = Result<(Bytes, Bytes), StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let found = match self.advance() {
-            Ok(found) => found?,
-            Err(error) => return Some(Err(*error)),
-        };
-        let (key, mut value) = self.merge.sources()[found.place].owned_entry(&mut self.keys);
-        if found.value_start > 0 {
-            value.advance(found.value_start);
+        match self.advance() {
+            Ok(has_entry) => has_entry.then(|| Ok(self.owned_entry())),
+            Err(error) => Some(Err(*error)),
         }
-        Some(Ok((key, value)))
     }
 }
 

@@ -73,7 +73,7 @@ fn readers_never_see_part_of_a_batch() {
 #[test]
 fn readers_see_whole_batches_while_memtables_are_rebuilt() {
     let options = DatabaseOptions {
-        memtable_bytes: 64 << 10,
+        memtable_bytes: 32 << 10,
         ..DatabaseOptions::default()
     };
     let keyspace = Fixture::with(options, KeyspaceOptions::unlogged());

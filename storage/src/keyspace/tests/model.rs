@@ -287,7 +287,7 @@ fn step_with_tables() -> impl Strategy<Value = Step> {
 }
 
 fn step_with_overwrites() -> impl Strategy<Value = Step> {
-    let overwrite = (key(), 1..30_u8).prop_map(|(key, count)| Step::Overwrite(key, count));
+    let overwrite = (key(), 1..60_u8).prop_map(|(key, count)| Step::Overwrite(key, count));
     prop_oneof![4 => step_with_tables(), 1 => overwrite]
 }
 
@@ -313,7 +313,7 @@ proptest! {
     ) {
         let options = DatabaseOptions { memtables_max: 6, ..DatabaseOptions::for_tests() };
         let mut comparison = Comparison::new(options);
-        comparison.run(Step::Overwrite(Bytes::new(), 20));
+        comparison.run(Step::Overwrite(Bytes::new(), 40));
         prop_assert_eq!(comparison.keyspace.metrics().memtable_rebuilds, 1);
         for step in steps {
             comparison.run(step);

@@ -89,7 +89,7 @@ fn a_rebuild_keeps_no_buffer_of_the_old_memtable_alive() {
 #[test]
 fn replaced_memtables_do_not_pile_up_while_the_flush_job_is_busy() {
     let fixture = fixture(KeyspaceOptions::unlogged());
-    let buffer = Bytes::from(vec![7; 10]);
+    let buffer = Bytes::from(vec![7; PAGE_BYTES]);
     fixture.put_one("key", buffer.clone());
     while fixture.metrics().memtable_rebuilds < 2 {
         assert!(!buffer.is_unique());
@@ -124,6 +124,8 @@ fn without_flushes_hot_keys_stall_writes_within_the_memory_of_the_memtables() {
             assert!(written < 6 * 33 * MEMTABLE_BYTES, "there is no stall");
             assert!(fixture.memtable_usage().bytes <= 7 * MEMTABLE_BYTES);
         }
+        let metrics = fixture.metrics();
+        assert_eq!(metrics.frozen_weight, 6, "{metrics:?}");
         fixture.run();
         assert!(fixture.has_room());
     }

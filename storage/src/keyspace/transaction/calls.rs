@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::Transaction;
+use super::{Transaction, TransactionRange};
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
 use crate::entries::key_range::{
     KeyRange, Removal, copied, key_bounds, owned_bounds, prefix_bounds,
 };
 use crate::keyspace::Keyspace;
-use crate::keyspace::iter::{Iter, count};
+use crate::keyspace::iter::Iter;
+use crate::keyspace::read_view::ReadView;
 
 /// Each of these works like the [`Keyspace`] method of the same name, on the transaction's state.
 /// Each fails with [`StorageError::NotInTransaction`] if it was begun without `keyspace`.
@@ -82,7 +83,11 @@ impl Transaction {
         keyspace: &Keyspace,
         key: impl AsRef<[u8]>,
     ) -> Result<bool, StorageError> {
-        Ok(self.get_with_ttl(keyspace, key)?.is_some())
+        let (part, key) = (self.part(keyspace)?, key.as_ref());
+        if let Some(pending) = part.writes.get(key) {
+            return Ok(pending.is_some());
+        }
+        part.view_to_read(key).contains_key(key)
     }
 
     /// The time until `key` expires; `None` if it is absent or has no TTL.
@@ -91,7 +96,11 @@ impl Transaction {
         keyspace: &Keyspace,
         key: impl AsRef<[u8]>,
     ) -> Result<Option<Duration>, StorageError> {
-        Ok(self.get_with_ttl(keyspace, key)?.and_then(|(_, ttl)| ttl))
+        let (part, key) = (self.part(keyspace)?, key.as_ref());
+        if let Some(pending) = part.writes.get(key) {
+            return Ok(pending.and_then(|(_, ttl)| ttl));
+        }
+        part.view_to_read(key).ttl(key)
     }
 
     /// The value of `key` and its [`ttl`](Self::ttl).
@@ -104,8 +113,7 @@ impl Transaction {
         if let Some(pending) = part.writes.get(key) {
             return Ok(pending);
         }
-        part.note_read(|| key_bounds(copied(key)));
-        part.view.get_with_ttl(key)
+        part.view_to_read(key).get_with_ttl(key)
     }
 
     /// All entries; see [`scan`](Self::scan).
@@ -155,14 +163,18 @@ impl Transaction {
         self.part(keyspace)?.first(Direction::Reverse)
     }
 
-    /// Counts the entries by reading them all.
+    /// Counts the entries by reading all keys.
     pub fn len(&mut self, keyspace: &Keyspace) -> Result<usize, StorageError> {
-        count(self.iter(keyspace)?)
+        let mut keys = self.iter(keyspace)?.keys();
+        keys.try_fold(0, |count, key| key.map(|_| count + 1))
     }
 
     /// Whether there is no entry.
     pub fn is_empty(&mut self, keyspace: &Keyspace) -> Result<bool, StorageError> {
-        Ok(self.first_key_value(keyspace)?.is_none())
+        let part = self.part(keyspace)?;
+        let mut scan = part.scan_all(Direction::Forward);
+        scan.omit_values();
+        Ok(part.first_of(scan, Direction::Forward)?.is_none())
     }
 }
 
@@ -172,8 +184,26 @@ impl super::Part {
         &mut self,
         direction: Direction,
     ) -> Result<Option<(Bytes, Bytes)>, StorageError> {
+        self.first_of(self.scan_all(direction), direction)
+    }
+
+    /// Counts `key` as read.
+    fn view_to_read(&mut self, key: &[u8]) -> &ReadView {
+        self.note_read(|| key_bounds(copied(key)));
+        &self.view
+    }
+
+    fn scan_all(&self, direction: Direction) -> TransactionRange {
         let all = (Bound::Unbounded, Bound::Unbounded);
-        let mut scan = super::TransactionRange::new(&self.view, &self.writes, all, direction);
+        TransactionRange::new(&self.view, &self.writes, all, direction)
+    }
+
+    /// The first entry of a scan of all keys. The keys up to it count as read.
+    fn first_of(
+        &mut self,
+        mut scan: TransactionRange,
+        direction: Direction,
+    ) -> Result<Option<(Bytes, Bytes)>, StorageError> {
         let entry = scan.next().transpose()?;
         let key = entry.as_ref().map(|(key, _)| key.clone());
         let reached = key.map_or(Bound::Unbounded, Bound::Included);

@@ -2,7 +2,6 @@
 
 use std::cmp::Ordering;
 use std::fmt;
-use std::iter::Peekable;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -20,7 +19,10 @@ pub struct TransactionRange {
     writes: Arc<PendingWrites>,
     bounds: Bounds,
     direction: Direction,
-    stored: Peekable<RangeIterator>,
+    stored: RangeIterator,
+    /// The next item of `stored`, if it has been read.
+    peeked: Option<Result<(Bytes, Bytes), StorageError>>,
+    omits_values: bool,
     /// The next key that the transaction has written, and its value unless it is deleted.
     written: Option<(Bytes, Option<Bytes>)>,
 }
@@ -35,11 +37,31 @@ impl TransactionRange {
         Self {
             view: view.clone(),
             writes: Arc::clone(writes),
-            stored: view.range(bounds.clone(), direction).peekable(),
+            stored: view.range(bounds.clone(), direction),
+            peeked: None,
+            omits_values: false,
             written: writes.first(&bounds, direction),
             bounds,
             direction,
         }
+    }
+
+    /// See [`RangeIterator::omit_values`].
+    pub(crate) fn omit_values(&mut self) {
+        self.omits_values = true;
+        self.stored.omit_values();
+    }
+
+    /// Replaces `entry` with the next one; false if there is none.
+    pub(crate) fn next_into(
+        &mut self,
+        entry: &mut (Bytes, Bytes),
+    ) -> Result<bool, Box<StorageError>> {
+        let Some(next) = self.next() else {
+            return Ok(false);
+        };
+        *entry = next?;
+        Ok(true)
     }
 
     /// The bounds of the rest of the scan, which continues at `from`.
@@ -50,16 +72,23 @@ impl TransactionRange {
         }
     }
 
-    /// Seeks past the stored keys that the transaction has removed by range.
+    /// Peeks at the next stored key that the transaction has not removed by range.
     fn skip_removed(&mut self) {
-        while let Some(Ok((key, _))) = self.stored.peek()
+        if self.peeked.is_none() {
+            self.peeked = self.stored.next();
+        }
+        while let Some(Ok((key, _))) = &self.peeked
             && let Some((start, end)) = self.writes.removed_range_of(key)
         {
             let rest = self.rest(match self.direction {
                 Direction::Forward => Bound::Included(end.clone()),
                 Direction::Reverse => Bound::Excluded(start.clone()),
             });
-            self.stored = self.view.range(rest, self.direction).peekable();
+            self.stored = self.view.range(rest, self.direction);
+            if self.omits_values {
+                self.stored.omit_values();
+            }
+            self.peeked = self.stored.next();
         }
     }
 }
@@ -70,7 +99,7 @@ impl Iterator for TransactionRange {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             self.skip_removed();
-            let order = match (self.stored.peek(), &self.written, self.direction) {
+            let order = match (&self.peeked, &self.written, self.direction) {
                 (Some(Err(_)), _, _) => {
                     self.written = None;
                     Ordering::Less
@@ -81,9 +110,9 @@ impl Iterator for TransactionRange {
                 (Some(Ok((stored, _))), Some((own, _)), Direction::Reverse) => own.cmp(stored),
             };
             match order {
-                Ordering::Less => return self.stored.next(),
+                Ordering::Less => return self.peeked.take(),
                 // The transaction's own write wins.
-                Ordering::Equal => drop(self.stored.next()),
+                Ordering::Equal => self.peeked = None,
                 Ordering::Greater => {}
             }
             let (key, value) = self.written.take()?;

@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use crate::base::sync::atomic::{AtomicUsize, Ordering};
 use crate::base::sync::{Mutex, lock};
-use crate::entries::batch::Operation;
-use crate::entries::key_range::is_crossed;
+use crate::entries::batch::{Action, Operations};
+use crate::entries::key_range::{copied, is_crossed};
 use crate::entries::sequence_number::SequenceNumber;
 
 /// The limit on tracked keys. Beyond it all are dropped, and open transactions must retry.
@@ -65,21 +65,21 @@ impl RecentWrites {
     }
 
     /// Records a batch that ends at `last`. The caller holds the writer lock.
-    pub(crate) fn note(&self, operations: &[Operation], last: SequenceNumber) {
+    #[inline]
+    pub(crate) fn note(&self, operations: &impl Operations, last: SequenceNumber) {
         if self.open.load(Ordering::SeqCst) == 0 {
             return;
         }
         let mut recent = lock(&self.recent);
-        if recent.keys.len() + recent.ranges.len() + operations.len() > KEYS_MAX {
+        if recent.keys.len() + recent.ranges.len() + operations.count() > KEYS_MAX {
             recent.forget(last);
             return;
         }
-        for operation in operations {
-            match operation {
-                Operation::Point { key, .. } => drop(recent.keys.insert(key.clone(), last)),
-                Operation::DeleteRange { start, end } => {
-                    recent.ranges.push((start.clone(), end.clone(), last));
-                }
+        for operation in operations.lend() {
+            let key = copied(operation.key);
+            match operation.action {
+                Action::Point(_) => drop(recent.keys.insert(key, last)),
+                Action::DeleteRange => recent.ranges.push((key, copied(operation.value), last)),
             }
         }
     }

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::base::durability::Durability;
 use crate::base::error::StorageError;
 use crate::base::event;
 use crate::base::ids::Lsn;
@@ -11,7 +10,7 @@ use crate::log::Durable;
 use crate::log::wal::group_commit::{GroupCommit, WaitLevel};
 
 /// A write in the write-ahead log. One thread can have many in flight: it writes with
-/// [`Durability::Buffered`] and persists only the last one.
+/// [`Durability::Buffered`](crate::Durability::Buffered) and persists only the last one.
 #[derive(Clone)]
 pub struct Logged {
     pub(crate) log: Arc<GroupCommit>,
@@ -35,19 +34,6 @@ impl Logged {
     pub fn on_persisted(&self, callback: Durable) {
         let callback = |result| event::call("on_persisted", || callback(result));
         self.log.on_synced(Box::new(callback));
-    }
-
-    /// Waits until the write has reached `durability`.
-    pub(crate) fn wait(&self, durability: Durability) -> Result<(), StorageError> {
-        match durability {
-            Durability::Buffered => self.log.bound_queue(self.end),
-            Durability::Os => self.log.wait(self.end, WaitLevel::Written),
-            Durability::Interval(interval) => {
-                self.log.sync_within(interval);
-                self.log.wait(self.end, WaitLevel::Written)
-            }
-            Durability::Always => self.persist(),
-        }
     }
 }
 

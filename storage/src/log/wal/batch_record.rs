@@ -1,14 +1,12 @@
 //! The records of logged keyspaces: batches, and their sequence numbers at the start of a file.
 //!
-//! Pure encoding and decoding; format page: docs/formats/wal.md. A batch is encoded before any lock
-//! is taken. Only its sequence numbers, assigned under the write locks, are appended later.
+//! Pure encoding and decoding; format page: docs/formats/wal.md.
 
 use bytes::Bytes;
-use crc32fast::Hasher;
 
-use crate::base::codec::{Reader, index, long, push_varint, short};
+use crate::base::codec::{Output, Reader, index, long, push_varint, short, varint_bytes};
 use crate::base::ids::KeyspaceId;
-use crate::entries::batch::{Change, Operation, WriteBatch};
+use crate::entries::batch::{Action, Lent, Operation, Operations};
 use crate::entries::expiring::Expiring;
 use crate::entries::internal_key::Kind;
 use crate::entries::sequence_number::SequenceNumber;
@@ -18,26 +16,17 @@ pub(super) const KIND_BATCH: u8 = 7;
 pub(super) const KIND_KEYSPACES: u8 = 8;
 const KIND_PIECE: u8 = 9;
 
-/// Operation codes: the version kinds, and range deletion.
-const DELETE: u8 = Kind::Delete as u8;
-const PUT: u8 = Kind::Put as u8;
-const PUT_UNTIL: u8 = Kind::PutUntil as u8;
-const DELETE_RANGE: u8 = 5;
-
 /// A [`BatchPlace`], and an entry of a record of kind 8: a keyspace and a number.
 pub(super) const PLACE_BYTES: usize = 12;
 
-/// The bytes before the first operation: kind, three zeros, and the count of keyspaces.
+/// The start of a record: kind, three zeros, and the count of keyspaces or of following pieces.
 const PREFIX_BYTES: usize = 8;
 
-/// The bytes before a piece of a batch: kind, three zeros, and how many pieces follow.
-const PIECE_PREFIX_BYTES: usize = 8;
-
 /// The longest piece of a batch that does not fit one record.
-const PIECE_BYTES_MAX: usize = RECORD_BYTES_MAX - PIECE_PREFIX_BYTES;
+const PIECE_BYTES_MAX: usize = RECORD_BYTES_MAX - PREFIX_BYTES;
 
-/// Maximum encoding overhead of an operation: its kind and two lengths.
-const OPERATION_OVERHEAD_BYTES: usize = 11;
+/// From this length on, a further system call costs far less than a copy of the value.
+const UNCOPIED_BYTES_MIN: usize = 256 << 10;
 
 /// The keyspace and sequence numbers of one part of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,55 +36,98 @@ pub(crate) struct BatchPlace {
     pub(crate) first: SequenceNumber,
 }
 
-/// An encoded batch that has no sequence numbers yet.
-pub(crate) struct EncodedBatch {
-    bytes: Vec<u8>,
-    hasher: Hasher,
+/// What a batch writes to one keyspace; never empty.
+pub(crate) struct BatchPart<'a, O> {
+    pub(crate) place: BatchPlace,
+    pub(crate) operations: &'a O,
 }
 
-impl EncodedBatch {
-    /// Encodes one part per keyspace.
-    pub(crate) fn new<'a>(parts: impl ExactSizeIterator<Item = &'a WriteBatch> + Clone) -> Self {
-        let content = parts.clone().map(|part| {
-            part.bytes() + part.len() * OPERATION_OVERHEAD_BYTES + OPERATION_OVERHEAD_BYTES
-        });
-        let capacity = PREFIX_BYTES + content.sum::<usize>() + parts.len() * PLACE_BYTES;
-        let mut bytes = Vec::with_capacity(capacity);
-        bytes.extend_from_slice(&[KIND_BATCH, 0, 0, 0]);
-        bytes.extend_from_slice(&short(parts.len()).to_le_bytes());
-        for part in parts {
-            push_varint(&mut bytes, long(part.len()));
-            for operation in part.operations() {
-                push_operation(&mut bytes, operation);
-            }
-        }
-        let mut hasher = Hasher::new();
-        hasher.update(&bytes);
-        Self { bytes, hasher }
-    }
-
-    /// Appends one `BatchPlace` per keyspace; returns the record and its checksum.
-    pub(crate) fn place(mut self, places: impl Iterator<Item = BatchPlace>) -> (Vec<u8>, u32) {
-        let content = self.bytes.len();
-        for BatchPlace { keyspace, first } in places {
-            push_place(&mut self.bytes, keyspace, first);
-        }
-        self.hasher.update(&self.bytes[content..]);
-        (self.bytes, self.hasher.finalize())
+impl<O: Operations> BatchPart<'_, O> {
+    /// The number of its last operation.
+    pub(super) fn last(&self) -> SequenceNumber {
+        self.place
+            .first
+            .advanced_by(long(self.operations.count() - 1))
     }
 }
 
-/// Splits a batch that is too long for one record into (prefix, piece) pairs.
-pub(super) fn pieces(payload: &[u8]) -> impl Iterator<Item = ([u8; PIECE_PREFIX_BYTES], &[u8])> {
-    let count = payload.len().div_ceil(PIECE_BYTES_MAX);
-    let following = (0..count).rev().map(short);
-    following
-        .zip(payload.chunks(PIECE_BYTES_MAX))
-        .map(|(following, piece)| {
-            let mut prefix = [KIND_PIECE, 0, 0, 0, 0, 0, 0, 0];
-            prefix[4..].copy_from_slice(&following.to_le_bytes());
-            (prefix, piece)
-        })
+/// The length of what [`encode`] appends.
+#[inline]
+pub(super) fn encoded_bytes(parts: &[BatchPart<'_, impl Operations>]) -> usize {
+    let mut bytes = PREFIX_BYTES;
+    for BatchPart { operations, .. } in parts {
+        let (encoded, others) = operations.split();
+        bytes += varint_bytes(long(operations.count())) + encoded.len() + PLACE_BYTES;
+        bytes += others.map(Lent::encoded_bytes).sum::<usize>();
+    }
+    bytes
+}
+
+/// Appends the record of a batch.
+#[inline]
+pub(super) fn encode(parts: &[BatchPart<'_, impl Operations>], out: &mut impl Output) {
+    encode_with(parts, out, |out, next| out.put(next.value));
+}
+
+/// The same bytes as those of [`encode`], in segments. Each large value is one, and is not copied.
+pub(super) fn encode_large(parts: &[BatchPart<'_, impl Operations>]) -> Vec<Bytes> {
+    let (mut segments, mut out) = (Vec::new(), Vec::new());
+    encode_with(parts, &mut out, |out, next| match next.buffer {
+        Some(value) if value.len() >= UNCOPIED_BYTES_MIN => {
+            segments.extend([std::mem::take(out).into(), value.clone()]);
+        }
+        _ => out.put(next.value),
+    });
+    segments.push(out.into());
+    segments
+}
+
+#[inline]
+fn encode_with<O: Output>(
+    parts: &[BatchPart<'_, impl Operations>],
+    out: &mut O,
+    mut push_value: impl FnMut(&mut O, Lent<'_>),
+) {
+    out.put(&prefix(KIND_BATCH, parts.len()));
+    for BatchPart { operations, .. } in parts {
+        let (encoded, others) = operations.split();
+        push_varint(out, long(operations.count()));
+        out.put(encoded);
+        for operation in others {
+            operation.encode_head(out);
+            push_value(out, operation);
+        }
+    }
+    for BatchPart { place, .. } in parts {
+        push_place(out, place.keyspace, place.first);
+    }
+}
+
+/// The records of the batch that consists of `segments`: itself, or pieces if it is too long.
+pub(super) fn records(segments: Vec<Bytes>) -> Vec<Vec<Bytes>> {
+    let bytes: usize = segments.iter().map(Bytes::len).sum();
+    if bytes <= RECORD_BYTES_MAX {
+        return vec![segments];
+    }
+    let following = (0..bytes.div_ceil(PIECE_BYTES_MAX)).rev();
+    let begin = |following| vec![Bytes::copy_from_slice(&prefix(KIND_PIECE, following))];
+    let mut pieces: Vec<_> = following.map(begin).collect();
+    let mut offset = 0;
+    for mut segment in segments {
+        while !segment.is_empty() {
+            let length = segment
+                .len()
+                .min(PIECE_BYTES_MAX - offset % PIECE_BYTES_MAX);
+            pieces[offset / PIECE_BYTES_MAX].push(segment.split_to(length));
+            offset += length;
+        }
+    }
+    pieces
+}
+
+#[inline]
+fn prefix(kind: u8, count: usize) -> [u8; PREFIX_BYTES] {
+    (u64::from(short(count)) << 32 | u64::from(kind)).to_le_bytes()
 }
 
 /// Reassembles batches from their pieces, which are consecutive in one file. A batch with missing
@@ -183,22 +215,6 @@ pub(crate) fn decode_keyspaces(payload: &[u8]) -> Option<Vec<(KeyspaceId, Sequen
     Some(keyspaces)
 }
 
-fn push_operation(out: &mut Vec<u8>, operation: &Operation) {
-    let (kind, first, second) = match operation {
-        Operation::Point { key, change } => match change {
-            Change::Put(value) => (PUT, key, Some(value)),
-            Change::PutUntil(value) => (PUT_UNTIL, key, Some(value.encoded())),
-            Change::Delete => (DELETE, key, None),
-        },
-        Operation::DeleteRange { start, end } => (DELETE_RANGE, start, Some(end)),
-    };
-    out.push(kind);
-    for bytes in [Some(first), second].into_iter().flatten() {
-        push_varint(out, long(bytes.len()));
-        out.extend_from_slice(bytes);
-    }
-}
-
 fn take_operations(payload: &Bytes, reader: &mut Reader<'_>) -> Option<Vec<Operation>> {
     let count = reader.varint()?;
     // An operation takes at least two bytes, which bounds the allocation.
@@ -207,37 +223,20 @@ fn take_operations(payload: &Bytes, reader: &mut Reader<'_>) -> Option<Vec<Opera
     }
     let mut operations = Vec::with_capacity(index(count));
     for _ in 0..count {
-        let kind = reader.u8()?;
-        let key = take_bytes(payload, reader)?;
-        let point = |key, change| Operation::Point { key, change };
-        operations.push(match kind {
-            PUT => point(key, Change::Put(take_bytes(payload, reader)?)),
-            PUT_UNTIL => {
-                let value = Expiring::from_encoded(take_bytes(payload, reader)?)?;
-                point(key, Change::PutUntil(value))
-            }
-            DELETE => point(key, Change::Delete),
-            DELETE_RANGE => Operation::DeleteRange {
-                start: key,
-                end: take_bytes(payload, reader)?,
-            },
-            _ => return None,
-        });
+        let operation = Lent::decode(reader)?;
+        let expires = operation.action == Action::Point(Kind::PutUntil);
+        if expires && !Expiring::is_long_enough(operation.value) {
+            return None;
+        }
+        operations.push(operation.to_operation(|bytes| payload.slice_ref(bytes)));
     }
     Some(operations)
 }
 
-fn take_bytes(payload: &Bytes, reader: &mut Reader<'_>) -> Option<Bytes> {
-    let length = reader.varint()?;
-    if length > long(reader.rest().len()) {
-        return None;
-    }
-    Some(payload.slice_ref(reader.take(index(length))?))
-}
-
-fn push_place(out: &mut Vec<u8>, keyspace: KeyspaceId, number: SequenceNumber) {
-    out.extend_from_slice(&keyspace.get().to_le_bytes());
-    out.extend_from_slice(&number.get().to_le_bytes());
+#[inline]
+fn push_place(out: &mut impl Output, keyspace: KeyspaceId, number: SequenceNumber) {
+    out.put(&keyspace.get().to_le_bytes());
+    out.put(&number.get().to_le_bytes());
 }
 
 fn take_place(reader: &mut Reader<'_>) -> Option<(KeyspaceId, SequenceNumber)> {

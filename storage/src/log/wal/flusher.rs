@@ -13,6 +13,7 @@
 
 mod active_file;
 mod closing;
+mod direct;
 pub(super) mod group;
 pub(crate) mod shared;
 
@@ -56,6 +57,8 @@ struct Writer {
     active_at: Monotonic,
     /// The group that waits for a file or for space.
     pending: Option<Group>,
+    /// The buffer of a [`direct`] write.
+    frame: Box<[u8; direct::FRAME_BYTES_MAX]>,
     /// The file of the group that is written and whose sync has not ended.
     unsynced_in: Option<FileNumber>,
     /// That group, until a thread begins its sync.
@@ -113,6 +116,7 @@ impl Writer {
             unwitnessed: false,
             active_at,
             pending: None,
+            frame: Box::new([0; _]),
             unsynced_in: None,
             unsynced: None,
             undelivered: Vec::new(),
@@ -176,7 +180,14 @@ impl Writer {
                 }
                 None => self.finish(group),
             },
-            Err(Failure::Blocked(waits)) => {
+            Err(failure) => self.note_failure(group, failure),
+        }
+    }
+
+    /// Keeps `group` for a retry, or poisons the log.
+    fn note_failure(&mut self, group: Group, failure: Failure) -> Outcome {
+        match failure {
+            Failure::Blocked(waits) => {
                 // The disk wait continues while the file job creates the file.
                 if !matches!(waits, WaitsFor::File) && self.unsynced_in.is_none() {
                     self.wal.counters.disk_wait_ended();
@@ -187,7 +198,7 @@ impl Writer {
                 self.pending = Some(group);
                 Outcome::Blocked(waits)
             }
-            Err(Failure::Broken(error)) => self.fail(group, error),
+            Failure::Broken(error) => self.fail(group, error),
         }
     }
 

@@ -6,6 +6,7 @@
 use crc32fast::Hasher;
 use kelp_seams::mutant;
 
+use super::buffer::WriteBuffer;
 use crate::base::codec::{FormatFault, Reader, decode_sealed, index, long, short};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
@@ -147,6 +148,8 @@ pub(crate) struct FrameHeader {
 }
 
 impl FrameHeader {
+    #[expect(clippy::inline_always, reason = "a call costs each write")]
+    #[inline(always)]
     pub(crate) fn encode(&self, salt: Salt, offset: u64) -> [u8; FRAME_HEADER_BYTES] {
         let mut bytes = [0; FRAME_HEADER_BYTES];
         bytes[0..4].copy_from_slice(&FRAME_MAGIC.to_le_bytes());
@@ -202,21 +205,32 @@ impl FrameHeader {
     }
 }
 
-/// Appends a record: header, payload in two parts, padding. `check` is the payload's checksum and
-/// `offset` the record's file offset.
-pub(crate) fn push_record(
-    out: &mut Vec<u8>,
-    parts: [&[u8]; 2],
-    check: u32,
+/// Appends a record: header, payload, padding. `fill` appends the payload of `length` bytes and
+/// returns its checksum. `offset` is the record's file offset.
+#[inline]
+pub(super) fn push_record(
+    out: &mut WriteBuffer,
+    length: usize,
     salt: Salt,
     offset: u64,
+    fill: impl FnOnce(&mut WriteBuffer) -> u32,
 ) {
-    let length = parts[0].len() + parts[1].len();
-    out.extend_from_slice(&short(length).to_le_bytes());
-    out.extend_from_slice(&salt.apply(check, offset).to_le_bytes());
-    out.extend_from_slice(parts[0]);
-    out.extend_from_slice(parts[1]);
-    out.resize(out.len() + padded(length) - length, 0);
+    let (header, end) = (out.own.len(), out.len() + RECORD_HEADER_BYTES + length);
+    out.own.extend_from_slice(&[0; RECORD_HEADER_BYTES]);
+    let check = salt.apply(fill(out), offset);
+    assert_eq!(
+        out.len(),
+        end,
+        "a record has another length than its header"
+    );
+    out.own[header..][..RECORD_HEADER_BYTES].copy_from_slice(&record_header(length, check));
+    out.own.resize(out.own.len() + padded(length) - length, 0);
+}
+
+/// The header of a record whose payload has `length` bytes and the salted checksum `check`.
+#[inline]
+pub(super) fn record_header(length: usize, check: u32) -> [u8; RECORD_HEADER_BYTES] {
+    (u64::from(check) << 32 | u64::from(short(length))).to_le_bytes()
 }
 
 /// The checksum of a payload in two parts.

@@ -11,15 +11,16 @@ use std::time::Duration;
 use kelp_seams::{Clock, Monotonic};
 
 use super::Wal;
-use super::batch_record::{BatchPlace, EncodedBatch};
+use super::batch_record::BatchPart;
 use super::flusher::WaitsFor;
 use super::flusher::shared::SharedWriter;
 use crate::base::codec::long;
+use crate::base::durability::Durability;
 use crate::base::error::StorageError;
 use crate::base::guarded_clock::GuardedClock;
 use crate::base::ids::Lsn;
 use crate::disk::disk_space::DiskSpace;
-use crate::entries::sequence_number::SequenceNumber;
+use crate::entries::batch::Operations;
 use crate::log::Durable;
 
 /// Queue size at which even buffered writes block, to bound memory. One efficient write.
@@ -100,6 +101,7 @@ impl GroupCommit {
     }
 
     /// Fails if the disk is full.
+    #[inline]
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         if self.wal.is_disk_full() {
             return Err(StorageError::DiskFull { is_visible: false });
@@ -109,6 +111,7 @@ impl GroupCommit {
 
     /// Claims disk space for `bytes` of puts; false if only the reserve for deletes is left.
     /// `reusable` is the free space within the store that they go to.
+    #[inline]
     pub(crate) fn claim_space(&self, bytes: usize, reusable: impl FnOnce() -> u64) -> bool {
         let unflushed = || {
             let live_from = self.wal.lock().live_from();
@@ -122,17 +125,49 @@ impl GroupCommit {
         self.space.is_short()
     }
 
-    /// Queues a batch, given each part's first and last sequence number. Returns its start and end
-    /// in the log. The caller holds the locks that assign the sequence numbers.
+    /// Queues a batch, and returns its start and end in the log. The caller holds the locks that
+    /// assign the sequence numbers.
     pub(crate) fn submit(
         &self,
-        batch: EncodedBatch,
-        parts: impl Iterator<Item = (BatchPlace, SequenceNumber)> + Clone,
+        parts: &[BatchPart<'_, impl Operations>],
     ) -> Result<(Lsn, Lsn), StorageError> {
-        let pushed = self
-            .wal
-            .submit(None, |queue| queue.push_batch(batch, parts));
+        let pushed = self.wal.submit(None, |queue| queue.push_batch(parts));
         pushed.map_err(|refused| refused.error)
+    }
+
+    /// Like `submit` for one keyspace, and returns the end. Once the log has accepted the batch,
+    /// `publish` gets its start, and must release the caller's lock: the log may then wait for the disk.
+    #[inline]
+    pub(crate) fn submit_one(
+        &self,
+        part: &BatchPart<'_, impl Operations>,
+        durability: Durability,
+        mut publish: impl FnMut(Lsn),
+    ) -> Result<Lsn, StorageError> {
+        if matches!(durability, Durability::Os | Durability::Interval(_))
+            && let Some(end) = self.writer.try_write_direct(part, &mut publish)
+        {
+            return Ok(end);
+        }
+        let (start, end) = self.submit(std::slice::from_ref(part))?;
+        publish(start);
+        Ok(end)
+    }
+
+    /// Waits until everything before `end` has reached `durability`.
+    #[expect(clippy::inline_always, reason = "a call costs each write")]
+    #[inline(always)]
+    pub(crate) fn reach(&self, end: Lsn, durability: Durability) -> Result<(), StorageError> {
+        match durability {
+            Durability::Buffered => return self.bound_queue(end),
+            Durability::Always => return self.wait(end, WaitLevel::Synced),
+            Durability::Interval(interval) => self.sync_within(interval),
+            Durability::Os => {}
+        }
+        if self.has_reached(end, WaitLevel::Written) {
+            return Ok(());
+        }
+        self.wait(end, WaitLevel::Written)
     }
 
     /// Schedules a sync of all queued records within `interval`.
@@ -168,7 +203,7 @@ impl GroupCommit {
     }
 
     /// Keeps the queue within its bound.
-    pub(crate) fn bound_queue(&self, end: Lsn) -> Result<(), StorageError> {
+    fn bound_queue(&self, end: Lsn) -> Result<(), StorageError> {
         if self.wal.counters.queued_bytes() < QUEUED_BYTES_MAX {
             return Ok(());
         }

@@ -48,6 +48,7 @@ impl KeyspaceMarks {
     }
 
     /// Notes a record at `lsn` that advances a keyspace to `last`.
+    #[inline]
     pub(crate) fn advance(&mut self, place: BatchPlace, last: SequenceNumber, lsn: Lsn) {
         match self.marks.get_mut(&place.keyspace) {
             Some(mark) if mark.needed_from.is_some() => mark.last = last,

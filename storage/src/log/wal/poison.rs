@@ -32,6 +32,7 @@ impl PoisonWatch {
     }
 
     /// Fails if the log is poisoned.
+    #[inline]
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         match self.error.get() {
             None => Ok(()),

@@ -29,6 +29,7 @@ impl Progress {
     }
 
     /// Signals a write, a sync or a failure. The caller must hold no log lock.
+    #[inline]
     pub(super) fn moved(&self) {
         if self.waiting.load(Ordering::SeqCst) > 0 {
             *self.lock() += 1;

@@ -1,9 +1,10 @@
 //! The buffer of submitted, unwritten records and its bookkeeping.
 //!
 //! Log positions are assigned here under one short lock. The buffer's file and offset are known,
-//! because the lengths of earlier buffers are fixed. Only copying happens under the lock; checksums
-//! are computed before it and frame headers after it.
+//! because the lengths of earlier buffers are fixed. Records are copied or encoded under the lock,
+//! and frame headers after it.
 
+mod batches;
 mod take;
 
 use std::collections::BTreeMap;
@@ -14,11 +15,11 @@ use kelp_seams::Monotonic;
 
 pub(super) use self::take::Fill;
 use super::SyncTime;
-use super::batch_record::{BatchPlace, EncodedBatch, pieces};
+use super::buffer::WriteBuffer;
 use super::flusher::group::FrameMark;
 use super::format::{
     self, FILE_HEADER_BYTES, FRAME_BODY_BYTES_TARGET, FRAME_HEADER_BYTES, FileHeader, FrameKind,
-    Predecessor, RECORD_BYTES_MAX, RECORD_HEADER_BYTES, padded,
+    Predecessor, RECORD_HEADER_BYTES, padded,
 };
 use super::keyspaces::KeyspaceMarks;
 use super::record::{Head, Record, StoredVote};
@@ -29,7 +30,6 @@ use crate::base::ids::Lsn;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
-use crate::entries::sequence_number::SequenceNumber;
 use crate::log::{Durable, LogNumber};
 
 /// Larger buffers are freed after use, so that a burst does not hold memory forever. Twice the
@@ -63,6 +63,7 @@ pub(crate) enum Status {
 }
 
 impl Status {
+    #[inline]
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         match self {
             Self::Open => Ok(()),
@@ -100,7 +101,7 @@ pub(crate) struct Queue {
     /// The header that the file needs from the next write on.
     new_header: Option<[u8; FILE_HEADER_BYTES]>,
     pub(crate) status: Status,
-    bytes: Vec<u8>,
+    bytes: WriteBuffer,
     frames: Vec<FrameMark>,
     callbacks: Vec<Durable>,
     spare: Vec<u8>,
@@ -150,7 +151,7 @@ impl Queue {
             version: format::FIRST_VERSION,
             new_header: None,
             status: Status::Open,
-            bytes: Vec::new(),
+            bytes: WriteBuffer::default(),
             frames: Vec::new(),
             callbacks: Vec::new(),
             spare: Vec::new(),
@@ -202,24 +203,6 @@ impl Queue {
         self.push_parts(parts, format::record_check(parts))
     }
 
-    /// Queues a batch, given each part's first and last sequence number. Returns its start and end.
-    pub(crate) fn push_batch(
-        &mut self,
-        batch: EncodedBatch,
-        parts: impl Iterator<Item = (BatchPlace, SequenceNumber)> + Clone,
-    ) -> (Lsn, Lsn) {
-        let (payload, check) = batch.place(parts.clone().map(|(place, _)| place));
-        let start = if payload.len() <= RECORD_BYTES_MAX {
-            self.push_parts([&payload, &[]], check).lsn
-        } else {
-            self.push_pieces(&payload)
-        };
-        for (place, last) in parts {
-            self.keyspaces.advance(place, last, start);
-        }
-        (start, self.end())
-    }
-
     /// Raises the file's version before a record that needs it, so that older releases reject the
     /// file. They would take that record for a torn tail.
     pub(crate) fn raise_version(&mut self, version: u16) {
@@ -227,24 +210,11 @@ impl Queue {
             self.version = version;
             let header = self.header().encode(self.version);
             if self.offset == 0 {
-                self.bytes[..FILE_HEADER_BYTES].copy_from_slice(&header);
+                self.bytes.own[..FILE_HEADER_BYTES].copy_from_slice(&header);
             } else {
                 self.new_header = Some(header);
             }
         }
-    }
-
-    /// Queues a batch that is too long for one record and returns its start.
-    fn push_pieces(&mut self, payload: &[u8]) -> Lsn {
-        self.raise_version(format::SPLIT_VERSION);
-        self.bytes.reserve(payload.len() + payload.len() / 1024);
-        let mut start = None;
-        for (prefix, piece) in pieces(payload) {
-            let parts = [prefix.as_slice(), piece];
-            let location = self.push_parts(parts, format::record_check(parts));
-            start.get_or_insert(location.lsn);
-        }
-        start.expect("a batch has a first piece")
     }
 
     /// Runs `callback` once all that was pushed before is written, and synced if `sync` says so.
@@ -313,7 +283,8 @@ impl Queue {
     }
 
     /// Takes a written buffer back for reuse.
-    pub(crate) fn give_back(&mut self, mut bytes: Vec<u8>) {
+    pub(crate) fn give_back(&mut self, buffer: WriteBuffer) {
+        let mut bytes = buffer.own;
         if bytes.capacity() <= KEPT_BUFFER_BYTES_MAX && bytes.capacity() > self.spare.capacity() {
             bytes.clear();
             self.spare = bytes;
@@ -330,7 +301,20 @@ impl Queue {
 
     /// Queues a record whose payload is `parts`, and has the checksum `check`.
     pub(crate) fn push_parts(&mut self, parts: [&[u8]; 2], check: u32) -> RecordLocation {
-        let payload_bytes = parts[0].len() + parts[1].len();
+        self.push_record(parts[0].len() + parts[1].len(), |buffer| {
+            buffer.own.extend_from_slice(parts[0]);
+            buffer.own.extend_from_slice(parts[1]);
+            check
+        })
+    }
+
+    /// Queues a record. `fill` appends its payload and returns the checksum.
+    #[inline]
+    fn push_record(
+        &mut self,
+        payload_bytes: usize,
+        fill: impl FnOnce(&mut WriteBuffer) -> u32,
+    ) -> RecordLocation {
         let record_bytes = RECORD_HEADER_BYTES + padded(payload_bytes);
         let fits = self.frames.last().is_some_and(|frame| {
             frame.kind == FrameKind::Data
@@ -340,7 +324,7 @@ impl Queue {
             self.mark_frame(FrameKind::Data);
         }
         let offset = self.offset + long(self.bytes.len());
-        format::push_record(&mut self.bytes, parts, check, self.salt, offset);
+        format::push_record(&mut self.bytes, payload_bytes, self.salt, offset, fill);
         let frame = self
             .frames
             .last_mut()
@@ -354,15 +338,17 @@ impl Queue {
         }
     }
 
+    #[inline]
     fn mark_frame(&mut self, kind: FrameKind) {
         self.frames.push(FrameMark {
             position: self.bytes.len(),
+            own_position: self.bytes.own.len(),
             kind,
             body_bytes: 0,
             record_count: 0,
             first_sequence: self.next_sequence,
         });
-        self.bytes.resize(self.bytes.len() + FRAME_HEADER_BYTES, 0);
+        self.bytes.own.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
     }
 
     fn begin_next_file(&mut self) {
@@ -392,7 +378,7 @@ impl Queue {
         self.next_file = self.file.next();
         self.version = format::FIRST_VERSION;
         let header = self.header().encode(self.version);
-        self.bytes.extend_from_slice(&header);
+        self.bytes.own.extend_from_slice(&header);
         let heads: Vec<_> = self
             .heads
             .iter()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Catalog, Committed, Entry, Inner, KeyspaceOptions, TableChange, add_table};
+use super::{Catalog, Committed, Entry, Inner, StoredOptions, TableChange, add_table};
 use crate::base::error::{Corruption, StorageError};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
@@ -97,16 +97,14 @@ impl Catalog {
             return Ok(Committed::Declined);
         };
         let (name, replaced) = (Arc::clone(name), Arc::clone(version));
-        let kind = replaced.options().kind();
-        if kind != shipped.options().kind() {
-            let operation = "snapshots";
-            return Err(StorageError::Unsupported { kind, operation });
-        }
+        shipped
+            .options()
+            .check_replaces(replaced.options().kind())?;
         let id = inner.unused_id()?;
         let last = [sequence_min, replaced.last_sequence()]
             .into_iter()
             .fold(shipped.last_sequence(), SequenceNumber::max);
-        let options = KeyspaceOptions {
+        let options = StoredOptions {
             is_logged: replaced.options().is_logged,
             ..shipped.options()
         };
@@ -115,12 +113,16 @@ impl Catalog {
         edit.push(Record::LastSequence(id, last));
         let tables = shipped.tables();
         edit.extend(tables.map(|(level, table)| add_table(id, level, table)));
+        let store = shipped.store();
+        edit.extend(store.map(|store| Record::SetStore(id, store.meta().clone())));
         self.append(&mut inner, edit)?;
         for (_, table) in shipped.tables() {
             table.watch(&self.setup.damage);
         }
-        let levels = shipped.levels().clone();
-        let version = Arc::new(Version::new(id, options, last, levels));
+        let version = Arc::new(match store {
+            Some(store) => Version::of_store(id, options, last, Arc::clone(store)),
+            None => Version::new(id, options, last, shipped.levels().clone()),
+        });
         staged.joined();
         inner.retire(old);
         inner.bind(name, &version);

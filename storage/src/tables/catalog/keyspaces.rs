@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::{Catalog, Entry, Inner, KeyspaceOptions};
+use super::{Catalog, Entry, Inner, StoredOptions};
 use crate::base::codec::index;
 use crate::base::error::{StorageError, check_size};
 use crate::base::ids::KeyspaceId;
@@ -24,7 +24,7 @@ impl Catalog {
     pub(crate) fn keyspace(
         &self,
         name: &str,
-        options: KeyspaceOptions,
+        options: StoredOptions,
     ) -> Result<Arc<Version>, StorageError> {
         let mut inner = self.lock();
         if let Some(known) = inner.named(name) {
@@ -41,7 +41,7 @@ impl Catalog {
     }
 
     /// The options of keyspace `name`, if it exists.
-    pub(crate) fn options_of(&self, name: &str) -> Option<KeyspaceOptions> {
+    pub(crate) fn options_of(&self, name: &str) -> Option<StoredOptions> {
         Some(self.lock().named(name)?.options())
     }
 
@@ -135,7 +135,7 @@ impl Inner {
 }
 
 /// The records that begin incarnation `id`.
-pub(super) fn added(id: KeyspaceId, name: &Arc<str>, options: KeyspaceOptions) -> [Record; 2] {
+pub(super) fn added(id: KeyspaceId, name: &Arc<str>, options: StoredOptions) -> [Record; 2] {
     let name = Arc::clone(name);
     let added = Record::AddKeyspace { id, name, options };
     [Record::NextKeyspace(id.next()), added]

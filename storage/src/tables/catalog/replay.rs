@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kelp_seams::WallMillis;
 
-use super::KeyspaceOptions;
+use super::StoredOptions;
 use crate::base::error::{Corruption, OpenError};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
@@ -34,7 +34,7 @@ pub(super) struct State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KeyspaceState {
     pub(super) name: Arc<str>,
-    pub(super) options: KeyspaceOptions,
+    pub(super) options: StoredOptions,
     pub(super) last_sequence: SequenceNumber,
     pub(super) tables: BTreeMap<FileNumber, (usize, TableMeta)>,
     pub(super) store: Option<StoreMeta>,
@@ -115,7 +115,7 @@ impl State {
         &mut self,
         id: KeyspaceId,
         name: Arc<str>,
-        options: KeyspaceOptions,
+        options: StoredOptions,
     ) -> Result<(), &'static str> {
         if id >= self.next_keyspace {
             return Err("a keyspace has an id that was not given");

@@ -10,7 +10,7 @@ use crate::base::codec::{Reader, index, push_bytes32, push_field};
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
 use crate::entries::sequence_number::SequenceNumber;
-use crate::tables::catalog::KeyspaceOptions;
+use crate::tables::catalog::StoredOptions;
 use crate::tables::stores::StoreMeta;
 use crate::tables::table::TableMeta;
 use crate::tables::version::LEVELS;
@@ -49,7 +49,7 @@ pub(crate) enum Record {
     AddKeyspace {
         id: KeyspaceId,
         name: Arc<str>,
-        options: KeyspaceOptions,
+        options: StoredOptions,
     },
     /// A keyspace is gone, with its tables.
     DropKeyspace(KeyspaceId),
@@ -167,9 +167,7 @@ impl Record {
                 name: std::str::from_utf8(reader.bytes32(NAME_BYTES_MAX)?)
                     .ok()?
                     .into(),
-                options: KeyspaceOptions::decode(
-                    reader.bytes32(KeyspaceOptions::ENCODED_BYTES_MAX)?,
-                )?,
+                options: StoredOptions::decode(reader.bytes32(StoredOptions::ENCODED_BYTES_MAX)?)?,
             },
             DROP_KEYSPACE => Self::DropKeyspace(take_id(&mut reader)?),
             LAST_SEQUENCE => Self::LastSequence(

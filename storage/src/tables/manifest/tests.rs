@@ -46,7 +46,7 @@ pub(crate) fn table(number: u64, smallest: &[u8], largest: &[u8]) -> TableMeta {
 }
 
 pub(crate) fn add_keyspace(number: u32, name: &str, options: KeyspaceOptions) -> Record {
-    let (id, name) = (id(number), name.into());
+    let (id, name, options) = (id(number), name.into(), options.stored());
     Record::AddKeyspace { id, name, options }
 }
 

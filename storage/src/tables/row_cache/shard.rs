@@ -1,168 +1,323 @@
-//! One shard of the row cache: a hash table with a size limit and CLOCK eviction.
+//! One shard of the row cache: rows packed into segments, a hash table, and CLOCK eviction.
+//!
+//! New rows are appended to the open segment. When that is full, the shard opens another:
+//! 1. one with many removed rows, after moving the others together; or else
+//! 2. a new one; or else, at the size limit,
+//! 3. the next in turn, after evicting the rows that were not read since its last turn.
+//!
+//! None of this depends on the hashes of the keys.
 
-use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
-use crate::entries::key_hash::KeyHashing;
-use crate::entries::prefetch::touch;
+use bytes::BytesMut;
+use kelp_mapped::prefetch;
+
+use super::row::{ALIGNMENT, Row, RowKey, RowState};
+use super::slabs::Slabs;
+use super::table::{POSITION_BITS, Table};
+use crate::base::codec::short;
 
 /// Longer rows stay in the block cache, which serves them without a copy.
 const ROW_BYTES_MAX: usize = 2 << 10;
-
-/// Memory per row besides key and value: 41 bytes in a table and 8 in a queue, both two thirds
-/// full on average, and allocator rounding.
-const ROW_OVERHEAD_BYTES: usize = 84;
 
 /// A full shard admits one of this many offers. A hot key is offered again soon, while uniform
 /// reads of much data do not pay for an eviction each.
 const OFFERS_PER_ADMISSION: u32 = 8;
 
-/// A key, and its hash combined with its keyspace.
-#[derive(Clone, Copy)]
-pub(super) struct RowKey<'a> {
-    pub(super) id: u64,
-    pub(super) bytes: &'a [u8],
-}
+/// The table may take 1/N of the shard, which is an entry for each 93 bytes.
+const TABLE_DIVISOR: usize = 16;
+
+/// A segment is evicted at once, so it is about 1/N of the shard, within the limits below.
+const SEGMENT_DIVISOR: usize = 32;
+
+/// Holds the longest row.
+const SEGMENT_BYTES_MIN: usize = 4 << 10;
+
+/// An eviction in such a segment takes a few microseconds.
+const SEGMENT_BYTES_MAX: usize = 32 << 10;
+
+/// As many as positions can name.
+const SEGMENT_COUNT_MAX: usize = (ALIGNMENT << POSITION_BITS) / SEGMENT_BYTES_MAX;
+
+/// A segment is reused when removed rows take 1/N of it.
+const REMOVED_DIVISOR: usize = 8;
 
 /// Invariants:
-/// - `queue` has the id of each row once.
-/// - `bytes` is the memory of all rows, at most `bytes_max`.
-#[derive(Default)]
+/// - The table has one entry for each row that is not removed, and no two of these have one key.
+/// - No segment is longer than `segment_bytes`, so none is allocated again.
 pub(super) struct Shard {
-    rows: HashMap<u64, Row, KeyHashing>,
-    queue: VecDeque<u64>,
-    bytes: usize,
+    table: Table,
+    segments: Vec<BytesMut>,
+    /// The length of the removed rows in each segment.
+    removed_bytes: Vec<usize>,
+    /// The segment that takes new rows.
+    open: usize,
+    next_evicted: usize,
+    slabs: Arc<Slabs>,
     bytes_max: usize,
+    table_bytes_max: usize,
+    segment_bytes: usize,
+    segment_count_max: usize,
     peak_bytes: usize,
+    /// Whether the open segment has its space from an eviction.
+    is_full: bool,
     offer_count: u32,
     pub(super) hit_count: u64,
 }
 
-struct Row {
-    /// The key, then the value. `None` if the row is invalid and waits for its eviction.
-    data: Option<Box<[u8]>>,
-    key_bytes: u32,
-    /// The key has had this value from this sequence number on.
-    since: u64,
-    was_read: bool,
-}
-
 impl Shard {
-    pub(super) fn new(bytes_max: usize) -> Self {
+    pub(super) fn new(bytes_max: usize, slabs: Arc<Slabs>) -> Self {
+        let table_bytes_max = (bytes_max / TABLE_DIVISOR + 1).next_multiple_of(Table::BUCKET_BYTES);
+        let row_bytes = bytes_max.saturating_sub(table_bytes_max);
+        let segment_bytes = (row_bytes / SEGMENT_DIVISOR)
+            .clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
+            .min(row_bytes);
         Self {
+            table: Table::default(),
+            segments: Vec::new(),
+            removed_bytes: Vec::new(),
+            open: 0,
+            next_evicted: 0,
+            slabs,
             bytes_max,
-            ..Self::default()
+            table_bytes_max,
+            segment_bytes,
+            segment_count_max: (row_bytes / segment_bytes.max(1)).min(SEGMENT_COUNT_MAX),
+            peak_bytes: 0,
+            is_full: false,
+            offer_count: 0,
+            hit_count: 0,
         }
     }
 
     /// The value of `key`, if `is_usable` accepts the row's sequence number, which it may raise.
+    #[inline]
     pub(super) fn get(
         &mut self,
         key: RowKey<'_>,
         is_usable: impl FnOnce(&mut u64) -> bool,
     ) -> Option<&[u8]> {
-        let row = self.rows.get_mut(&key.id)?;
-        let (own, value) = row.data.as_ref()?.split_at(row.key_bytes as usize);
-        if own != key.bytes || !is_usable(&mut row.since) {
+        let position = self.find(key)?;
+        let mut row = row_at(&mut self.segments, position);
+        let mut since = row.since();
+        let is_usable = is_usable(&mut since);
+        // Writes only what changes: a clean cache line is cheaper to evict and to share.
+        if since != row.since() {
+            row.set_since(since);
+        }
+        if !is_usable {
             return None;
         }
-        row.was_read = true;
+        if !row.is(RowState::Read) {
+            row.mark(RowState::Read);
+        }
         self.hit_count += 1;
-        Some(value)
+        Some(row.into_value())
     }
 
-    /// Loads the row with this id into the CPU cache. That does not count as a read.
+    /// Begins to load the part of the table that `prefetch_row` needs.
     #[inline]
-    pub(super) fn prefetch(&self, id: u64) {
-        if let Some(data) = self.rows.get(&id).and_then(|row| row.data.as_ref()) {
-            touch(data);
+    pub(super) fn prefetch_entry(&self, id: u64) {
+        self.table.prefetch(id);
+    }
+
+    /// Begins to load the row with this id into the CPU cache. That does not count as a read.
+    #[inline]
+    pub(super) fn prefetch_row(&self, id: u64) {
+        if let Some(position) = self.table.find(id, |_| true) {
+            let (segment, offset) = split(position);
+            prefetch_start(&self.segments[segment][offset..]);
         }
     }
 
     /// Adds a row if the admission policy allows it.
+    #[inline]
     pub(super) fn offer(&mut self, key: RowKey<'_>, since: u64, value: &[u8]) {
-        let bytes = key.bytes.len() + value.len();
-        let is_full = self.bytes + bytes + ROW_OVERHEAD_BYTES > self.bytes_max;
         self.offer_count = self.offer_count.wrapping_add(1);
-        if bytes <= ROW_BYTES_MAX
-            && (!is_full || self.offer_count.is_multiple_of(OFFERS_PER_ADMISSION))
-        {
-            self.put(key, since, Some(value));
+        let is_admitted = !self.is_full || self.offer_count.is_multiple_of(OFFERS_PER_ADMISSION);
+        if is_admitted && !self.update(key, since, Some(value)) {
+            self.add(key, since, value);
         }
     }
 
-    /// Adds a row that no lookup has asked for. It leaves a quarter of the shard to the others.
+    /// Adds a row that no lookup has asked for, of a key that has none. It leaves a quarter of the
+    /// shard to the others.
     pub(super) fn offer_unread(&mut self, key: RowKey<'_>, since: u64, value: &[u8]) {
-        let bytes = key.bytes.len() + value.len();
-        if bytes <= ROW_BYTES_MAX && self.bytes + bytes <= self.bytes_max / 4 * 3 {
-            self.put(key, since, Some(value));
+        let bytes = self.bytes() + key.bytes.len() + value.len();
+        let has_entry = !self.table.is_full() || self.table.bytes() < self.table_bytes_max;
+        if bytes <= self.bytes_max / 4 * 3 && has_entry && !self.is_full {
+            self.add(key, since, value);
         }
     }
 
-    /// Replaces the value of an existing row; `None` invalidates it. Returns whether there was one.
+    /// Replaces the value of an existing row; `None` removes it. Returns whether there was one.
     pub(super) fn update(&mut self, key: RowKey<'_>, since: u64, value: Option<&[u8]>) -> bool {
-        let Some(row) = self.rows.get_mut(&key.id) else {
+        let Some(position) = self.find(key) else {
             return false;
         };
-        match (row.value_of(key.bytes), value) {
-            (None, _) => return false,
-            (Some(old), Some(new)) if old.len() == new.len() => {
-                old.copy_from_slice(new);
-                row.since = since;
+        let mut row = row_at(&mut self.segments, position);
+        row.set_since(since);
+        match (row.into_value(), value) {
+            (old, Some(new)) if old.len() == new.len() => old.copy_from_slice(new),
+            (_, Some(new)) => {
+                self.remove(position);
+                self.add(key, since, new);
             }
-            (Some(_), _) => {
-                let fits = |value: &&[u8]| key.bytes.len() + value.len() <= ROW_BYTES_MAX;
-                self.put(key, since, value.filter(fits));
-            }
+            (_, None) => self.remove(position),
         }
         true
     }
 
     /// By how much it is larger than at any earlier call.
+    #[inline]
     pub(super) fn take_growth(&mut self) -> usize {
-        let growth = self.bytes.saturating_sub(self.peak_bytes);
+        let growth = self.bytes().saturating_sub(self.peak_bytes);
         self.peak_bytes += growth;
         growth
     }
 
-    fn put(&mut self, key: RowKey<'_>, since: u64, value: Option<&[u8]>) {
-        let row = Row {
-            data: value.map(|value| [key.bytes, value].concat().into()),
-            key_bytes: u32::try_from(key.bytes.len()).expect("rows are short"),
-            since,
-            was_read: false,
-        };
-        self.bytes += row.bytes();
-        match self.rows.insert(key.id, row) {
-            Some(replaced) => self.bytes -= replaced.bytes(),
-            None => self.queue.push_back(key.id),
-        }
-        self.evict();
+    /// Its memory, without the end of the newest segment.
+    #[inline]
+    fn bytes(&self) -> usize {
+        let segments = self.segments.split_last();
+        let rows = segments.map(|(newest, older)| older.len() * self.segment_bytes + newest.len());
+        self.table.bytes() + rows.unwrap_or(0)
     }
 
-    /// Removes the oldest rows that were not read since their last turn, until the rest fits.
-    fn evict(&mut self) {
-        while self.bytes > self.bytes_max
-            && let Some(id) = self.queue.pop_front()
-        {
-            let row = self.rows.get_mut(&id).expect("only eviction removes rows");
-            if std::mem::take(&mut row.was_read) {
-                self.queue.push_back(id);
+    #[inline]
+    fn find(&mut self, key: RowKey<'_>) -> Option<u32> {
+        self.table.find(key.id, |position| {
+            let row = row_at(&mut self.segments, position);
+            prefetch_start(row.0);
+            row.has(key)
+        })
+    }
+
+    fn remove(&mut self, position: u32) {
+        let mut row = row_at(&mut self.segments, position);
+        row.mark(RowState::Removed);
+        self.table.remove(row.id(), position);
+        self.removed_bytes[split(position).0] += row.bytes();
+    }
+
+    /// Adds the row of a key that has none, unless it is too long.
+    fn add(&mut self, key: RowKey<'_>, since: u64, value: &[u8]) {
+        let data_bytes = key.bytes.len() + value.len();
+        let bytes = Row::bytes_for(data_bytes);
+        if data_bytes > ROW_BYTES_MAX || bytes > self.segment_bytes {
+            return;
+        }
+        while self.table.is_full() {
+            if self.table.bytes() < self.table_bytes_max {
+                self.grow_table();
             } else {
-                self.bytes -= row.bytes();
-                self.rows.remove(&id);
+                self.evict();
+            }
+        }
+        while self.segments.is_empty() || self.free_bytes(self.open) < bytes {
+            self.open_segment();
+        }
+        let segment = &mut self.segments[self.open];
+        self.table.insert(key.id, join(self.open, segment.len()));
+        Row::append(segment, key, since, value);
+    }
+
+    fn free_bytes(&self, segment: usize) -> usize {
+        self.segment_bytes - self.segments[segment].len()
+    }
+
+    fn open_segment(&mut self) {
+        let removed = self.removed_bytes.iter().copied().zip(0..).max();
+        if let Some((bytes, segment)) = removed
+            && bytes > self.segment_bytes / REMOVED_DIVISOR
+        {
+            self.is_full = false;
+            self.pack(segment, |_| true);
+        } else if self.segments.len() < self.segment_count_max {
+            self.is_full = false;
+            self.open = self.segments.len();
+            self.segments.push(self.slabs.take(self.segment_bytes));
+            self.removed_bytes.push(0);
+        } else {
+            self.evict();
+        }
+    }
+
+    fn evict(&mut self) {
+        let segment = self.next_evicted;
+        self.next_evicted = (segment + 1) % self.segments.len();
+        self.is_full = true;
+        self.pack(segment, |row| {
+            let was_read = row.is(RowState::Read);
+            row.mark(RowState::Unread);
+            was_read
+        });
+    }
+
+    /// Opens a segment, after moving the rows that it `keeps` to its start.
+    fn pack(&mut self, number: usize, keeps: impl Fn(&mut Row<'_>) -> bool) {
+        let segment = &mut self.segments[number];
+        let (mut offset, mut end) = (0, 0);
+        while offset < segment.len() {
+            let mut row = Row(&mut segment[offset..]);
+            let (id, bytes, position) = (row.id(), row.bytes(), join(number, offset));
+            offset += bytes;
+            if row.is(RowState::Removed) {
+                continue;
+            }
+            if !keeps(&mut row) {
+                self.table.remove(id, position);
+                continue;
+            }
+            if end + bytes < offset {
+                self.table.replace(id, position, join(number, end));
+                segment.copy_within(offset - bytes..offset, end);
+            }
+            end += bytes;
+        }
+        segment.truncate(end);
+        (self.open, self.removed_bytes[number]) = (number, 0);
+    }
+
+    fn grow_table(&mut self) {
+        let bytes = (self.table.bytes() * 2).clamp(Table::BUCKET_BYTES, self.table_bytes_max);
+        self.table = Table::new(bytes);
+        for (number, segment) in self.segments.iter_mut().enumerate() {
+            let mut offset = 0;
+            while offset < segment.len() {
+                let row = Row(&mut segment[offset..]);
+                if !row.is(RowState::Removed) {
+                    self.table.insert(row.id(), join(number, offset));
+                }
+                offset += row.bytes();
             }
         }
     }
 }
 
-impl Row {
-    /// `None` if the row is invalid, or belongs to another key with the same id.
-    fn value_of(&mut self, key: &[u8]) -> Option<&mut [u8]> {
-        let (own, value) = self.data.as_mut()?.split_at_mut(self.key_bytes as usize);
-        (own == key).then_some(value)
-    }
+#[inline]
+fn row_at(segments: &mut [BytesMut], position: u32) -> Row<'_> {
+    let (segment, offset) = split(position);
+    Row(&mut segments[segment][offset..])
+}
 
-    fn bytes(&self) -> usize {
-        ROW_OVERHEAD_BYTES + self.data.as_ref().map_or(0, |data| data.len())
+/// Loads the cache lines of a usual row together, instead of the value after the header.
+#[inline]
+fn prefetch_start(row: &[u8]) {
+    for offset in [0, 64, 128, 192] {
+        if let Some(byte) = row.get(offset) {
+            prefetch(byte);
+        }
     }
+}
+
+/// The segment of a position, and the offset there.
+#[inline]
+fn split(position: u32) -> (usize, usize) {
+    let bytes = position as usize * ALIGNMENT;
+    (bytes / SEGMENT_BYTES_MAX, bytes % SEGMENT_BYTES_MAX)
+}
+
+fn join(segment: usize, offset: usize) -> u32 {
+    short((segment * SEGMENT_BYTES_MAX + offset) / ALIGNMENT)
 }

@@ -1,3 +1,5 @@
+use kelp_seams::{Rng, SeededRng};
+
 use super::*;
 
 fn rows(bytes: u64) -> Arc<Rows> {
@@ -163,4 +165,58 @@ fn keys_with_the_same_hash_are_distinguished() {
     rows.fill(key(b"a"), sequence, b"bc");
     assert_eq!(rows.get(key(b"ab"), sequence), None);
     assert_eq!(rows.get(key(b"a"), sequence).unwrap(), "bc");
+}
+
+#[test]
+fn rows_that_change_their_lengths_reuse_their_memory() {
+    let (rows, value) = (rows(3 << 20), "v".repeat(300));
+    let value = |number: usize, round: usize| &value[..100 + (number * 7 + round * 13) % 200];
+    for number in 0..1_000 {
+        fill(&rows, &number.to_string(), 1, value(number, 0));
+    }
+    let loaded = rows.cache.peak_bytes();
+    assert!(loaded < 1_000 * (203 + 35), "{loaded}");
+    let (updates, rng) = (begin_flush(&rows, 2), SeededRng::new(1));
+    for round in 0..100_000 {
+        let number = index(rng.next_u64() % 1_000);
+        put(&updates, &number.to_string(), 2, value(number, round));
+        assert_eq!(
+            get(&rows, &number.to_string(), 2).unwrap(),
+            value(number, round)
+        );
+    }
+    let peak = rows.cache.peak_bytes();
+    assert!(peak < loaded + loaded / 4, "{loaded} {peak}");
+}
+
+#[test]
+fn a_cache_of_any_size_returns_only_the_newest_values_and_keeps_its_size() {
+    // The short rows fill the table before the segments. The largest cache uses a slab.
+    for (bytes, key_count, length_max) in [
+        (0, 10, 10),
+        (300, 10, 300),
+        (20_000, 1_000, 4),
+        (50_000, 100, 2_200),
+        (10 << 20, 20_000, 2_200),
+    ] {
+        let (rows, rng) = (rows(bytes), SeededRng::new(bytes));
+        let mut model = vec![String::new(); index(key_count)];
+        let updates = begin_flush(&rows, 1);
+        for step in 0..100_000 {
+            let number = index(rng.next_u64() % key_count);
+            let (key, value) = (number.to_string(), &mut model[number]);
+            if step % 3 == 0 {
+                *value = (step % 10)
+                    .to_string()
+                    .repeat(index(rng.next_u64() % length_max));
+                put(&updates, &key, 1, value);
+            }
+            match get(&rows, &key, 1) {
+                Some(found) => assert_eq!(found, *value),
+                None => fill(&rows, &key, 1, value),
+            }
+        }
+        assert_eq!(rows.cache.hit_count() > 5_000, bytes > 0, "{bytes}");
+        assert!(rows.cache.peak_bytes() <= bytes);
+    }
 }

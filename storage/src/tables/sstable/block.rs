@@ -170,20 +170,27 @@ impl Block {
             // the previous entry, so it also sorts before `user_key`.
             if entry.shared <= matched {
                 let rest = &user_key[entry.shared..];
-                let order = compare((entry.suffix, entry.trailer), (rest, trailer));
-                if order.is_ge() {
+                let shared = shared_bytes(entry.suffix, rest);
+                let key_order = entry.suffix.get(shared).cmp(&rest.get(shared));
+                if key_order.then(trailer.cmp(&entry.trailer)).is_ge() {
                     return Ok(Some(EntryMatch {
-                        is_user_key: entry.suffix == rest,
+                        is_user_key: key_order.is_eq(),
                         trailer: entry.trailer,
                         offset,
                         value: entry.value,
                     }));
                 }
-                matched = entry.shared + shared_bytes(entry.suffix, rest);
+                matched = entry.shared + shared;
             }
             offset = entry.value.1;
         }
         Ok(None)
+    }
+
+    /// The user key of `entry`, which a search for `user_key` has found.
+    pub(super) fn key_of(&self, entry: &EntryMatch, user_key: &[u8]) -> Option<Vec<u8>> {
+        let entry = self.try_entry(entry.offset)?;
+        Some([user_key.get(..entry.shared)?, entry.suffix].concat())
     }
 
     /// The value at `entry`, sharing the block's bytes.
@@ -232,13 +239,18 @@ impl Block {
     }
 
     /// The entry that starts at `offset`, which is before the end of the entries.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "as for `try_entry`")]
+    #[inline(always)]
     fn entry(&self, offset: usize) -> Result<Entry<'_>, BlockFault> {
         self.try_entry(offset)
             .ok_or(BlockFault("an entry cannot be read"))
     }
 
-    #[inline]
+    #[expect(
+        clippy::inline_always,
+        reason = "a call returns the entry through memory"
+    )]
+    #[inline(always)]
     fn try_entry(&self, offset: usize) -> Option<Entry<'_>> {
         let mut reader = Reader::new(self.bytes.get(offset..self.entries_end)?);
         let shared = usize::try_from(reader.varint()?).ok()?;
@@ -262,7 +274,16 @@ impl Block {
 }
 
 /// The length of the common prefix of two keys.
+#[inline]
 pub(super) fn shared_bytes(left: &[u8], right: &[u8]) -> usize {
-    let same = |(left, right): &(&u8, &u8)| left == right;
-    left.iter().zip(right).take_while(same).count()
+    let mut shared = 0;
+    for (left, right) in left.as_chunks().0.iter().zip(right.as_chunks().0) {
+        let difference = u64::from_le_bytes(*left) ^ u64::from_le_bytes(*right);
+        if difference != 0 {
+            return shared + difference.trailing_zeros() as usize / 8;
+        }
+        shared += 8;
+    }
+    let rest = left[shared..].iter().zip(&right[shared..]);
+    shared + rest.take_while(|(left, right)| left == right).count()
 }

@@ -3,13 +3,17 @@
 //! Rows, large blocks and ordinary blocks share one size. Rows take their part first, then large
 //! blocks, each as much as it has ever used; ordinary blocks have the rest.
 
+mod frame_pool;
+mod nodes;
+
 use std::hash::{BuildHasherDefault, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
+use self::nodes::{CachedNode, Nodes};
 use super::block::Block;
 use super::counters::ReadCounters;
 use super::properties::Birth;
@@ -55,6 +59,7 @@ pub(crate) struct BlockCache {
     /// The blocks above [`ORDINARY_BLOCK_BYTES_MAX`], in one shard.
     large: Blocks,
     rows: Arc<RowCache>,
+    nodes: OnceLock<Arc<Nodes>>,
     /// The limit for blocks and rows together.
     bytes_max: u64,
     /// The size that the rows may reach before the memory is divided again.
@@ -74,6 +79,7 @@ type Blocks = Cache<BlockKey, Item, BlockWeighter, BuildHasherDefault<BlockHashe
 enum Item {
     Block(Block),
     Page(Bytes),
+    Node(Arc<CachedNode>),
 }
 
 /// What a flush should put into the caches.
@@ -108,6 +114,7 @@ impl TableId {
     }
 
     /// The ID under which a store caches the contents that `stamp` names.
+    #[inline]
     pub(crate) fn stamped(self, stamp: u64) -> Self {
         let database = self.database ^ stamp;
         Self { database, ..self }
@@ -123,6 +130,7 @@ impl BlockCache {
             blocks: blocks(bytes, shards, USUAL_BLOCK_BYTES),
             large: blocks(large_bytes, 1, long(ORDINARY_BLOCK_BYTES_MAX)),
             rows: Arc::new(RowCache::new(bytes / 8 * ROW_EIGHTHS_MAX)),
+            nodes: OnceLock::new(),
             bytes_max: bytes,
             planned_row_bytes: AtomicU64::new(0),
             planned_large_bytes: Mutex::new(0),
@@ -188,7 +196,9 @@ impl BlockCache {
         let ceded = rows.saturating_mul(CEDING_FACTOR);
         let taken = ceded.min(eighths(ROW_EIGHTHS_MAX)) + *large;
         let ordinary = self.bytes_max.saturating_sub(taken);
-        self.blocks.set_capacity(ordinary.max(ordinary_min));
+        let reserved = self.nodes.get().map_or(0, |nodes| nodes.reserved_bytes);
+        self.blocks
+            .set_capacity(ordinary.max(ordinary_min) - reserved);
     }
 
     pub(crate) fn files(&self) -> Option<&OpenFiles> {
@@ -250,7 +260,8 @@ impl BlockCache {
 
     /// The current memory use.
     pub(crate) fn bytes(&self) -> u64 {
-        self.blocks.weight() + self.large.weight() + self.rows.peak_bytes()
+        let nodes = self.nodes.get().map_or(0, |nodes| nodes.bytes());
+        self.blocks.weight() + self.large.weight() + self.rows.peak_bytes() + nodes
     }
 }
 
@@ -274,6 +285,7 @@ impl Weighter<BlockKey, Item> for BlockWeighter {
         let bytes = match item {
             Item::Block(block) => block.bytes(),
             Item::Page(page) => page.len(),
+            Item::Node(node) => node.weight,
         };
         u64::try_from(bytes + ENTRY_OVERHEAD_BYTES).expect("a length fits 64 bits")
     }
@@ -281,7 +293,7 @@ impl Weighter<BlockKey, Item> for BlockWeighter {
 
 /// Mixes the three words of a key. Deterministic, so that simulations are reproducible.
 #[derive(Default)]
-struct BlockHasher(u64);
+pub(super) struct BlockHasher(u64);
 
 impl Hasher for BlockHasher {
     fn finish(&self) -> u64 {

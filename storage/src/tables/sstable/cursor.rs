@@ -65,6 +65,11 @@ impl SstableCursor {
         self
     }
 
+    /// Allows it to omit large values: the stored form of one is then only its expiry time, if any.
+    pub(crate) fn omit_values(&mut self) {
+        self.entries.omit_values(self.sequence);
+    }
+
     /// Moves to the next key within `bounds`; false if there is none. It also stops at tombstones,
     /// as they hide keys in older sources. May read the disk. An error ends the scan and every later
     /// call repeats it.

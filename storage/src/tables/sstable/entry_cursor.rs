@@ -8,9 +8,11 @@ use bytes::Bytes;
 
 use super::block::{BlockCursor, BlockFault};
 use super::error::SstableError;
+use super::large_entry;
 use super::reader::SstableReader;
 use super::reader::read_ahead::ReadAhead;
 use crate::entries::internal_key::Trailer;
+use crate::entries::sequence_number::SequenceNumber;
 
 /// A scan adds at most this much to the cache, so that a long one does not evict hot blocks.
 const KEPT_BYTES_MAX: usize = 4 << 20;
@@ -24,6 +26,7 @@ pub(crate) struct EntryCursor {
     kept_bytes_left: usize,
     /// Whether it fails instead of reading the disk.
     pub(super) is_cached_only: bool,
+    omits_values: bool,
     /// Boxed, because each scan moves its cursors.
     read_ahead: Option<Box<ReadAhead>>,
 }
@@ -47,6 +50,7 @@ impl EntryCursor {
             levels: Vec::new(),
             kept_bytes_left: KEPT_BYTES_MAX,
             is_cached_only: false,
+            omits_values: false,
             read_ahead: None,
         }
     }
@@ -65,6 +69,11 @@ impl EntryCursor {
             read_ahead: Some(Box::default()),
             ..Self::once(reader)
         }
+    }
+
+    /// Allows it to omit large values, for a read at `sequence`.
+    pub(super) fn omit_values(&mut self, sequence: SequenceNumber) {
+        self.omits_values = self.reader.can_omit_values(sequence);
     }
 
     /// The current user key and trailer, if the cursor is valid.
@@ -196,10 +205,18 @@ impl EntryCursor {
             .reader
             .handle(parent.cursor.value_slice(), parent.offset)?;
         let keep = self.kept_bytes_left > 0;
-        let block = if self.is_cached_only {
+        let is_data = self.levels.len() + 1 == self.reader.depth();
+        let (separator, mark) = (parent.cursor.user_key(), parent.cursor.trailer());
+        let block = if self.omits_values
+            && is_data
+            && let Some(block) =
+                large_entry::block(separator, mark, self.reader.properties().sequence_max)
+        {
+            block
+        } else if self.is_cached_only {
             self.reader.block_in_memory(handle, keep)?
         } else if let Some(read_ahead) = &mut self.read_ahead
-            && self.levels.len() + 1 == self.reader.depth()
+            && is_data
         {
             read_ahead.block(&self.reader, handle)?
         } else {

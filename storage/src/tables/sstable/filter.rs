@@ -65,6 +65,15 @@ impl Filter {
         }
     }
 
+    /// Begins to load what `may_contain` needs into the CPU cache.
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u64) {
+        match self {
+            Self::Bloom(filter) => filter.prefetch(hash),
+            Self::Fuse(filter) => filter.prefetch(hash),
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Bloom(filter) => filter.bytes(),

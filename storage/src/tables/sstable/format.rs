@@ -105,6 +105,18 @@ pub(super) fn append_block(
     Handle { offset, length }
 }
 
+/// Ends the uncompressed block at file offset `offset`, whose payload was given to `check`.
+pub(super) fn append_raw_trailer(
+    out: &mut Vec<u8>,
+    mut check: crc32fast::Hasher,
+    offset: u64,
+    salt: Salt,
+) {
+    check.update(&[RAW]);
+    out.push(RAW);
+    out.extend_from_slice(&salt.apply(check.finalize(), offset).to_le_bytes());
+}
+
 /// Appends `payload` compressed, or nothing when that does not save an eighth.
 fn append_compressed(out: &mut Vec<u8>, payload: &[u8]) -> bool {
     let start = out.len();

@@ -36,7 +36,11 @@ impl IndexBuilder {
     /// Adds the block at `handle`, which ends with `last`; `next` is the user key after it, none
     /// at the end of the table.
     pub(super) fn add(&mut self, last: (&[u8], Trailer), next: Option<&[u8]>, handle: Handle) {
-        let (user_key, trailer) = separator(last, next);
+        self.add_with(separator(last, next), handle);
+    }
+
+    /// Like `add`, with a separator that the caller has chosen.
+    pub(super) fn add_with(&mut self, (user_key, trailer): (Vec<u8>, Trailer), handle: Handle) {
         self.push(IndexEntry {
             user_key,
             trailer,

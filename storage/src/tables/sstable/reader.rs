@@ -1,6 +1,7 @@
-//! Opens a table and looks up single keys.
+//! Opens a table and reads its blocks.
 
 mod file;
+mod lookup;
 pub(super) mod open_files;
 mod page_cache;
 pub(super) mod read_ahead;
@@ -13,10 +14,10 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::KeyVersion;
-use super::block::{Block, BlockFault, EntryMatch, Fences};
+use super::block::{Block, BlockFault, Fences};
 use super::cache::{BlockCache, BlockKey, TableId};
 use super::error::SstableError;
-use super::filter::{self, Filter};
+use super::filter::Filter;
 use super::format::{Handle, open_block};
 use super::properties::{Birth, Properties};
 use crate::base::damage::Suspect;
@@ -25,8 +26,7 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::salt::Salt;
 use crate::disk::vfs::{Vfs, VfsFile};
-use crate::entries::internal_key::{Kind, Trailer};
-use crate::entries::sequence_number::SequenceNumber;
+use crate::entries::internal_key::Trailer;
 use file::{open_file, read, read_block, read_footer};
 
 /// The expected name, size and identity of a table file.
@@ -178,29 +178,6 @@ impl SstableReader {
         self.watch.get_or_init(|| Arc::clone(watch));
     }
 
-    /// The newest version of `user_key` at or below `sequence`. Reads at most one data block and
-    /// one partition of the index.
-    pub(crate) fn get(
-        &self,
-        user_key: &[u8],
-        sequence: SequenceNumber,
-    ) -> Result<Option<KeyVersion>, SstableError> {
-        let load = |handle| self.block(handle, true).map(Some);
-        match self.search(user_key, sequence, load)? {
-            CachedLookup::Hit(found) => Ok(Some(found)),
-            CachedLookup::Absent => Ok(None),
-            CachedLookup::NeedsDisk => unreachable!("every block was loaded"),
-        }
-    }
-
-    /// Like `get`, but never waits for the disk.
-    pub(crate) fn get_cached(&self, user_key: &[u8], sequence: SequenceNumber) -> CachedLookup {
-        let load = |handle| Ok(self.block_without_waiting(handle, true));
-        // `get` will hit the same fault and report it.
-        self.search(user_key, sequence, load)
-            .unwrap_or(CachedLookup::NeedsDisk)
-    }
-
     /// Reads `bytes_max` raw bytes at `offset`; fewer only at the end of the file.
     pub(crate) fn read_file(&self, offset: u64, bytes_max: usize) -> Result<Bytes, SstableError> {
         let left = self.bytes.saturating_sub(offset);
@@ -248,95 +225,6 @@ impl SstableReader {
     pub(crate) fn pinned_bytes(&self) -> usize {
         let filter = self.filter.as_ref().map_or(0, Filter::bytes);
         self.index.bytes() + self.fences.bytes() + filter + self.properties.deleted.bytes()
-    }
-
-    /// Looks up a key, then falls back to the table's range tombstones.
-    fn search(
-        &self,
-        user_key: &[u8],
-        sequence: SequenceNumber,
-        load: impl Fn(Handle) -> Result<Option<Block>, SstableError>,
-    ) -> Result<CachedLookup, SstableError> {
-        let found = self.search_versions(user_key, sequence, load)?;
-        let deleted = &self.properties.deleted;
-        if found == CachedLookup::Absent && deleted.covering(user_key).is_some() {
-            return Ok(CachedLookup::Hit(KeyVersion {
-                sequence: SequenceNumber::ZERO,
-                kind: Kind::Delete,
-                value: Bytes::new(),
-            }));
-        }
-        Ok(found)
-    }
-
-    fn search_versions(
-        &self,
-        user_key: &[u8],
-        sequence: SequenceNumber,
-        load: impl Fn(Handle) -> Result<Option<Block>, SstableError>,
-    ) -> Result<CachedLookup, SstableError> {
-        let outside = user_key < &*self.properties.smallest || user_key > &*self.properties.largest;
-        if outside {
-            return Ok(CachedLookup::Absent);
-        }
-        let hash = filter::hash(user_key);
-        let filtered = |filter: &Filter| !filter.may_contain(hash);
-        if self.filter.as_ref().is_some_and(filtered) {
-            self.cache.counters().filtered();
-            return Ok(CachedLookup::Absent);
-        }
-        self.cache.note_demand();
-        let trailer = Trailer::newest_at(sequence);
-        let entry = self
-            .index
-            .find_between(&self.fences, user_key, trailer)
-            .map_err(|fault| self.corrupt(self.index_offset, fault))?;
-        // Range tombstones may extend past the last key in the index.
-        if entry.is_none() {
-            let deleted = self.properties.deleted.largest();
-            if deleted.is_some_and(|end| *user_key <= *end) {
-                return Ok(CachedLookup::Absent);
-            }
-        }
-        let mut handle = self.child_handle(&self.index, self.index_offset, entry)?;
-        if self.two_level_index {
-            let Some(partition) = load(handle)? else {
-                return Ok(CachedLookup::NeedsDisk);
-            };
-            let entry = partition
-                .find(user_key, trailer)
-                .map_err(|fault| self.corrupt(handle.offset, fault))?;
-            handle = self.child_handle(&partition, handle.offset, entry)?;
-        }
-        let Some(block) = load(handle)? else {
-            return Ok(CachedLookup::NeedsDisk);
-        };
-        let entry = block
-            .find_key(user_key, hash, trailer)
-            .map_err(|fault| self.corrupt(handle.offset, fault))?;
-        if entry.is_none() && self.filter.is_some() {
-            self.cache.counters().false_positive();
-        }
-        let found = entry.map(|entry| KeyVersion {
-            sequence: entry.trailer.sequence(),
-            kind: entry.trailer.kind(),
-            value: block.value(&entry),
-        });
-        Ok(found.map_or(CachedLookup::Absent, CachedLookup::Hit))
-    }
-
-    /// The handle in `entry` of the index block at `offset`. A missing entry is corruption.
-    fn child_handle(
-        &self,
-        index: &Block,
-        offset: u64,
-        entry: Option<EntryMatch>,
-    ) -> Result<Handle, SstableError> {
-        let Some(entry) = entry else {
-            let fault = BlockFault("the index ends before the last key of the table");
-            return Err(self.corrupt(offset, fault));
-        };
-        self.handle(index.value_slice(&entry), offset)
     }
 
     /// The number of blocks on the path to an entry: index, optional partition, data.

@@ -4,6 +4,7 @@ mod cache;
 mod corruption;
 mod fault;
 mod golden;
+mod large_values;
 mod limits;
 mod model;
 mod passes;

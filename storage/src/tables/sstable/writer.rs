@@ -1,29 +1,32 @@
 //! Writes a table in one pass.
 
-use std::path::{Path, PathBuf};
+mod output;
+
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_seams::{WallMillis, mutant};
-use xxhash_rust::xxh3::Xxh3;
+use kelp_seams::WallMillis;
 
-use super::block::{Block, BlockBuilder};
+use super::block::{Block, BlockBuilder, shared_bytes};
 use super::cache::{BlockCache, BlockKey, TableId};
 use super::error::SstableError;
 use super::filter::{self, FilterKind};
-use super::format::{Compression, FOOTER_BYTES, Footer, Handle, SstableFormat, append_block};
+use super::format::{Compression, Footer, Handle, SstableFormat};
 use super::index::{IndexBuilder, IndexLimits};
+use super::large_entry;
 use super::properties::{Birth, Properties};
 use super::reader::SstableFile;
 use crate::base::codec::{index, long};
 use crate::base::limits::{BATCH_BYTES_MAX, KEY_BYTES_MAX};
 use crate::disk::file_number::FileNumber;
 use crate::disk::salt::Salt;
-use crate::disk::vfs::{Vfs, VfsFile};
+use crate::disk::vfs::Vfs;
 use crate::entries::expiring::expires_at;
-use crate::entries::internal_key::{Kind, Trailer, compare};
+use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
+use output::Output;
 
 /// A deleted range may start at the successor of a maximum-length key.
 const TABLE_KEY_BYTES_MAX: usize = KEY_BYTES_MAX + 1;
@@ -34,14 +37,17 @@ const FIRST_NUMBER: SequenceNumber = SequenceNumber::new(1);
 /// The versions of one key may fill this many times the target block size before a split.
 const SPLIT_KEY_FACTOR: usize = 4;
 
-/// The write buffer size: large enough to amortize the system call.
-const WRITE_BYTES: usize = 256 * 1024;
-
-/// Sync at this interval, so that a log sync never waits behind a whole table.
-const SYNC_BYTES: u64 = 8 << 20;
+/// A longer value is written as it is. Compression needs two more copies in memory, and one for a read.
+const COPIED_VALUE_BYTES_MAX: usize = 16 << 20;
 
 /// The largest unpartitioned index: about that of a 20 MiB table with 4 KiB blocks.
 const INDEX_BYTES_MAX: usize = 128 * 1024;
+
+/// An index is short up to this estimate for each key. It then takes about as much memory as the filter.
+const SHORT_INDEX_BYTES_PER_KEY: usize = 3;
+
+/// An open reads the index, so even a short one has this limit.
+const SHORT_INDEX_BYTES_MAX: usize = 4 << 20;
 
 /// A longer index is cut into partitions of this length. With far more data than cache, a lookup
 /// reads a partition for each data block, so it should cost no more than that.
@@ -64,6 +70,9 @@ pub(crate) struct SstableOptions {
     pub(crate) hash_index: bool,
     /// Cuts the index into partitions above this many bytes.
     pub(crate) index_bytes_max: usize,
+    /// Whether a longer index stays in one piece, and so in memory, if it is short for its keys. That
+    /// spares each lookup one of its two blocks.
+    pub(crate) keeps_short_index: bool,
 }
 
 impl Default for SstableOptions {
@@ -74,6 +83,21 @@ impl Default for SstableOptions {
             filter: FilterKind::Bloom(10),
             hash_index: true,
             index_bytes_max: INDEX_BYTES_MAX,
+            keeps_short_index: false,
+        }
+    }
+}
+
+impl SstableOptions {
+    fn index_limits(self, key_count: usize) -> IndexLimits {
+        let short = if self.keeps_short_index {
+            (key_count * SHORT_INDEX_BYTES_PER_KEY).min(SHORT_INDEX_BYTES_MAX)
+        } else {
+            0
+        };
+        IndexLimits {
+            single_bytes_max: self.index_bytes_max.max(short),
+            partition_bytes_target: INDEX_PARTITION_BYTES.min(self.index_bytes_max),
         }
     }
 }
@@ -111,6 +135,10 @@ pub(crate) struct SstableWriter {
     output: Output,
     options: SstableOptions,
     block: BlockBuilder,
+    /// Set instead of entries in `block` if the open block is already in the output.
+    streamed: Option<Handle>,
+    /// The separator of the open block while that has only one large value.
+    large: Option<(Vec<u8>, Trailer)>,
     index: IndexBuilder,
     /// One hash per user key.
     hashes: Vec<u64>,
@@ -139,21 +167,15 @@ impl SstableWriter {
             .create(&path)
             .map_err(SstableError::io("create", &path, 0))?;
         Ok(Self {
-            output: Output {
-                file,
-                path,
-                salt: Salt::new(birth.origin, birth.number),
-                pending: Vec::with_capacity(WRITE_BYTES),
-                written: 0,
-                synced: 0,
-                hasher: Xxh3::new(),
-            },
+            output: Output::new(file, path, Salt::new(birth.origin, birth.number)),
             options,
             block: if options.hash_index {
                 BlockBuilder::hashed()
             } else {
                 BlockBuilder::default()
             },
+            streamed: None,
+            large: None,
             index: IndexBuilder::default(),
             hashes: Vec::new(),
             last_key: Vec::new(),
@@ -192,19 +214,31 @@ impl SstableWriter {
             "no tombstone has sequence number 0"
         );
         let first = self.properties.entry_count == 0;
-        if !first {
-            let last = (self.last_key.as_slice(), self.last_trailer);
-            let order = compare(last, (user_key, trailer));
-            assert!(order.is_lt(), "versions come in ascending order");
-        }
-        let same_key = !first && self.last_key == user_key;
+        let shared = shared_bytes(&self.last_key, user_key);
+        let key_order = self.last_key.get(shared).cmp(&user_key.get(shared));
+        let order = key_order.then(trailer.cmp(&self.last_trailer));
+        assert!(first || order.is_lt(), "versions come in ascending order");
+        let same_key = !first && key_order.is_eq();
         if self.must_cut(user_key, value, same_key) {
             self.finish_block(Some(user_key))?;
         }
-        self.block.add(user_key, trailer, value);
+        self.large = None;
+        if self.block.is_empty() {
+            self.large = large_entry::separator(user_key, trailer.kind(), value);
+        }
+        let hash = filter::hash(user_key);
+        if value.len() > COPIED_VALUE_BYTES_MAX {
+            let (head, tail) = BlockBuilder::around(user_key, trailer, value);
+            self.streamed = Some(self.output.stream(&[&head, value, &tail])?);
+        } else {
+            if !same_key || self.block.is_empty() {
+                self.block.note_key(hash);
+            }
+            self.block.add_sharing(shared, user_key, trailer, value);
+        }
         if !same_key {
             if self.options.filter != FilterKind::None {
-                self.hashes.push(filter::hash(user_key));
+                self.hashes.push(hash);
             }
             self.last_key.clear();
             self.last_key.extend_from_slice(user_key);
@@ -215,6 +249,7 @@ impl SstableWriter {
     }
 
     /// The current file size, without filter and index.
+    #[inline]
     pub(crate) fn bytes(&self) -> u64 {
         self.output.offset() + long(self.block.bytes())
     }
@@ -248,10 +283,7 @@ impl SstableWriter {
         let filter = filter::build(&self.hashes, self.options.filter)
             .map(|filter| output.append(&filter, Compression::None))
             .transpose()?;
-        let limits = IndexLimits {
-            single_bytes_max: self.options.index_bytes_max,
-            partition_bytes_target: INDEX_PARTITION_BYTES.min(self.options.index_bytes_max),
-        };
+        let limits = self.options.index_limits(index(properties.user_key_count));
         let compression = self.options.compression;
         let is_plain = !self.options.hash_index
             && self.options.filter != FilterKind::Fuse
@@ -284,7 +316,7 @@ impl SstableWriter {
     /// Whether the open block ends before the next version.
     fn must_cut(&self, user_key: &[u8], value: &[u8], same_key: bool) -> bool {
         if self.block.is_empty() {
-            return false;
+            return self.streamed.is_some();
         }
         let target = self.options.block_bytes_target;
         let bytes_max = if same_key {
@@ -292,10 +324,27 @@ impl SstableWriter {
         } else {
             target
         };
-        self.block.bytes() + BlockBuilder::entry_bytes_max(user_key, value) > bytes_max
+        self.block.bytes() + BlockBuilder::entry_bytes_max(user_key, value)
+            > bytes_max.min(COPIED_VALUE_BYTES_MAX)
     }
 
     fn finish_block(&mut self, next: Option<&[u8]>) -> Result<(), SstableError> {
+        let handle = self
+            .streamed
+            .take()
+            .map_or_else(|| self.write_block(), Ok)?;
+        match self.large.take() {
+            Some(separator) if next.is_none_or(|next| *separator.0 < *next) => {
+                self.index.add_with(separator, handle);
+            }
+            _ => self
+                .index
+                .add((&self.last_key, self.last_trailer), next, handle),
+        }
+        Ok(())
+    }
+
+    fn write_block(&mut self) -> Result<Handle, SstableError> {
         let (output, raw_count) = (&mut self.output, &mut self.raw_block_count);
         let is_tried = *raw_count < RAW_BLOCKS_TRIED || raw_count.is_multiple_of(BLOCKS_PER_TRY);
         let compression = if is_tried {
@@ -303,7 +352,7 @@ impl SstableWriter {
         } else {
             Compression::None
         };
-        let handle = self.block.finish(|block| {
+        self.block.finish(|block| {
             if let Some(cache) = &self.cache {
                 let (table, offset) = (TableId::new(self.properties.birth), output.offset());
                 let block = Block::decode(Bytes::copy_from_slice(block));
@@ -316,10 +365,7 @@ impl SstableWriter {
                 let is_raw = handle.length as usize == block.len();
                 *raw_count = if is_raw { *raw_count + 1 } else { 0 };
             })
-        })?;
-        let last = (self.last_key.as_slice(), self.last_trailer);
-        self.index.add(last, next, handle);
-        Ok(())
+        })
     }
 
     fn count(&mut self, user_key: &[u8], trailer: Trailer, value: &[u8], same_key: bool) {
@@ -337,62 +383,5 @@ impl SstableWriter {
         properties.raw_value_bytes += long(value.len());
         properties.sequence_min = properties.sequence_min.min(sequence);
         properties.sequence_max = properties.sequence_max.max(sequence);
-    }
-}
-
-/// The buffered output file.
-struct Output {
-    file: Arc<dyn VfsFile>,
-    path: PathBuf,
-    salt: Salt,
-    pending: Vec<u8>,
-    /// Bytes of the file before `pending`.
-    written: u64,
-    synced: u64,
-    hasher: Xxh3,
-}
-
-impl Output {
-    fn offset(&self) -> u64 {
-        self.written + long(self.pending.len())
-    }
-
-    fn append(&mut self, payload: &[u8], compression: Compression) -> Result<Handle, SstableError> {
-        let offset = self.offset();
-        let handle = append_block(&mut self.pending, payload, offset, self.salt, compression);
-        if self.pending.len() >= WRITE_BYTES {
-            self.write()?;
-        }
-        if self.written - self.synced >= SYNC_BYTES {
-            self.sync()?;
-        }
-        Ok(handle)
-    }
-
-    fn write(&mut self) -> Result<(), SstableError> {
-        self.file
-            .write_at(&self.pending, self.written)
-            .map_err(SstableError::io("write", &self.path, self.written))?;
-        self.hasher.update(&self.pending);
-        self.written += long(self.pending.len());
-        self.pending.clear();
-        Ok(())
-    }
-
-    fn sync(&mut self) -> Result<(), SstableError> {
-        self.file
-            .sync_data()
-            .map_err(SstableError::io("sync", &self.path, self.synced))?;
-        self.synced = self.written;
-        Ok(())
-    }
-
-    fn finish(mut self, footer: &[u8; FOOTER_BYTES]) -> Result<(u64, u64), SstableError> {
-        self.pending.extend_from_slice(footer);
-        self.write()?;
-        if !mutant!("skip_table_fsync") {
-            self.sync()?;
-        }
-        Ok((self.written, self.hasher.digest()))
     }
 }

@@ -117,6 +117,12 @@ impl StoreFile {
         }
     }
 
+    /// The same file under another name.
+    pub(super) fn at(mut self, path: &Path) -> Self {
+        path.clone_into(&mut self.path);
+        self
+    }
+
     /// The file of another process, which keeps `generation` whole while this one has it open.
     pub(crate) fn announced(mut self, generation: u64) -> Result<Self, ReadError> {
         // An announcement lasts as long as its open file, so each state has one of its own.
@@ -273,6 +279,12 @@ impl StoreFile {
     pub(crate) fn cache(&self, offset: u64, stamp: u64, bytes: Bytes) {
         let cache = &self.parts.cache;
         cache.insert_page(self.id.stamped(stamp), offset, bytes);
+    }
+
+    /// The block cache, and the ID that it has for the contents that `stamp` names.
+    #[inline]
+    pub(super) fn cache_for(&self, stamp: u64) -> (&BlockCache, TableId) {
+        (&self.parts.cache, self.id.stamped(stamp))
     }
 
     /// Records a lookup whose result goes to the row cache, which shares the cache's memory.

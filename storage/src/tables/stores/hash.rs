@@ -13,7 +13,9 @@
 //!
 //! Format page: docs/formats/hash.md.
 
+mod cursor;
 mod extent;
+mod head;
 mod index;
 mod lazy_index;
 mod map;
@@ -28,7 +30,7 @@ mod update;
 mod walk;
 
 use std::any::Any;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use super::{CachedValue, Pin, Root, Shrunk, State, StoreCursor, StoreFile, Update};
@@ -46,8 +48,9 @@ use lazy_index::LazyIndex;
 use map::Map;
 use space::Space;
 use update::HashUpdate;
-use walk::{HashCheck, HashCursor};
+use walk::HashCheck;
 
+pub(crate) use cursor::HashCursor;
 pub(crate) use walk::salvage;
 
 /// Reads the map. The first lookup or update builds the index. Reports no damage.
@@ -58,7 +61,7 @@ pub(crate) fn open(file: Arc<StoreFile>, root: Root) -> Result<Arc<dyn State>, R
 /// One generation of a hash store.
 ///
 /// Invariants:
-/// - The index has one entry for each live slot of the map, and no other.
+/// - The index has an entry for each live slot of the map.
 /// - No two live records have the same key.
 struct HashState {
     file: Arc<StoreFile>,
@@ -87,8 +90,27 @@ impl HashState {
         })
     }
 
-    fn index(&self) -> Result<&Index, ReadError> {
+    #[inline]
+    fn index(&self) -> Result<&Arc<Index>, ReadError> {
         self.index.get_or_build(&self.file, &self.map)
+    }
+
+    fn find(&self, key: HashedKey<'_>, omits_value: bool) -> Result<Option<Change>, ReadError> {
+        for address in self.index()?.candidates(key.hash, &self.map) {
+            let extent = self.map.extent(address.extent);
+            let found = match extent.get_cached(&self.file, address.slot, key.bytes) {
+                CachedValue::Known(found) => found,
+                CachedValue::NeedsDisk if omits_value && !extent.is_shared() => {
+                    let head = extent.read_head(&self.file)?;
+                    (head.key == key.bytes).then(|| Change::from_stored(head.kind, head.expiry))
+                }
+                CachedValue::NeedsDisk => extent.get(&self.file, address.slot, key.bytes)?,
+            };
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -98,24 +120,18 @@ impl State for HashState {
     }
 
     fn get(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError> {
-        for address in self.index()?.candidates(key.hash) {
-            let extent = self.map.extent(address.extent);
-            let found = match extent.get_cached(&self.file, address.slot, key.bytes) {
-                CachedValue::Known(found) => found,
-                CachedValue::NeedsDisk => extent.get(&self.file, address.slot, key.bytes)?,
-            };
-            if found.is_some() {
-                return Ok(found);
-            }
-        }
-        Ok(None)
+        self.find(key, false)
+    }
+
+    fn get_omitting_value(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError> {
+        self.find(key, true)
     }
 
     fn get_cached(&self, key: HashedKey<'_>) -> CachedValue {
         let Some(index) = self.index.get() else {
             return CachedValue::NeedsDisk;
         };
-        for address in index.candidates(key.hash) {
+        for address in index.candidates(key.hash, &self.map) {
             let extent = self.map.extent(address.extent);
             match extent.get_cached(&self.file, address.slot, key.bytes) {
                 CachedValue::Known(None) => {}
@@ -148,6 +164,10 @@ impl State for HashState {
         if let Some(earlier) = (earlier as &dyn Any).downcast_ref::<Self>() {
             self.index.inherit(&earlier.index, &earlier.map);
         }
+    }
+
+    fn free_ranges(&self) -> Result<Vec<Range<u64>>, ReadError> {
+        Ok(self.space.ranges())
     }
 
     fn check(self: Arc<Self>) -> Box<dyn Check> {

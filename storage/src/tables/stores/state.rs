@@ -1,7 +1,7 @@
 //! What each kind of store implements.
 
 use std::any::Any;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -29,6 +29,11 @@ pub(crate) trait State: Any + Send + Sync {
     /// The entry of `key`. May read the disk.
     fn get(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError>;
 
+    /// Like `get`, but may omit the value, as [`StoreCursor::omit_values`] describes.
+    fn get_omitting_value(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError> {
+        self.get(key)
+    }
+
     /// Like `get`, but never reads the disk.
     fn get_cached(&self, key: HashedKey<'_>) -> CachedValue;
 
@@ -38,7 +43,7 @@ pub(crate) trait State: Any + Send + Sync {
 
     /// Begins the next generation, without the keys in `deleted`, which is empty for a hash store.
     ///
-    /// Only the newest committed state is updated, by one update at a time. An update or its
+    /// Only the newest state of a file is updated, by one update at a time. An update or its
     /// result may be dropped at any point; the next update then begins from this state again.
     fn update(self: Arc<Self>, output: Arc<dyn VfsFile>, deleted: RangeSet) -> Box<dyn Update>;
 
@@ -53,6 +58,10 @@ pub(crate) trait State: Any + Send + Sync {
     /// Takes over what `earlier`, a state of the same file, has built in memory.
     fn inherit(&self, _earlier: &dyn State) {}
 
+    /// The bytes below [`Root::file_bytes`] that updates may write while this state is alive. The
+    /// ranges are disjoint, in any order.
+    fn free_ranges(&self) -> Result<Vec<Range<u64>>, ReadError>;
+
     /// Verifies every byte that this state needs, bypassing the cache. Does not report damage.
     fn check(self: Arc<Self>) -> Box<dyn Check>;
 }
@@ -65,7 +74,7 @@ pub(crate) struct Shrunk {
 }
 
 /// Builds the next state. It writes as it goes, so its memory does not grow with the values.
-pub(crate) trait Update: Send {
+pub(crate) trait Update: Send + Sync {
     /// Sets or deletes `key`; `value` is in its stored form. Each key is given at most once, in
     /// ascending order to a tree store. Ranges are deleted before any key is set.
     fn apply(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError>;
@@ -74,9 +83,29 @@ pub(crate) trait Update: Send {
     fn finish(self: Box<Self>) -> Result<Arc<dyn State>, StorageError>;
 }
 
-/// A scan of one state, which it keeps alive.
+/// A scan of one state, which it keeps alive. It begins before its first entry, and lends the entry
+/// that the last `advance` has found.
 pub(crate) trait StoreCursor: Send + Sync {
-    fn next(&mut self) -> Result<Option<(Bytes, Change)>, ReadError>;
+    /// Moves to the next entry; false if there is none. A call that failed can be repeated.
+    fn advance(&mut self) -> Result<bool, ReadError>;
+
+    /// The key, the kind and the stored value of the current entry.
+    fn entry(&self) -> (&[u8], Kind, &[u8]);
+
+    /// The key and the stored value of the current entry, to keep.
+    fn owned_entry(&self) -> (Bytes, Bytes);
+
+    /// Allows it to omit the values of later entries, where that saves reading them. An omitted
+    /// value is empty, so its stored form is only the expiry time, if it has one.
+    fn omit_values(&mut self) {}
+
+    /// Moves to the next entry and returns it.
+    fn next(&mut self) -> Result<Option<(Bytes, Change)>, ReadError> {
+        Ok(self.advance()?.then(|| {
+            let (key, value) = self.owned_entry();
+            (key, Change::from_stored(self.entry().1, value))
+        }))
+    }
 
     /// Skips ahead to `bound`, which the scan must not have passed. Not used with a hash store.
     fn skip_to(&mut self, bound: Bound<Bytes>);

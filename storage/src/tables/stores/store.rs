@@ -94,11 +94,19 @@ impl Store {
 
     /// See [`State::get`].
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Change>, ReadError> {
-        let found = self.state.get(HashedKey::new(key))?;
+        Ok(self.noting_demand(self.state.get(HashedKey::new(key))?))
+    }
+
+    /// See [`State::get_omitting_value`].
+    pub(crate) fn get_omitting_value(&self, key: &[u8]) -> Result<Option<Change>, ReadError> {
+        Ok(self.noting_demand(self.state.get_omitting_value(HashedKey::new(key))?))
+    }
+
+    fn noting_demand(&self, found: Option<Change>) -> Option<Change> {
         if found.is_some() && self.meta.kind == StoreKind::Hash {
             self.file.note_row_demand();
         }
-        Ok(found)
+        found
     }
 
     /// See [`State::get_cached`].

@@ -22,26 +22,29 @@ mod tests;
 mod update;
 mod writer;
 
+use std::any::Any;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
 use self::check::TreeCheck;
-use self::cursor::TreeCursor;
+pub(crate) use self::cursor::TreeCursor;
 use self::extent::{CacheKey, Child, Detail, Extent};
 use self::node::{Node, Value};
 pub(crate) use self::salvage::salvage;
 use self::space::FreeSpace;
 use self::update::TreeUpdate;
-use super::{CachedValue, Pin, Root, Shrunk, State, StoreCursor, StoreFile, Update};
+use super::{CachedValue, Pin, Root, Shrunk, State, Store, StoreCursor, StoreFile, Update};
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
-use crate::base::sync::atomic::{AtomicUsize, Ordering};
+use crate::base::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use crate::base::sync::{Mutex, PoisonError};
 use crate::disk::check::Check;
 use crate::disk::vfs::VfsFile;
 use crate::entries::batch::Change;
+use crate::entries::internal_key::Kind;
 use crate::entries::key_hash::HashedKey;
 use crate::entries::key_range::Bounds;
 use crate::entries::range_tombstone::RangeSet;
@@ -60,6 +63,19 @@ pub(crate) fn open(file: Arc<StoreFile>, root: Root) -> Result<Arc<dyn State>, R
     Ok(Arc::new(Tree::new(file, root, detail, top, None)))
 }
 
+impl Store {
+    /// Like [`cursor`](Self::cursor), with calls that can be inlined; `None` for a hash store.
+    pub(crate) fn tree_cursor(
+        &self,
+        bounds: &Bounds,
+        direction: Direction,
+    ) -> Option<Box<TreeCursor>> {
+        let state: Arc<dyn Any + Send + Sync> = Arc::<dyn State>::clone(&self.state);
+        let tree = state.downcast().ok()?;
+        Some(Box::new(TreeCursor::new(tree, bounds.clone(), direction)))
+    }
+}
+
 /// One state of a tree store.
 struct Tree {
     file: Arc<StoreFile>,
@@ -68,6 +84,8 @@ struct Tree {
     /// The root node; none if the tree is empty.
     top: Option<Resident>,
     resident_bytes: AtomicUsize,
+    /// Whether a lookup or a scan has used this state.
+    was_read: AtomicBool,
     /// None after an open; an update then reads the free list.
     space: Option<FreeSpace>,
     /// What the next state does not share. It leaves the cache when this state is dropped, because
@@ -89,12 +107,21 @@ impl State for Tree {
     }
 
     fn get(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError> {
-        self.find(key.bytes, |child| self.node(child), |at| self.value(at))
+        self.find(
+            key.bytes,
+            |child| self.node(child),
+            |_, _, at| self.value(at),
+        )
+    }
+
+    fn get_omitting_value(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError> {
+        let value = |leaf: &Node, index, at: &Extent| self.omitted_value(leaf, index, at);
+        self.find(key.bytes, |child| self.node(child), value)
     }
 
     fn get_cached(&self, key: HashedKey<'_>) -> CachedValue {
-        let node = |child: &Child| self.cached_node(child).ok_or(());
-        let value = |extent: &Extent| extent.value_key().get(&self.file).ok_or(());
+        let node = |child: &Child| child.cached(&self.file).ok_or(());
+        let value = |_: &Node, _, at: &Extent| at.value_key().get(&self.file).ok_or(());
         let found = self.find(key.bytes, node, value);
         found.map_or(CachedValue::NeedsDisk, CachedValue::Known)
     }
@@ -114,6 +141,16 @@ impl State for Tree {
         })
     }
 
+    fn free_ranges(&self) -> Result<Vec<Range<u64>>, ReadError> {
+        let Some(list) = &self.detail.free_list else {
+            return Ok(Vec::new());
+        };
+        let decode = |bytes: Bytes| space::decode_list(&bytes, self.detail.page_count);
+        let in_bytes = |run: Range<u64>| run.start * extent::PAGE..run.end * extent::PAGE;
+        let runs = list.read_once(&self.file, decode)?;
+        Ok(runs.into_iter().map(in_bytes).collect())
+    }
+
     fn check(self: Arc<Self>) -> Box<dyn Check> {
         Box::new(TreeCheck::new(self))
     }
@@ -131,6 +168,7 @@ impl Tree {
             _pin: file.pin(root.generation),
             top: top.map(Resident::new),
             resident_bytes: AtomicUsize::new(0),
+            was_read: AtomicBool::new(false),
             replaced: Mutex::default(),
             file,
             root,
@@ -143,7 +181,7 @@ impl Tree {
         &self,
         key: &[u8],
         node: impl FnMut(&Child) -> Result<Node, E>,
-        value: impl FnOnce(&Extent) -> Result<Bytes, E>,
+        value: impl FnOnce(&Node, usize, &Extent) -> Result<Bytes, E>,
     ) -> Result<Option<Change>, E> {
         let Some(leaf) = self.descend(|inner| inner.child_index(key), node)? else {
             return Ok(None);
@@ -155,7 +193,7 @@ impl Tree {
         let kind = record.kind();
         let stored = match record.value() {
             Value::Inline(range) => leaf.into_slice(range),
-            Value::Overflow(extent) => value(&extent)?,
+            Value::Overflow(extent) => value(&leaf, index, &extent)?,
         };
         Ok(Some(Change::from_stored(kind, stored)))
     }
@@ -169,6 +207,9 @@ impl Tree {
         let Some(mut resident) = self.top.as_ref() else {
             return Ok(None);
         };
+        if !self.was_read.load(Ordering::Relaxed) {
+            self.was_read.store(true, Ordering::Relaxed);
+        }
         if resident.node.is_leaf() {
             return Ok(Some(resident.node.clone()));
         }
@@ -204,12 +245,8 @@ impl Tree {
         has_space
     }
 
-    fn cached_node(&self, child: &Child) -> Option<Node> {
-        child.cache_key().get(&self.file).map(Node::trusted)
-    }
-
     fn node(&self, child: &Child) -> Result<Node, ReadError> {
-        match self.cached_node(child) {
+        match child.cached(&self.file) {
             Some(node) => Ok(node),
             None => self.read_and_cache(child),
         }
@@ -217,7 +254,7 @@ impl Tree {
 
     fn read_and_cache(&self, child: &Child) -> Result<Node, ReadError> {
         let node = child.read(&self.file, self.detail.page_count)?;
-        child.cache_key().insert(&self.file, node.bytes().clone());
+        child.cache(&self.file, node.bytes().clone());
         Ok(node)
     }
 
@@ -228,6 +265,15 @@ impl Tree {
         let value = extent.read(&self.file, Ok)?;
         extent.value_key().insert(&self.file, value.clone());
         Ok(value)
+    }
+
+    /// The stored form of the large value at `index` of `leaf`, omitted if the leaf allows it.
+    fn omitted_value(&self, leaf: &Node, index: usize, at: &Extent) -> Result<Bytes, ReadError> {
+        match (leaf.record(index).kind(), leaf.expiry_time(index)) {
+            (Kind::PutUntil, Some(time)) => Ok(leaf.bytes().slice_ref(time)),
+            (Kind::PutUntil, None) => self.value(at),
+            (Kind::Put | Kind::Delete, _) => Ok(Bytes::new()),
+        }
     }
 
     fn set_replaced(&self, keys: Vec<CacheKey>) {

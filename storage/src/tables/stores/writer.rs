@@ -15,12 +15,17 @@ use crate::entries::range_tombstone::RangeSet;
 /// About what a store needs for an entry besides its key and value.
 const ENTRY_OVERHEAD_BYTES: u64 = 32;
 
+/// The disk starts to write after so many bytes of entries, and works while the next are prepared.
+const WRITEBACK_BYTES: usize = 2 << 20;
+
 /// One update of a store.
 pub(crate) struct StoreWriter {
     file: Arc<StoreFile>,
     output: Arc<dyn VfsFile>,
     update: Box<dyn Update>,
     expiry: ExpirySummary,
+    /// The bytes of entries since writeback last started.
+    pending_bytes: usize,
 }
 
 impl StoreWriter {
@@ -34,6 +39,7 @@ impl StoreWriter {
             expiry: ExpirySummary::default(),
             file,
             output,
+            pending_bytes: 0,
         })
     }
 
@@ -46,6 +52,7 @@ impl StoreWriter {
             expiry: store.meta.expiry.clone(),
             file: Arc::clone(&store.file),
             output,
+            pending_bytes: 0,
         })
     }
 
@@ -60,6 +67,11 @@ impl StoreWriter {
             let bytes = long(key.len() + value.len()) + ENTRY_OVERHEAD_BYTES;
             self.expiry.add(time, bytes);
         }
+        if self.pending_bytes >= WRITEBACK_BYTES {
+            self.pending_bytes = 0;
+            self.output.start_writeback();
+        }
+        self.pending_bytes += key.len() + value.len();
         self.update.apply(key, kind, value)
     }
 

@@ -30,6 +30,7 @@ pub(crate) struct VersionCursor {
     has_ranges: bool,
     open: Option<SstableCursor>,
     is_cached_only: bool,
+    omits_values: bool,
 }
 
 impl Version {
@@ -51,6 +52,7 @@ impl Version {
             direction,
             open: None,
             is_cached_only: false,
+            omits_values: false,
         };
         let newest = self.level(0).iter().enumerate();
         let newest = newest
@@ -70,6 +72,14 @@ impl VersionCursor {
     pub(crate) fn cached_only(mut self, is_cached_only: bool) -> Self {
         self.is_cached_only = is_cached_only;
         self
+    }
+
+    /// See [`SstableCursor::omit_values`].
+    pub(crate) fn omit_values(&mut self) {
+        self.omits_values = true;
+        if let Some(cursor) = &mut self.open {
+            cursor.omit_values();
+        }
     }
 
     /// Whether it may hide keys of older sources.
@@ -132,6 +142,9 @@ impl VersionCursor {
         let table = &self.version.level(self.level)[place];
         let cursor = SstableCursor::new(Arc::clone(table.reader()), self.sequence, self.direction);
         self.open = Some(cursor.cached_only(self.is_cached_only));
+        if self.omits_values {
+            self.omit_values();
+        }
         true
     }
 }

@@ -63,12 +63,11 @@ impl Outputs {
             let deleted = self.deleted.split_through(&self.last_key);
             self.cut(deleted)?;
         }
-        let mut writer = match self.current.take() {
-            Some(writer) => writer,
-            None => self.begin()?,
-        };
+        if self.current.is_none() {
+            self.current = Some(self.begin()?);
+        }
+        let writer = self.current.as_mut().expect("a table was begun");
         writer.add(user_key, trailer, value)?;
-        self.current = Some(writer);
         self.last_key.clear();
         self.last_key.extend_from_slice(user_key);
         Ok(())

@@ -6,18 +6,20 @@ use std::time::Duration;
 use kelp_seams::{Clock, Completion, Job, JobHandle, Monotonic, Next, Step, mutant};
 
 use super::install::Install;
-use super::rewrite::Rewrite;
 use super::run::Flush;
 use super::schedule::Schedule;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::event::Event;
+use crate::base::sync::{Mutex, lock};
 use crate::keyspace::Keyspace;
-use crate::keyspace::flush_control::FlushControl;
+use crate::keyspace::flush_control::{FlushControl, Role};
 use crate::keyspace::notices::HandleId;
+use crate::keyspace::update_lock::UpdateGuard;
 use crate::log::wal::Wal;
 use crate::tables::catalog::Catalog;
 use crate::upkeep::parts::Helpers;
+use crate::upkeep::rewrite::frees_short_disk;
 
 /// The first retry delay, long enough for a transient failure to pass.
 const BACK_OFF_MIN: Duration = Duration::from_millis(100);
@@ -60,20 +62,20 @@ impl FlushParts {
 
 /// Flushes and installs, and frees memtables.
 pub(crate) struct FlushJob {
+    role: Role,
     parts: FlushParts,
     control: Arc<FlushControl>,
     work: Work,
-    /// It runs beside the work for other keyspaces.
-    rewrite: Option<Box<Rewrite>>,
+    /// Held for a flush, and dropped after it.
+    update_lock: Option<UpdateGuard>,
     /// The pause after the next failure.
     back_off: Duration,
     /// The log has failed, so no flush can commit any more.
     log_failed: bool,
     /// A flush has failed in this step.
     has_failed: bool,
-    /// Whether a rewrite has just ended. A flush comes before the next one.
-    has_rewritten: bool,
-    schedule: Schedule,
+    /// Shared by both jobs.
+    schedule: Arc<Mutex<Schedule>>,
 }
 
 enum Work {
@@ -90,14 +92,15 @@ impl Job for FlushJob {
         }
         let mut completions = Vec::new();
         let mut next = self.advance(&mut completions);
-        if let Some(rewrite) = self.rewrite.take() {
-            self.rewrite = rewrite.step(&self.parts.catalog, &mut completions);
-            self.has_rewritten = self.rewrite.is_none();
-            next = Next::Again;
+        if !matches!(self.work, Work::Flush(_)) && self.update_lock.take().is_some() {
+            self.control.set_flushing(self.role, false);
         }
         if self.control.reclaimer().free_one() {
             next = Next::Again;
         }
+        // One job must not miss waiters that the other has taken and is about to put back.
+        let schedule = Arc::clone(&self.schedule);
+        let _waking = lock(&schedule);
         // After the work and the freeing, so that this step wakes the waiters that it has served.
         let waiting = self.control.notices().waiters.take();
         if next == Next::Idle && waiting.iter().any(Keyspace::has_flush_waiters) {
@@ -109,18 +112,20 @@ impl Job for FlushJob {
 }
 
 impl FlushJob {
-    pub(crate) fn new(parts: FlushParts, control: Arc<FlushControl>) -> Self {
-        Self {
+    /// The main job and the second one.
+    pub(crate) fn pair(parts: FlushParts, control: &Arc<FlushControl>) -> [Self; 2] {
+        let (schedule, second) = (Arc::default(), parts.without_helpers());
+        [(Role::Main, parts), (Role::Second, second)].map(|(role, parts)| Self {
+            role,
             parts,
-            control,
+            control: Arc::clone(control),
             work: Work::None,
-            rewrite: None,
+            update_lock: None,
             back_off: BACK_OFF_MIN,
             log_failed: false,
             has_failed: false,
-            has_rewritten: false,
-            schedule: Schedule::default(),
-        }
+            schedule: Arc::clone(&schedule),
+        })
     }
 
     /// Takes the callbacks of the waiters that can proceed, and keeps notice of the others.
@@ -165,31 +170,30 @@ impl FlushJob {
                 self.work = Work::BackOff(until);
                 Next::At(until)
             }
-            Work::BackOff(_) | Work::None => self.begin(completions),
+            Work::BackOff(_) | Work::None => self.begin(),
         }
     }
 
-    /// Starts the next install, rewrite or flush.
-    fn begin(&mut self, completions: &mut Vec<Completion>) -> Next {
+    /// Starts the next install or flush.
+    fn begin(&mut self) -> Next {
         if self.begin_install() {
             return Next::Again;
         }
-        // After a failure of the log, a rewrite only gives the error to its callers.
-        let has_turn = !std::mem::take(&mut self.has_rewritten) || self.log_failed;
-        if has_turn && self.begin_rewrite(completions) {
-            return Next::Again;
-        }
-        if self.log_failed {
+        let (mut schedule, is_main) = (lock(&self.schedule), self.role == Role::Main);
+        // Checked under the lock, so that the main job sees the new schedule before it sets a timer.
+        if self.log_failed || !is_main && !self.control.is_flushing(Role::Main) {
             return Next::Idle;
         }
-        self.schedule.update(&self.parts, &self.control);
-        let rewritten = self.rewrite.as_ref().map(|own| own.keyspace().handle_id());
-        let Some(keyspace) = self.schedule.next_ready(rewritten) else {
-            if self.begin_rewrite(completions) {
-                return Next::Again;
-            }
-            return self.schedule.next_due().map_or(Next::Idle, Next::At);
+        schedule.update(&self.parts, &self.control);
+        // On a nearly full disk, a flush plans with all free space.
+        let may_begin =
+            is_main || schedule.ready_count() > 0 && !self.parts.catalog.space().is_scarce();
+        let Some((keyspace, guard)) = may_begin.then(|| schedule.next_ready()).flatten() else {
+            return schedule.next_due().map_or(Next::Idle, Next::At);
         };
+        drop(schedule);
+        self.update_lock = Some(guard);
+        self.control.set_flushing(self.role, true);
         // There is nothing to flush if the keyspace was just cleared, of which a notice follows.
         if let Some(flush) = Flush::begin(&keyspace, &self.parts, &self.control) {
             self.work = Work::Flush(Box::new(flush));
@@ -197,20 +201,10 @@ impl FlushJob {
         Next::Again
     }
 
-    /// Returns whether a rewrite was asked for, even if it has nothing to do.
-    fn begin_rewrite(&mut self, completions: &mut Vec<Completion>) -> bool {
-        if self.rewrite.is_some() {
+    fn begin_install(&mut self) -> bool {
+        if self.role == Role::Second {
             return false;
         }
-        let Some(keyspace) = self.control.notices().rewrites.pop() else {
-            return false;
-        };
-        self.rewrite = Rewrite::begin(keyspace, &self.parts.catalog, completions);
-        self.has_rewritten = true;
-        true
-    }
-
-    fn begin_install(&mut self) -> bool {
         let Some(request) = self.control.take_install() else {
             return false;
         };
@@ -220,7 +214,8 @@ impl FlushJob {
     }
 
     fn flush(&mut self, mut flush: Box<Flush>, completions: &mut Vec<Completion>) -> Next {
-        if flush.is_obsolete() || self.control.is_install_waiting(flush.keyspace()) {
+        let yields = self.role == Role::Main && self.control.is_install_waiting(flush.keyspace());
+        if flush.is_obsolete() || yields {
             // Abandon the flush, as its output would be discarded.
             return Next::Again;
         }
@@ -274,7 +269,10 @@ impl FlushJob {
                 self.control.memtables().measured(long(freed), elapsed);
                 // After the edit: until it is durable, the log has the only copy of these writes.
                 keyspace.release_log();
-                if keyspace.is_logged() {
+                // That takes a sync. In a backlog it is left to the last flush, or to the end of a file.
+                let is_due =
+                    || keyspace.frozen_memtables() == 0 || self.parts.catalog.space().is_scarce();
+                if keyspace.is_logged() && is_due() {
                     self.parts.wal.release_files();
                 }
                 self.free_space_within(&keyspace);
@@ -300,7 +298,7 @@ impl FlushJob {
     fn free_space_within(&self, keyspace: &Keyspace) {
         let sources = keyspace.sources();
         let store = sources.version().store();
-        if store.is_some_and(|store| Rewrite::frees_short_disk(store, &self.parts.catalog)) {
+        if store.is_some_and(|store| frees_short_disk(store, &self.parts.catalog)) {
             keyspace.want_rewrite();
         }
     }

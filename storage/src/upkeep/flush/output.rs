@@ -58,14 +58,12 @@ impl TableOutput {
         trailer: Trailer,
         value: &[u8],
     ) -> Result<(), StorageError> {
-        let mut writer = match self.open.take() {
-            Some(writer) => writer,
-            None => self.begin()?,
-        };
+        if self.open.is_none() {
+            self.open = Some(self.begin()?);
+        }
+        let writer = self.open.as_mut().expect("a table was begun");
         writer.add(key, trailer, value)?;
-        let full = writer.bytes() >= self.table_bytes;
-        self.open = Some(writer);
-        if full {
+        if writer.bytes() >= self.table_bytes {
             let deleted = self.deleted.split_through(key);
             self.finish_table(deleted)?;
         }

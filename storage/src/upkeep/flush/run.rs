@@ -7,7 +7,6 @@ use kelp_seams::{Monotonic, Next};
 use super::FlushParts;
 use super::log_wait::LogWait;
 use super::part::FlushPart;
-use super::store_output::StoreOutput;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
@@ -22,12 +21,13 @@ use crate::tables::row_cache::RowUpdates;
 use crate::tables::stores::{Store, StoreKind};
 use crate::tables::version::Version;
 use crate::upkeep::parts::{Outcome, Parts};
+use crate::upkeep::store_output::StoreOutput;
 
 /// Memtables per flush. Merging writes a hot key only once, but more would prolong a write stall.
 pub(crate) const FLUSH_MEMTABLES_MAX: usize = 4;
 
 /// Key and value bytes per step: a few milliseconds of work.
-pub(super) const STEP_BYTES: usize = 1 << 20;
+pub(crate) const STEP_BYTES: usize = 1 << 20;
 
 /// A running flush of one keyspace's frozen memtables.
 pub(super) struct Flush {
@@ -95,9 +95,17 @@ impl Flush {
     ) -> Option<Self> {
         let sources = keyspace.sources();
         let version = sources.version();
-        let memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
+        let kind = StoreKind::of(version.options().kind());
+        let mut memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
+        if kind == Some(StoreKind::Tree) && MemtableMerge::ascends(&memtables) {
+            // They share no key and hardly a page, so a merge would only free the oldest later.
+            memtables = sources.oldest_frozen(1);
+        }
         let last_sequence = memtables.first()?.published();
-        let merge = MemtableMerge::new(&memtables);
+        let merge = match kind {
+            Some(StoreKind::Hash) => MemtableMerge::unordered(&memtables),
+            Some(StoreKind::Tree) | None => MemtableMerge::new(&memtables),
+        };
         let deleted = merge.deleted();
         let rows = sources.rows();
         let entries = Entries {
@@ -107,9 +115,10 @@ impl Flush {
             deleted,
             merged_bytes: 0,
         };
-        let output = if let Some(kind) = StoreKind::of(version.options().kind()) {
+        let output = if let Some(kind) = kind {
             let base = version.store().cloned();
-            let output = StoreOutput::new(&parts.catalog, kind, base, entries.deleted.clone());
+            let mut output = StoreOutput::new(&parts.catalog, kind, base, entries.deleted.clone());
+            output.track_for(keyspace);
             Output::Store(Box::new((entries, output)), None)
         } else {
             Output::Tables(FlushPart::divide(entries, &memtables, parts), None)
@@ -121,7 +130,7 @@ impl Flush {
             output,
             is_merged: false,
             // The memtables are already frozen, so this covers all submissions before the freeze.
-            log: LogWait::start(&parts.wal, control),
+            log: LogWait::up_to(sources.logged_after(last_sequence), &parts.wal, control),
             memtables,
             begun: parts.clock.monotonic(),
         })
@@ -193,6 +202,7 @@ impl Flush {
         {
             let (entries, output) = &mut **writing;
             let publish = |version: &Arc<_>| self.keyspace.publish_flushed(version, &[]);
+            self.keyspace.note_flush_in_parts(self.last_sequence);
             let last = entries.version.last_sequence();
             if let Some(version) = output.commit(self.id, store, last, publish)? {
                 entries.version = version;

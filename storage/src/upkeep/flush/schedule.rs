@@ -4,6 +4,7 @@
 //! changed and at a fixed number of others, so its cost does not grow with their count.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kelp_seams::Monotonic;
 
@@ -13,6 +14,7 @@ use crate::base::ids::Lsn;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::notices::HandleId;
+use crate::keyspace::update_lock::UpdateGuard;
 use crate::keyspace::{Keyspace, Sources};
 use crate::upkeep::rotation::{REVISITS_MAX, Rotation};
 
@@ -24,6 +26,9 @@ const SHORT_DIVISOR: u32 = 60;
 
 /// The minimum of hidden bytes for an early flush.
 const EARLY_BYTES_MIN: u64 = 4 << 20;
+
+/// The least pause between checks of a memtable that cannot be frozen yet.
+const RECHECK_MIN: Duration = Duration::from_millis(100);
 
 /// Invariant: `by_due` and `by_log` are indexes of `waiting`.
 #[derive(Default)]
@@ -73,11 +78,16 @@ impl Schedule {
         }
     }
 
-    /// The next keyspace in turn that has frozen memtables, and is not `busy`.
-    pub(super) fn next_ready(&mut self, busy: Option<HandleId>) -> Option<Keyspace> {
-        let mut in_turn = (0..2).filter_map(|_| self.flushes.next(&self.ready));
-        let id = in_turn.find(|id| Some(*id) != busy)?;
-        self.ready.get(&id).cloned()
+    pub(super) fn ready_count(&self) -> usize {
+        self.ready.len()
+    }
+
+    /// Locks the next keyspace in turn that has frozen memtables and can be flushed now.
+    pub(super) fn next_ready(&mut self) -> Option<(Keyspace, UpdateGuard)> {
+        (0..self.ready.len()).find_map(|_| {
+            let keyspace = self.ready.get(&self.flushes.next(&self.ready)?)?;
+            Some((keyspace.clone(), keyspace.try_lock_updates()?))
+        })
     }
 
     /// When the next active memtable is due.
@@ -129,7 +139,12 @@ impl Schedule {
             keyspace: keyspace.clone(),
             start,
             since,
-            due,
+            // The end of the queued flush sends a notice. A time in the past would make a job spin.
+            due: if is_due {
+                now + parts.interval.max(RECHECK_MIN)
+            } else {
+                due
+            },
             logged_from,
         });
     }

@@ -302,7 +302,7 @@ fn old_versions_do_not_raise_the_demand_that_caching_a_flush_needs() {
     fixture.put_one("read", "value");
     fixture.settle();
     assert!(fixture.view().get(b"read").unwrap().is_some());
-    for _ in 0..30 {
+    for _ in 0..60 {
         fixture.put_one("hot", "value");
     }
     assert!(fixture.metrics().memtable_bytes > 4_096);

@@ -1,5 +1,7 @@
 use std::path::Path;
 
+use bytes::Bytes;
+
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;

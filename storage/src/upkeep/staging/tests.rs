@@ -52,7 +52,7 @@ fn ship(pinned: &PinnedVersion, staging: &mut Staging, piece: usize) -> Result<(
 }
 
 fn shipped(pinned: &PinnedVersion, catalog: &Arc<Catalog>) -> StagedVersion {
-    let mut staging = Staging::new(catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     ship(pinned, &mut staging, 100).unwrap();
     staging.finish().unwrap()
 }
@@ -169,7 +169,7 @@ fn a_pinned_state_can_be_read_to_its_end_while_it_is_held() {
 fn pieces_come_in_order_and_within_their_file() {
     let (_ship, pinned) = shipper();
     let (_shelf, catalog) = receiver();
-    let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(&catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     let whole = pinned.read(1, 0, usize::MAX).unwrap();
     let too_long = [&whole[..], b"x"].concat();
     staging.write(1, 0, &whole[..10]).unwrap();
@@ -195,7 +195,7 @@ fn an_incomplete_state_is_refused_and_removed() {
     let (_ship, pinned) = shipper();
     let (fixture, catalog) = receiver();
     let before = fixture.files();
-    let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(&catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     let first = pinned.read(0, 0, 10).unwrap();
     staging.write(0, 0, &first).unwrap();
     let refused = staging.finish();
@@ -208,7 +208,7 @@ fn wrong_bytes_are_detected_and_abort_the_staging() {
     let (_ship, pinned) = shipper();
     let (fixture, catalog) = receiver();
     let before = fixture.files();
-    let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(&catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     let mut bytes = pinned.read(0, 0, usize::MAX).unwrap().to_vec();
     bytes[7] ^= 1;
     let refused = staging.write(0, 0, &bytes);
@@ -223,7 +223,7 @@ fn a_staging_that_is_dropped_leaves_no_files() {
     let (_ship, pinned) = shipper();
     let (fixture, catalog) = receiver();
     let before = fixture.files();
-    let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(&catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     ship(&pinned, &mut staging, 100).unwrap();
     drop(staging);
     assert_eq!(fixture.files(), before);
@@ -235,7 +235,7 @@ fn a_staging_that_is_dropped_leaves_no_files() {
 fn a_staging_that_a_crash_interrupts_leaves_no_files_after_the_next_open() {
     let (_ship, pinned) = shipper();
     let (fixture, catalog) = receiver();
-    let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(&catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     let piece = pinned.read(1, 0, 10).unwrap();
     staging.write(1, 0, &piece).unwrap();
     let whole = shipped(&pinned, &catalog);
@@ -255,7 +255,7 @@ fn a_failed_write_may_be_tried_again_and_a_failed_sync_may_not() {
     let faults = FaultFs::over(disk.clone());
     let fixture = Fixture::over(disk, Arc::new(faults.clone()) as Arc<dyn Vfs>);
     let catalog = fixture.open().unwrap();
-    let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
+    let mut staging = Staging::new(&catalog, KeyspaceKind::Lsm, &pinned.description()).unwrap();
     let piece = pinned.read(0, 0, 10).unwrap();
     let short = Fault::ShortWrite {
         bytes: 3,
@@ -294,9 +294,9 @@ fn a_staged_state_can_be_read_before_it_is_installed() {
 #[test]
 fn a_description_that_is_too_long_is_refused_unread() {
     let (_shelf, catalog) = receiver();
-    let refused = Staging::new(&catalog, &vec![0; (16 << 20) + 1]);
+    let refused = Staging::new(&catalog, KeyspaceKind::Lsm, &vec![0; (16 << 20) + 1]);
     assert!(matches!(refused, Err(StorageError::TooLarge { .. })));
-    let refused = Staging::new(&catalog, b"nothing");
+    let refused = Staging::new(&catalog, KeyspaceKind::Lsm, b"nothing");
     assert!(matches!(refused, Err(StorageError::BadDescription { .. })));
     assert_ne!(DATABASE, OTHER);
     assert!(catalog.directory() == directory());

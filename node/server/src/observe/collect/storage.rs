@@ -70,11 +70,11 @@ fn sync_duration(metrics: &StorageMetrics) -> Samples {
 
 fn memtables(metrics: &StorageMetrics) -> [Samples; 8] {
     let single = Samples::single;
-    let frozen = metrics.frozen_memtables;
     let mut memtables = Samples::new(metrics::MEMTABLES);
-    let active = metrics.memtables.saturating_sub(frozen);
+    let active = metrics.memtables.saturating_sub(metrics.frozen_memtables);
     memtables.add(&["active"], count(active));
-    memtables.add(&["frozen"], count(frozen));
+    // Alerts compare this with the number at which writes stall.
+    memtables.add(&["frozen"], count(metrics.frozen_weight));
     [
         single(metrics::MEMTABLE_BYTES, count(metrics.memtable_bytes)),
         single(metrics::MEMTABLE_ENTRIES, count(metrics.memtable_entries)),

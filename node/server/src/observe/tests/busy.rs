@@ -55,6 +55,7 @@ fn storage() -> StorageMetrics {
     metrics.disk_full = true;
     metrics.memtables = 3;
     metrics.frozen_memtables = 2;
+    metrics.frozen_weight = 4;
     metrics.memtable_rebuilds = 48;
     metrics.flushes = 11;
     metrics.flush_bytes = 12;

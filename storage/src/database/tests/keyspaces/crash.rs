@@ -7,7 +7,7 @@ use crate::base::durability::Durability;
 use crate::crash_driver::Crashes;
 
 /// Keyspace `a` has durable keys up to this one, in tables and in the log.
-const DURABLE_END: u32 = 45;
+const DURABLE_END: u32 = 75;
 
 /// The key that is written to `a` and `b` before the removal, without a sync.
 const BEFORE: u32 = DURABLE_END;

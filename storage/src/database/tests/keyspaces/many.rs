@@ -29,7 +29,7 @@ fn all_memtables_together_stay_within_the_budget() {
     };
     let site = Site::with(MemFs::new(), options);
     let keyspaces = create(&site.database, 60);
-    let write = |keyspace: &Keyspace| keyspace.write_with(puts(0..25), NO_STALL);
+    let write = |keyspace: &Keyspace| keyspace.write_with(puts(0..40), NO_STALL);
     let count = keyspaces
         .iter()
         .take_while(|one| write(one).is_ok())
@@ -40,14 +40,14 @@ fn all_memtables_together_stay_within_the_budget() {
     assert!(matches!(write(stalled), Err(StorageError::Stalled)));
     assert!(!stalled.has_room() && !site.database.admission_open());
     assert_eq!(site.database.metrics().stalls, 1);
-    site.blocking(|| stalled.write(puts(0..25))).unwrap();
+    site.blocking(|| stalled.write(puts(0..40))).unwrap();
     for keyspace in rest {
         site.run();
         assert!(site.database.metrics().memtable_bytes < BUDGET_BYTES / 2);
         write(keyspace).unwrap();
     }
     for keyspace in create(&site.restarted().database, 60) {
-        assert!(keys(&keyspace).into_iter().eq(0..25));
+        assert!(keys(&keyspace).into_iter().eq(0..40));
     }
 }
 
@@ -56,7 +56,7 @@ fn the_budget_flushes_the_largest_memtable_first() {
     let site = Site::new();
     let keyspaces = create(&site.database, 11);
     for (place, keyspace) in keyspaces.iter().enumerate() {
-        let count = if place == 5 { 25 } else { 1 };
+        let count = if place == 5 { 40 } else { 1 };
         keyspace.write(puts(0..count)).unwrap();
         site.run();
     }

@@ -7,7 +7,7 @@ use crate::disk::vfs::{Hook, HookedFs, VfsFile};
 
 /// Counts the bytes that are read.
 #[derive(Default)]
-struct Reads(AtomicUsize);
+pub(super) struct Reads(pub(super) AtomicUsize);
 
 impl Hook for Reads {
     fn read_at(&self, file: &dyn VfsFile, out: &mut [u8], offset: u64) -> std::io::Result<usize> {

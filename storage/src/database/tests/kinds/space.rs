@@ -183,6 +183,23 @@ fn a_tree_on_a_nearly_full_disk_is_flushed_in_parts_that_survive_crashes() {
 }
 
 #[test]
+fn a_tree_is_not_backed_up_between_the_parts_of_a_flush_also_after_a_kill() {
+    let mut fixture = nearly_full();
+    fixture.change((0..1_000).step_by(5), |_| None);
+    fixture.keyspace.flush();
+    while fixture.pin().view().get(&key(0)).unwrap().is_some() {
+        assert!(fixture.stage.executor.step_one());
+    }
+    let reopened = Modelled::on(fixture.disk.kill_clone(), KeyspaceKind::Tree, options());
+    for fixture in [fixture, reopened] {
+        let refused = fixture.pin().try_description();
+        assert!(matches!(refused, Err(StorageError::Stalled)));
+        fixture.flush();
+        fixture.pin().try_description().unwrap();
+    }
+}
+
+#[test]
 fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
     for kind in KINDS {
         let mut fixture = Modelled::new(kind);
@@ -260,10 +277,7 @@ fn a_rewrite_that_would_fit_does_not_take_the_disk_space_of_the_log() {
     for kind in KINDS {
         let fixture = large(MemFs::with_capacity(48 << 20), kind, options());
         let before = fixture.stores();
-        let outcome = fixture.keyspace.request_compaction();
-        while fixture.stores().len() < 2 {
-            fixture.stage.executor.step_one();
-        }
+        let outcome = fixture.begin_rewrite();
         // The rest of the copy would fit.
         let other = fill_disk(&fixture.disk, 2_300 << 10);
         fixture.stage.idle();
@@ -330,24 +344,21 @@ fn a_store_without_space_for_a_copy_shrinks_in_place_and_survives_crashes() {
 }
 
 #[test]
-fn other_keyspaces_are_flushed_during_a_rewrite() {
+fn all_keyspaces_are_flushed_during_a_rewrite() {
     for kind in KINDS {
         let mut fixture = Modelled::new(kind);
         fixture.change(0..400, |_| Some(vec![1; 50_000].into()));
         fixture.flush();
         let other = fixture.database.keyspace("other").unwrap();
-        let outcome = fixture.keyspace.request_compaction();
-        while fixture.stores().len() < 2 {
-            fixture.stage.executor.step_one();
-        }
+        let outcome = fixture.begin_rewrite();
         for keyspace in [&fixture.keyspace, &other] {
             keyspace.insert(key(0), vec![1; 50_000]).unwrap();
             keyspace.flush();
         }
-        while other.memtable_usage().entries > 0 {
-            fixture.stage.executor.step_one();
+        while other.memtable_usage().entries + fixture.memtable_usage().entries > 0 {
+            assert!(fixture.stage.executor.step_one());
         }
-        assert!(outcome.try_recv().is_err() && fixture.frozen_memtables() == 1);
+        assert!(outcome.try_recv().is_err());
         fixture.flush();
         outcome.try_recv().unwrap().unwrap();
         fixture.check();

@@ -1,17 +1,24 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::entries::batch::WriteBatch;
 
 fn bytes(length_max: usize) -> impl Strategy<Value = Bytes> {
     prop::collection::vec(any::<u8>(), 0..length_max).prop_map(Bytes::from)
 }
 
 fn batch() -> impl Strategy<Value = WriteBatch> {
-    let operation = (bytes(200), prop::option::of(bytes(300)));
+    let operation = (
+        bytes(200),
+        prop::option::of(bytes(300)),
+        prop::bool::weighted(0.7),
+    );
     prop::collection::vec(operation, 1..12).prop_map(|operations| {
         let mut batch = WriteBatch::new();
-        for (key, value) in operations {
+        for (key, value, is_copied) in operations {
             match value {
+                Some(value) if is_copied => batch.insert(key, value),
+                None if is_copied => batch.remove(key),
                 Some(value) => batch.put(key, value),
                 None => batch.delete(key),
             }
@@ -30,11 +37,11 @@ fn place() -> impl Strategy<Value = BatchPlace> {
 proptest! {
     #[test]
     fn batches_survive_encoding(parts in prop::collection::vec((place(), batch()), 1..5)) {
-        let encoded = EncodedBatch::new(parts.iter().map(|(_, batch)| batch));
-        let capacity = encoded.bytes.capacity();
-        let (bytes, check) = encoded.place(parts.iter().map(|(place, _)| *place));
-        prop_assert_eq!(check, crc32fast::hash(&bytes));
-        prop_assert_eq!(bytes.capacity(), capacity, "nothing is moved under the lock");
+        let placed = parts.iter().map(|(place, operations)| BatchPart { place: *place, operations });
+        let (placed, mut bytes) = (placed.collect::<Vec<_>>(), Vec::new());
+        encode(&placed, &mut bytes);
+        prop_assert_eq!(bytes.len(), encoded_bytes(&placed));
+        prop_assert_eq!(&bytes, &encode_large(&placed).concat());
         let expected = parts.into_iter().map(|(place, batch)| (place, batch.into_operations()));
         let expected = DecodedBatch { parts: expected.collect() };
         prop_assert_eq!(DecodedBatch::decode(&bytes), Some(expected));
@@ -64,8 +71,10 @@ fn pieces_are_put_together_again() {
     let batch: Vec<u8> = (0..40_u32 << 20)
         .map(|number| number.to_le_bytes()[1])
         .collect();
-    let records: Vec<_> = pieces(&batch)
-        .map(|(prefix, piece)| [prefix.as_slice(), piece].concat())
+    let segments = batch.chunks(7 << 20).map(Bytes::copy_from_slice).collect();
+    let records: Vec<_> = records(segments)
+        .iter()
+        .map(|piece| piece.concat())
         .collect();
     assert_eq!(records.len(), 3);
     assert!(

@@ -25,7 +25,7 @@ pub(super) struct ActiveFile {
     /// The length of its durable part.
     pub(super) synced: u64,
     /// The end of what is written, which may be beyond the group that a sync is for.
-    tail: FileTail,
+    pub(super) tail: FileTail,
     /// The end of the part that was prepared for syncs.
     zeroed: u64,
     /// The offset of the witness frame, if that is the only proof of the last sync.
@@ -57,6 +57,11 @@ impl ActiveFile {
         }
     }
 
+    /// Whether a witness frame lies ahead, which must not be overwritten without a replacement.
+    pub(super) fn has_witness(&self) -> bool {
+        self.witness_at.is_some()
+    }
+
     /// Writes the frames of `group`; see [`Group::encode_frames`] for `is_early`.
     pub(super) fn write(
         &mut self,
@@ -73,11 +78,13 @@ impl ActiveFile {
             self.file.write_at(header, 0)?;
         }
         // Syncing memory-mapped writes costs several times as much.
-        if group.sync {
-            self.file.write_at(&group.bytes, group.offset)?;
-        } else {
-            self.file.write_small(&group.bytes, group.offset)?;
-        }
+        group.bytes.write_with(group.offset, |bytes, offset| {
+            if group.sync {
+                self.file.write_at(bytes, offset)
+            } else {
+                self.file.write_small(bytes, offset)
+            }
+        })?;
         self.tail = group.tail;
         if group.last_frame_offset() >= witness_offset(self.synced) {
             // The last frame now serves as a permanent witness.

@@ -96,7 +96,8 @@ impl Writer {
         if let Some(header) = &group.new_header {
             file.write_at(header, 0)?;
         }
-        file.write_at(&group.bytes, group.offset)?;
+        let write = |bytes: &[u8], offset| file.write_at(bytes, offset);
+        group.bytes.write_with(group.offset, write)?;
         self.wal.files.set_written(group.end_lsn());
         file.sync_all()?;
         // After a clean close, this detects even the loss of the whole newest file.

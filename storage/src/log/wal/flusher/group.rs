@@ -4,6 +4,7 @@ use crate::base::codec::{long, short};
 use crate::base::ids::Lsn;
 use crate::disk::file_number::FileNumber;
 use crate::disk::salt::Salt;
+use crate::log::wal::buffer::WriteBuffer;
 use crate::log::wal::format::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FrameHeader, FrameKind};
 use crate::log::wal::record::StoredVote;
 use crate::log::{Durable, LogNumber};
@@ -16,7 +17,7 @@ pub(crate) struct Group {
     pub(crate) tail: FileTail,
     /// How many of its bytes were submitted, not added by the log itself.
     pub(crate) waiting_bytes: usize,
-    pub(crate) bytes: Vec<u8>,
+    pub(crate) bytes: WriteBuffer,
     pub(crate) frames: Vec<FrameMark>,
     pub(crate) callbacks: Vec<Durable>,
     pub(crate) sync: bool,
@@ -33,6 +34,35 @@ pub(crate) struct Group {
 }
 
 impl Group {
+    /// The group of an encoded `frame` with one record, which follows `tail` at position `start`.
+    #[cold]
+    pub(crate) fn of_frame(file: FileNumber, tail: FileTail, start: Lsn, frame: &[u8]) -> Self {
+        let mark = FrameMark {
+            position: 0,
+            own_position: 0,
+            kind: FrameKind::Data,
+            body_bytes: frame.len() - FRAME_HEADER_BYTES,
+            record_count: 1,
+            first_sequence: tail.next_sequence,
+        };
+        Self {
+            file,
+            offset: tail.offset,
+            file_lsn: start.0 - tail.offset,
+            tail: tail.after_frame(frame),
+            waiting_bytes: 0,
+            bytes: WriteBuffer::reusing(frame.to_vec()),
+            frames: vec![mark],
+            callbacks: Vec::new(),
+            sync: false,
+            votes: None,
+            live_from: Lsn::default(),
+            next_file: None,
+            new_header: None,
+            ends_early: false,
+        }
+    }
+
     /// Fills in the frame headers. `synced_upto` is the length of the file's durable part, and
     /// `is_early` says that the file before may not be durable yet.
     pub(crate) fn encode_frames(&mut self, synced_upto: u64, is_early: bool) {
@@ -47,7 +77,7 @@ impl Group {
             };
             let offset = self.offset + long(mark.position);
             let encoded = header.encode(self.tail.salt, offset);
-            self.bytes[mark.position..mark.position + FRAME_HEADER_BYTES].copy_from_slice(&encoded);
+            self.bytes.own[mark.own_position..][..FRAME_HEADER_BYTES].copy_from_slice(&encoded);
         }
     }
 
@@ -85,6 +115,16 @@ pub(crate) struct FileTail {
 }
 
 impl FileTail {
+    /// The end after a further `frame` with one record.
+    #[inline]
+    pub(crate) fn after_frame(self, frame: &[u8]) -> Self {
+        Self {
+            offset: self.offset + long(frame.len()),
+            next_sequence: self.next_sequence + 1,
+            ..self
+        }
+    }
+
     /// An empty frame to write at `offset`, after the end. A part of the file is synced, and so all
     /// of the file before.
     pub(crate) fn witness(&self, offset: u64, synced_upto: u64) -> [u8; FRAME_HEADER_BYTES] {
@@ -105,6 +145,8 @@ impl FileTail {
 pub(crate) struct FrameMark {
     /// Where its header starts in the buffer.
     pub(crate) position: usize,
+    /// The same without the buffer's attached bytes.
+    pub(crate) own_position: usize,
     pub(crate) kind: FrameKind,
     pub(crate) body_bytes: usize,
     pub(crate) record_count: u32,

@@ -14,9 +14,12 @@ use std::time::Duration;
 use kelp_seams::{Clock, Completion, Job, Next, Step};
 
 use super::{Outcome, WaitsFor, Writer};
+use crate::base::ids::Lsn;
 use crate::base::sync::{Mutex, MutexGuard, TryLockError, lock};
+use crate::entries::batch::Operations;
 use crate::log::hard_state::HardState;
 use crate::log::wal::Wal;
+use crate::log::wal::batch_record::BatchPart;
 
 /// How long to wait for space or a descriptor before the same write is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -51,6 +54,30 @@ impl SharedWriter {
             turn: Mutex::new(()),
             writer: Mutex::new(writer),
         }
+    }
+
+    /// A [direct](super::direct) write of `part`. `publish` gets the start of its record, before it
+    /// is written. Returns the end, or `None` if nothing was done. A wait for that end finds a failure.
+    #[inline]
+    pub(in crate::log::wal) fn try_write_direct(
+        &self,
+        part: &BatchPart<'_, impl Operations>,
+        publish: impl FnOnce(Lsn),
+    ) -> Option<Lsn> {
+        let mut writer = try_lock(&self.writer)?;
+        let reserved = writer.reserve(part);
+        let written = reserved.map_or(Ok(()), |reserved| {
+            publish(reserved.record().0);
+            writer.write_reserved(reserved)
+        });
+        if let Err(outcome) = written {
+            let _ = self.release(writer, Some(*outcome));
+            self.wal.moved();
+        } else {
+            drop(writer);
+            self.wal.wrote();
+        }
+        reserved.map(|reserved| reserved.record().1)
     }
 
     /// Writes the queued records on this thread. Syncs and callbacks are left to the job.

@@ -69,7 +69,12 @@ proptest! {
     ) {
         let parts = [first.as_slice(), second.as_slice()];
         let mut body = vec![0; 16];
-        push_record(&mut body, parts, record_check(parts), salt(3), offset + 16);
+        let (mut buffer, payload) = (WriteBuffer::default(), parts.concat());
+        push_record(&mut buffer, payload.len(), salt(3), offset + 16, |buffer| {
+            buffer.own.extend_from_slice(&payload);
+            record_check(parts)
+        });
+        body.extend(buffer.own);
         prop_assert_eq!(body.len() % ALIGNMENT, 0);
         let found = record_at(&body, 16, salt(3), offset).map(<[u8]>::to_vec);
         prop_assert_eq!(found, Some(parts.concat()));

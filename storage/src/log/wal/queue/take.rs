@@ -2,7 +2,7 @@
 
 use kelp_seams::mutant;
 
-use super::{FileEnd, Queue};
+use super::{FileEnd, Queue, WriteBuffer};
 use crate::base::codec::long;
 use crate::log::wal::files::{FIRST_FILE_BYTES, WalFiles};
 use crate::log::wal::flusher::group::{FileTail, Group};
@@ -103,7 +103,10 @@ impl Queue {
                 has_predecessor: self.predecessor.is_some(),
             },
             waiting_bytes,
-            bytes: std::mem::replace(&mut self.bytes, std::mem::take(&mut self.spare)),
+            bytes: std::mem::replace(
+                &mut self.bytes,
+                WriteBuffer::reusing(std::mem::take(&mut self.spare)),
+            ),
             frames: std::mem::take(&mut self.frames),
             callbacks: Vec::new(),
             sync: false,

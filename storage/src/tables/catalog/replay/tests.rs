@@ -1,6 +1,7 @@
 //! Edits that cannot follow the ones before them.
 
 use super::*;
+use crate::tables::catalog::KeyspaceOptions;
 use crate::tables::manifest::tests::{
     self as records, id, last_sequence, next_number, remove_table,
 };

@@ -7,18 +7,16 @@ use crate::disk::vfs::MemFs;
 #[test]
 fn a_keyspace_is_made_once_and_keeps_its_options() {
     let (fixture, catalog) = Fixture::opened();
-    let options = KeyspaceOptions {
+    let options = StoredOptions {
         block_bytes: 16_384,
-        ..KeyspaceOptions::unlogged()
+        ..StoredOptions::unlogged()
     };
     let made = catalog.keyspace("logs", options).unwrap();
     let other = state(&catalog);
     assert_ne!(made.id(), other.id());
     drop(catalog);
     let catalog = fixture.open().unwrap();
-    let found = catalog
-        .keyspace("logs", KeyspaceOptions::unlogged())
-        .unwrap();
+    let found = catalog.keyspace("logs", StoredOptions::unlogged()).unwrap();
     assert_eq!((found.id(), found.options()), (made.id(), options));
     let name = "x".repeat(1025);
     let refused = catalog.keyspace(&name, options);

@@ -80,7 +80,12 @@ impl Workload {
     fn replace(&mut self) {
         let old = state(&self.catalog);
         let pinned = PinnedVersion::new(Arc::clone(&old));
-        let mut staging = Staging::new(&self.catalog, &pinned.description()).unwrap();
+        let mut staging = Staging::new(
+            &self.catalog,
+            crate::KeyspaceKind::Lsm,
+            &pinned.description(),
+        )
+        .unwrap();
         for index in 0..pinned.file_count() {
             let bytes = pinned.read(index, 0, usize::MAX).unwrap();
             staging.write(index, 0, &bytes).unwrap();

@@ -176,7 +176,7 @@ fn an_edit_that_finds_no_space_may_be_tried_again() {
     let catalog = fixture.open().unwrap();
     faults.fail_times(FaultOperation::Write, "*", 3, ENOSPC);
     for _ in 0..3 {
-        let refused = catalog.keyspace("state", KeyspaceOptions::unlogged());
+        let refused = catalog.keyspace("state", StoredOptions::unlogged());
         assert!(matches!(refused, Err(StorageError::Io(_))));
     }
     let made = state(&catalog).id();

@@ -92,7 +92,7 @@ pub(crate) fn write_changes(
     sequence: u64,
 ) -> TableMeta {
     let (vfs, birth) = (&**catalog.vfs(), catalog.birth(catalog.next_number()));
-    let options = KeyspaceOptions::unlogged().table(0, SstableFormat::default());
+    let options = StoredOptions::unlogged().table(0, SstableFormat::default());
     let mut writer = SstableWriter::create(vfs, directory(), birth, options).unwrap();
     for (key, value) in changes {
         let kind = value.as_ref().map_or(Kind::Delete, |_| Kind::Put);
@@ -120,7 +120,7 @@ pub(crate) fn shape(version: &Version) -> Shape {
 
 pub(crate) fn state(catalog: &Catalog) -> Arc<Version> {
     catalog
-        .keyspace("state", KeyspaceOptions::unlogged())
+        .keyspace("state", StoredOptions::unlogged())
         .unwrap()
 }
 

@@ -9,7 +9,7 @@ use crate::tables::version::Levels;
 #[test]
 fn a_drop_makes_space_for_a_keyspace_beyond_the_limit() {
     let catalog = Fixture::new(MemFs::new()).open().unwrap();
-    let options = KeyspaceOptions::default();
+    let options = KeyspaceOptions::default().stored();
     // In memory only, which saves a sync for each.
     for number in 1..KEYSPACES_MAX {
         let mut inner = catalog.lock();
@@ -30,7 +30,7 @@ fn a_drop_makes_space_for_a_keyspace_beyond_the_limit() {
 fn the_last_keyspace_id_leaves_a_manifest_that_opens() {
     let (fixture, catalog) = Fixture::opened();
     catalog.lock().next_keyspace = KeyspaceId::LAST;
-    let options = KeyspaceOptions::default();
+    let options = KeyspaceOptions::default().stored();
     let last = catalog.keyspace("last", options).unwrap();
     let cleared = catalog.clear_keyspace(last.id(), SequenceNumber::ZERO, |_| ());
     assert!(matches!(cleared, Err(StorageError::TooLarge { .. })));

@@ -7,7 +7,7 @@ use super::super::{current, edit};
 use super::*;
 use crate::base::codec::{push_field, push_varint};
 use crate::disk::identity::DatabaseId;
-use crate::tables::catalog::CompactionStyle;
+use crate::tables::catalog::{CompactionStyle, StoredOptions};
 use crate::tables::stores::expiry::ExpirySummary;
 use crate::tables::stores::{Root, StoreKind, StoreMeta};
 use crate::tables::version::LEVELS;
@@ -88,8 +88,11 @@ prop_compose! {
             Just(KeyspaceOptions::tree().filter_bits_per_key),
             Just(KeyspaceOptions::hash().filter_bits_per_key),
         ],
-    ) -> KeyspaceOptions {
-        KeyspaceOptions { is_logged, compaction, block_bytes, compressed, filter_bits_per_key }
+    ) -> StoredOptions {
+        let given =
+            KeyspaceOptions { is_logged, compaction, block_bytes, compressed, filter_bits_per_key };
+        assert_eq!(given.stored().for_caller(), given);
+        given.stored()
     }
 }
 
@@ -166,13 +169,13 @@ fn the_length_of_a_record_is_bounded_by_what_is_left() {
 
 #[test]
 fn options_of_another_version_are_refused() {
-    let options = KeyspaceOptions::unlogged();
+    let options = StoredOptions::unlogged();
     let bytes = options.encode();
-    assert_eq!(KeyspaceOptions::decode(&bytes), Some(options));
+    assert_eq!(StoredOptions::decode(&bytes), Some(options));
     let mut newer = bytes.clone();
     newer[0] = 1;
-    assert_eq!(KeyspaceOptions::decode(&newer), None);
+    assert_eq!(StoredOptions::decode(&newer), None);
     let longer = [bytes.as_slice(), &[0]].concat();
-    assert_eq!(KeyspaceOptions::decode(&longer), None);
-    assert_eq!(KeyspaceOptions::decode(&bytes[1..]), None);
+    assert_eq!(StoredOptions::decode(&longer), None);
+    assert_eq!(StoredOptions::decode(&bytes[1..]), None);
 }

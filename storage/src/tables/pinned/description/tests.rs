@@ -7,11 +7,14 @@ use proptest::prelude::*;
 use super::*;
 use crate::disk::file_number::FileNumber;
 use crate::golden;
+use crate::tables::catalog::KeyspaceOptions;
 use crate::tables::manifest::tests::table;
+use crate::tables::stores::Root;
+use crate::tables::stores::expiry::ExpirySummary;
 
 fn description() -> Description {
     Description {
-        options: KeyspaceOptions::unlogged(),
+        options: StoredOptions::unlogged(),
         last_sequence: SequenceNumber::new(50),
         tables: vec![
             (0, table(9, b"a", b"z")),
@@ -20,6 +23,7 @@ fn description() -> Description {
             (3, table(5, b"e", b"e")),
             (6, table(2, b"", b"zz")),
         ],
+        store: None,
     }
 }
 
@@ -34,6 +38,42 @@ fn the_golden_description_is_written_and_read() {
     golden::check("description.bin", &description().encode());
     let bytes = golden::load("description.bin");
     assert_eq!(Description::decode(&bytes), Ok(description()));
+}
+
+#[test]
+fn the_golden_description_of_a_store_is_written_and_read_only_for_its_kind() {
+    let root = Root {
+        generation: 3,
+        entries: 5,
+        detail: "detail".into(),
+        ..Root::EMPTY
+    };
+    let meta = StoreMeta {
+        kind: StoreKind::Tree,
+        birth: table(9, b"a", b"z").birth,
+        root,
+        expiry: ExpirySummary::default(),
+    };
+    let mut described = Description {
+        options: KeyspaceOptions::tree().stored(),
+        tables: Vec::new(),
+        store: Some(DescribedStore { meta, hash: 77 }),
+        ..description()
+    };
+    golden::check("description_store.bin", &described.encode());
+    let bytes = golden::load("description_store.bin");
+    assert_eq!(Description::decode(&bytes).as_ref(), Ok(&described));
+    for other in [KeyspaceOptions::hash(), KeyspaceOptions::default()] {
+        described.options = other.stored();
+        Description::decode(&described.encode()).unwrap_err();
+    }
+    refused(|described| described.options = KeyspaceOptions::tree().stored());
+    // Release 0.2.0 describes any tree as version 1 without files. It must not restore as empty.
+    (described.options, described.store) = (KeyspaceOptions::tree().stored(), None);
+    let mut bytes = described.encode();
+    bytes[4] = 1;
+    bytes.truncate(bytes.len() - 4);
+    Description::decode(&seal(bytes)).unwrap_err();
 }
 
 #[test]
@@ -72,7 +112,7 @@ fn what_cannot_be_a_version_is_refused() {
 #[test]
 fn a_count_of_files_is_bounded_before_any_is_read() {
     let mut bytes = description().encode();
-    let options = KeyspaceOptions::unlogged().encode().len();
+    let options = StoredOptions::unlogged().encode().len();
     let count = 4 + 2 + 4 + options + 8;
     bytes[count..count + 4].copy_from_slice(&u32::MAX.to_le_bytes());
     bytes.truncate(bytes.len() - 4);

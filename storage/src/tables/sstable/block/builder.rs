@@ -1,5 +1,6 @@
 //! Puts entries into a block.
 
+use super::super::filter;
 use super::hash_index::HashIndexBuilder;
 use super::{
     FLAG_HASHED, FLAG_WIDE, NARROW_BYTES_MAX, RESTART_COUNT_BITS, RESTART_ENTRIES, shared_bytes,
@@ -15,7 +16,7 @@ const ENTRY_HEADER_BYTES_MAX: usize = 4 * 10 + 1;
 pub(in super::super) struct BlockBuilder {
     bytes: Vec<u8>,
     restarts: Vec<u32>,
-    /// The user key of the last entry.
+    /// The user key of the last call of `add`.
     key: Vec<u8>,
     entry_count: usize,
     /// `None` for a block without a hash index.
@@ -48,28 +49,50 @@ impl BlockBuilder {
 
     /// Appends an entry, which sorts after all before it.
     pub(in super::super) fn add(&mut self, user_key: &[u8], trailer: Trailer, value: &[u8]) {
-        let shared = if self.entry_count.is_multiple_of(RESTART_ENTRIES) {
-            self.restarts.push(short(self.bytes.len()));
-            0
-        } else {
-            shared_bytes(&self.key, user_key)
-        };
-        if let Some(hashes) = &mut self.hashes
-            && (self.entry_count == 0 || self.key != user_key)
-        {
-            hashes.add(user_key, self.restarts.len() - 1);
+        if self.hashes.is_some() && (self.entry_count == 0 || self.key != user_key) {
+            self.note_key(filter::hash(user_key));
         }
-        let suffix = &user_key[shared..];
-        push_varint(&mut self.bytes, long(shared));
-        push_varint(&mut self.bytes, long(suffix.len()));
-        push_varint(&mut self.bytes, long(value.len()));
-        self.bytes.push(trailer.kind() as u8);
-        push_varint(&mut self.bytes, trailer.sequence().get());
-        self.bytes.extend_from_slice(suffix);
+        self.add_sharing(shared_bytes(&self.key, user_key), user_key, trailer, value);
+        user_key.clone_into(&mut self.key);
+    }
+
+    /// Notes that the next entry is the first in this block of the key with `hash`.
+    #[inline]
+    pub(in super::super) fn note_key(&mut self, hash: u64) {
+        if let Some(hashes) = &mut self.hashes {
+            hashes.add(hash, self.entry_count / RESTART_ENTRIES);
+        }
+    }
+
+    /// Instead of `add`, for a caller that notes the keys, and knows the prefix that is `shared` with
+    /// the last one.
+    #[inline]
+    pub(in super::super) fn add_sharing(
+        &mut self,
+        mut shared: usize,
+        user_key: &[u8],
+        trailer: Trailer,
+        value: &[u8],
+    ) {
+        if self.entry_count.is_multiple_of(RESTART_ENTRIES) {
+            self.restarts.push(short(self.bytes.len()));
+            shared = 0;
+        }
+        push_head(&mut self.bytes, shared, user_key, trailer, value.len());
         self.bytes.extend_from_slice(value);
-        self.key.truncate(shared);
-        self.key.extend_from_slice(suffix);
         self.entry_count += 1;
+    }
+
+    /// The bytes before and after the long `value` in a block that has only this entry.
+    pub(in super::super) fn around(
+        user_key: &[u8],
+        trailer: Trailer,
+        value: &[u8],
+    ) -> (Vec<u8>, Vec<u8>) {
+        let mut head = Vec::new();
+        push_head(&mut head, 0, user_key, trailer, value.len());
+        let (restart, tail) = (0, 1 | FLAG_WIDE);
+        (head, [restart, tail].map(u32::to_le_bytes).concat())
     }
 
     /// Ends the block and gives its bytes to `take`; the builder is empty afterwards.
@@ -107,4 +130,22 @@ impl BlockBuilder {
         self.entry_count = 0;
         taken
     }
+}
+
+/// Appends all of an entry that precedes its value.
+#[inline]
+fn push_head(
+    out: &mut Vec<u8>,
+    shared: usize,
+    user_key: &[u8],
+    trailer: Trailer,
+    value_bytes: usize,
+) {
+    let suffix = &user_key[shared..];
+    push_varint(out, long(shared));
+    push_varint(out, long(suffix.len()));
+    push_varint(out, long(value_bytes));
+    out.push(trailer.kind() as u8);
+    push_varint(out, trailer.sequence().get());
+    out.extend_from_slice(suffix);
 }

@@ -2,7 +2,6 @@
 //!
 //! Each bucket holds a restart point. Point lookups skip the binary search; scans do not use it.
 
-use super::super::filter;
 use crate::base::codec::{index, long};
 
 /// Reserved bucket values: empty, and a collision, which needs a search.
@@ -31,9 +30,10 @@ pub(super) struct HashIndexBuilder {
 }
 
 impl HashIndexBuilder {
-    /// Adds a key whose newest version follows `restart`.
-    pub(super) fn add(&mut self, user_key: &[u8], restart: usize) {
-        self.keys.push((filter::hash(user_key), restart));
+    /// Adds the hash of a key whose newest version follows `restart`.
+    #[inline]
+    pub(super) fn add(&mut self, hash: u64, restart: usize) {
+        self.keys.push((hash, restart));
     }
 
     /// The length that the index would have now.

@@ -72,6 +72,14 @@ impl Bloom {
         bits_of(hash, self.probes).all(|bit| line[bit / 8] & (1 << (bit % 8)) != 0)
     }
 
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u64) {
+        // The lines are not aligned in memory.
+        let start = line(&self.lines, hash);
+        kelp_mapped::prefetch(&self.lines[start]);
+        kelp_mapped::prefetch(&self.lines[start + LINE_BYTES - 1]);
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.lines.len()
     }

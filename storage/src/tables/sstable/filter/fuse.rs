@@ -167,6 +167,13 @@ impl Fuse {
         self.slots[first] ^ self.slots[second] ^ self.slots[third] == fingerprint
     }
 
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u64) {
+        for slot in self.shape.slots(hash).0 {
+            kelp_mapped::prefetch(&self.slots[slot]);
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.slots.len()
     }

@@ -3,27 +3,37 @@
 //! A database may have more tables than the process has file descriptors, so files are opened on
 //! demand and rarely used ones are closed.
 
+use std::hash::BuildHasherDefault;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use quick_cache::sync::Cache;
+use quick_cache::UnitWeighter;
+use quick_cache::sync::{Cache, DefaultLifecycle};
 
+use crate::base::codec::long;
 use crate::disk::vfs::{Vfs, VfsFile};
-use crate::tables::sstable::cache::TableId;
+use crate::tables::sstable::cache::{BlockHasher, TableId};
 
 /// A bounded map from table to open file.
 pub(crate) struct OpenFiles {
     vfs: Arc<dyn Vfs>,
-    files: Cache<TableId, Arc<dyn VfsFile>>,
+    files: Cache<TableId, Arc<dyn VfsFile>, UnitWeighter, BuildHasherDefault<BlockHasher>>,
 }
 
 impl OpenFiles {
     /// At most `count` files of `vfs`, besides those that are being read.
     pub(crate) fn new(vfs: Arc<dyn Vfs>, count: usize) -> Self {
+        let (count, hasher) = (count.max(1), BuildHasherDefault::default());
         Self {
             vfs,
-            files: Cache::new(count.max(1)),
+            files: Cache::with(
+                count,
+                long(count),
+                UnitWeighter,
+                hasher,
+                DefaultLifecycle::default(),
+            ),
         }
     }
 

@@ -34,7 +34,7 @@ fn the_golden_table_of_each_version_is_written_and_read() {
 }
 
 /// Compares a table on `disk` with its golden file, and opens that file.
-fn golden_table(disk: &MemFs, number: u64) -> Arc<SstableReader> {
+pub(super) fn golden_table(disk: &MemFs, number: u64) -> Arc<SstableReader> {
     let name = FileNumber::new(number).sstable_name();
     golden::check(&name, &disk.read_whole(&path(number)));
     let bytes = golden::load(&name);

@@ -140,3 +140,18 @@ fn behind_the_last_key_ranges_are_deleted_and_nothing_is_damaged() {
         }
     }
 }
+
+#[test]
+fn a_long_index_stays_in_one_piece_only_on_request_and_if_it_is_short_for_its_keys() {
+    for (keeps_short_index, value_bytes, depth) in [(true, 100, 2), (true, 400, 3), (false, 100, 3)]
+    {
+        let options = SstableOptions {
+            index_bytes_max: 200,
+            keeps_short_index,
+            ..SstableOptions::default()
+        };
+        let version = |number: u32| (number.to_be_bytes().into(), 1, Some(vec![7; value_bytes]));
+        let versions: Vec<Version> = (0..1_000).map(version).collect();
+        assert_eq!(build(options, &versions).depth(), depth);
+    }
+}

@@ -48,7 +48,10 @@ prop_compose! {
         compression in select(&[Compression::None, Compression::Lz4]),
     ) -> SstableOptions {
         let hash_index = block_bytes_target != 100;
-        SstableOptions { block_bytes_target, compression, filter, hash_index, index_bytes_max }
+        SstableOptions {
+            block_bytes_target, compression, filter, hash_index, index_bytes_max,
+            ..SstableOptions::default()
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::record::{RECORD_BYTES_MAX, Record, low_half};
 use super::space::{PAGE_BYTES, pages};
-use crate::base::codec::{Reader, long, push_varint};
+use crate::base::codec::{Reader, index, long, push_varint};
 use crate::base::damage::ReadError;
 use crate::entries::batch::Change;
 use crate::tables::stores::{CachedValue, StoreFile};
@@ -32,8 +32,24 @@ pub(super) struct Address {
 }
 
 impl Address {
+    pub(super) const FIRST: Self = Self::new(0, 0);
+
     pub(super) const fn new(extent: u32, slot: usize) -> Self {
         Self { extent, slot }
+    }
+
+    /// One number in the same order. The slot after the last possible one is in the next extent.
+    #[inline]
+    pub(super) fn pack(self) -> u64 {
+        (u64::from(self.extent) << SLOT_BITS) + long(self.slot)
+    }
+
+    #[inline]
+    pub(super) fn unpack(packed: u64) -> Self {
+        Self::new(
+            low_half(packed >> SLOT_BITS),
+            index(packed % (1 << SLOT_BITS)),
+        )
     }
 }
 
@@ -102,9 +118,13 @@ impl Extent {
 
     /// Assigns the pages from `offset`. `content` has the checks of all records, without masks.
     pub(super) fn place(&mut self, file: &StoreFile, offset: u64, content: &[u8]) {
-        let seed = file.checksum(offset, &self.generation.to_le_bytes());
         self.offset = offset;
-        self.salt = xxh3_64_with_seed(content, u64::from(seed));
+        self.salt = self.salt_of(file, content);
+    }
+
+    /// Whether [`place`](Self::place) was given this `content`.
+    pub(super) fn was_placed_with(&self, file: &StoreFile, content: &[u8]) -> bool {
+        self.salt == self.salt_of(file, content)
     }
 
     /// The length of all slots.
@@ -147,6 +167,16 @@ impl Extent {
         (0..self.slot_count).filter(|slot| self.is_live(*slot))
     }
 
+    pub(super) fn next_live(&self, from: usize) -> Option<usize> {
+        (from..self.slot_count).find(|slot| self.is_live(*slot))
+    }
+
+    /// The slots from `first` on that begin within `bytes`.
+    pub(super) fn slots_from(&self, first: usize, bytes: usize) -> Range<usize> {
+        first..self.slot_count.min(first + bytes.div_ceil(self.slot_bytes))
+    }
+
+    #[inline]
     pub(super) fn next_free(&self, from: usize) -> Option<usize> {
         (from..self.slot_count).find(|slot| !self.is_live(*slot))
     }
@@ -178,6 +208,7 @@ impl Extent {
     }
 
     /// The verified record in `bytes`, which are those of `slot`.
+    #[inline]
     pub(super) fn record<'a>(
         &self,
         bytes: &'a [u8],
@@ -302,6 +333,11 @@ impl Extent {
         (extent.live_count > 0 && !has_stray_bits).then_some(extent)
     }
 
+    fn salt_of(&self, file: &StoreFile, content: &[u8]) -> u64 {
+        let seed = file.checksum(self.offset, &self.generation.to_le_bytes());
+        xxh3_64_with_seed(content, u64::from(seed))
+    }
+
     fn cached(&self, file: &StoreFile) -> Option<Bytes> {
         let bytes = self
             .is_shared()
@@ -309,6 +345,13 @@ impl Extent {
         (bytes.len() >= self.bytes()).then_some(bytes)
     }
 
+    /// Like `is_live`, but does not wait for the bits of a full extent to be loaded.
+    #[inline]
+    pub(super) fn has_record(&self, slot: usize) -> bool {
+        slot < self.slot_count && (self.live_count == self.slot_count || self.is_live(slot))
+    }
+
+    #[inline]
     pub(super) fn is_live(&self, slot: usize) -> bool {
         self.live[slot / 8] >> (slot % 8) & 1 == 1
     }

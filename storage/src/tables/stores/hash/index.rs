@@ -1,237 +1,279 @@
 //! The index: a hash table in memory from the tags of keys to the addresses of their records.
 //!
-//! A tag is the high 52 bits of a key's hash. The table has no keys, so the caller compares the key
-//! in the record. A clone shares all chunks, and copies a chunk when it first changes it.
+//! Consecutive states share one index, which an update changes in place. It has the entries of all
+//! of them, so the caller ignores the slots that are not live in its own map. It has no keys, so the
+//! caller also compares the key in the record. The entry of a replaced record is removed by the first
+//! update that finds no state which needs it. If too many wait, the newest state takes a copy.
 //!
 //! The hash differs between processes, so no result may depend on the order of the entries.
 
-use std::iter;
+mod table;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::sync::Arc;
 
-use super::extent::{Address, SLOT_BITS};
+use super::extent::Address;
+use super::map::Map;
 use crate::base::codec::{index, long};
+use crate::base::sync::{Mutex, PoisonError, RwLock, lock};
+use crate::tables::stores::StoreFile;
+use table::Table;
 
-/// As many as fit one cache line.
-const BUCKET_ENTRIES: usize = 5;
+/// Each shard is resized by itself, so growth needs 1/64 more memory and not twice as much.
+const SHARD_BITS: u32 = 6;
+const SHARD_COUNT: usize = 1 << SHARD_BITS;
 
-/// The unit of copying: 4 KiB.
-const CHUNK_BUCKETS: usize = 64;
-const CHUNK_ENTRIES: usize = CHUNK_BUCKETS * BUCKET_ENTRIES;
+/// The entries that are changed under one lock, which takes about a microsecond. Their cache lines
+/// are loaded together.
+const LOCKED_ENTRIES: usize = 32;
 
-/// Chunks are shared in sections, so that a clone costs one pointer for each 256 KiB.
-const SECTION_CHUNKS: usize = 64;
+/// The replaced records of at most this many updates keep their entries. Each such entry may cost
+/// a lookup of its key one more read.
+const WAITING_UPDATES_MAX: usize = 4;
 
-/// Above this load, many lookups would visit a second bucket.
-const LOAD_PERCENT_MAX: usize = 80;
-/// The load after a resize, so that the next one is due after 60% more entries.
-const RESIZED_LOAD_PERCENT: usize = 50;
-/// The load after an open, when the store may not grow at all.
-const RESERVED_LOAD_PERCENT: usize = 70;
-/// Below this load the table shrinks.
-const LOAD_PERCENT_MIN: usize = 20;
-
-const SLOT_MASK: u64 = (1 << SLOT_BITS) - 1;
-
-type Chunk = [Bucket; CHUNK_BUCKETS];
-
-/// An entry is in the first bucket from its home on that had space when it was inserted.
-#[derive(Clone)]
+/// Invariant: it has exactly one entry for each record that was inserted and not yet removed.
 pub(super) struct Index {
-    sections: Vec<Arc<[Arc<Chunk>]>>,
-    bucket_count: usize,
-    entry_count: usize,
+    shards: [RwLock<Table>; SHARD_COUNT],
+    /// The bits of a hash that are used. Tests force collisions with it.
     tag_mask: u64,
+    /// No state before this generation uses the index.
+    first_generation: u64,
+    /// For the generation of each update that has begun, the records that it has replaced.
+    replaced: Mutex<BTreeMap<u64, Batch<u64>>>,
 }
 
-#[derive(Clone, Copy, Default)]
-#[repr(align(64))]
-struct Bucket {
-    /// The tag in the high bits, the slot in the low ones.
-    words: [u64; BUCKET_ENTRIES],
-    extents: [u32; BUCKET_ENTRIES],
-    /// The count of entries that found this bucket full. It stays at its maximum once there.
-    passed: u16,
-    count: u8,
-}
-
-const _: () = assert!(size_of::<Bucket>() == 64);
+/// Items with the hashes of their keys, grouped by shard.
+pub(super) struct Batch<T>([Vec<(u64, T)>; SHARD_COUNT]);
 
 impl Index {
-    pub(super) const fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self::with_tag_mask(u64::MAX)
     }
 
-    /// Uses only these bits of a hash. Tests force collisions with it.
-    pub(super) const fn with_tag_mask(mask: u64) -> Self {
+    pub(super) fn with_tag_mask(tag_mask: u64) -> Self {
         Self {
-            sections: Vec::new(),
-            bucket_count: 0,
-            entry_count: 0,
-            tag_mask: mask & !SLOT_MASK,
+            shards: std::array::from_fn(|_| RwLock::new(Table::EMPTY)),
+            tag_mask,
+            first_generation: 0,
+            replaced: Mutex::default(),
         }
     }
 
-    /// An index with room for `count` entries, which has those of this one that `is_kept`.
-    pub(super) fn filtered(&self, count: u64, is_kept: impl Fn(Address) -> bool) -> Self {
-        let mut filtered = Self::with_tag_mask(self.tag_mask);
-        filtered.resize(index(count), RESERVED_LOAD_PERCENT);
-        let entries = (0..self.bucket_count).flat_map(|at| self.bucket(at).entries());
-        for (tag, address) in entries.filter(|(_, address)| is_kept(*address)) {
-            filtered.add(tag, address);
-        }
-        filtered
+    /// An index with space for the records of `map`, which has the entries of this one that `is_kept`.
+    pub(super) fn filtered(&self, map: &Map, is_kept: impl Fn(Address) -> bool) -> Self {
+        let count = index(map.live_count()).div_ceil(SHARD_COUNT);
+        self.derived(0, |at| self.read(at).resized(count, map.end(), &is_kept))
     }
 
-    /// The records whose keys have the tag of `hash`.
+    /// The live records of `map` whose keys may have `hash`, ascending. It holds no lock between them.
     #[inline]
-    pub(super) fn candidates(&self, hash: u64) -> impl Iterator<Item = Address> {
-        let tag = hash & self.tag_mask;
-        let entries = self.probe(tag).flat_map(|at| self.bucket(at).entries());
-        entries.filter_map(move |(found, address)| (found == tag).then_some(address))
-    }
-
-    pub(super) fn insert(&mut self, hash: u64, address: Address) {
-        if self.entry_count * 100 >= self.capacity() * LOAD_PERCENT_MAX {
-            self.resize(self.entry_count + 1, RESIZED_LOAD_PERCENT);
-        }
-        self.add(hash & self.tag_mask, address);
-    }
-
-    /// Changes the address of an entry that exists.
-    pub(super) fn replace(&mut self, hash: u64, old: Address, new: Address) {
-        let tag = hash & self.tag_mask;
-        let (at, position) = self.find(tag, old);
-        self.bucket_mut(at).set(position, tag, new);
-    }
-
-    /// Removes an entry that exists.
-    pub(super) fn remove(&mut self, hash: u64, address: Address) {
-        let tag = hash & self.tag_mask;
-        let (found, position) = self.find(tag, address);
-        let bucket = self.bucket_mut(found);
-        bucket.count -= 1;
-        bucket.words[position] = bucket.words[usize::from(bucket.count)];
-        bucket.extents[position] = bucket.extents[usize::from(bucket.count)];
-        self.entry_count -= 1;
-        let mut at = self.home(tag);
-        while at != found {
-            let bucket = self.bucket_mut(at);
-            bucket.passed -= u16::from(bucket.passed != u16::MAX);
-            at = self.after(at);
-        }
-    }
-
-    /// Frees memory after many removals.
-    pub(super) fn shrink(&mut self) {
-        let is_sparse = self.entry_count * 100 < self.capacity() * LOAD_PERCENT_MIN;
-        if is_sparse && self.bucket_count > CHUNK_BUCKETS {
-            self.resize(self.entry_count, RESIZED_LOAD_PERCENT);
-        }
-    }
-
-    /// The memory of the buckets.
-    #[cfg(test)]
-    pub(super) fn bytes(&self) -> usize {
-        self.bucket_count * size_of::<Bucket>()
-    }
-
-    fn capacity(&self) -> usize {
-        self.bucket_count * BUCKET_ENTRIES
-    }
-
-    fn resize(&mut self, entry_count: usize, load_percent: usize) {
-        let chunk_count = (entry_count * 100).div_ceil(CHUNK_ENTRIES * load_percent);
-        let chunk = |_| Arc::new([Bucket::default(); CHUNK_BUCKETS]);
-        let section = |first| {
-            (first..chunk_count)
-                .take(SECTION_CHUNKS)
-                .map(chunk)
-                .collect()
-        };
-        let firsts = (0..chunk_count).step_by(SECTION_CHUNKS);
-        let old = std::mem::replace(&mut self.sections, firsts.map(section).collect());
-        self.bucket_count = chunk_count * CHUNK_BUCKETS;
-        self.entry_count = 0;
-        for section in old {
-            let buckets = section.iter().flat_map(|chunk| chunk.iter());
-            for (tag, address) in buckets.flat_map(Bucket::entries) {
-                self.add(tag, address);
-            }
-        }
-    }
-
-    /// The table is never full, so this ends.
-    fn add(&mut self, tag: u64, address: Address) {
-        self.entry_count += 1;
-        let mut at = self.home(tag);
-        loop {
-            let bucket = self.bucket_mut(at);
-            if usize::from(bucket.count) < BUCKET_ENTRIES {
-                bucket.set(usize::from(bucket.count), tag, address);
-                bucket.count += 1;
-                return;
-            }
-            bucket.passed = bucket.passed.saturating_add(1);
-            at = self.after(at);
-        }
-    }
-
-    /// The bucket of an entry, and its position there.
-    fn find(&self, tag: u64, address: Address) -> (usize, usize) {
-        let found = self.probe(tag).find_map(|at| {
-            let mut entries = self.bucket(at).entries();
-            Some((at, entries.position(|entry| entry == (tag, address))?))
+    pub(super) fn candidates(&self, hash: u64, map: &Map) -> impl Iterator<Item = Address> {
+        let mut last = None;
+        let all = std::iter::from_fn(move || {
+            let table = self.read(self.shard(hash));
+            let all = table.candidates(self.tag(hash));
+            last = Some(all.filter(|own| Some(*own) > last).min()?);
+            last
         });
-        found.expect("each live record has an entry")
+        all.filter(|address| map.is_live(*address))
     }
 
-    /// The buckets that may have entries with `tag`.
+    /// Begins to load what a lookup or an insert will need into the CPU cache.
     #[inline]
-    fn probe(&self, tag: u64) -> impl Iterator<Item = usize> {
-        let home = (self.bucket_count > 0).then(|| self.home(tag));
-        let next = |at: &usize| (self.bucket(*at).passed > 0).then(|| self.after(*at));
-        iter::successors(home, next).take(self.bucket_count)
+    pub(super) fn prefetch(&self, hash: u64) {
+        self.read(self.shard(hash)).prefetch(self.tag(hash));
     }
 
-    /// Scales the tag to the table. Homes keep their order in a resize, which so moves through both
-    /// tables sequentially.
-    fn home(&self, tag: u64) -> usize {
-        let scaled = (u128::from(tag) * u128::from(long(self.bucket_count))) >> u64::BITS;
-        usize::try_from(scaled).expect("it is below the count of buckets")
+    pub(super) fn insert(&self, hash: u64, address: Address) {
+        let at = self.shard(hash);
+        self.reserve(at, 1, address);
+        self.write(at, |table| table.insert(self.tag(hash), address));
     }
 
-    fn after(&self, at: usize) -> usize {
-        if at + 1 == self.bucket_count {
-            0
-        } else {
-            at + 1
+    #[inline]
+    pub(super) fn push<T>(&self, batch: &mut Batch<T>, hash: u64, item: T) {
+        batch.0[self.shard(hash)].push((hash, item));
+    }
+
+    /// Gives each item an entry if it has a `new` address. Before that, calls `found` with each
+    /// address that has its tag.
+    pub(super) fn insert_all<'a, T>(
+        &self,
+        batch: &'a Batch<T>,
+        new: impl Fn(&T) -> Option<Address>,
+        mut found: impl FnMut(&'a (u64, T), Address),
+    ) {
+        for (at, items) in batch.0.iter().enumerate() {
+            let addresses = || items.iter().filter_map(|(_, item)| new(item));
+            if let Some(highest) = addresses().max() {
+                self.reserve(at, addresses().count(), highest);
+            }
+            self.write_each(at, items, |table, tag, item| {
+                table.candidates(tag).for_each(|old| found(item, old));
+                if let Some(address) = new(&item.1) {
+                    table.insert(tag, address);
+                }
+            });
         }
     }
 
-    fn bucket(&self, at: usize) -> &Bucket {
-        let chunk = at / CHUNK_BUCKETS;
-        &self.sections[chunk / SECTION_CHUNKS][chunk % SECTION_CHUNKS][at % CHUNK_BUCKETS]
+    /// The index for the update of the state of generation `base`, which has `map`.
+    pub(super) fn begin_update(
+        self: &Arc<Self>,
+        file: &StoreFile,
+        base: u64,
+        map: &Map,
+    ) -> Arc<Self> {
+        let mut replaced = lock(&self.replaced);
+        if replaced.contains_key(&(base + 1)) {
+            drop(replaced);
+            // An update was dropped, and has left its entries.
+            return Arc::new(self.copy_for(base, map)).begin_update(file, base, map);
+        }
+        while let Some(oldest) = replaced.first_entry()
+            && !file.is_pinned(self.first_generation..*oldest.key())
+        {
+            for (at, entries) in oldest.remove().0.iter().enumerate() {
+                self.write_each(at, entries, |table, tag, (_, address)| {
+                    table.remove(tag, Address::unpack(*address));
+                });
+                if self.read(at).is_sparse() {
+                    self.resize(at, 0, Address::FIRST);
+                }
+            }
+        }
+        replaced.insert(base + 1, Batch::default());
+        Arc::clone(self)
     }
 
-    fn bucket_mut(&mut self, at: usize) -> &mut Bucket {
-        let chunk = at / CHUNK_BUCKETS;
-        let section = Arc::make_mut(&mut self.sections[chunk / SECTION_CHUNKS]);
-        &mut Arc::make_mut(&mut section[chunk % SECTION_CHUNKS])[at % CHUNK_BUCKETS]
+    /// Notes records that the current update replaces, before it reuses their slots.
+    pub(super) fn note_replaced(&self, records: &[(u64, Address)]) {
+        let mut replaced = lock(&self.replaced);
+        let batch = replaced.values_mut().next_back();
+        let batch = batch.expect("an update has begun");
+        for (hash, address) in records {
+            self.push(batch, *hash, address.pack());
+        }
+    }
+
+    /// The index for the result of an update.
+    pub(super) fn finish_update(self: Arc<Self>, generation: u64, map: &Map) -> Arc<Self> {
+        let replaced = lock(&self.replaced);
+        let count: usize = replaced.values().flat_map(|own| &own.0).map(Vec::len).sum();
+        let is_shared =
+            replaced.len() <= WAITING_UPDATES_MAX && long(count) <= map.live_count() / 2;
+        drop(replaced);
+        if is_shared {
+            self
+        } else {
+            Arc::new(self.copy_for(generation, map))
+        }
+    }
+
+    /// The count of entries, and the memory of the tables.
+    #[cfg(test)]
+    pub(super) fn size(&self) -> (usize, usize) {
+        let sum = |of: fn(&Table) -> usize| (0..SHARD_COUNT).map(|at| of(&self.read(at))).sum();
+        (sum(Table::len), sum(Table::bytes))
+    }
+
+    /// An index with only the entries of the state of `generation`, which has `map`.
+    fn copy_for(&self, generation: u64, map: &Map) -> Self {
+        let replaced = lock(&self.replaced);
+        // A dropped update may have given a slot to another key, so its list says whose it is.
+        let dropped = replaced.get(&(generation + 1));
+        let restored = dropped.iter().flat_map(|batch| batch.0.iter().flatten());
+        let doubtful: BTreeSet<u64> = restored.clone().map(|(_, address)| *address).collect();
+        let is_kept = |address: Address| {
+            dropped.is_none() || (map.is_live(address) && !doubtful.contains(&address.pack()))
+        };
+        let copy = self.derived(generation, |at| {
+            let mut table = self.read(at).clone();
+            for (hash, address) in replaced
+                .range(..=generation)
+                .flat_map(|(_, own)| &own.0[at])
+            {
+                table.remove(self.tag(*hash), Address::unpack(*address));
+            }
+            table.resized(table.len(), Address::FIRST, is_kept)
+        });
+        for (hash, address) in restored {
+            copy.insert(*hash, Address::unpack(*address));
+        }
+        copy
+    }
+
+    fn derived(&self, first_generation: u64, table: impl Fn(usize) -> Table) -> Self {
+        Self {
+            shards: std::array::from_fn(|at| RwLock::new(table(at))),
+            tag_mask: self.tag_mask,
+            first_generation,
+            replaced: Mutex::default(),
+        }
+    }
+
+    fn reserve(&self, at: usize, count: usize, highest: Address) {
+        if !self.read(at).can_take(count, highest) {
+            self.resize(at, count, highest);
+        }
+    }
+
+    /// Lookups continue meanwhile. No entry is lost, because only one thread changes the index.
+    fn resize(&self, at: usize, added_count: usize, highest: Address) {
+        let old = self.read(at);
+        let mut other = old.resized(old.len() + added_count, highest, |_| true);
+        drop(old);
+        self.write(at, |table| std::mem::swap(table, &mut other));
+    }
+
+    fn write_each<'a, T>(
+        &self,
+        at: usize,
+        items: &'a [(u64, T)],
+        mut change: impl FnMut(&mut Table, u64, &'a (u64, T)),
+    ) {
+        for items in items.chunks(LOCKED_ENTRIES) {
+            self.write(at, |table| {
+                for (hash, _) in items {
+                    table.prefetch(self.tag(*hash));
+                }
+                for item in items {
+                    change(table, self.tag(item.0), item);
+                }
+            });
+        }
+    }
+
+    #[inline]
+    fn read(&self, at: usize) -> impl Deref<Target = Table> {
+        self.shards[at]
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self, at: usize, change: impl FnOnce(&mut Table)) {
+        change(
+            &mut self.shards[at]
+                .write()
+                .unwrap_or_else(PoisonError::into_inner),
+        );
+    }
+
+    #[inline]
+    fn shard(&self, hash: u64) -> usize {
+        index((hash & self.tag_mask) >> (u64::BITS - SHARD_BITS))
+    }
+
+    /// The bits of a hash that its shard does not imply.
+    #[inline]
+    fn tag(&self, hash: u64) -> u64 {
+        (hash & self.tag_mask) << SHARD_BITS
     }
 }
 
-impl Bucket {
-    #[inline]
-    fn entries(&self) -> impl Iterator<Item = (u64, Address)> {
-        let entries = self.words.iter().zip(&self.extents);
-        entries.take(usize::from(self.count)).map(|(word, extent)| {
-            let address = Address::new(*extent, index(word & SLOT_MASK));
-            (word & !SLOT_MASK, address)
-        })
-    }
-
-    fn set(&mut self, position: usize, tag: u64, address: Address) {
-        self.words[position] = tag | long(address.slot);
-        self.extents[position] = address.extent;
+impl<T> Default for Batch<T> {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| Vec::new()))
     }
 }

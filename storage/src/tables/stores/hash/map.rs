@@ -87,6 +87,7 @@ impl Map {
     }
 
     /// An extent that exists.
+    #[inline]
     pub(super) fn extent(&self, number: u32) -> &Extent {
         let (group, position) = split(number);
         let extent = self.groups[group].extents[position].as_ref();
@@ -94,9 +95,35 @@ impl Map {
     }
 
     /// An extent that may not exist.
+    #[inline]
     pub(super) fn find(&self, number: u32) -> Option<&Extent> {
         let (group, position) = split(number);
         self.groups.get(group)?.extents.get(position)?.as_ref()
+    }
+
+    /// Whether any address has a record.
+    #[inline]
+    pub(super) fn is_live(&self, address: Address) -> bool {
+        self.find(address.extent)
+            .is_some_and(|extent| extent.has_record(address.slot))
+    }
+
+    /// The first record from `first` on.
+    pub(super) fn next_live(&self, first: Address) -> Option<(Address, &Extent)> {
+        self.extents_from(first.extent)
+            .find_map(|(number, extent)| {
+                let from = if number == first.extent {
+                    first.slot
+                } else {
+                    0
+                };
+                Some((Address::new(number, extent.next_live(from)?), extent))
+            })
+    }
+
+    /// An address after all records.
+    pub(super) fn end(&self) -> Address {
+        Address::new(join(self.groups.len(), 0), 0)
     }
 
     pub(super) fn extents(&self) -> impl Iterator<Item = (u32, &Extent)> {

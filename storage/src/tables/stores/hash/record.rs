@@ -6,11 +6,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::base::codec::{Reader, long, push_varint};
 use crate::base::limits::{BATCH_BYTES_MAX, KEY_BYTES_MAX};
 use crate::entries::batch::Change;
-use crate::entries::expiring::Expiring;
+use crate::entries::expiring::{Expiring, TIME_BYTES};
 use crate::entries::internal_key::Kind;
 
 /// The longest header: the check, and the varints of both lengths.
-pub(super) const HEADER_BYTES_MAX: usize = 4 + 3 + 5;
+const HEADER_BYTES_MAX: usize = 4 + 3 + 5;
 
 /// The longest record, with an expiry time.
 pub(super) const RECORD_BYTES_MAX: usize = HEADER_BYTES_MAX + KEY_BYTES_MAX + BATCH_BYTES_MAX + 8;
@@ -36,20 +36,38 @@ impl<'a> Record<'a> {
         Ok(record)
     }
 
-    /// The key of the record that begins with `start`, not verified.
-    pub(super) fn peek_key(start: &'a [u8]) -> Option<&'a [u8]> {
+    /// The length of the head of the record that begins with `start`, not verified.
+    pub(super) fn head_bytes(start: &[u8]) -> Option<usize> {
         let mut reader = Reader::new(start);
         let header = Header::decode(&mut reader)?;
-        reader.take(header.key_bytes)
+        Some(start.len() - reader.rest().len() + header.key_bytes + expiry_bytes(header.kind))
     }
 
-    /// Appends all that precedes the value. The check has no mask yet.
+    /// The record that has `head`, with its value omitted. It is not verified.
+    pub(super) fn from_head(head: &'a [u8]) -> Option<Self> {
+        let mut reader = Reader::new(head);
+        let header = Header::decode(&mut reader)?;
+        Some(Self {
+            kind: header.kind,
+            key: reader.take(header.key_bytes)?,
+            value: reader.take(expiry_bytes(header.kind))?,
+        })
+    }
+
+    /// The expiry time, if any, and the rest of the stored value.
+    #[inline]
+    pub(super) fn split_value(&self) -> (&'a [u8], &'a [u8]) {
+        self.value.split_at(expiry_bytes(self.kind))
+    }
+
+    /// Appends the head: header, key and expiry time. The check has no mask yet.
     pub(super) fn encode_head(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.digest().to_le_bytes());
         let expires = u64::from(self.kind == Kind::PutUntil);
         push_varint(out, long(self.key.len()) << 1 | expires);
         push_varint(out, long(self.value.len()));
         out.extend_from_slice(self.key);
+        out.extend_from_slice(self.split_value().0);
     }
 
     /// The value as a part of `source`, which the record was decoded from.
@@ -62,6 +80,7 @@ impl<'a> Record<'a> {
         Change::from_stored(self.kind, Bytes::copy_from_slice(self.value))
     }
 
+    #[inline]
     fn parse(slot: &'a [u8]) -> Option<(u32, Self)> {
         let mut reader = Reader::new(slot);
         let header = Header::decode(&mut reader)?;
@@ -93,6 +112,16 @@ pub(super) fn reseal(slot: &mut [u8]) {
     }
 }
 
+#[inline]
+fn expiry_bytes(kind: Kind) -> usize {
+    if kind == Kind::PutUntil {
+        TIME_BYTES
+    } else {
+        0
+    }
+}
+
+#[inline]
 pub(super) fn low_half(word: u64) -> u32 {
     u32::try_from(word & u64::from(u32::MAX)).expect("the high half is zero")
 }
@@ -105,6 +134,7 @@ struct Header {
 }
 
 impl Header {
+    #[inline]
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let (check, key, value) = (reader.u32()?, reader.varint()?, reader.varint()?);
         let key_bytes = usize::try_from(key >> 1).ok()?;

@@ -78,6 +78,13 @@ impl Space {
         }
     }
 
+    /// The free and the retired pages.
+    pub(super) fn ranges(&self) -> Vec<Range<u64>> {
+        let free = self.ends.iter().map(|(start, end)| *start..*end);
+        let retired = self.retired.iter().map(|retired| retired.pages.clone());
+        free.chain(retired).collect()
+    }
+
     /// The bytes that can be allocated without making the file longer.
     pub(super) fn free_bytes(&self) -> u64 {
         self.lengths.iter().map(|(bytes, _)| bytes).sum()

@@ -31,7 +31,7 @@ fn open_with(store: &Fixture, tag_mask: u64) -> Arc<dyn State> {
 /// Opens `root` as another process would.
 fn open_root(store: &Fixture, root: Root) -> Result<Arc<dyn State>, ReadError> {
     let state = Fixture::open(store.disk.clone(), StoreKind::Hash, root, 0)?.state;
-    // The first lookup reads all records.
+    // The first lookup reads all keys.
     state.get(HashedKey::new(b""))?;
     Ok(state)
 }
@@ -73,6 +73,8 @@ fn assert_holds(state: &Arc<dyn State>, model: &Model) {
     for key in model.keys().cloned().chain(absent) {
         let (hashed, expected) = (HashedKey::new(&key), model.get(&key));
         assert!(state.get(hashed).unwrap().as_ref() == expected, "{key:?}");
+        let omitted = state.get_omitting_value(hashed).unwrap();
+        assert_eq!(omitted.is_some(), expected.is_some());
         if let CachedValue::Known(found) = state.get_cached(hashed) {
             assert!(found.as_ref() == expected, "{key:?}");
         }

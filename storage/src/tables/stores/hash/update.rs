@@ -1,7 +1,8 @@
 //! Builds the next state: fills extents in memory, and writes each to free pages when it is full.
 //!
-//! An update changes only its own copies of the index, the map and the free space, so dropping it
-//! loses nothing. What it writes depends on the order of the changes, but not on their hashes.
+//! An update changes its own copies of the map and the free space, and removes no index entry that a
+//! state needs, so dropping it loses nothing. What it writes depends on the order of the changes, but
+//! not on their hashes.
 
 mod shrink;
 
@@ -26,8 +27,8 @@ use crate::tables::stores::{DATA_START, Root, State, Update};
 pub(super) struct HashUpdate {
     base: Arc<HashState>,
     generation: u64,
-    /// A copy of that of the base, from the first change on.
-    index: Option<Index>,
+    /// Set by the first change.
+    index: Option<Arc<Index>>,
     map: Map,
     space: Space,
     output: Output,
@@ -40,7 +41,7 @@ pub(super) struct HashUpdate {
     replacements: Replacements,
     /// The extents of the base state whose pages the new state does not need.
     retired: Vec<u32>,
-    /// The encoded header and key of the current record.
+    /// The head of the current record.
     head: Vec<u8>,
     has_failed: bool,
 }
@@ -74,23 +75,14 @@ impl HashUpdate {
         }
     }
 
-    fn index(&mut self) -> Result<&mut Index, StorageError> {
-        let base = self.base.index()?;
-        Ok(self.index.get_or_insert_with(|| base.clone()))
-    }
-
     fn change(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
         let new = match kind {
             Kind::Delete => None,
             Kind::Put | Kind::PutUntil => Some(self.store(Record { kind, key, value })?),
         };
-        let key = HashedKey::new(key);
-        if !self.replacements.add(self.base.index()?, key, new)
-            && let Some(address) = new
-        {
-            self.index()?.insert(key.hash, address);
-        }
-        if self.replacements.is_full() {
+        let index = begun(&mut self.index, &self.base)?;
+        self.replacements.add(index, HashedKey::new(key), new);
+        if self.replacements.is_full(&self.base) {
             self.free_replaced()?;
         }
         Ok(())
@@ -100,12 +92,13 @@ impl HashUpdate {
     fn store(&mut self, record: Record<'_>) -> Result<Address, StorageError> {
         self.head.clear();
         record.encode_head(&mut self.head);
-        let (key_bytes, bytes) = (record.key.len(), self.head.len() + record.value.len());
+        let (_, rest) = record.split_value();
+        let (key_bytes, bytes) = (record.key.len(), self.head.len() + rest.len());
         assert!(key_bytes <= KEY_BYTES_MAX, "a key has {key_bytes} bytes");
         assert!(bytes <= RECORD_BYTES_MAX, "a record has {bytes} bytes");
         let slot_bytes = slot_bytes_for(bytes);
         if slot_count_max(slot_bytes) == 1 {
-            return self.store_large(slot_bytes, record.value);
+            return self.store_large(slot_bytes, rest);
         }
         if !self.open.contains_key(&slot_bytes) {
             let open = self.open_extent(slot_bytes)?;
@@ -116,7 +109,7 @@ impl HashUpdate {
         let slot = &mut open.bytes[address.slot * slot_bytes..][..bytes];
         let (head, value) = slot.split_at_mut(self.head.len());
         head.copy_from_slice(&self.head);
-        value.copy_from_slice(record.value);
+        value.copy_from_slice(rest);
         self.map.occupy(address);
         if let Some(slot) = self.map.extent(open.number).next_free(address.slot) {
             open.free_slot = slot;
@@ -199,19 +192,13 @@ impl HashUpdate {
 
     /// Gives the waiting changes their index entries, and frees the slots of the old records.
     fn free_replaced(&mut self) -> Result<(), StorageError> {
-        for change in std::mem::take(&mut self.replacements).resolve(&self.base)? {
-            match (change.old, change.new) {
-                (Some(old), Some(new)) => self.index()?.replace(change.hash, old, new),
-                (Some(old), None) => self.index()?.remove(change.hash, old),
-                (None, Some(new)) => self.index()?.insert(change.hash, new),
-                (None, None) => {}
-            }
-            if let Some(old) = change.old
-                && self.map.vacate(old)
-            {
+        let base = Arc::clone(&self.base);
+        let index = Arc::clone(begun(&mut self.index, &base)?);
+        std::mem::take(&mut self.replacements).resolve(&base, &index, |old| {
+            if self.map.vacate(old) {
                 self.retire(old.extent);
             }
-        }
+        })?;
         Ok(())
     }
 
@@ -234,8 +221,7 @@ impl Update for HashUpdate {
     fn finish(mut self: Box<Self>) -> Result<Arc<dyn State>, StorageError> {
         assert!(!self.has_failed, "a failed update must be dropped");
         self.free_replaced()?;
-        let mut index = std::mem::replace(self.index()?, Index::new());
-        index.shrink();
+        let index = Arc::clone(begun(&mut self.index, &self.base)?);
         for open in std::mem::take(&mut self.open).into_values() {
             self.write_extent(open)?;
         }
@@ -262,9 +248,25 @@ impl Update for HashUpdate {
             _pin: file.pin(self.generation),
             file,
             root,
-            index: index.into(),
+            index: index.finish_update(self.generation, &self.map).into(),
             map: self.map,
             space: self.space,
         }))
     }
+}
+
+/// The `index` of an update of `base`. The first call may have to build it.
+#[inline]
+fn begun<'a>(
+    index: &'a mut Option<Arc<Index>>,
+    base: &HashState,
+) -> Result<&'a Arc<Index>, StorageError> {
+    Ok(match index {
+        Some(index) => index,
+        None => index.insert(base.index()?.begin_update(
+            &base.file,
+            base.root.generation,
+            &base.map,
+        )),
+    })
 }

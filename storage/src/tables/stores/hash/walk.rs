@@ -1,62 +1,14 @@
-//! The three walks over all live records: the cursor, the check and the salvage. Each reads whole
-//! extents, in the order of their numbers.
+//! The check and the salvage. Each reads whole extents, in the order of their numbers.
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::vec;
-
-use bytes::Bytes;
 
 use super::HashState;
 use super::extent::Extent;
 use super::map::Loader;
 use crate::base::damage::ReadError;
 use crate::disk::check::{Check, CheckStep};
-use crate::entries::batch::Change;
-use crate::tables::stores::{Root, Salvaged, StoreCursor, StoreFile};
-
-pub(super) struct HashCursor {
-    state: Arc<HashState>,
-    next_extent: u32,
-    /// The rest of the current extent.
-    entries: vec::IntoIter<(Bytes, Change)>,
-}
-
-impl HashCursor {
-    pub(super) fn new(state: Arc<HashState>) -> Self {
-        Self {
-            state,
-            next_extent: 0,
-            entries: vec::IntoIter::default(),
-        }
-    }
-}
-
-impl StoreCursor for HashCursor {
-    fn next(&mut self) -> Result<Option<(Bytes, Change)>, ReadError> {
-        if let Some(entry) = self.entries.next() {
-            return Ok(Some(entry));
-        }
-        let Some((number, extent)) = self.state.map.extents_from(self.next_extent).next() else {
-            return Ok(None);
-        };
-        let entries = extent.read(&self.state.file, |bytes| {
-            let mut entries = Vec::with_capacity(extent.live_count());
-            for slot in extent.live_slots() {
-                let record = extent.record(&bytes[extent.slot_range(slot)], slot)?;
-                entries.push((bytes.slice_ref(record.key), record.shared_change(&bytes)));
-            }
-            Ok(entries)
-        })?;
-        self.entries = entries.into_iter();
-        self.next_extent = number + 1;
-        Ok(self.entries.next())
-    }
-
-    fn skip_to(&mut self, _bound: Bound<Bytes>) {
-        unreachable!("a hash store has no order to skip in");
-    }
-}
+use crate::tables::stores::{Root, Salvaged, StoreFile};
 
 /// Verifies the stored map, and then the records.
 pub(super) struct HashCheck {

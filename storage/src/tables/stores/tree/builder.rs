@@ -1,11 +1,13 @@
 //! Builds a tree from left to right, out of entries and of subtrees that stay as they are.
 
-use super::extent::Child;
-use super::level::{Level, Packed};
+use super::extent::{Child, Extent};
+use super::level::{Level, Packed, WITH_EXPIRY};
+use super::node::{EXPIRY_BYTES, OVERFLOW};
 use super::subtree::Subtree;
 use super::writer::Writer;
 use crate::base::codec::Reader;
 use crate::base::error::StorageError;
+use crate::entries::expiring::TIME_BYTES;
 
 /// The right edge of the tree that is being built.
 pub(super) struct Builder {
@@ -14,6 +16,8 @@ pub(super) struct Builder {
     levels: Vec<Level>,
     /// The encoding of one reference.
     scratch: Vec<u8>,
+    /// Inner nodes are always cached.
+    pub(super) caches_leaves: bool,
 }
 
 impl Builder {
@@ -22,15 +26,37 @@ impl Builder {
             writer,
             levels: vec![Level::new(0)],
             scratch: Vec::new(),
+            caches_leaves: true,
         }
     }
 
     /// Appends a record to the leaves.
+    #[inline]
     pub(super) fn push(&mut self, key: &[u8], flags: u8, data: &[u8]) -> Result<(), StorageError> {
         match self.levels[0].push(key, flags, data) {
             Some(packed) => self.write(0, packed),
             None => Ok(()),
         }
+    }
+
+    /// Appends the record of a value that is in `extent`, with a copy of its expiry `time`.
+    pub(super) fn push_large(
+        &mut self,
+        key: &[u8],
+        mut flags: u8,
+        extent: &Extent,
+        time: Option<&[u8; TIME_BYTES]>,
+    ) -> Result<(), StorageError> {
+        self.scratch.clear();
+        extent.encode(&mut self.scratch);
+        if let Some(time) = time {
+            self.scratch
+                .extend_from_slice(&[0; EXPIRY_BYTES - TIME_BYTES]);
+            self.scratch.extend_from_slice(time);
+            flags |= WITH_EXPIRY;
+        }
+        let packed = self.levels[0].push(key, flags | OVERFLOW, &self.scratch);
+        packed.map_or(Ok(()), |packed| self.write(0, packed))
     }
 
     /// Appends `subtree` unchanged. Returns false if that would leave an underfull node before it:
@@ -86,7 +112,9 @@ impl Builder {
             count: packed.count,
             has_overflow: packed.has_overflow,
         };
-        child.cache_key().insert(self.writer.file(), packed.bytes);
+        if level > 0 || self.caches_leaves {
+            child.cache(self.writer.file(), packed.bytes);
+        }
         self.push_child(&packed.lower, &child)
     }
 

@@ -10,6 +10,7 @@ use super::subtree::Subtree;
 use crate::base::codec::{index, long};
 use crate::base::damage::ReadError;
 use crate::disk::check::{Check, CheckStep};
+use crate::entries::expiring::TIME_BYTES;
 
 pub(super) struct TreeCheck {
     tree: Arc<Tree>,
@@ -25,6 +26,8 @@ pub(super) struct TreeCheck {
 
 struct PartialValue {
     extent: Extent,
+    /// The expiry time that its leaf has, unless the first chunk begins with the same.
+    unconfirmed_time: Option<[u8; TIME_BYTES]>,
     /// The length and the checksum of the chunks that were read.
     bytes: usize,
     checksum: u32,
@@ -74,12 +77,18 @@ impl TreeCheck {
         let (file, extent) = (&self.tree.file, value.extent);
         let offset = extent.offset() + long(value.bytes);
         let chunk = file.read_once(offset, CHUNK_BYTES.min(extent.bytes - value.bytes))?;
+        value
+            .unconfirmed_time
+            .take_if(|time| value.bytes == 0 && chunk.starts_with(time));
         value.bytes += chunk.len();
         value.checksum = extend_checksum(value.checksum, file, offset, &chunk);
         if value.bytes < extent.bytes {
             self.values.push(value);
         } else if value.checksum != extent.checksum {
             return Err(file.corruption(extent.offset(), MISMATCH));
+        } else if value.unconfirmed_time.is_some() {
+            let fault = "the value has another expiry time than its leaf says";
+            return Err(file.corruption(extent.offset(), fault));
         }
         Ok(chunk.len())
     }
@@ -97,6 +106,7 @@ impl TreeCheck {
                     self.claim(&extent)?;
                     self.values.push(PartialValue {
                         extent,
+                        unconfirmed_time: node.expiry_time(index).copied(),
                         bytes: 0,
                         checksum: 0,
                     });

@@ -1,4 +1,7 @@
 //! Scans of a tree, in both directions.
+//!
+//! A scan of cached leaves waits for main memory. So with each record, it loads the same part of
+//! the next leaf into the CPU cache.
 
 use std::ops::{Bound, Range};
 use std::sync::Arc;
@@ -6,16 +9,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Tree;
-use super::node::{Node, Value};
+use super::node::{Node, Record, Value, prefetch_range, prefetch_record};
 use super::read_ahead::ReadAhead;
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
-use crate::entries::batch::Change;
+use crate::entries::internal_key::Kind;
 use crate::entries::key_range::Bounds;
 use crate::tables::stores::StoreCursor;
 
 /// A scan. A call that fails leaves it where it was.
-pub(super) struct TreeCursor {
+pub(crate) struct TreeCursor {
     tree: Arc<Tree>,
     direction: Direction,
     /// Where the scan continues, if it must descend from the root first.
@@ -29,42 +32,54 @@ pub(super) struct TreeCursor {
     range: Range<usize>,
     /// Whether the scan ends in `leaf`.
     is_last: bool,
-    keys: WholeKeys,
     ahead: ReadAhead,
+    /// The leaf after `leaf` if it is cached and the scan may reach it, or else empty.
+    upcoming: Bytes,
+    warmth: Warmth,
+    omits_values: bool,
+    current: Current,
 }
 
-/// The keys of a leaf that omits its prefix, rebuilt in one buffer.
-#[derive(Default)]
-struct WholeKeys {
-    bytes: Bytes,
-    /// The index in the leaf of the first key.
-    first: usize,
-    /// The offset of each key in `bytes`, and the end of the last.
-    offsets: Vec<usize>,
+/// How far the scan is with loading memory ahead. Many scans end after one entry, and load nothing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Warmth {
+    Sought,
+    AfterFirstEntry,
+    Warm,
+}
+
+/// The entry that the scan is at.
+struct Current {
+    kind: Kind,
+    /// The offsets of the stored key and of the payload in the leaf.
+    key: Range<usize>,
+    payload: Range<usize>,
+    /// The key, if the leaf omits its prefix; otherwise empty.
+    joined_key: Vec<u8>,
+    /// The value, if it is not the payload.
+    large_value: Option<Bytes>,
 }
 
 impl StoreCursor for TreeCursor {
-    fn next(&mut self) -> Result<Option<(Bytes, Change)>, ReadError> {
-        if self.range.is_empty() && !self.refill()? {
-            return Ok(None);
+    #[inline]
+    fn advance(&mut self) -> Result<bool, ReadError> {
+        if self.advance_to_plain() {
+            return Ok(true);
         }
-        let leaf = self.leaf.as_ref().expect("the range belongs to a leaf");
-        let (index, rest) = match self.direction {
-            Direction::Forward => (self.range.start, self.range.start + 1..self.range.end),
-            Direction::Reverse => (self.range.end - 1, self.range.start..self.range.end - 1),
-        };
-        let record = leaf.record(index);
-        let value = match record.value() {
-            Value::Inline(range) => leaf.bytes().slice(range),
-            Value::Overflow(extent) => self.tree.value(&extent)?,
-        };
-        let key = if leaf.omitted().is_empty() {
-            leaf.bytes().slice(record.key_range())
-        } else {
-            self.keys.get(index)
-        };
-        self.range = rest;
-        Ok(Some((key, Change::from_stored(record.kind(), value))))
+        self.advance_to_any()
+    }
+
+    #[inline]
+    fn entry(&self) -> (&[u8], Kind, &[u8]) {
+        (self.key(), self.kind(), self.value())
+    }
+
+    fn owned_entry(&self) -> (Bytes, Bytes) {
+        self.owned_entry_with(Bytes::copy_from_slice)
+    }
+
+    fn omit_values(&mut self) {
+        self.omits_values = true;
     }
 
     fn skip_to(&mut self, bound: Bound<Bytes>) {
@@ -97,9 +112,166 @@ impl TreeCursor {
             leaf: None,
             range: 0..0,
             is_last: false,
-            keys: WholeKeys::default(),
             ahead: ReadAhead::default(),
+            upcoming: Bytes::new(),
+            warmth: Warmth::Sought,
+            omits_values: false,
+            current: Current {
+                kind: Kind::Put,
+                key: 0..0,
+                payload: 0..0,
+                joined_key: Vec::new(),
+                large_value: None,
+            },
         }
+    }
+
+    /// The usual case of `advance`: the next entry is in the same leaf with its value, and does not
+    /// expire. Otherwise it returns false and stays where it is.
+    #[inline]
+    pub(crate) fn advance_to_plain(&mut self) -> bool {
+        let (Some(leaf), Warmth::Warm, None) = (&self.leaf, self.warmth, &self.current.large_value)
+        else {
+            return false;
+        };
+        let Some((index, rest)) = split_next(&self.range, self.direction) else {
+            return false;
+        };
+        let record = leaf.record(index);
+        if record.flags != 0 {
+            return false;
+        }
+        prefetch_record(&self.upcoming, record.key_range().start);
+        self.current.set(leaf, &record);
+        self.range = rest;
+        true
+    }
+
+    /// Passes the entries before `limit` that `advance_to_plain` would find in a forward scan, and
+    /// gives them to `visit`. The scan then has no current entry until it advances.
+    #[inline]
+    pub(crate) fn visit_plain(
+        &mut self,
+        limit: Option<&[u8]>,
+        visit: &mut impl FnMut(&[u8], &[u8]),
+    ) {
+        let (Some(leaf), Warmth::Warm, Direction::Forward) =
+            (&self.leaf, self.warmth, self.direction)
+        else {
+            return;
+        };
+        let (upcoming, current) = (&*self.upcoming, &mut self.current);
+        let is_joined = !current.joined_key.is_empty();
+        self.range.start = leaf.visit_plain(self.range.clone(), |start, stored_key, value| {
+            prefetch_record(upcoming, start);
+            let key = if is_joined {
+                current.join_key(leaf, stored_key)
+            } else {
+                stored_key
+            };
+            let is_before = limit.is_none_or(|limit| key < limit);
+            if is_before {
+                visit(key, value);
+            }
+            is_before
+        });
+    }
+
+    #[inline]
+    pub(crate) fn key(&self) -> &[u8] {
+        match &*self.current.joined_key {
+            [] => &self.leaf_bytes()[self.current.key.clone()],
+            joined => joined,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn kind(&self) -> Kind {
+        self.current.kind
+    }
+
+    /// The stored value.
+    #[inline]
+    pub(crate) fn value(&self) -> &[u8] {
+        match &self.current.large_value {
+            None => &self.leaf_bytes()[self.current.payload.clone()],
+            Some(value) => value,
+        }
+    }
+
+    /// Like `owned_entry`; `copy` gets a key that is not in the leaf in one piece.
+    #[inline]
+    pub(crate) fn owned_entry_with(&self, copy: impl FnOnce(&[u8]) -> Bytes) -> (Bytes, Bytes) {
+        let (leaf, current) = (self.leaf_bytes(), &self.current);
+        let key = match &*current.joined_key {
+            [] => leaf.slice(current.key.clone()),
+            joined => copy(joined),
+        };
+        let value = current.large_value.clone();
+        (
+            key,
+            value.unwrap_or_else(|| leaf.slice(current.payload.clone())),
+        )
+    }
+
+    /// See [`StoreCursor::skip_to`]; it skips to the start of `bounds`.
+    pub(crate) fn restart(&mut self, bounds: &Bounds) {
+        self.skip_to(match self.direction {
+            Direction::Forward => bounds.0.clone(),
+            Direction::Reverse => bounds.1.clone(),
+        });
+    }
+
+    #[inline]
+    fn leaf_bytes(&self) -> &Bytes {
+        self.leaf.as_ref().expect("the scan is at an entry").bytes()
+    }
+
+    #[inline(never)]
+    fn advance_to_any(&mut self) -> Result<bool, ReadError> {
+        self.current.large_value = None;
+        if self.range.is_empty() && !self.refill()? {
+            return Ok(false);
+        }
+        match self.warmth {
+            Warmth::Sought => self.warmth = Warmth::AfterFirstEntry,
+            Warmth::AfterFirstEntry => self.warm_up(),
+            Warmth::Warm => {}
+        }
+        let leaf = self.leaf.as_ref().expect("the range belongs to a leaf");
+        let (index, rest) = split_next(&self.range, self.direction).expect("it was refilled");
+        let record = leaf.record(index);
+        prefetch_record(&self.upcoming, record.key_range().start);
+        if let Value::Overflow(extent) = record.value() {
+            self.current.large_value = Some(if self.omits_values {
+                self.tree.omitted_value(leaf, index, &extent)?
+            } else {
+                self.tree.value(&extent)?
+            });
+        }
+        self.current.set(leaf, &record);
+        self.range = rest;
+        Ok(true)
+    }
+
+    /// Loads the rest of the leaf, and the part of the next leaf that the rest will not load.
+    fn warm_up(&mut self) {
+        let leaf = self.leaf.as_ref().expect("the range belongs to a leaf");
+        let rest = leaf.start(self.range.start)..leaf.start(self.range.end);
+        prefetch_range(leaf.bytes(), rest.clone());
+        self.upcoming = self.find_upcoming().unwrap_or_default();
+        prefetch_range(&self.upcoming, 0..rest.start);
+        prefetch_range(&self.upcoming, rest.end..self.upcoming.len());
+        self.warmth = Warmth::Warm;
+    }
+
+    fn find_upcoming(&self) -> Option<Bytes> {
+        let (parent, index) = self.path.last().filter(|_| !self.is_last)?;
+        let next = match self.direction {
+            Direction::Forward => Some(index + 1).filter(|next| *next < parent.count()),
+            Direction::Reverse => index.checked_sub(1),
+        };
+        parent.child(next?).cached_ahead(&self.tree.file)
     }
 
     /// Moves to the next leaf that has entries to yield. Returns false at the end of the scan.
@@ -136,6 +308,7 @@ impl TreeCursor {
     fn descend(&mut self, start: &Bound<Bytes>) -> Result<Option<Node>, ReadError> {
         self.path.clear();
         self.ahead.restart();
+        (self.upcoming, self.warmth) = (Bytes::new(), Warmth::Sought);
         let choose = |node: &Node| {
             let index = match start {
                 Bound::Included(key) | Bound::Excluded(key) => node.child_index(key),
@@ -165,7 +338,11 @@ impl TreeCursor {
                 self.path.push((node, index));
                 continue;
             }
-            let leaf = self.ahead.leaf(&self.tree, parent, *index, direction)?;
+            let leaf = if self.upcoming.is_empty() {
+                self.ahead.leaf(&self.tree, parent, *index, direction)?
+            } else {
+                Node::trusted(std::mem::take(&mut self.upcoming))
+            };
             let (left, right) = match direction {
                 Direction::Forward => (previous, &leaf),
                 Direction::Reverse => (&leaf, previous),
@@ -184,34 +361,42 @@ impl TreeCursor {
         self.is_last = true;
         if let Some(leaf) = &leaf {
             (self.range, self.is_last) = split(leaf, start, &self.limit, self.direction);
-            if !leaf.omitted().is_empty() {
-                self.keys.rebuild(leaf, self.range.clone());
-            }
+            leaf.omitted().clone_into(&mut self.current.joined_key);
         }
         self.leaf = leaf;
+        if self.warmth == Warmth::Warm {
+            self.upcoming = self.find_upcoming().unwrap_or_default();
+        }
     }
 }
 
-impl WholeKeys {
-    fn rebuild(&mut self, leaf: &Node, range: Range<usize>) {
-        self.first = range.start;
-        self.offsets.clear();
-        self.offsets.reserve(range.len() + 1);
-        let mut end = 0;
-        self.offsets.push(end);
-        for index in range.clone() {
-            end += leaf.omitted().len() + leaf.record(index).stored_key.len();
-            self.offsets.push(end);
+impl Current {
+    #[inline]
+    fn set(&mut self, leaf: &Node, record: &Record<'_>) {
+        (self.key, self.payload) = (record.key_range(), record.payload_range());
+        self.kind = record.kind();
+        if !self.joined_key.is_empty() {
+            self.join_key(leaf, record.stored_key);
         }
-        let mut bytes = Vec::with_capacity(end);
-        range.for_each(|index| leaf.key(index).append_to(&mut bytes));
-        self.bytes = bytes.into();
     }
 
-    fn get(&self, index: usize) -> Bytes {
-        let at = index - self.first;
-        self.bytes.slice(self.offsets[at]..self.offsets[at + 1])
+    #[inline(never)]
+    fn join_key(&mut self, leaf: &Node, stored_key: &[u8]) -> &[u8] {
+        self.joined_key.truncate(leaf.omitted().len());
+        self.joined_key.extend_from_slice(stored_key);
+        &self.joined_key
     }
+}
+
+/// The index of `range` that comes next, and the others.
+#[inline]
+fn split_next(range: &Range<usize>, direction: Direction) -> Option<(usize, Range<usize>)> {
+    let mut rest = range.clone();
+    let index = match direction {
+        Direction::Forward => rest.next(),
+        Direction::Reverse => rest.next_back(),
+    };
+    Some((index?, rest))
 }
 
 /// The indices of `leaf` from `start` to `limit`, and whether any of its keys is beyond `limit`.

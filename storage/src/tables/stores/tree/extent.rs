@@ -69,10 +69,12 @@ pub(super) struct CacheKey {
 }
 
 impl Extent {
+    #[inline]
     pub(super) fn offset(&self) -> u64 {
         self.page * PAGE
     }
 
+    #[inline]
     pub(super) fn pages(&self) -> Range<u64> {
         self.page..self.page + pages_for(self.bytes)
     }
@@ -134,6 +136,7 @@ impl Extent {
 
     /// The checksum tells apart the attempts at one generation. The level ensures that cached bytes
     /// are only used as what they were validated as.
+    #[inline]
     fn cache_key(&self, level: u8) -> CacheKey {
         CacheKey {
             offset: self.offset(),
@@ -173,6 +176,25 @@ impl Child {
         self.extent.read_once(file, decode)
     }
 
+    #[inline]
+    pub(super) fn cached(&self, file: &StoreFile) -> Option<Node> {
+        let (cache, id) = file.cache_for(self.cache_key().stamp);
+        cache.node(id, self.extent.offset()).map(Node::trusted)
+    }
+
+    /// The bytes of the node if they are cached. Waits neither for the disk nor for their memory.
+    pub(super) fn cached_ahead(&self, file: &StoreFile) -> Option<Bytes> {
+        let (cache, id) = file.cache_for(self.cache_key().stamp);
+        cache.node_ahead(id, self.extent.offset())
+    }
+
+    /// Caches the valid `bytes` of the node.
+    pub(super) fn cache(&self, file: &StoreFile, bytes: Bytes) {
+        let (cache, id) = file.cache_for(self.cache_key().stamp);
+        cache.insert_node(id, self.extent.offset(), bytes);
+    }
+
+    #[inline]
     pub(super) fn cache_key(&self) -> CacheKey {
         self.extent.cache_key(self.level)
     }
@@ -233,6 +255,7 @@ impl CacheKey {
     }
 }
 
+#[inline]
 pub(super) fn pages_for(bytes: usize) -> u64 {
     long(bytes.div_ceil(PAGE_BYTES))
 }

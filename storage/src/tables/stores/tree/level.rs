@@ -5,8 +5,9 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::extent::{PAGE_BYTES, pages_for};
-use super::node::{FLAG_BITS, HEADER_BYTES, OVERFLOW, SLOT_BYTES, head};
+use super::node::{EXPIRY_BYTES, FLAG_BITS, HEADER_BYTES, OVERFLOW, SLOT_BYTES, head};
 use crate::base::codec::{long, push_varint, short};
+use crate::entries::expiring::TIME_BYTES;
 
 /// A node with less than this is merged with its right neighbour. It is well below a half, so that
 /// a split is not undone by the next delete.
@@ -14,6 +15,10 @@ const FILL_BYTES_MIN: usize = PAGE_BYTES / 3;
 
 /// A leaf omits its prefix only to save this much: a scan of whole keys copies nothing.
 const SAVED_BYTES_MIN: usize = PAGE_BYTES / 8;
+
+/// A flag that is not stored: the payload is followed by two unused bytes and the expiry time of its
+/// value. The node gets these before its records.
+pub(super) const WITH_EXPIRY: u8 = 1 << FLAG_BITS;
 
 /// The records of one level that are not written yet: at most one full node and one that is being
 /// filled. The full node is held back, so that the last two nodes can share their records evenly.
@@ -57,6 +62,7 @@ impl Level {
         }
     }
 
+    #[inline]
     pub(super) fn count(&self) -> usize {
         self.records.len()
     }
@@ -68,6 +74,7 @@ impl Level {
     }
 
     /// Adds a record. Returns the node that was held back, if the one after it is now full.
+    #[inline]
     pub(super) fn push(&mut self, key: &[u8], flags: u8, payload: &[u8]) -> Option<Packed> {
         let start = self.bytes.len();
         push_key(&mut self.bytes, key, flags);
@@ -79,6 +86,17 @@ impl Level {
             key_end,
             flags,
         });
+        let slots = (self.count() - self.full) * SLOT_BYTES;
+        let bytes = HEADER_BYTES + slots + self.bytes.len() - self.start(self.full);
+        // The prefix of the node is no longer than this key.
+        if bytes + key.len() <= PAGE_BYTES {
+            return None;
+        }
+        self.cut_if_full()
+    }
+
+    /// Begins a new node with the last record, unless that fits.
+    fn cut_if_full(&mut self) -> Option<Packed> {
         if self.fits(self.full..self.count()) {
             return None;
         }
@@ -167,8 +185,36 @@ impl Level {
         let count16 = u16::try_from(count).expect("the slots of a node fit about a page");
         out.extend_from_slice(&count16.to_le_bytes());
         out.extend_from_slice(prefix);
+        let has_expiries = self.records[..count].iter().any(RecordSpan::has_expiry);
+        if self.number == 0 && omitted == 0 && !has_expiries {
+            self.copy_records(count, prefix.len(), &mut out);
+        } else {
+            self.encode_records(count, prefix, omitted, &mut out);
+        }
+        out.into()
+    }
+
+    /// Appends slots and records for a node that stores the records as they are.
+    fn copy_records(&self, count: usize, prefix_bytes: usize, out: &mut Vec<u8>) {
+        let first = out.len() + count * SLOT_BYTES;
+        for span in &self.records[..count] {
+            let head = head(&self.bytes[span.key_start + prefix_bytes..span.key_end]);
+            out.extend_from_slice(&slot(head, first + span.start));
+        }
+        out.extend_from_slice(&self.bytes[..self.start(count)]);
+    }
+
+    /// Appends slots, expiry times and records for any node.
+    fn encode_records(&self, count: usize, prefix: &[u8], omitted: usize, out: &mut Vec<u8>) {
         let slots_start = out.len();
         out.resize(slots_start + count * SLOT_BYTES, 0);
+        for (span, index) in self.records[..count].iter().zip(0_u16..) {
+            if span.has_expiry() {
+                let end = self.start(usize::from(index) + 1);
+                out.extend_from_slice(&index.to_le_bytes());
+                out.extend_from_slice(&self.bytes[end - TIME_BYTES..end]);
+            }
+        }
         for (index, span) in self.records[..count].iter().enumerate() {
             let (head, stored) = if index < self.keyless() {
                 (0, &[][..])
@@ -176,14 +222,12 @@ impl Level {
                 let key = self.key(index);
                 (head(&key[prefix.len()..]), &key[omitted..])
             };
-            let start = short(out.len());
-            let slot = &mut out[slots_start + index * SLOT_BYTES..][..SLOT_BYTES];
-            slot[..4].copy_from_slice(&head.to_be_bytes());
-            slot[4..].copy_from_slice(&start.to_le_bytes());
-            push_key(&mut out, stored, span.flags);
-            out.extend_from_slice(&self.bytes[span.key_end..self.start(index + 1)]);
+            let slot = slot(head, out.len());
+            out[slots_start + index * SLOT_BYTES..][..SLOT_BYTES].copy_from_slice(&slot);
+            push_key(out, stored, span.flags);
+            let end = self.start(index + 1) - usize::from(span.has_expiry()) * EXPIRY_BYTES;
+            out.extend_from_slice(&self.bytes[span.key_end..end]);
         }
-        out.into()
     }
 
     /// Whether `range` may be one node. A node takes two keys of any length, and then what fits the
@@ -234,6 +278,7 @@ impl Level {
         &self.bytes[span.key_start..span.key_end]
     }
 
+    #[inline]
     fn start(&self, index: usize) -> usize {
         let span = self.records.get(index);
         span.map_or(self.bytes.len(), |span| span.start)
@@ -244,10 +289,23 @@ impl RecordSpan {
     fn is_overflow(&self) -> bool {
         self.flags & OVERFLOW != 0
     }
+
+    fn has_expiry(&self) -> bool {
+        self.flags & WITH_EXPIRY != 0
+    }
 }
 
+#[inline]
+fn slot(head: u32, start: usize) -> [u8; SLOT_BYTES] {
+    (u64::from(head.swap_bytes()) | u64::from(short(start)) << 32).to_le_bytes()
+}
+
+#[inline]
 fn push_key(out: &mut Vec<u8>, key: &[u8], flags: u8) {
-    push_varint(out, long(key.len()) << FLAG_BITS | u64::from(flags));
+    push_varint(
+        out,
+        long(key.len()) << FLAG_BITS | u64::from(flags & !WITH_EXPIRY),
+    );
     out.extend_from_slice(key);
 }
 

@@ -1,7 +1,7 @@
 //! One node of the tree: its validation, and the search among its keys.
 //!
 //! ```text
-//! | header | prefix | slot: head, start | ... | record: length and flags, key, payload | ... |
+//! | header | prefix | slot: head, start | ... | expiry times | record: flags, key, payload | ... |
 //! ```
 //!
 //! All keys of a node begin with its prefix. The head of a key is the four bytes after the prefix,
@@ -11,11 +11,12 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use bytes::{Buf, Bytes};
+use kelp_mapped::prefetch;
 
-use super::extent::{Child, Extent};
+use super::extent::{Child, Extent, PAGE_BYTES};
 use crate::base::codec::Reader;
 use crate::base::limits::KEY_BYTES_MAX;
-use crate::entries::expiring::Expiring;
+use crate::entries::expiring::{Expiring, TIME_BYTES};
 use crate::entries::internal_key::Kind;
 
 /// Level, length of the prefix, count of omitted bytes, count of records.
@@ -32,6 +33,12 @@ pub(super) const NODE_BYTES_MAX: usize = 3 * KEY_BYTES_MAX;
 pub(super) const EXPIRES: u8 = 1;
 pub(super) const OVERFLOW: u8 = 2;
 pub(super) const FLAG_BITS: u32 = 2;
+
+/// The index of a record with a large value, and a copy of that value's expiry time.
+pub(super) const EXPIRY_BYTES: usize = 2 + TIME_BYTES;
+
+/// The length of a line of the CPU cache.
+const LINE_BYTES: usize = 64;
 
 const VALID: &str = "the node was validated";
 
@@ -107,18 +114,24 @@ impl Node {
         if has_overflow != reference.has_overflow {
             return Err("the node has other values than its reference says");
         }
+        if !node.has_valid_expiries() {
+            return Err("the expiry times of the node are malformed");
+        }
         Ok(node)
     }
 
     /// For bytes that passed `decode` before, or that this process encoded.
+    #[inline]
     pub(super) fn trusted(bytes: Bytes) -> Self {
         Self::with_header(bytes).expect(VALID)
     }
 
+    #[inline]
     pub(super) fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
+    #[inline]
     pub(super) fn into_slice(self, range: Range<usize>) -> Bytes {
         let mut bytes = self.bytes;
         bytes.truncate(range.end);
@@ -126,24 +139,29 @@ impl Node {
         bytes
     }
 
+    #[inline]
     pub(super) fn level(&self) -> u8 {
         self.level
     }
 
+    #[inline]
     pub(super) fn is_leaf(&self) -> bool {
         self.level == 0
     }
 
+    #[inline]
     pub(super) fn count(&self) -> usize {
         usize::from(self.count)
     }
 
     /// The index of the first record that has a key.
+    #[inline]
     pub(super) fn first_keyed(&self) -> usize {
         usize::from(!self.is_leaf())
     }
 
     /// The bytes that all stored keys lack.
+    #[inline]
     pub(super) fn omitted(&self) -> &[u8] {
         &self.bytes[HEADER_BYTES..][..usize::from(self.omitted_bytes)]
     }
@@ -153,6 +171,7 @@ impl Node {
         self.parse_record(index).expect(VALID)
     }
 
+    #[inline]
     pub(super) fn key(&self, index: usize) -> Key<'_> {
         Key {
             omitted: self.omitted(),
@@ -160,13 +179,53 @@ impl Node {
         }
     }
 
+    /// Gives `visit` the offset, stored key and value of the records in `range`, up to the first that
+    /// has a flag or that it refuses. Returns the index of that record.
+    #[inline]
+    pub(super) fn visit_plain(
+        &self,
+        range: Range<usize>,
+        mut visit: impl FnMut(usize, &[u8], &[u8]) -> bool,
+    ) -> usize {
+        let (bytes, slots) = (&*self.bytes, self.slots());
+        let mut start = self.start(range.start);
+        for index in range.clone() {
+            let end = slots.get(index + 1).copied().map_or(bytes.len(), start_of);
+            let (flags, key, value) = split_record(&bytes[start..end]).expect(VALID);
+            if flags != 0 || !visit(start, key, value) {
+                return index;
+            }
+            start = end;
+        }
+        range.end
+    }
+
+    /// The expiry time of the large value at `index`, if the leaf has a copy of it.
+    pub(super) fn expiry_time(&self, index: usize) -> Option<&[u8; TIME_BYTES]> {
+        let expiries = self.expiries().expect(VALID);
+        let at = expiries.binary_search_by_key(&index, record_of).ok()?;
+        expiries[at].last_chunk()
+    }
+
+    /// The offset of the record at `index`, or the length of the node if there is none.
+    #[inline]
+    pub(super) fn start(&self, index: usize) -> usize {
+        self.slots()
+            .get(index)
+            .copied()
+            .map_or(self.bytes.len(), start_of)
+    }
+
     /// A child of an inner node.
+    #[inline]
     pub(super) fn child(&self, index: usize) -> Child {
-        let mut payload = Reader::new(self.record(index).payload);
+        // With the bytes after it, the numbers of the payload are decoded without a loop.
+        let mut payload = Reader::new(&self.bytes[self.record(index).payload_start..]);
         Child::decode(&mut payload, self.level - 1).expect(VALID)
     }
 
     /// The index of the child of an inner node that may hold `key`.
+    #[inline]
     pub(super) fn child_index(&self, key: &[u8]) -> usize {
         self.search(key).unwrap_or_else(|after| after - 1)
     }
@@ -188,6 +247,7 @@ impl Node {
         if slots.get(high).is_some_and(is_tie) {
             high += slots[high..].partition_point(is_tie);
         }
+        prefetch_record(&self.bytes, start_of(slots[low.midpoint(high)]));
         let stored = &key[usize::from(self.omitted_bytes)..];
         while low < high {
             let middle = low.midpoint(high);
@@ -200,6 +260,7 @@ impl Node {
         Err(low)
     }
 
+    #[inline]
     fn with_header(bytes: Bytes) -> Option<Self> {
         let &[level, prefix_bytes, omitted_bytes, low, high] = bytes.first_chunk()?;
         Some(Self {
@@ -211,10 +272,12 @@ impl Node {
         })
     }
 
+    #[inline]
     fn prefix(&self) -> &[u8] {
         &self.bytes[HEADER_BYTES..self.slots_start()]
     }
 
+    #[inline]
     fn slots_start(&self) -> usize {
         HEADER_BYTES + usize::from(self.prefix_bytes)
     }
@@ -226,18 +289,34 @@ impl Node {
 
     #[inline]
     fn parse_record(&self, index: usize) -> Option<Record<'_>> {
-        let start =
-            |&[.., a, b, c, d]: &[u8; SLOT_BYTES]| u32::from_le_bytes([a, b, c, d]) as usize;
         let slots = self.slots();
-        let end = slots.get(index + 1).map_or(self.bytes.len(), start);
-        let mut reader = Reader::new(self.bytes.get(start(&slots[index])..end)?);
-        let word = reader.varint()?;
-        let stored_key = reader.take(usize::try_from(word >> FLAG_BITS).ok()?)?;
+        let end = slots
+            .get(index + 1)
+            .copied()
+            .map_or(self.bytes.len(), start_of);
+        let (flags, stored_key, payload) =
+            split_record(self.bytes.get(start_of(slots[index])..end)?)?;
         Some(Record {
-            flags: word.to_le_bytes()[0] & (EXPIRES | OVERFLOW),
+            flags,
             stored_key,
-            payload: reader.rest(),
-            payload_start: end - reader.rest().len(),
+            payload,
+            payload_start: end - payload.len(),
+        })
+    }
+
+    /// What lies between the slots and the first record.
+    fn expiries(&self) -> Option<&[[u8; EXPIRY_BYTES]]> {
+        let start = self.slots_start() + self.count() * SLOT_BYTES;
+        let (expiries, rest) = self.bytes.get(start..self.start(0))?.as_chunks();
+        rest.is_empty().then_some(expiries)
+    }
+
+    fn has_valid_expiries(&self) -> bool {
+        let expires =
+            |index| index < self.count() && self.record(index).flags == EXPIRES | OVERFLOW;
+        self.expiries().is_some_and(|expiries| {
+            let mut indices = expiries.iter().map(record_of);
+            indices.clone().is_sorted_by(|left, right| left < right) && indices.all(expires)
         })
     }
 
@@ -269,6 +348,7 @@ impl Node {
 }
 
 impl Record<'_> {
+    #[inline]
     pub(super) fn kind(&self) -> Kind {
         if self.flags & EXPIRES == 0 {
             Kind::Put
@@ -278,15 +358,22 @@ impl Record<'_> {
     }
 
     /// The offsets of the stored key in the node.
+    #[inline]
     pub(super) fn key_range(&self) -> Range<usize> {
         self.payload_start - self.stored_key.len()..self.payload_start
+    }
+
+    /// The offsets of the payload in the node.
+    #[inline]
+    pub(super) fn payload_range(&self) -> Range<usize> {
+        self.payload_start..self.payload_start + self.payload.len()
     }
 
     /// The value, if this is a record of a leaf.
     #[inline]
     pub(super) fn value(&self) -> Value {
         if self.flags & OVERFLOW == 0 {
-            Value::Inline(self.payload_start..self.payload_start + self.payload.len())
+            Value::Inline(self.payload_range())
         } else {
             Value::Overflow(Extent::decode(&mut Reader::new(self.payload)).expect(VALID))
         }
@@ -311,12 +398,58 @@ impl<'a> Key<'a> {
     }
 
     pub(super) fn compare(self, other: Key<'_>) -> Ordering {
+        if self.omitted.is_empty() && other.omitted.is_empty() {
+            return self.stored.cmp(other.stored);
+        }
         let Some((same, more)) = other.omitted.split_at_checked(self.omitted.len()) else {
             return other.compare(self).reverse();
         };
         let (middle, end) = self.stored.split_at(more.len().min(self.stored.len()));
         (self.omitted, middle, end).cmp(&(same, more, other.stored))
     }
+}
+
+/// Begins to load the part of `range` that is within `node` into the CPU cache, up to a page.
+pub(super) fn prefetch_range(node: &[u8], range: Range<usize>) {
+    let lines = range.step_by(LINE_BYTES).take(PAGE_BYTES / LINE_BYTES);
+    lines.map_while(|at| node.get(at)).for_each(prefetch);
+}
+
+/// The same for a record of usual length. The processor loads the rest of a longer one by itself.
+#[inline]
+pub(super) fn prefetch_record(node: &[u8], start: usize) {
+    for line in 0..3 {
+        if let Some(byte) = node.get(start + line * LINE_BYTES) {
+            prefetch(byte);
+        }
+    }
+}
+
+/// The flags, the stored key and the payload.
+#[inline]
+fn split_record(record: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let (word, rest) = match record {
+        [first @ ..0x80, rest @ ..] => (usize::from(*first), rest),
+        _ => split_long_word(record)?,
+    };
+    let (key, payload) = rest.split_at_checked(word >> FLAG_BITS)?;
+    Some((word.to_le_bytes()[0] & (EXPIRES | OVERFLOW), key, payload))
+}
+
+/// Kept apart, so that the case of a short key is small enough to be inlined.
+#[inline(never)]
+fn split_long_word(record: &[u8]) -> Option<(usize, &[u8])> {
+    let mut reader = Reader::new(record);
+    Some((usize::try_from(reader.varint()?).ok()?, reader.rest()))
+}
+
+#[inline]
+fn start_of([.., a, b, c, d]: [u8; SLOT_BYTES]) -> usize {
+    u32::from_le_bytes([a, b, c, d]) as usize
+}
+
+fn record_of(&[low, high, ..]: &[u8; EXPIRY_BYTES]) -> usize {
+    usize::from(u16::from_le_bytes([low, high]))
 }
 
 /// The first four bytes, filled up with zeros. Of two keys, the smaller has no greater head.

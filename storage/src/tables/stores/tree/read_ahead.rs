@@ -14,8 +14,8 @@ const WINDOW_BYTES_MAX: u64 = 256 << 10;
 
 #[derive(Default)]
 pub(super) struct ReadAhead {
-    /// The count of leaves since the last seek. No more than these are read ahead, so a short scan
-    /// reads little that it does not need.
+    /// The count of leaves asked for since the last seek. No more than these are read ahead, so a
+    /// short scan reads little that it does not need.
     leaf_count: usize,
     /// Unverified bytes from `offset` of the file. The state is pinned, so its leaves in them do
     /// not change.
@@ -38,7 +38,7 @@ impl ReadAhead {
     ) -> Result<Node, ReadError> {
         self.leaf_count += 1;
         let child = parent.child(index);
-        if let Some(leaf) = tree.cached_node(&child) {
+        if let Some(leaf) = child.cached(&tree.file) {
             return Ok(leaf);
         }
         if self.bytes_of(&child).is_none() {
@@ -51,7 +51,7 @@ impl ReadAhead {
         // After any failure the leaf is read by itself, which reports damage in the right place.
         match self.decode(tree, &child) {
             Some(leaf) => {
-                child.cache_key().insert(&tree.file, leaf.bytes().clone());
+                child.cache(&tree.file, leaf.bytes().clone());
                 Ok(leaf)
             }
             None => tree.read_and_cache(&child),

@@ -10,8 +10,8 @@ use bytes::Bytes;
 
 use super::Tree;
 use super::builder::Builder;
-use super::extent::{CacheKey, Child, Detail, Extent, PAGE};
-use super::node::{EXPIRES, INLINE_BYTES_MAX, Node, OVERFLOW, Record, Value};
+use super::extent::{CacheKey, Child, Detail, Extent, PAGE, PAGE_BYTES};
+use super::node::{EXPIRES, INLINE_BYTES_MAX, Key, Node, Record, Value, prefetch_range};
 use super::space::{Allocator, FreeSpace, decode_list};
 use super::subtree::Subtree;
 use super::writer::Writer;
@@ -19,6 +19,7 @@ use crate::base::codec::long;
 use crate::base::damage::ReadError;
 use crate::base::error::StorageError;
 use crate::base::limits::KEY_BYTES_MAX;
+use crate::base::sync::atomic::Ordering;
 use crate::disk::vfs::VfsFile;
 use crate::entries::internal_key::Kind;
 use crate::entries::range_tombstone::RangeSet;
@@ -26,6 +27,10 @@ use crate::tables::stores::{Root, State, Update};
 
 /// A longer value enters the cache only when it is read: it would displace many nodes.
 const CACHED_VALUE_BYTES_MAX: usize = 64 << 10;
+
+/// An update that appends more than this to a tree that is not being read is a load. Its further
+/// leaves are not cached: no update will need them, and they would displace other data.
+const CACHED_APPEND_BYTES_MAX: usize = 1 << 20;
 
 /// An update, whose pass begins with the first call that can return an error.
 pub(super) struct TreeUpdate {
@@ -46,6 +51,8 @@ struct Merge {
     /// The deleted ranges that the pass has not left behind, the next one last.
     deleted: Vec<(Bytes, Bytes)>,
     entry_count: u64,
+    /// The keys and values that came after all old entries.
+    appended_bytes: usize,
     replaced: Vec<CacheKey>,
     last_key: Option<Vec<u8>>,
     scratch: Vec<u8>,
@@ -81,10 +88,15 @@ impl TreeUpdate {
 
 impl Update for TreeUpdate {
     fn apply(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
-        let mut merge = self.take_merge()?;
-        merge.apply(key, kind, value)?;
-        self.merge = Some(merge);
-        Ok(())
+        let merge = if let Some(merge) = &mut self.merge {
+            merge
+        } else {
+            let merge = self.take_merge()?;
+            self.merge.insert(merge)
+        };
+        merge
+            .apply(key, kind, value)
+            .inspect_err(|_| self.merge = None)
     }
 
     fn finish(mut self: Box<Self>) -> Result<Arc<dyn State>, StorageError> {
@@ -128,6 +140,7 @@ impl Merge {
             leaf: None,
             deleted,
             entry_count: base.root.entries,
+            appended_bytes: 0,
             replaced: Vec::new(),
             last_key: None,
             scratch: Vec::new(),
@@ -139,7 +152,11 @@ impl Merge {
         assert!(key.len() <= KEY_BYTES_MAX, "a key of {} bytes", key.len());
         assert!(self.last_key.as_deref() < Some(key), "the keys must ascend");
         key.clone_into(self.last_key.get_or_insert_default());
-        self.advance(Some(key))?;
+        if self.leaf.is_some() || !self.rest.is_empty() {
+            self.advance(Some(key))?;
+        } else {
+            self.note_appended(key.len() + value.len());
+        }
         let flags = match kind {
             Kind::Delete => return Ok(()),
             Kind::Put => 0,
@@ -154,9 +171,19 @@ impl Merge {
             let copy = Bytes::copy_from_slice(value);
             extent.value_key().insert(&self.base.file, copy);
         }
-        self.scratch.clear();
-        extent.encode(&mut self.scratch);
-        self.builder.push(key, flags | OVERFLOW, &self.scratch)
+        // Reading one page for its expiry time costs no more than reading the leaf.
+        let time = value
+            .first_chunk()
+            .filter(|_| flags == EXPIRES && value.len() > PAGE_BYTES);
+        self.builder.push_large(key, flags, &extent, time)
+    }
+
+    fn note_appended(&mut self, bytes: usize) {
+        self.appended_bytes = self.appended_bytes.saturating_add(bytes);
+        // A new file may replace one that is being read.
+        self.builder.caches_leaves = self.appended_bytes <= CACHED_APPEND_BYTES_MAX
+            || self.base.top.is_none()
+            || self.base.was_read.load(Ordering::Relaxed);
     }
 
     fn finish(mut self) -> Result<Tree, StorageError> {
@@ -223,28 +250,42 @@ impl Merge {
     }
 
     fn copy_entries(&mut self, leaf: &Node, range: Range<usize>) -> Result<(), StorageError> {
-        let mut key = std::mem::take(&mut self.scratch);
-        leaf.omitted().clone_into(&mut key);
+        let (mut joined, omitted) = (std::mem::take(&mut self.scratch), leaf.omitted());
         for index in range {
             let record = leaf.record(index);
-            key.truncate(leaf.omitted().len());
-            key.extend_from_slice(record.stored_key);
-            let range = self.next_deleted(&key);
+            let mut key = record.stored_key;
+            if !omitted.is_empty() {
+                joined.clear();
+                Key {
+                    omitted,
+                    stored: key,
+                }
+                .append_to(&mut joined);
+                key = &joined;
+            }
+            let range = self.next_deleted(key);
             if range.is_some_and(|(start, _)| **start <= *key) {
                 self.drop_entry(&record);
-            } else if let Some(extent) = self.value_to_move(&record) {
-                let value = extent.read(&self.base.file, Ok)?;
-                let mut moved = Vec::new();
-                self.builder.writer.write(&value)?.encode(&mut moved);
-                self.builder.writer.release(&extent);
-                self.replaced.push(extent.value_key());
-                self.builder.push(&key, record.flags, &moved)?;
+            } else if let Value::Overflow(mut extent) = record.value() {
+                if self.must_move(&record) {
+                    extent = self.move_value(&extent)?;
+                }
+                let time = leaf.expiry_time(index);
+                self.builder.push_large(key, record.flags, &extent, time)?;
             } else {
-                self.builder.push(&key, record.flags, record.payload)?;
+                self.builder.push(key, record.flags, record.payload)?;
             }
         }
-        self.scratch = key;
+        self.scratch = joined;
         Ok(())
+    }
+
+    fn move_value(&mut self, extent: &Extent) -> Result<Extent, StorageError> {
+        let value = extent.read(&self.base.file, Ok)?;
+        let moved = self.builder.writer.write(&value)?;
+        self.builder.writer.release(extent);
+        self.replaced.push(extent.value_key());
+        Ok(moved)
     }
 
     /// Whether nothing in the subtree of `child` is to be moved.
@@ -259,7 +300,7 @@ impl Merge {
         let node = peek_node(&self.base, child, self.base.detail.page_count)?;
         for index in 0..node.count() {
             let stays = if node.is_leaf() {
-                self.value_to_move(&node.record(index)).is_none()
+                !self.must_move(&node.record(index))
             } else {
                 self.stays(&node.child(index))?
             };
@@ -270,10 +311,11 @@ impl Merge {
         Ok(true)
     }
 
-    fn value_to_move(&self, record: &Record<'_>) -> Option<Extent> {
-        match (self.limit?, record.value()) {
-            (limit, Value::Overflow(extent)) if extent.pages().end > limit => Some(extent),
-            _ => None,
+    /// Whether the record has a large value that is to be moved.
+    fn must_move(&self, record: &Record<'_>) -> bool {
+        match (self.limit, record.value()) {
+            (Some(limit), Value::Overflow(extent)) => extent.pages().end > limit,
+            _ => false,
         }
     }
 
@@ -288,6 +330,7 @@ impl Merge {
     fn enter(&mut self, subtree: &Subtree) -> Result<(), ReadError> {
         let child = &subtree.child;
         let node = peek_node(&self.base, child, self.base.detail.page_count)?;
+        prefetch_range(node.bytes(), 0..PAGE_BYTES);
         let entered = subtree.enter(&node, &mut self.rest);
         entered.map_err(|fault| self.base.file.report(child.extent.offset(), fault))?;
         self.release(child);
@@ -324,7 +367,7 @@ fn next_generation(base: &Tree) -> u64 {
 
 /// Takes a node from the cache, or reads it without adding it to the cache.
 fn peek_node(tree: &Tree, child: &Child, page_count: u64) -> Result<Node, ReadError> {
-    match tree.cached_node(child) {
+    match child.cached(&tree.file) {
         Some(node) => Ok(node),
         None => child.read(&tree.file, page_count),
     }

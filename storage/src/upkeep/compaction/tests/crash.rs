@@ -95,7 +95,10 @@ fn run(seed: u64, core_count: usize) {
     }));
     driver.watch(&disk, Crashes::POWER_CUT_AND_KILL, subject.rng.next_u64());
     let rng = SeededRng::new(seed);
-    for _ in 0..80 {
+    for round in 0..400 {
+        if round >= 80 && subject.metrics().manifest_rolls > 2 {
+            break;
+        }
         // Long enough for every pause after a failure.
         subject.stage.clock.advance(Duration::from_secs(20));
         if subject.below(3) == 0 {

@@ -19,7 +19,7 @@ use crate::entries::range_tombstone::RangeSet;
 use crate::keyspace::notices::HandleId;
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{
-    Catalog, CatalogRecovery, CatalogSetup, Committed, KeyspaceOptions, TableChange,
+    Catalog, CatalogRecovery, CatalogSetup, Committed, StoredOptions, TableChange,
 };
 use crate::tables::sstable::{BlockCache, KeyVersion, SstableFormat, SstableWriter};
 use crate::tables::version::Version;
@@ -93,9 +93,9 @@ impl JobFixture {
         };
         let recovery = CatalogRecovery::read(setup).unwrap();
         let catalog = recovery.start(&executor).unwrap();
-        let options = KeyspaceOptions {
+        let options = StoredOptions {
             block_bytes: 128,
-            ..KeyspaceOptions::unlogged()
+            ..StoredOptions::unlogged()
         };
         let version = catalog.keyspace("test", options).unwrap();
         let keyspace = Arc::new(FakeKeyspace(Mutex::new(version)));

@@ -32,7 +32,7 @@ fn model(count: u64) -> BTreeMap<Bytes, Bytes> {
 }
 
 fn value(index: u64) -> Bytes {
-    Bytes::from(vec![index.to_le_bytes()[0]; 150])
+    Bytes::from(vec![index.to_le_bytes()[0]; 390])
 }
 
 fn apply(keyspace: &Keyspace, index: u64) {

@@ -130,11 +130,39 @@ fn scattered_overwrites_share_their_reads_and_writes() {
 }
 
 #[test]
-fn the_index_takes_at_most_26_bytes_for_each_key() {
-    let mut index = Index::new();
+fn the_index_takes_at_most_12_bytes_for_each_key() {
+    let (index, rng) = (Index::new(), SeededRng::new(1));
     for count in 1..=50_000_usize {
-        let hash = (count as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        index.insert(hash, Address::new(0, 0));
-        assert!(index.bytes() <= 26 * count + 4096);
+        index.insert(rng.next_u64(), Address::unpack(count as u64 * 100));
+        assert!(index.size().1 <= 12 * count + (16 << 10));
     }
+}
+
+fn index_of(store: &Fixture) -> Arc<Index> {
+    let state: &HashState = (&*store.state as &dyn Any).downcast_ref().unwrap();
+    Arc::clone(state.index().unwrap())
+}
+
+#[test]
+fn updates_copy_the_index_only_for_an_old_view_and_leave_no_entries_behind() {
+    let mut store = empty_store();
+    store.write(puts(0..5_000, 0, 8));
+    let overwrite = |store: &mut Fixture| {
+        for version in 1..30 {
+            store.write(puts((0..200).map(|at| at * 20 + version % 3), version, 8));
+        }
+        store.assert_holds_model();
+        assert_eq!(index_of(store).size().0, 5_200);
+    };
+    let first = index_of(&store);
+    overwrite(&mut store);
+    assert!(Arc::ptr_eq(&first, &index_of(&store)));
+    let (view, model) = (Arc::clone(&store.state), store.model.clone());
+    store.write(deletes([1]));
+    overwrite(&mut store);
+    assert_holds(&view, &model);
+    store.prepare(&puts(4_900..6_000, 99, 8)).unwrap();
+    overwrite(&mut store);
+    store.write(deletes(0..5_000));
+    assert_eq!(index_of(&store).size(), (0, 0));
 }

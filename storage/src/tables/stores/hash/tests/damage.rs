@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::base::codec::index;
+use crate::entries::internal_key::Kind;
 
 /// A store of two size classes that also holds replaced and deleted records.
 fn small_store() -> Fixture {
@@ -114,5 +115,22 @@ fn a_root_that_does_not_fit_the_file_is_refused() {
         let mut root = store.root();
         change(&mut root);
         assert!(open_root(&store, root).is_err());
+    }
+}
+
+#[test]
+fn the_key_and_the_expiry_time_of_a_large_record_are_verified_without_its_value() {
+    let stored = |bytes| Change::from_stored(Kind::PutUntil, vec![7; bytes].into());
+    for (key, header_bytes) in [(key(1), 8), (key(1).repeat(40).into(), 9)] {
+        let mut store = empty_store();
+        store.write([(key.clone(), stored(20_000))]);
+        let (bytes, head_end) = (store.bytes(), 4096 + header_bytes + key.len() as u64 + 8);
+        for offset in 4096..=head_end {
+            let byte = bytes[index(offset)];
+            store.output.write_at(&[byte ^ 1], offset).unwrap();
+            let found = store.state.get_omitting_value(HashedKey::new(&key));
+            assert_eq!(found.ok(), (offset == head_end).then(|| Some(stored(8))));
+            store.output.write_at(&[byte], offset).unwrap();
+        }
     }
 }

@@ -136,10 +136,16 @@ fn an_update_reuses_the_slots_that_it_has_freed() {
     let absent = (0..256).map(|number| (long_key(number), Change::Delete));
     let mut added = puts(100..160, 2, 4000);
     added.extend(puts([20, 40], 2, 4000));
-    let mut update = store.begin(&RangeSet::default(), &freed).unwrap();
-    for changes in [&absent.collect(), &added] {
-        apply(&mut *update, changes).unwrap();
-    }
+    let absent = absent.collect();
+    let begin = || {
+        let mut update = store.begin(&RangeSet::default(), &freed).unwrap();
+        for changes in [&absent, &added] {
+            apply(&mut *update, changes).unwrap();
+        }
+        update
+    };
+    drop(begin().finish().unwrap());
+    let update = begin();
     let all = freed.into_iter().chain(added).collect();
     store.install(update.finish().unwrap(), all);
     store.assert_holds_model();

@@ -143,8 +143,10 @@ fn written_nodes_are_cached_until_no_state_needs_them() {
         assert_eq!(store.state.get_cached(HashedKey::new(key)), known);
     }
     let uncached = || {
-        let keys = nodes.iter().map(|(subtree, _)| subtree.child.cache_key());
-        keys.filter(|key| key.get(&store.file).is_none()).count()
+        let children = nodes.iter().map(|(subtree, _)| subtree.child);
+        children
+            .filter(|child| child.cached(&store.file).is_none())
+            .count()
     };
     assert_eq!(uncached(), 0);
     drop(old);
@@ -155,4 +157,19 @@ fn written_nodes_are_cached_until_no_state_needs_them() {
         assert_eq!(found, CachedValue::NeedsDisk);
     };
     assert_eq!(cold.operations_of(look), 0);
+}
+
+#[test]
+fn a_long_append_is_cached_only_if_the_tree_is_being_read() {
+    for is_read in [false, true] {
+        let mut store = loaded(100);
+        if is_read {
+            store.state.get(HashedKey::new(&key(0))).unwrap();
+        }
+        store.write(puts(100..2_000, 0, 1_000));
+        let is_cached =
+            |number| store.state.get_cached(HashedKey::new(&key(number))) != CachedValue::NeedsDisk;
+        assert_eq!([500, 1_900].map(is_cached), [true, is_read]);
+        store.verify();
+    }
 }

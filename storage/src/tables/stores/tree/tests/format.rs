@@ -142,18 +142,56 @@ fn the_golden_file_is_written_and_read() {
 }
 
 #[test]
+fn a_leaf_has_the_expiry_times_of_its_large_values() {
+    let expiring = |time| Change::PutUntil(Expiring::new(WallMillis::new(time), &value(1, 5000)));
+    let mut store = empty_tree(0);
+    store.write([("b".into(), expiring(0x7777)), ("x".into(), expiring(9))]);
+    store.write([("a".into(), Change::Put("moves the others".into()))]);
+    let mut parts = Parts::of(&store).0;
+    golden::check("tree_expiry.parts", &parts);
+    let times = b"\x01\0\x77\x77\0\0\0\0\0\0\x02\0\x09\0\0\0\0\0\0\0";
+    let start = parts
+        .windows(times.len())
+        .position(|bytes| bytes == times)
+        .unwrap();
+    for at in start..start + times.len() {
+        parts[at] ^= 1;
+        assert!(!is_valid_tree(&parts), "{at}");
+        parts[at] ^= 1;
+    }
+}
+
+#[test]
+fn an_expiry_time_that_the_leaf_lacks_is_read_from_the_value() {
+    let store = golden_store();
+    let found = store
+        .state
+        .get_omitting_value(HashedKey::new(b"x"))
+        .unwrap();
+    assert_eq!(found.as_ref(), store.model.get(&b"x"[..]));
+}
+
+#[test]
 fn no_changed_byte_with_valid_checksums_breaks_the_fuzz_entry() {
-    let parts = golden::load("tree_store.parts");
-    assert!(is_valid_tree(&parts));
+    for (name, invalid_min) in [("tree_store.parts", 200), ("tree_expiry.parts", 80)] {
+        change_each_byte(&golden::load(name), invalid_min);
+    }
+}
+
+fn change_each_byte(parts: &[u8], invalid_min: usize) {
+    assert!(is_valid_tree(parts));
     let mut invalid = 0;
     // The middle of a value or of a long prefix is like its start.
     let repeats = |at: usize| at >= 8 && parts[at - 8..at - 2] == parts[at - 6..at];
     for at in (0..parts.len()).filter(|&at| !repeats(at)) {
-        let mut changed = parts.clone();
+        let mut changed = parts.to_vec();
         changed[at] ^= [0x01, 0x80, 0xFF][at % 3];
         invalid += usize::from(!is_valid_tree(&changed));
     }
-    assert!(invalid > 200, "only {invalid} changes were detected");
+    assert!(
+        invalid > invalid_min,
+        "only {invalid} changes were detected"
+    );
 }
 
 #[test]

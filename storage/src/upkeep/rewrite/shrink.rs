@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
-use super::store_output::StoreOutput;
+use super::Progress;
 use crate::base::error::StorageError;
 use crate::entries::range_tombstone::RangeSet;
 use crate::keyspace::Keyspace;
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::Catalog;
 use crate::tables::version::Version;
+use crate::upkeep::store_output::StoreOutput;
 
 /// It ends after so many rounds in a row without progress.
 const IDLE_ROUNDS_MAX: usize = 2;
@@ -22,15 +23,15 @@ pub(super) struct Shrink {
 }
 
 impl Shrink {
-    /// Runs and commits one round. Returns whether it was the last.
+    /// Runs and commits one round.
     pub(super) fn round(
         &mut self,
         keyspace: &Keyspace,
         catalog: &Arc<Catalog>,
-    ) -> Result<bool, StorageError> {
+    ) -> Result<Progress, StorageError> {
         let version = keyspace.version();
         let Some(base) = version.store() else {
-            return Ok(true);
+            return Ok(Progress::Done);
         };
         let (kind, base) = (base.meta().kind, Some(Arc::clone(base)));
         let mut output = StoreOutput::new(catalog, kind, base, RangeSet::default());
@@ -38,7 +39,7 @@ impl Shrink {
         let publish = |version: &Arc<Version>| keyspace.publish_flushed(version, &[]);
         let committed = output.commit(version.id(), store, version.last_sequence(), publish)?;
         let Some(store) = committed.as_ref().and_then(|version| version.store()) else {
-            return Ok(true);
+            return Ok(Progress::Done);
         };
         store.trim();
         self.idle_rounds = if has_progress {
@@ -46,6 +47,9 @@ impl Shrink {
         } else {
             self.idle_rounds + 1
         };
-        Ok(self.idle_rounds == IDLE_ROUNDS_MAX)
+        Ok(match self.idle_rounds {
+            IDLE_ROUNDS_MAX => Progress::Done,
+            _ => Progress::More,
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! The store that a flush or a rewrite writes.
+//! The store that a flush, a rewrite, a bulk load or a restore writes.
 
 use std::sync::Arc;
 
@@ -8,8 +8,9 @@ use crate::disk::file_number::FileNumber;
 use crate::entries::internal_key::Kind;
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
+use crate::keyspace::Keyspace;
 use crate::tables::catalog::{Catalog, Committed};
-use crate::tables::stores::{Store, StoreKind, StoreWriter};
+use crate::tables::stores::{ChangedKeys, Store, StoreKind, StoreWriter};
 use crate::tables::version::Version;
 
 /// The disk space allowed for one entry of a tree when space is scarce: a path of four pages, and
@@ -31,6 +32,8 @@ pub(super) struct StoreOutput {
     entries_left: u64,
     /// Whether an update of `base` has begun, and no manifest may name its result.
     may_have_grown: bool,
+    /// The keys since the last commit, if a rewrite of this keyspace needs them.
+    changed: Option<(Keyspace, ChangedKeys)>,
 }
 
 impl StoreOutput {
@@ -49,11 +52,27 @@ impl StoreOutput {
             created: None,
             entries_left: u64::MAX,
             may_have_grown: false,
+            changed: None,
         }
+    }
+
+    /// Has each commit report its keys to the rewrite of `keyspace`, if one is running.
+    pub(super) fn track_for(&mut self, keyspace: &Keyspace) {
+        let begin = || (keyspace.detached(), ChangedKeys::new(self.deleted.clone()));
+        self.changed = keyspace.tracks_changes().then(begin);
+    }
+
+    /// Begins an update of `store`, the finished state of the new file, which is not committed yet.
+    pub(super) fn amend(&mut self, store: &Store, deleted: RangeSet) -> Result<(), StorageError> {
+        self.writer = Some(StoreWriter::update(store, deleted)?);
+        Ok(())
     }
 
     /// Sets or deletes a key. Keys must be strictly ascending for a tree.
     pub(super) fn add(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
+        if let Some((_, changed)) = &mut self.changed {
+            changed.add(key);
+        }
         if let Some(writer) = &mut self.writer {
             self.entries_left = self.entries_left.saturating_sub(1);
             return writer.apply(key, kind, value);
@@ -101,8 +120,16 @@ impl StoreOutput {
         let Committed::Published(version) = committed else {
             return Ok(None);
         };
+        if let Some((keyspace, changed)) = &mut self.changed {
+            keyspace.note_changed(&std::mem::take(changed));
+        }
         (self.created, self.base) = (None, version.store().cloned());
         Ok(Some(version))
+    }
+
+    /// Keeps the new file, which the caller now owns.
+    pub(super) fn keep(mut self) {
+        self.created = None;
     }
 
     /// Whether the entries so far should be committed, so that the next ones can use the pages that

@@ -1,0 +1,125 @@
+//! Holds back the writers of a keyspace while flushes or compactions are behind.
+
+use std::time::Duration;
+
+use crate::base::durability::WriteOptions;
+use crate::base::error::StorageError;
+use crate::base::event::{self, Event};
+use crate::base::sync::mpsc;
+use crate::entries::batch::{Operations, WriteBatch};
+use crate::entries::memtable::Memtable;
+use crate::keyspace::flush_control::Stall;
+use crate::keyspace::{Keyspace, Sources};
+use crate::log::wal::group_commit::GroupCommit;
+
+/// The delay is worked out about so often in a memtable: after each 4 KiB by default.
+const PACE_STEPS: usize = 8_192;
+
+impl Keyspace {
+    /// How long the writer of `batch` should pause, so that flushes and compactions keep up without a
+    /// write stall. Usually zero. A logged keyspace pauses its writers itself.
+    pub fn write_delay(&self, batch: &WriteBatch) -> Duration {
+        self.delay_in(&self.sources(), Memtable::bytes_of(batch))
+    }
+
+    /// Waits for the transactions that have their turn.
+    #[expect(clippy::inline_always, reason = "a call costs each write")]
+    #[inline(always)]
+    pub(super) fn wait_for_turn(&self, options: WriteOptions) {
+        if may_wait(options) {
+            self.shared.turns.wait();
+        }
+    }
+
+    /// Throttles the write, or blocks during a write stall.
+    #[inline]
+    pub(super) fn throttle_write(
+        &self,
+        log: &GroupCommit,
+        sources: &Sources,
+        options: WriteOptions,
+        batch: &impl Operations,
+    ) -> Result<(), StorageError> {
+        if !self.is_within_limits(sources) && !self.has_room() {
+            let stall = sources.stall(&self.shared.limits);
+            return self.wait_in_stall(log, stall, options, batch.only_deletes());
+        }
+        // Small writes pay together, whenever the memtable has grown by a step.
+        let step_bits = (self.shared.limits.memtable_bytes / PACE_STEPS)
+            .max(1)
+            .ilog2();
+        let before = sources.active().bytes();
+        let steps = ((before + Memtable::bytes_of(batch)) >> step_bits) - (before >> step_bits);
+        if steps > 0 && may_wait(options) {
+            self.pace(log, self.delay_in(sources, steps << step_bits));
+        }
+        Ok(())
+    }
+
+    fn delay_in(&self, sources: &Sources, bytes: usize) -> Duration {
+        let (control, limits) = (&self.shared.control, &self.shared.limits);
+        let flushes = control.memtables().delay(bytes, sources.pressure(limits));
+        flushes.max(control.tables().delay(bytes, sources.level_0(limits)))
+    }
+
+    fn pace(&self, log: &GroupCommit, delay: Duration) {
+        if !delay.is_zero()
+            && let Some(pause) = self.shared.throttle.add(delay, log.now())
+        {
+            log.pause(pause);
+            let counters = self.shared.control.counters();
+            counters.count_wait(Stall::Paced, pause);
+        }
+    }
+
+    /// On a full disk a stall may never end, so puts are refused, while deletes proceed because they
+    /// let compaction free space.
+    #[cold]
+    fn wait_in_stall(
+        &self,
+        log: &GroupCommit,
+        stall: Stall,
+        options: WriteOptions,
+        only_deletes: bool,
+    ) -> Result<(), StorageError> {
+        if log.is_short_of_space() {
+            match stall {
+                _ if !only_deletes => return Err(StorageError::DiskFull { is_visible: false }),
+                Stall::Tables => return Ok(()),
+                // The memtables will be flushed soon.
+                Stall::Memtables | Stall::Paced => {}
+            }
+        }
+        if !may_wait(options) {
+            return Err(StorageError::Stalled);
+        }
+        let control = &self.shared.control;
+        let begun = log.now();
+        let (wake, woken) = mpsc::channel();
+        self.on_resume_or_full(Box::new(move || {
+            // The receiver is gone if the writer has given up.
+            let _ = wake.send(());
+        }));
+        // A dropped callback also ends the wait.
+        let _ = woken.recv();
+        let waited = log.now().saturating_duration_since(begun);
+        control.counters().count_wait(stall, waited);
+        let notification = control.events().notifier(|| Event::Stalled {
+            keyspace: self.name().to_owned(),
+            waited,
+        });
+        if let Some(callback) = notification {
+            callback();
+        }
+        let is_refused = control.is_full() || (log.is_short_of_space() && !only_deletes);
+        if is_refused && !self.has_room() {
+            return Err(StorageError::DiskFull { is_visible: false });
+        }
+        Ok(())
+    }
+}
+
+#[inline]
+fn may_wait(options: WriteOptions) -> bool {
+    !options.no_stall && !event::is_notifying()
+}
