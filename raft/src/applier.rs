@@ -157,7 +157,7 @@ impl Applier {
             StateCounts::new(parts.keyspace.clone()),
         );
         let published = Arc::new(Published::spawn(executor, clock, counts));
-        published.publish_table(&entries);
+        published.publish_rules(&entries);
         published.publish_audit_end(&entries);
         published.chains.restart(start.applied, start.chain);
         let unflushed = Arc::clone(&parts.unflushed);
@@ -177,6 +177,7 @@ impl Applier {
             installing: None,
             failed: false,
         };
+        job.halt_if_converting();
         let job = executor.spawn("applier", Box::new(job));
         mailbox.job.get_or_init(|| job);
         Ok(Self {
@@ -201,8 +202,13 @@ impl Applier {
     async fn run(&self, task: Task) -> Result<(), io::Error> {
         let (ticket, done) = oneshot::channel();
         self.submit(Work { task, ticket });
-        done.await
-            .unwrap_or_else(|_| Err(io::Error::other("the applier is stopped")))
+        match done.await {
+            Ok(result) => result,
+            // The work is that of a group which the node leaves, and whose core has stopped.
+            // openraft would log an error as a storage failure.
+            Err(_) if *self.published.is_halted.borrow() => Ok(()),
+            Err(_) => Err(io::Error::other("the applier is stopped")),
+        }
     }
 
     /// Queues work. After `stop`, drops it together with its ticket.

@@ -65,7 +65,11 @@ pub fn log_payload(bytes: &Bytes) {
 
 /// Decodes the vote that the log keeps.
 pub fn vote_record(bytes: &Bytes) {
-    check(bytes.clone(), vote_record::decode, vote_record::encode);
+    check(
+        bytes.clone(),
+        vote_record::decode_with_shard,
+        |(shard, vote)| vote_record::encode_in(*shard, vote),
+    );
 }
 
 /// If `bytes` decode, checks that the value survives a round trip.

@@ -69,10 +69,12 @@ pub use kelp_state::{
     access, decode_replies, deferred_from, encode_replies, is_digest, reference, sstable_format,
 };
 #[doc(hidden)]
-pub use kelp_state::{AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts};
+pub use kelp_state::{
+    AppliedTotals, CountUpkeep, DatabaseCounts, Estimate, KeyScope, StateCounts, shard,
+};
 pub use kelp_state::{
     CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
-    SIZES_FEATURES, command_bytes_max, value_bytes_max,
+    SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
 };
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{

@@ -7,6 +7,7 @@
 
 mod commit_notice;
 pub(crate) mod early_reply;
+pub(crate) mod election_hold;
 pub(crate) mod failover;
 pub(crate) mod leader_contact;
 mod pipeline;

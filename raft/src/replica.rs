@@ -18,6 +18,7 @@ mod recovery;
 mod redis;
 mod replay;
 pub(crate) mod restore;
+mod shard;
 mod start;
 mod status;
 pub(crate) mod survivor;

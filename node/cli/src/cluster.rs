@@ -5,6 +5,7 @@ pub(crate) mod join;
 pub(crate) mod leader;
 pub(crate) mod member;
 pub(crate) mod samples;
+pub(crate) mod shard;
 pub(crate) mod slowlog;
 pub(crate) mod status;
 pub(crate) mod top;

@@ -21,6 +21,7 @@ pub(crate) mod overview;
 pub(crate) mod ports;
 pub(crate) mod readiness;
 mod running;
+mod shards;
 pub(crate) mod signals;
 pub(crate) mod supervisor;
 pub(crate) mod test_writes;
@@ -28,23 +29,31 @@ pub(crate) mod test_writes;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
-use cluster::{DevOptions, NODES_MAX};
+use cluster::{DevOptions, NODES_MAX, TopologyOptions};
 use control::Order;
-use growth::add_node;
 use kelp_command::{Exit, Failure, block_on, terminal};
+
+use crate::cluster::shard::require_preview;
+use crate::cluster::shard::routing::ShardChoice;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 pub(super) struct DevArgs {
     #[command(subcommand)]
     command: Option<DevCommand>,
-    /// Number of nodes [default: 3, or as many as DIR holds]
+    /// Number of nodes, with --shards in each shard [default: 3, or as many as DIR holds]
     #[arg(
         long,
         value_name = "N",
         value_parser = value_parser!(u16).range(1..=i64::from(NODES_MAX)),
     )]
     nodes: Option<u16>,
+    /// Divide a new cluster into N equal shards; needs --preview
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
+    shards: Option<u16>,
+    /// Accept that shards have no backups and no `kelp recover`, and need cluster clients
+    #[arg(long, requires = "shards")]
+    preview: bool,
     /// Cluster directory; an existing cluster is resumed [default: a temporary directory, removed
     /// on exit]
     #[arg(long, value_name = "DIR")]
@@ -58,7 +67,7 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "PORT")]
     resp_port: Option<u16>,
     /// First port for Redis Cluster clients: node 1 uses PORT, node 2 uses PORT+1, and so on
-    /// [default: none]
+    /// [default: none; with --shards 7000, or free ports with --base-port 0]
     #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
     resp_cluster_port: Option<u16>,
     /// Keep the temporary directory on exit
@@ -78,6 +87,7 @@ Examples:
   kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
   kelp dev --dir ./demo                     the same, kept in ./demo and resumed the next time
   kelp dev --nodes 5 --base-port 0          five nodes on any free ports
+  kelp dev --shards 4 --preview             four shards of three nodes (Redis Cluster: 7000-7011)
   kelp dev node kill 2                      kill -9 node 2; see what `kelp status` says
   kelp dev node start 2                     bring it back
   kelp dev node add --dir ./demo            one more node, if several clusters run";
@@ -115,6 +125,8 @@ enum NodeAction {
 
 #[derive(Debug, Args)]
 struct AddArgs {
+    #[command(flatten)]
+    choice: ShardChoice,
     /// The directory of the cluster, as `kelp dev` printed it [default: that of the only one that
     /// you run]
     #[arg(long, value_name = "DIR")]
@@ -133,6 +145,9 @@ struct NodeArgs {
 }
 
 pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
+    if args.shards.is_some() {
+        require_preview(args.preview)?;
+    }
     // Children die with the thread that spawned them, so spawn them on the main thread.
     match args.command {
         Some(DevCommand::Node { action }) => {
@@ -147,7 +162,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                 NodeAction::Heal(args) => (Order::Heal, args),
                 NodeAction::Add(args) => {
                     let directory = args.dir.map_or_else(running::only_directory, Ok)?;
-                    let node = block_on(add_node(&directory))?;
+                    let node = block_on(growth::add_to_shard(&directory, args.choice))?;
                     let text = format!(
                         "node {} runs: client {}, redis {}\n",
                         node.id,
@@ -155,7 +170,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                         node.resp.as_deref().unwrap_or("-")
                     );
                     terminal::data(text.as_bytes())?;
-                    block_on(growth::show_join(&directory, &node))?;
+                    block_on(growth::show_join(&directory, &node, args.choice))?;
                     return Ok(Exit::Done);
                 }
             };
@@ -163,7 +178,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
             block_on(control::send(&directory, order, args.node))?;
             Ok(Exit::Done)
         }
-        None => block_on(cluster::run_with_cluster_port(
+        None => block_on(cluster::run_with(
             &DevOptions {
                 nodes: args.nodes,
                 directory: args.dir,
@@ -172,7 +187,10 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                 keep: args.keep,
                 restart: args.restart,
             },
-            args.resp_cluster_port,
+            TopologyOptions {
+                shards: args.shards,
+                cluster_port: args.resp_cluster_port,
+            },
         )),
     }
 }

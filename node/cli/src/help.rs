@@ -11,7 +11,10 @@ const TOPICS: [(&str, &str); 7] = [
         "put get del cas incr expire ttl persist batch txn scan watch redis shell",
     ),
     ("Run nodes", "dev start config certs health kube"),
-    ("Cluster", "status top member leader upgrade slowlog doctor"),
+    (
+        "Cluster",
+        "status top member leader shard upgrade slowlog doctor",
+    ),
     ("Users", "user auth audit login logout"),
     ("Move and save data", "import export backup restore"),
     ("Repair and test", "rebuild recover debug verify bench"),

@@ -30,7 +30,7 @@ mod verify;
 use access::{audit, auth, login, user};
 use base::Context;
 pub use base::{ClientArgs, OutputFormat};
-use cluster::{doctor, leader, member, slowlog, status, top, upgrade};
+use cluster::{doctor, leader, member, shard, slowlog, status, top, upgrade};
 use dashes::ParseError;
 use data::{batch, cas, del, expire, get, incr, persist, put, redis, scan, ttl, txn, watch};
 use host::{certs, config, debug, health, kube, rebuild, recover, restore, start};
@@ -123,6 +123,8 @@ enum Command {
     Member(member::MemberArgs),
     /// Show the leader, or transfer leadership
     Leader(leader::LeaderArgs),
+    /// Enforce the slot rule, and split the cluster into shards
+    Shard(shard::ShardArgs),
     /// Finish an upgrade that is held
     Upgrade(upgrade::UpgradeArgs),
     /// Show, add, change or remove users
@@ -235,6 +237,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Status(args) => status::run(args, context),
         Command::Member(args) => member::run(args, context),
         Command::Leader(args) => leader::run(args, context),
+        Command::Shard(args) => shard::run(args, context),
         Command::Upgrade(args) => upgrade::run(args, context),
         Command::User(args) => user::run(args, context),
         Command::Auth(args) => auth::run(args, context),

@@ -80,7 +80,7 @@ pub(super) struct VerifyArgs {
 
 const EXAMPLES: &str = "\
 Starts its own cluster, unless --endpoints or --redis is given. It then writes only below
-kelp-verify/RUN/, removes those keys in the end, and injects faults only through --hook or with
+kelp-verify/{RUN}/, removes those keys in the end, and injects faults only through --hook or with
 --faults move. DIR gets report.html, result.json, history.jsonl and files for Elle and Knossos.
 
 Exit codes: 0 valid; 1 invalid; 2 usage; 3 unknown.
@@ -205,7 +205,8 @@ impl VerifyArgs {
             is_self_test: self.self_test,
             output: crate::base::OutputFormat::default(),
             target: Target {
-                prefix: format!("kelp-verify/{name}/"),
+                // With a tag, all workloads keep the slot rule.
+                prefix: format!("kelp-verify/{{{name}}}/"),
                 database: self.database,
                 redis_database: self.database,
                 reports_down: is_own,

@@ -40,7 +40,12 @@ pub fn is_login_refusal(message: &str) -> bool {
 
 /// Whether a node has read a request about users or certificates as a change of members.
 pub fn is_of_older_node(message: &str) -> bool {
-    message.starts_with("not a change of members") || message.starts_with("a change of over")
+    let starts = [
+        "not a change of members",
+        "a change of over",
+        "the access request is malformed",
+    ];
+    starts.iter().any(|start| message.starts_with(start))
 }
 
 /// The advice if the message is about a login or a right.

@@ -10,7 +10,7 @@ use kelp_seams::ManualClock;
 use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::administration::AccessRequest;
 use crate::ports::redis_port::Registry;
-use crate::replica::{certificates, rollback};
+use crate::replica::{certificates, rollback, shard};
 
 /// Decodes a slot of the PEERS file, both unchanged and with a corrected checksum.
 pub fn peers_slot(bytes: &[u8]) {
@@ -22,9 +22,10 @@ pub fn positions(bytes: &Bytes) {
     rollback::read_any_positions(bytes);
 }
 
-/// Decodes the messages about a member's certificate.
+/// Decodes the messages about a member's certificate, and those about shards.
 pub fn certificates(bytes: &Bytes) {
     certificates::read_any(bytes);
+    shard::decode_all(bytes);
 }
 
 /// Parses the words of `bytes` as the rules of a user, and as a message about users.

@@ -60,7 +60,7 @@ pub use crate::replica::discovery::Refusal;
 pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
 
-/// The one Raft group that there is today.
+/// The number of a node's log and state, whatever its shard.
 #[doc(hidden)]
 pub const GROUP: GroupId = GroupId::new(0);
 
@@ -227,6 +227,8 @@ pub struct NodeEnd {
     /// Whether a restart would fail again until an operator acts: corrupt data, a removed node, an
     /// identity that another process uses, or a binary that is too old.
     pub is_final: bool,
+    /// Whether nothing has failed: the node enters another shard. Stop it, and start it again.
+    pub is_restart: bool,
 }
 
 impl NodeEnd {
@@ -243,6 +245,7 @@ impl NodeEnd {
         Self {
             reason,
             is_final: true,
+            is_restart: false,
         }
     }
 
@@ -250,6 +253,7 @@ impl NodeEnd {
         Self {
             reason,
             is_final: false,
+            is_restart: false,
         }
     }
 }
@@ -364,6 +368,10 @@ impl Node {
     pub async fn ended(&self) -> NodeEnd {
         let end = tokio::select! {
             reason = self.replica.raft.stopped() => NodeEnd::of_raft(&reason),
+            () = self.replica.raft.wants_restart() => NodeEnd {
+                is_restart: true,
+                ..NodeEnd::transient("the node enters another shard".to_owned())
+            },
             // Another process or another directory has this node's identity.
             reason = self.replica.proposer.failed() => NodeEnd::permanent(reason),
             () = self.links.disowned() => NodeEnd::permanent(emptied_text(self.links.node())),

@@ -7,3 +7,4 @@ pub mod connections;
 pub mod http;
 pub mod members;
 pub(crate) mod redis_port;
+mod shard;

@@ -10,6 +10,7 @@ use background::PriorityExecutor;
 pub use failure::fenced;
 use failure::{end_failure, start_failure};
 use faults::Switch;
+use futures_util::FutureExt;
 use kelp_client::{TokioTransport, Transport};
 use kelp_command::{Exit, Failure, files, progress};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
@@ -17,7 +18,7 @@ use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
 use ports::port_tls;
 use rustix::process::Signal;
-use shutdown::Shutdown;
+use shutdown::{Shutdown, ShutdownCause};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
@@ -88,15 +89,35 @@ pub fn run(
     for problem in variables::misspelt() {
         tracing::warn!(problem, "an environment variable is ignored");
     }
+    let switch = parent.and_then(Switch::of);
+    loop {
+        if let Some(exit) = run_once(process, parent.is_some(), switch.as_ref(), console)? {
+            return Ok(exit);
+        }
+    }
+}
+
+/// Returns `None` if the node has stopped in order to start again, in another shard.
+fn run_once(
+    process: &StartSettings,
+    has_parent: bool,
+    switch: Option<&Switch>,
+    console: OpenConsole,
+) -> Result<Option<Exit>, Failure> {
     let runtime = Builder::new_multi_thread()
         .worker_threads(process.workers.unwrap_or(workers_per_node(1)))
         .thread_stack_size(THREAD_STACK_BYTES)
         .enable_all()
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
-    let end = runtime.block_on(serve(process, parent, console));
-    // Everything essential is closed. Do not let a hung disk block the exit.
-    runtime.shutdown_background();
+    let end = runtime.block_on(serve(process, has_parent, switch, console));
+    if matches!(end, Ok(None)) {
+        // The tasks that are left may hold ports.
+        runtime.shutdown_timeout(CLOSE_TIME_MAX);
+    } else {
+        // Everything essential is closed. Do not let a hung disk block the exit.
+        runtime.shutdown_background();
+    }
     progress::erase_shown();
     end
 }
@@ -148,18 +169,18 @@ fn die_with(parent: u32) -> Result<(), Failure> {
 
 async fn serve(
     process: &StartSettings,
-    parent: Option<u32>,
+    has_parent: bool,
+    switch: Option<&Switch>,
     console: OpenConsole,
-) -> Result<Exit, Failure> {
+) -> Result<Option<Exit>, Failure> {
     let settings = &process.node;
-    let switch = parent.and_then(Switch::of);
-    let mut shutdown = Shutdown::new(parent.is_some(), switch.clone())
+    let mut shutdown = Shutdown::new(has_parent, switch.cloned())
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     if let Some(failure) = removal::refuse(&settings.directory) {
         return Err(failure);
     }
     origin::refuse_copy(&settings.directory)?;
-    let (clock, transport) = clock_and_transport(switch.as_ref());
+    let (clock, transport) = clock_and_transport(switch);
     let options = node_options(process, Arc::clone(&clock))?;
     let (node, cluster) = (options.node, options.cluster);
     let memory_bytes = memory_ceiling(process.memory)?;
@@ -187,12 +208,12 @@ async fn serve(
         started = Node::start_with(options, seams, network, extras) => {
             started.map_err(|error| start_failure(&error))?
         }
-        end = shutdown.next() => return Ok(end.exit()),
+        end = shutdown.next() => return Ok(Some(end.exit())),
     };
     let synced = tokio::select! {
         biased;
         synced = running.raft().set_sync_mode(process.sync) => synced,
-        end = shutdown.next() => return Ok(end.exit()),
+        end = shutdown.next() => return Ok(Some(end.exit())),
     };
     if let Err(error) = synced {
         running.stop(settings.stop_grace).await;
@@ -216,6 +237,16 @@ async fn serve(
         "node serves"
     );
     show_join(&running, settings.log_format);
+    until_end(running, node, settings, shutdown, &*executor).await
+}
+
+async fn until_end(
+    running: Node,
+    node: NodeId,
+    settings: &NodeSettings,
+    mut shutdown: Shutdown,
+    executor: &dyn kelp_seams::Executor,
+) -> Result<Option<Exit>, Failure> {
     tokio::select! {
         end = shutdown.next() => {
             tracing::info!(?end, "node stops");
@@ -223,13 +254,17 @@ async fn serve(
                 () = running.stop(end.grace(settings.stop_grace)) => {}
                 _ = shutdown.signal() => tracing::warn!("second signal: exiting at once"),
             }
-            Ok(end.exit())
+            Ok(Some(end.exit()))
         }
         end = running.ended() => {
+            if end.is_restart {
+                running.stop(Duration::ZERO).await;
+                return Ok(shutdown.next().now_or_never().map(ShutdownCause::exit));
+            }
             let failure = end_failure(&end);
             let damage = running.damage();
             let refusal = running.refusal();
-            let closed = kelp_seams::blocking(executor.as_ref(), move || drop(running));
+            let closed = kelp_seams::blocking(executor, move || drop(running));
             if timeout(CLOSE_TIME_MAX, closed).await.is_err() {
                 tracing::warn!("the node ends without closing its database");
             }

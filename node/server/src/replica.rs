@@ -16,6 +16,7 @@ pub(crate) mod proposer;
 pub(crate) mod quarantine;
 pub(crate) mod reclaim;
 pub(crate) mod rollback;
+pub(crate) mod shard;
 pub(crate) mod subscribers;
 
 use std::sync::{Arc, Mutex};
@@ -44,21 +45,23 @@ pub struct Replica {
     pub(crate) packer: Packer,
     pub(crate) leadership: Leadership,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) shards: Arc<shard::Shards>,
     pub(crate) hold: UpgradeHold,
     apply_lag: Mutex<ApplyLag>,
 }
 
 impl Replica {
     pub(crate) fn new(
-        group: GroupId,
-        raft: Raft,
+        shards: Arc<shard::Shards>,
         proposer: Arc<Proposer>,
         packer: Packer,
         clock: Arc<dyn Clock>,
         timing: Timing,
     ) -> Self {
+        let raft = shards.raft.clone();
         Self {
-            group,
+            group: raft.group(),
+            shards,
             leadership: Leadership::new(raft.clone(), Arc::clone(&clock), timing),
             raft,
             proposer,

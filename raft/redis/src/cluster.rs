@@ -1,5 +1,7 @@
 //! The commands and hash slots of Redis Cluster. The node's cluster-mode port executes them.
 
+use std::ops::Range;
+
 use crate::route::ClusterCommand;
 use crate::route::NodeCommand::Cluster;
 use crate::table::{commands, help};
@@ -37,18 +39,37 @@ commands! {
         "Has no effect, because every node is a master.";
 }
 
+/// The CRC-16/XMODEM of each byte.
+static CRC_OF_BYTE: [u16; 256] = {
+    let (mut table, mut byte) = ([0; 256], 0_u16);
+    while byte < 256 {
+        let (mut crc, mut bit) = (byte << 8, 0);
+        while bit < 8 {
+            crc = (crc << 1) ^ ((crc >> 15) * 0x1021);
+            bit += 1;
+        }
+        table[byte as usize] = crc;
+        byte += 1;
+    }
+    table
+};
+
 /// The slot of a key: the CRC-16/XMODEM of its `{tag}`, or of all of it.
 pub fn slot_of(key: &[u8]) -> usize {
-    let crc = tag_of(key).unwrap_or(key).iter().fold(0_u16, |crc, byte| {
-        (0..8).fold(crc ^ (u16::from(*byte) << 8), |crc, _| {
-            (crc << 1) ^ ((crc >> 15) * 0x1021)
-        })
+    let hashed = tag_of(key).map_or(key, |tag| &key[tag]);
+    let crc = hashed.iter().fold(0_u16, |crc, byte| {
+        (crc << 8) ^ CRC_OF_BYTE[usize::from((crc >> 8) ^ u16::from(*byte))]
     });
     usize::from(crc) % SLOT_COUNT
 }
 
-fn tag_of(key: &[u8]) -> Option<&[u8]> {
-    let rest = &key[key.iter().position(|byte| *byte == b'{')? + 1..];
-    let length = rest.iter().position(|byte| *byte == b'}')?;
-    (length > 0).then(|| &rest[..length])
+/// A key up to the end of its `{tag}`. All keys with this prefix are in its slot.
+pub(crate) fn tagged_prefix(key: &[u8]) -> Option<&[u8]> {
+    Some(&key[..=tag_of(key)?.end])
+}
+
+fn tag_of(key: &[u8]) -> Option<Range<usize>> {
+    let start = key.iter().position(|byte| *byte == b'{')? + 1;
+    let length = key[start..].iter().position(|byte| *byte == b'}')?;
+    (length > 0).then_some(start..start + length)
 }

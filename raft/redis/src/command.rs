@@ -143,6 +143,8 @@ pub enum Property {
     DatabaseAfterKey,
     /// Its option DB names another database.
     DatabaseOption,
+    /// Under the slot rule it may name any keys, and is atomic only for those of one slot.
+    AtomicPerSlot,
 
     /// Argument 2 is an offset in bytes, up to which a string grows.
     GrowsToByteOffset,

@@ -19,6 +19,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights, ScopedCall};
 use crate::command::Command;
 use crate::script::RecentPrograms;
+use crate::shard::SlotCheck;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
     Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request, Result, Store,
@@ -76,6 +77,7 @@ pub struct Context<'a> {
     /// The rights of the user; `None` allows everything.
     pub(crate) rights: Option<&'a Rights>,
     denial: Option<Denial>,
+    pub(crate) slots: Option<&'a SlotCheck>,
 }
 
 impl<'a> Context<'a> {
@@ -110,6 +112,7 @@ impl<'a> Context<'a> {
             reply_bytes: None,
             rights: None,
             denial: None,
+            slots: None,
         }
     }
 
@@ -135,6 +138,15 @@ impl<'a> Context<'a> {
     #[inline]
     pub fn with_held_bytes_max(mut self, bytes_max: usize) -> Self {
         self.held.bytes_max = bytes_max;
+        self
+    }
+
+    /// Has `slots` follow the request, if the slot rule is enabled or is being checked.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn with_slot_check(mut self, slots: Option<&'a SlotCheck>) -> Self {
+        self.slots = slots;
         self
     }
 
@@ -232,6 +244,9 @@ impl<'a> Context<'a> {
             ));
         }
         self.held.start_command(spec);
+        if let Some(slots) = self.slots {
+            slots.enter(spec.command(), arguments);
+        }
         self.is_reading =
             spec.has(Flag::ReadOnly) || matches!(spec.name, "getdel" | "getex" | "getset");
         match spec.handler {
@@ -384,6 +399,9 @@ impl<'a> Context<'a> {
                 self.denial = Some(missing.to_denial());
                 return Err(missing.error(rights.user()));
             }
+        }
+        if let Some(slots) = self.slots {
+            slots.begin(self.database, request)?;
         }
         self.version = request.version;
         self.is_nested = request.is_transaction;

@@ -212,6 +212,7 @@ fn evict(context: &mut Context<'_>, command: &[Bytes]) -> Result<Reply> {
     for (database, key, revision) in chosen {
         let record = context.get(&record_key(database, key))?;
         if let Some(value) = record.map(Stored::decode).transpose()?
+            && context.serves(database, key)
             && [value.revision, ANY_REVISION].contains(&revision)
             && context.environment.settings.may_evict(value.deadline)
             && !context.has_expired(value.deadline)

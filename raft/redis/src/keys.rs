@@ -22,8 +22,8 @@ commands! {
     Generic:
     "copy" -3 [Write DenyOom; DatabaseOption CollectsReads] Range(1, 2, 1): Read Write, Log => transfer::transfer(Verb::Copy), "6.2.0"
         "Copies a value to another key." { staged_transfer: Verb::Copy };
-    "del" -2 [Write; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
-    "exists" -2 [ReadOnly Fast; NeverTouches PassesValues] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
+    "del" -2 [Write; DeletesKeys AtomicPerSlot] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
+    "exists" -2 [ReadOnly Fast; NeverTouches PassesValues AtomicPerSlot] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
     "expire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Seconds))) => expiry::expire(TimeForm::Seconds), "1.0.0"
         "Sets a TTL in seconds.";
     "expireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixSeconds))) => expiry::expire(TimeForm::UnixSeconds), "1.2.0"
@@ -63,11 +63,11 @@ commands! {
         "Renames a key if the destination is absent." { staged_transfer: Verb::RenameIfAbsent };
     "scan" -2 [ReadOnly; PassesValues] NoKey, Direct(DirectCommand::Scan) => listing::scan, "2.8.0"
         "Returns a page of keys and the next cursor.";
-    "touch" -2 [ReadOnly Fast; AlwaysTouches PassesValues] Range(1, -1, 1): Read, View => exists, "3.2.1"
+    "touch" -2 [ReadOnly Fast; AlwaysTouches PassesValues AtomicPerSlot] Range(1, -1, 1): Read, View => exists, "3.2.1"
         "Counts keys and marks them as used.";
     "ttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl(TimeForm::Seconds), "1.0.0" "Returns the TTL in seconds.";
     "type" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => kind, "1.0.0" "Returns the type of a key.";
-    "unlink" -2 [Write Fast; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Unlink) => del, "4.0.0" "The same as DEL.";
+    "unlink" -2 [Write Fast; DeletesKeys AtomicPerSlot] Range(1, -1, 1): Write, Opcode(Opcode::Unlink) => del, "4.0.0" "The same as DEL.";
 }
 
 pub(crate) fn del(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -56,6 +56,8 @@ pub mod segments;
 mod sentinel;
 mod server;
 pub mod settings;
+#[doc(hidden)]
+pub mod shard;
 mod sort;
 mod store;
 mod stored;

@@ -55,6 +55,17 @@ fn sort(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     stored.save_result(context, "sortstore")
 }
 
+/// The text before the star of each BY or GET that reads keys. An invalid call has none.
+pub(crate) fn pattern_prefixes(arguments: &[Bytes]) -> Vec<&[u8]> {
+    let options = Options::parse(arguments).unwrap_or_default();
+    let patterns = std::iter::once(options.weights).chain(options.outputs);
+    let prefixes = patterns.filter_map(|pattern| match pattern {
+        Pattern::Key { before, .. } => Some(before),
+        Pattern::Element | Pattern::Nothing => None,
+    });
+    prefixes.collect()
+}
+
 /// The source, and the last STORE.
 fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     let (mut positions, mut at) = (vec![1], 2);

@@ -7,6 +7,7 @@ mod encodings;
 mod pages;
 mod release_0_3;
 mod sizes;
+mod slot_rule;
 mod work;
 
 use bytes::Bytes;

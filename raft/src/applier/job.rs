@@ -83,7 +83,8 @@ impl Job for ApplierJob {
                 completions: vec![self.installed(result, ticket)],
             };
         }
-        if !self.failed && self.is_write_stalled() {
+        // A halted job leaves its work unanswered: openraft would take an answer for "applied".
+        if self.must_convert() || (!self.failed && self.is_write_stalled()) {
             return Step::then(Next::Idle);
         }
         let (work, mut more) = {
@@ -110,10 +111,13 @@ impl Job for ApplierJob {
                 Err(error) => self.fail(error, ticket),
             },
             Task::Install(_) if self.failed => self.fail(TaskError::FailedBefore, ticket),
-            Task::Install(staged) => {
-                self.install(staged, ticket);
-                return Step::then(Next::Again);
-            }
+            Task::Install(staged) => match self.publish_slots_of(&staged) {
+                Ok(()) => {
+                    self.install(staged, ticket);
+                    return Step::then(Next::Again);
+                }
+                Err(error) => self.fail(error.into(), ticket),
+            },
         };
         let applied = self.entries.applied();
         more = more || (self.mailbox.inbox.lock().candidates).has_successor_of(applied);
@@ -126,6 +130,27 @@ impl Job for ApplierJob {
 }
 
 impl ApplierJob {
+    /// Whether this is a new node of a split, and the last entry has suspended its slots.
+    fn must_convert(&self) -> bool {
+        let last = self.entries.shards().zip(self.entries.applied());
+        last.is_some_and(|(state, last)| state.conversion(self.parts.node, last.index).is_some())
+    }
+
+    pub(super) fn halt_if_converting(&self) {
+        if self.must_convert() {
+            self.published.is_halted.send_replace(true);
+        }
+    }
+
+    /// A snapshot lacks the keys that have left the shard, so their slots are withdrawn first.
+    fn publish_slots_of(&self, staged: &StagedVersion) -> Result<(), StateError> {
+        if StateView::new(staged.view()).shard_state()?.is_some() {
+            self.published
+                .publish_slots(&EntryApplier::load(&staged.view())?);
+        }
+        Ok(())
+    }
+
     fn is_quick(&self, chunk: &Chunk) -> bool {
         if let Some(speculation) = &self.speculation {
             return chunk.len() == 1
@@ -236,8 +261,9 @@ impl ApplierJob {
             Ok(entries) => self.entries = entries,
             Err(error) => return self.fail(error, ticket),
         }
+        self.halt_if_converting();
         self.published.counts.restart();
-        self.published.publish_table(&self.entries);
+        self.published.publish_rules(&self.entries);
         self.published.publish_audit_end(&self.entries);
         let now = progress_of(&self.entries);
         self.parts.unflushed.set_bytes(0);
@@ -291,6 +317,7 @@ impl ApplierJob {
         let (mut entries, mut work) = (std::mem::take(&mut chunk.entries).into_iter(), 0);
         // A command may write far more than its own size, so the chunk size is no bound.
         while (speculated.is_some() || (work < STEP_WORK_MAX && batch.bytes() < BATCH_BYTES_MAX))
+            && (!self.must_convert() || mutant!("apply_past_suspend"))
             && let Some((entry, responder)) = entries.next()
         {
             let position = position_of(&entry.log_id);
@@ -331,6 +358,10 @@ impl ApplierJob {
         if written < done.len() {
             self.write(batch, &mut done[written..], apply_mode)?;
         }
+        self.halt_if_converting();
+        if apply_mode == ApplyMode::Recovery && self.must_convert() {
+            chunk.entries.clear();
+        }
         if self.parts.unflushed.applied(applied_bytes) {
             self.parts.keyspace.flush();
         }
@@ -348,6 +379,10 @@ impl ApplierJob {
         self.parts.known.check(self.entries.features())?;
         let mut volume = *self.published.write_volume.lock();
         volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
+        volume.changes += entries
+            .iter()
+            .map(|done| done.applied.changes.len() as u64)
+            .sum::<u64>();
         volume.revision = self.entries.last_revision().get();
         let (counts, is_replay) = (&self.published.counts, apply_mode == ApplyMode::Recovery);
         let writing = counts.before_write(&batch, &self.entries, is_replay);
@@ -356,9 +391,17 @@ impl ApplierJob {
             let delay = self.parts.keyspace.write_delay(&batch);
             self.published.throttle.add(delay);
         }
+        let is_own = |node| node == self.parts.node && apply_mode == ApplyMode::Running;
+        // Before the end of a check is published, which promises that its findings are complete.
+        for (node, violation) in entries.iter().flat_map(|done| &done.effects.violations) {
+            if is_own(*node) {
+                let check = self.entries.slot_rule().check;
+                self.published.slot_guard.add_applied(check, violation);
+            }
+        }
         // Rights are published before the data, so that no view is newer than the table that
         // guards it. The counters follow the data, because they promise that a view has it.
-        self.published.publish_table(&self.entries);
+        self.published.publish_rules(&self.entries);
         let written = self.parts.keyspace.write(batch)?;
         drop(writing);
         self.published.publish_audit_end(&self.entries);
@@ -371,7 +414,6 @@ impl ApplierJob {
         }
         let last = self.entries.applied().map(|position| position.index);
         self.parts.unflushed.written(last);
-        let is_own = |node| node == self.parts.node && apply_mode == ApplyMode::Running;
         for done in entries {
             // Kept before the progress is published, which is when the connection takes them.
             for (node, revision, reply) in done.effects.large_replies.drain(..) {

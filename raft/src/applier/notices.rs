@@ -43,6 +43,9 @@ impl Notices {
         if let Some(listener) = self.listener {
             for done in &self.done {
                 listener.applied(&done.applied.changes, &done.effects.events);
+                if done.responder.is_some() && !done.effects.events.is_empty() {
+                    listener.proposed(&done.effects.events);
+                }
             }
         }
         publish_changes(&self.changes, &mut self.done, self.through);

@@ -43,6 +43,9 @@ pub trait ChangeListener: Send + Sync {
     /// An entry has changed these keys and raised these other events.
     fn applied(&self, changes: &[Change], events: &[kelp_redis::Event]);
 
+    /// Follows `applied` on the one node that has proposed the entry, if that has events.
+    fn proposed(&self, _events: &[kelp_redis::Event]) {}
+
     /// A snapshot was installed, so changes and events were skipped.
     fn skipped(&self);
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kelp_seams::{Clock, Executor};
 use kelp_state::access::AccessTable;
+use kelp_state::shard::{ShardState, SlotGuard};
 use kelp_state::{EntryApplier, StateCounts};
 use tokio::sync::watch;
 
@@ -23,6 +24,10 @@ pub(crate) struct Published {
     pub(crate) counts: Arc<StateCounts>,
     pub(crate) ranges: Ranges,
     pub(crate) large_replies: Lock<LargeReplies>,
+    pub(crate) shards: watch::Sender<Option<Arc<ShardState>>>,
+    /// Whether nothing is applied until the node has restarted, as a member of another group.
+    pub(crate) is_halted: watch::Sender<bool>,
+    pub(crate) slot_guard: Arc<SlotGuard>,
     pub(crate) slow_entries: SlowEntries,
     pub(crate) throttle: Throttle,
     pub(crate) write_volume: Lock<WriteVolume>,
@@ -42,17 +47,41 @@ impl Published {
             counts: Arc::new(counts),
             ranges: Ranges::spawn(executor),
             large_replies: Lock::default(),
+            shards: watch::Sender::default(),
+            is_halted: watch::Sender::default(),
+            slot_guard: Arc::default(),
             slow_entries: SlowEntries::new(clock),
             throttle: Throttle::default(),
             write_volume: Lock::default(),
         }
     }
 
-    /// Call it before a batch becomes visible, so that no view is newer than the table.
-    pub(super) fn publish_table(&self, entries: &EntryApplier) {
+    /// Call it before a batch becomes visible, so that no view is newer than the users, the slot
+    /// rule and the served slots.
+    pub(super) fn publish_rules(&self, entries: &EntryApplier) {
         if !Arc::ptr_eq(&self.access_table.borrow(), entries.access()) {
             self.access_table.send_replace(Arc::clone(entries.access()));
         }
+        self.publish_slots(entries);
+    }
+
+    pub(super) fn publish_slots(&self, entries: &EntryApplier) {
+        self.slot_guard
+            .publish(entries.slot_rule(), entries.clock());
+        let Some(state) = entries.shards() else {
+            return;
+        };
+        self.shards.send_if_modified(|known| {
+            let is_new = !known
+                .as_ref()
+                .is_some_and(|known| Arc::ptr_eq(known, state));
+            if is_new {
+                // Under the channel's lock, so that its state is never older than the guard's.
+                self.slot_guard.publish_served(state.served_part());
+                *known = Some(Arc::clone(state));
+            }
+            is_new
+        });
     }
 
     /// Call it after a batch has become visible.

@@ -11,6 +11,8 @@ pub struct WriteVolume {
     pub bytes: u64,
     /// Puts and deletes.
     pub count: u64,
+    /// Changes of users' keys.
+    pub changes: u64,
     /// No applied write has a higher revision.
     pub revision: u64,
 }

@@ -17,10 +17,11 @@ use std::sync::Arc;
 use futures_util::Stream;
 use futures_util::stream;
 use kelp_seams::Executor;
+use kelp_state::GroupId;
+use kelp_state::shard::FIRST_SHARD;
 use kelp_storage::{Log, LogEntry, LogIndex, Seams, StorageError};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
-use tokio::sync::oneshot;
 
 use crate::applier::{ReadAhead, Speculator};
 use crate::base::codec::CodecError;
@@ -44,6 +45,8 @@ const _: () =
 #[derive(Clone)]
 pub(crate) struct LogStore {
     pub(crate) log: Log,
+    /// It is stored with each vote.
+    pub(crate) shard: GroupId,
     executor: Arc<dyn Executor>,
     /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
     pub(crate) submitted_vote: Arc<SubmittedVote>,
@@ -62,6 +65,7 @@ impl LogStore {
         let sync = LogSync::new(log.clone(), seams.clone(), directory.to_owned());
         Self {
             sync: Arc::new(sync),
+            shard: FIRST_SHARD,
             log,
             executor: Arc::clone(&seams.executor),
             submitted_vote: Arc::default(),
@@ -219,18 +223,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.submitted_vote.note(vote);
         // A new vote may end this node's leadership, so reads need a round from now on.
         self.sole_voter.revoke();
-        let (done, durable) = oneshot::channel();
-        let record = vote_record::encode(vote);
-        let on_durable = Box::new(move |result| drop(done.send(result)));
-        self.log
-            .put_vote(&record, on_durable)
-            .map_err(io::Error::other)?;
         // openraft grants or uses the vote when this returns. A node that lost the vote in a power
         // loss could vote twice in one term.
-        let result = durable
-            .await
-            .map_err(|_| io::Error::other("database is closed"))?;
-        result.map_err(io::Error::other)
+        vote_record::save(&self.log, self.shard, vote).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {

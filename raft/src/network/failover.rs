@@ -19,6 +19,7 @@ use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
 use tokio::time::sleep;
 
+use super::election_hold::ElectionHold;
 use crate::base::lock::Lock;
 use crate::base::task;
 use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
@@ -37,6 +38,7 @@ const TURNS_PER_HEARTBEAT: u32 = 4;
 /// Watches the leader on a follower.
 pub(crate) struct Failover {
     raft: OpenRaft,
+    pub(super) hold: Arc<ElectionHold>,
     links: Arc<Links>,
     contact: Arc<LeaderContact>,
     submitted_vote: Arc<SubmittedVote>,
@@ -49,6 +51,7 @@ impl Failover {
     /// Starts the task, which ends with the core.
     pub(crate) fn spawn(
         raft: &OpenRaft,
+        hold: Arc<ElectionHold>,
         links: &Arc<Links>,
         contact: &Arc<LeaderContact>,
         store: &LogStore,
@@ -56,6 +59,7 @@ impl Failover {
     ) -> Arc<Self> {
         let failover = Arc::new(Self {
             raft: raft.clone(),
+            hold,
             links: Arc::clone(links),
             contact: Arc::clone(contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
@@ -124,7 +128,7 @@ impl Failover {
             sleep(turn).await;
             for _ in 0..PRE_VOTES_MAX {
                 // Do not disturb a candidate that has this node's vote.
-                if self.submitted_vote.get() == Some(vote) {
+                if self.submitted_vote.get() == Some(vote) && !self.hold.is_on() {
                     self.raft.trigger().elect(true).await?;
                 }
                 sleep(heartbeat).await;

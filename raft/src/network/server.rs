@@ -16,7 +16,7 @@ use openraft::raft::{
 };
 
 use crate::base::codec::Codec;
-use crate::base::type_config::{TypeConfig, Vote, index_of, node_of};
+use crate::base::type_config::{LogPayload, TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
@@ -107,6 +107,11 @@ impl Server {
         let is_refused = !request.entries.is_empty() && self.backlog.is_full_after(last_before);
         if is_refused {
             request.entries.clear();
+        }
+        for entry in &request.entries {
+            if let LogPayload::Membership(members) = &entry.payload {
+                self.failover.hold.before(&request.vote, members);
+            }
         }
         let committed = request.leader_commit.map(index_of);
         let (vote, last) = (
@@ -203,6 +208,9 @@ impl Server {
             return Err(HandleError::Malformed(message));
         }
         self.conflicts.snapshot(last)?;
+        self.failover
+            .hold
+            .before(&begin.vote, begin.meta.last_membership.membership());
         let step = Arc::clone(&self.snapshots).begin(from, begin);
         Ok(snapshot_step(step))
     }

@@ -16,6 +16,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError as OpenraftError};
 use openraft::raft::Precondition;
 
+use super::shard;
 use super::{Raft, RaftStatus, Role};
 use crate::base::error::{RaftError, ReadError};
 use crate::base::payload;
@@ -52,6 +53,9 @@ impl Raft {
         let turn = self.inner.changing_members.try_lock();
         let _turn = turn.map_err(|_| MemberError::Busy)?;
         self.catch_up(deadline).await?;
+        if let Some(state) = self.shard_state() {
+            shard::members::check(&state, &change)?;
+        }
         let mut status = self.status_as_leader()?;
         let mut found = status.members_since.ok_or(MemberError::NoQuorum)?;
         if let Some(expected) = expected.filter(|expected| *expected != found) {
@@ -206,7 +210,11 @@ impl Raft {
             MemberChange::Add { node, mut member } => {
                 let newest = self.inner.state.view().newest_node();
                 let newest = newest.map_err(|error| MemberError::Invalid(error.to_string()))?;
-                let node = free_id(node, known.keys().copied().fold(newest, NodeId::max))?;
+                let node = match node.zip(self.shard_state()) {
+                    // Shard 0 may have assigned a higher id to another member since.
+                    Some((node, state)) if shard::members::is_planned(&state, node) => node,
+                    _ => free_id(node, known.keys().copied().fold(newest, NodeId::max))?,
+                };
                 if known.len() >= MEMBERS_MAX {
                     return Err(MemberError::Full(known.len()));
                 }

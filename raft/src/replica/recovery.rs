@@ -13,6 +13,7 @@ use std::sync::Arc;
 use kelp_state::{Changes, LogIndex, StateError, StateReader, UnknownFeatures};
 use kelp_storage::{Log, StorageError};
 
+use super::shard::convert::convert;
 use crate::applier::{Applier, ApplierParts, ApplyMode, Chunk, Unflushed};
 use crate::base::error::StartError;
 use crate::base::type_config::position_of;
@@ -27,7 +28,7 @@ pub(crate) async fn open_state(
     options: &RaftOptions,
     parts: &RaftParts,
     store: &LogStore,
-    unflushed: Arc<Unflushed>,
+    unflushed: &Arc<Unflushed>,
     changes: Changes,
 ) -> Result<(Applier, StateReader, Meta), StartError> {
     let reader = StateReader::open(&parts.database, options.group)?;
@@ -39,19 +40,27 @@ pub(crate) async fn open_state(
         let used = view.features().map_err(state_error)?;
         options.features.check(used)?;
     }
-    let applier_parts = ApplierParts {
-        clock: Arc::clone(&parts.seams.clock),
-        keyspace,
-        node: options.node,
-        observer: Arc::clone(&parts.observer),
-        unflushed,
-        changes: changes.clone(),
-        known: options.features,
+    let spawn = || {
+        let applier_parts = ApplierParts {
+            clock: Arc::clone(&parts.seams.clock),
+            keyspace: keyspace.clone(),
+            node: options.node,
+            observer: Arc::clone(&parts.observer),
+            unflushed: Arc::clone(unflushed),
+            changes: changes.clone(),
+            known: options.features,
+        };
+        Applier::spawn(&*parts.seams.executor, applier_parts).map_err(state_error)
     };
-    let applier = Applier::spawn(&*parts.seams.executor, applier_parts).map_err(state_error)?;
+    let mut applier = spawn()?;
     // Replay comes first, because the other steps need the final position of the state.
     let start = async {
         catch_up(store, &applier).await?;
+        if is_halted(&applier) {
+            convert(&store.log, &keyspace, options.node).await?;
+            // The old one has cached the parent's records.
+            std::mem::replace(&mut applier, spawn()?).stop();
+        }
         let start = read_meta(&reader.view()).map_err(state_error)?;
         discard_log_behind_state(&store.log, &start)?;
         if !store.sync.is_marked()? {
@@ -99,6 +108,10 @@ fn discard_log_behind_state(log: &Log, start: &Meta) -> Result<(), StartError> {
     Ok(())
 }
 
+fn is_halted(applier: &Applier) -> bool {
+    *applier.published.is_halted.borrow()
+}
+
 /// The first entry that the state lacks.
 fn next_after(applier: &Applier) -> LogIndex {
     let done = applier.progress.borrow().applied;
@@ -122,7 +135,7 @@ async fn replay(store: &LogStore, applier: &Applier) -> Result<(), StartError> {
         )));
     }
     tracing::info!(first = next, end, "re-applying committed entries");
-    while next < end {
+    while next < end && !is_halted(applier) {
         let entries = store
             .read(next..end, READ_BYTES_MAX)
             .await
@@ -143,7 +156,7 @@ async fn replay(store: &LogStore, applier: &Applier) -> Result<(), StartError> {
     Ok(())
 }
 
-fn apply_error(error: io::Error) -> StartError {
+pub(super) fn apply_error(error: io::Error) -> StartError {
     match error.downcast::<StorageError>() {
         Ok(error) => StartError::Storage(error),
         Err(error) => match error.downcast::<UnknownFeatures>() {
@@ -153,7 +166,7 @@ fn apply_error(error: io::Error) -> StartError {
     }
 }
 
-fn state_error(error: StateError) -> StartError {
+pub(super) fn state_error(error: StateError) -> StartError {
     match error {
         StateError::Storage(error) => StartError::Storage(error),
         corrupt => StartError::Corrupt(corrupt.to_string()),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::Settings;
+use kelp_state::shard::SlotGuard;
 use kelp_state::{CommandReply, LogIndex, REDIS_FEATURES, StateCounts, is_digest};
 
 use super::Raft;
@@ -34,6 +35,13 @@ impl Raft {
     pub fn redis_settings(&self) -> Option<Settings> {
         let progress = self.inner.progress.borrow();
         (progress.features >= REDIS_FEATURES).then_some(progress.redis_settings)
+    }
+
+    /// The applied slot rule.
+    #[doc(hidden)]
+    #[inline]
+    pub fn slot_guard(&self) -> &Arc<SlotGuard> {
+        &self.inner.published.slot_guard
     }
 
     /// The entries since the start whose apply took a second or more, including one that still runs.

@@ -81,6 +81,9 @@ pub enum RestoreError {
     /// The flush timed out.
     #[error("the state was not flushed within {FLUSH_TIME_MAX:?}")]
     NotFlushed,
+    /// The archive reaches beyond a split.
+    #[error("the cluster was split, and this is only one shard: restore an earlier moment")]
+    Sharded,
 }
 
 /// Restores the backup in `folder` into an empty `database`. Blocks until it is durable.
@@ -171,7 +174,18 @@ impl<'a> Restoration<'a> {
             self.old_cluster,
             if keeps_users { "" } else { ", without users" },
         );
-        let of_old_cluster = cluster_ranges().into_iter().chain([trust_range()]);
+        if self
+            .reader
+            .view()
+            .shard_state()?
+            .is_some_and(|state| !state.is_whole())
+        {
+            return Err(RestoreError::Sharded);
+        }
+        let map = kelp_redis::layout::prefix_span(MetaKey::ShardState.to_bytes());
+        let of_old_cluster = cluster_ranges()
+            .into_iter()
+            .chain([trust_range(), (map.start, map.end)]);
         let dropped = of_old_cluster.chain((!keeps_users).then(users_range));
         delete_ranges(keyspace, &self.reader.view(), dropped)?;
         let first_member = FirstMember {

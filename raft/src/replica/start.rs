@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::members::upkeep;
 use super::owner::bind_owner;
-use super::{Inner, Raft};
+use super::{Inner, Raft, shard};
 use crate::applier::Unflushed;
 use crate::base::error::StartError;
 use crate::base::task;
@@ -25,6 +25,7 @@ use crate::log::conflict::ConflictCheck;
 use crate::log::store::LogStore;
 use crate::network::Network;
 use crate::network::early_reply::EarlyReplies;
+use crate::network::election_hold::ElectionHold;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::network::server::Server;
@@ -71,7 +72,7 @@ impl Raft {
     }
 
     async fn assemble(
-        options: RaftOptions,
+        mut options: RaftOptions,
         parts: RaftParts,
         fixed: FixedOptions,
     ) -> Result<Self, StartError> {
@@ -83,10 +84,10 @@ impl Raft {
         let unflushed = Arc::new(Unflushed::new(options.retention.flush_bytes));
         let changes = Changes::new(options.changes_bytes_max);
         let conflicts = ConflictCheck::new(&log, Arc::clone(&store.submitted_vote))?;
-        let counts = Arc::clone(&unflushed);
         // Before openraft starts, which takes its applied position from the state.
-        let opened = recovery::open_state(&options, &parts, &store, counts, changes.clone());
+        let opened = recovery::open_state(&options, &parts, &store, &unflushed, changes.clone());
         let (applier, state, start) = opened.await?;
+        enter_shard(&mut options, &mut store)?;
         store.read_ahead = Some(applier.read_ahead.clone());
         store.speculator = Some(applier.speculator.clone());
         let progress = applier.progress.clone();
@@ -103,7 +104,7 @@ impl Raft {
             Arc::clone(&shipping),
             Arc::clone(&unflushed),
         );
-        let raft = open_raft(&options, config, &links, &shipping, &store, machine).await?;
+        let (raft, hold) = open_raft(&options, config, &links, &shipping, &store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
             options.node,
@@ -135,7 +136,7 @@ impl Raft {
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
-            failover: Failover::spawn(&raft, &links, &contact, &store, &clock),
+            failover: Failover::spawn(&raft, hold, &links, &contact, &store, &clock),
             early_replies: EarlyReplies::new(&store),
             known: options.features,
         });
@@ -180,11 +181,21 @@ impl Raft {
 
     /// Starts the tasks that use the whole replica.
     fn with_tasks(self) -> Self {
+        if self.shard_state().is_some_and(|state| state.is_undecided()) {
+            task::spawn(self.clone().campaign());
+        }
         task::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
         task::spawn(clocks::follow_leader(reads, time, self.status_watch()));
         self
     }
+}
+
+/// Only peer messages carry the shard. The log and the state keep their numbers.
+fn enter_shard(options: &mut RaftOptions, store: &mut LogStore) -> Result<(), StartError> {
+    store.shard = shard::stored_shard(&store.log)?;
+    options.group = options.group.max(store.shard);
+    Ok(())
 }
 
 /// The sending end of snapshots. It keeps the whole of an `archived` log.
@@ -229,16 +240,20 @@ fn receiver(
 /// Starts openraft on the log and the state machine.
 async fn open_raft(
     options: &RaftOptions,
-    config: Arc<openraft::Config>,
+    mut config: Arc<openraft::Config>,
     links: &Arc<Links>,
     shipping: &Arc<Shipping>,
     store: &LogStore,
     machine: StateMachine,
-) -> Result<OpenRaft, StartError> {
+) -> Result<(OpenRaft, Arc<ElectionHold>), StartError> {
     let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
     let node = raft_node(options.node);
+    Arc::make_mut(&mut config).enable_elect =
+        ElectionHold::doubtful_vote(&store.log, options.node).is_none();
     let opened = OpenRaft::new(node, config, network, store.clone(), machine).await;
-    opened.map_err(|error| StartError::Raft(error.to_string()))
+    let raft = opened.map_err(|error| StartError::Raft(error.to_string()))?;
+    let hold = ElectionHold::start(options.node, &raft, &store.log).await?;
+    Ok((raft, hold))
 }
 
 /// Counts changes of role, leader, term and membership until the core ends.

@@ -8,7 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 
+use bytes::Bytes;
 use kelp_seams::mutant;
+use kelp_state::shard::{MapChange, ShardCommand};
 use kelp_state::{
     ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader, StateView,
     Term,
@@ -63,6 +65,9 @@ pub enum RecoverError {
     /// Something in the log cannot be read.
     #[error("the log cannot be understood: {0}")]
     Log(String),
+    /// Another shard may serve slots that this node takes for its own.
+    #[error("the cluster has several shards or a pending split, and cannot be recovered yet")]
+    Sharded,
 }
 
 impl From<CodecError> for RecoverError {
@@ -88,6 +93,9 @@ pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, Recover
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     if voters.len() == 1 && voters.contains(&raft_node(node)) {
         return Err(RecoverError::Alone(node));
+    }
+    if may_be_divided(&state, &log)? {
+        return Err(RecoverError::Sharded);
     }
     let members = membership.nodes().map(|(id, member)| {
         let member = member.member(voters.contains(id));
@@ -193,12 +201,44 @@ fn save_vote(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
 
 /// The last membership in the log, else that of the state.
 fn newest_membership(state: &StateView, log: &Log) -> Result<Option<Membership>, RecoverError> {
-    let record = state.membership()?;
-    let known = record.map(|record| payload::decode_membership(record.payload));
-    let mut newest = known.transpose()?;
-    let Some(end) = log.last().map(|last| last.index.next()) else {
-        return Ok(newest);
-    };
+    let mut newest = state.membership()?.map(|record| record.payload);
+    visit_unapplied(state, log, |entry| {
+        if payload::is_membership(&entry) {
+            newest = Some(entry);
+        }
+    })?;
+    Ok(newest.map(payload::decode_membership).transpose()?)
+}
+
+/// Whether this node knows of a split that was not aborted.
+fn may_be_divided(state: &StateView, log: &Log) -> Result<bool, RecoverError> {
+    let shards = state.shard_state()?;
+    let mut is_split = shards
+        .as_ref()
+        .is_some_and(|own| own.map.shards.len() > 1 || own.is_undecided());
+    let mut is_planned = shards.is_some_and(|own| own.map.is_divided());
+    visit_unapplied(state, log, |entry| {
+        for command in ShardCommand::all_in(&entry) {
+            match command {
+                ShardCommand::ChangeMap(MapChange::Plan { .. }) => is_planned = true,
+                ShardCommand::ChangeMap(MapChange::Abort { .. }) => is_planned = false,
+                ShardCommand::ChangeMap(MapChange::Commit { .. }) => is_split |= is_planned,
+                _ => {}
+            }
+        }
+    })?;
+    Ok(is_split || is_planned)
+}
+
+/// Reads the payloads of the log after the state.
+fn visit_unapplied(
+    state: &StateView,
+    log: &Log,
+    mut visit: impl FnMut(Bytes),
+) -> Result<(), RecoverError> {
+    let end = log
+        .last()
+        .map_or(LogIndex::new(0), |last| last.index.next());
     let mut next = state.applied()?.map_or(LogIndex::new(0), LogIndex::next);
     while next < end {
         let entries = log.read(next..end, READ_BYTES_MAX)?;
@@ -206,10 +246,9 @@ fn newest_membership(state: &StateView, log: &Log) -> Result<Option<Membership>,
             return Err(RecoverError::Log(format!("entry {next} is missing")));
         };
         next = last.index.next();
-        let found = entries.into_iter().map(|entry| entry.payload);
-        if let Some(payload) = found.filter(|entry| payload::is_membership(entry)).last() {
-            newest = Some(payload::decode_membership(payload)?);
+        for entry in entries {
+            visit(entry.payload);
         }
     }
-    Ok(newest)
+    Ok(())
 }

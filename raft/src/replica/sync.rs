@@ -34,7 +34,9 @@ impl Raft {
                 && !has_others(effective, own)
                 && !has_others(committed, own)
         });
-        if !is_alone.await.map_err(|_| SyncModeError::Stopped)? && mode != SyncMode::Always {
+        let is_alone = is_alone.await.map_err(|_| SyncModeError::Stopped)?;
+        // Other shards rely on what this one has told them.
+        if (!is_alone || self.slot_guard().served().is_some()) && mode != SyncMode::Always {
             return Err(SyncModeError::NotAlone);
         }
         self.inner

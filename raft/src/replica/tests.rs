@@ -3,6 +3,7 @@
 mod backlog;
 mod confirmation;
 mod crashes;
+mod election_hold;
 mod failover;
 mod inspection;
 mod leader_restore;

@@ -39,6 +39,7 @@ use crate::model::{
     Revision, StampMillis, SubBatch, SubBatchOutcome, Term,
 };
 use crate::payload::{self, MembershipPayload};
+use crate::shard::{AppliedRule, ShardState, SlotRule};
 use crate::state::{
     AppliedRecord, ChainRecord, Limits, MembershipRecord, MetaKey, NodeProgress, RECORD_HEAD_BYTES,
     StateError, StateView, decode_revision_base, encode_newest_node, load_settings,
@@ -105,6 +106,8 @@ pub struct EntryApplier {
     removals_since: Option<Revision>,
     access: Arc<AccessTable>,
     audit: AuditCounts,
+    slot_rule: SlotRule,
+    shards: Option<Arc<ShardState>>,
 }
 
 impl EntryApplier {
@@ -132,6 +135,8 @@ impl EntryApplier {
             removals_since: execute::removals::load_since(view)?,
             access: Arc::new(AccessTable::load(view)?),
             audit: AuditCounts::load(view)?,
+            slot_rule: SlotRule::load(&state)?,
+            shards: state.shard_state()?.map(Arc::new),
         })
     }
 
@@ -176,6 +181,20 @@ impl EntryApplier {
     #[doc(hidden)]
     pub fn redis_settings(&self) -> kelp_redis::Settings {
         self.redis_settings
+    }
+
+    /// The slot rule.
+    #[inline]
+    #[doc(hidden)]
+    pub fn slot_rule(&self) -> &SlotRule {
+        &self.slot_rule
+    }
+
+    /// The group's shard. The pointer changes only when the record does.
+    #[inline]
+    #[doc(hidden)]
+    pub fn shards(&self) -> Option<&Arc<ShardState>> {
+        self.shards.as_ref()
     }
 
     /// The number of the next audit record.
@@ -249,6 +268,8 @@ impl EntryApplier {
                 batch_start: batch.len(),
                 redis: RedisExecution::new(self.redis_settings, self.removals_since),
                 access: AccessExecution::new(Arc::clone(&self.access), self.audit),
+                slots: AppliedRule::new(self.slot_rule, self.shards.as_deref()),
+                shards: self.shards.take(),
                 view,
                 scans: &ScanCache::default(),
                 batch,
@@ -280,6 +301,7 @@ impl EntryApplier {
             self.redis_settings = execution.redis.settings;
             self.removals_since = execution.redis.removals_since;
             (self.access, self.audit) = (execution.access.table, execution.access.audit);
+            (self.slot_rule, self.shards) = (execution.slots.rule, execution.shards);
             changes = execution.changes;
             hash_range = execution.hash_range;
             self.applied = Some(execution.applied);

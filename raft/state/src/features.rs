@@ -21,6 +21,8 @@
 //! | 12 | values of 16 MiB, commands of 32 MiB, and separate budgets for time and memory (`docs/formats/entry.md`) |
 //! | 13 | KELP.GET, KELP.ONCE and conditions on a revision (`docs/formats/redis.md`); increments in transactions |
 //! | 14 | revisions in the audit records of deletions (`docs/formats/access.md`); the peer messages of Sentinel and of scheduled backups, sent to any peer that supports them |
+//! | 15 | the opcode `slot_rule`, and the refusals under that rule (`docs/formats/entry.md`) |
+//! | 16 | the opcode `shard`, the status *moved*, and the peer message `shards` (`docs/formats/shards.md`) |
 
 use kelp_storage::SstableFormat;
 
@@ -83,6 +85,8 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
         | CommandOpcode::NOTE_MACHINE => DATES,
         CommandOpcode::REDIS => REDIS_FEATURES,
         CommandOpcode::ACCESS => ACCESS_FEATURES,
+        CommandOpcode::SLOT_RULE => SLOT_RULE_FEATURES,
+        CommandOpcode::SHARD => SHARD_FEATURES,
         _ => FIRST,
     }
 }
@@ -114,6 +118,12 @@ pub const OWN_COMMANDS_FEATURES: u32 = kelp_redis::OWN_COMMANDS_FEATURES;
 
 /// The feature version that adds revisions to audit records, Sentinel and scheduled backups.
 pub const OPERATION_FEATURES: u32 = 14;
+
+/// The feature version that adds the slot rule.
+pub const SLOT_RULE_FEATURES: u32 = 15;
+
+/// The feature version that adds splits.
+pub const SHARD_FEATURES: u32 = 16;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

@@ -1,6 +1,7 @@
 //! The fuzzing entry point for private decoders, which must not panic.
 
 use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
+use crate::shard::{Codec, ShardCommand, ShardState, SlotRule};
 use crate::state::{decode_directory, decode_machine, decode_revision_base};
 
 /// Decodes the records of the state that only this crate reads.
@@ -9,6 +10,16 @@ pub fn state_records(bytes: &[u8]) {
     let _ = decode_revision_base(bytes);
     let _ = decode_machine(bytes);
     let _ = AuditRecord::decode(bytes);
+    if let Ok(rule) = SlotRule::decode(bytes) {
+        assert_eq!(rule.encode(), bytes);
+    }
+    if let Ok(state) = ShardState::decode(bytes) {
+        let served = state.served();
+        assert!(served.first <= served.end && served.end <= served.paused_end);
+    }
+    if let Ok(command) = ShardCommand::decode(bytes) {
+        assert_eq!(ShardCommand::decode(&command.encode()), Ok(command));
+    }
     for kind in 0..4 {
         let _ = AccessTable::default().read_row(&[ACCESS, kind], bytes);
     }

@@ -21,6 +21,8 @@ mod features;
 mod fuzzing;
 mod model;
 mod payload;
+#[doc(hidden)]
+pub mod shard;
 mod state;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
@@ -37,7 +39,8 @@ pub use features::{
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
 };
 pub use features::{
-    OPERATION_FEATURES, OWN_COMMANDS_FEATURES, SIZES_FEATURES, command_bytes_max, value_bytes_max,
+    OPERATION_FEATURES, OWN_COMMANDS_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES,
+    command_bytes_max, value_bytes_max,
 };
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,

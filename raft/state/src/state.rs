@@ -39,8 +39,8 @@ pub use meta::{
     encode_revision_base,
 };
 pub(crate) use meta::{
-    decode_directory, decode_machine, decode_revision_base, encode_directory, encode_features,
-    encode_machine,
+    decode_directory, decode_machine, decode_newest_node, decode_revision_base, encode_directory,
+    encode_features, encode_machine,
 };
 pub use progress::NodeProgress;
 pub use record::Record;

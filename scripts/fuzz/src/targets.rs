@@ -66,7 +66,7 @@ macro_rules! targets {
 targets! {
     backup: [Files("storage/testdata/v1/backup.bin")],
     console: [Files("node/testdata/v1/recent_reply.json")],
-    description: [Files("storage/testdata/v1/description.bin")],
+    description: [Files("storage/testdata/v1/description.bin"), Files("storage/testdata/v1/description_store.bin")],
     hard_state: [Files("storage/testdata/v1/HARDSTATE")],
     hash_store: [Files("storage/testdata/v1/hash_seed.bin")],
     history: [Files("node/history/testdata/v1/*.jsonl"), Files("node/history/testdata/v2/*.jsonl")],
@@ -96,7 +96,10 @@ targets! {
     repository: [Files("node/backup/testdata/v1/generation.bin"), Files("node/backup/testdata/v1/segment.bin")],
     shell_line: [Files("node/testdata/v1/shell_history.txt")],
     sstable: [Files("storage/testdata/v1/*.sst")],
-    tree_store: [Files("storage/testdata/v1/tree_store.parts")],
+    tree_store: [
+        Files("storage/testdata/v1/tree_store.parts"),
+        Files("storage/testdata/v1/tree_expiry.parts")
+    ],
     user_rules: [Files("node/testdata/v1/user_rules.txt")],
     wal_file: [Files("storage/testdata/v1/*.wal")],
     wal_record: [Files("storage/testdata/v1/*.wal")],

@@ -11,7 +11,7 @@ use kelp_client::{ClientError, Executed, Status};
 use kelp_command::refusal::is_of_older_node;
 use kelp_command::{Exit, Failure, block_on};
 use kelp_raft::ClusterId;
-use kelp_server::ports::administration::{AccessRequest, CertsRequest};
+use kelp_server::ports::administration::{AccessRequest, CertsRequest, ShardRequest, SplitRequest};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
@@ -40,10 +40,46 @@ pub(super) fn send_and_identify<T: DeserializeOwned>(
     target: &Target,
     request: &AccessRequest,
 ) -> Result<(T, ClusterId), Failure> {
-    let (json, cluster) = block_on(retry(target, request))?;
+    block_on(call(target, request))
+}
+
+/// Like `send_and_identify`, within a runtime.
+pub(crate) async fn call<T: DeserializeOwned>(
+    target: &Target,
+    request: &AccessRequest,
+) -> Result<(T, ClusterId), Failure> {
+    let (json, cluster) = retry(target, request).await?;
     let reply = serde_json::from_slice(&json)
         .map_err(|_| Failure::refused("a node sent what is not understood"))?;
     Ok((reply, cluster))
+}
+
+/// Sends a query to one endpoint. Returns `None` if the node is reached and does not serve it.
+pub(crate) async fn call_if_served<T: DeserializeOwned>(
+    target: &Target,
+    endpoint: &str,
+    request: &AccessRequest,
+) -> Result<Option<T>, Failure> {
+    let (end, mut attempts) = (Instant::now() + target.timeout, 0);
+    loop {
+        attempts += 1;
+        let left = target.within(
+            end.saturating_duration_since(Instant::now())
+                .max(RETRY_PAUSE),
+        );
+        match attempt(&left, endpoint, request).await {
+            Ok((json, _)) => return Ok(serde_json::from_slice(&json).ok()),
+            Err(Attempt::Unreached(reason)) if Instant::now() + RETRY_PAUSE >= end => {
+                return Err(Failure::from(&ClientError::Unavailable {
+                    attempts,
+                    reached: false,
+                    reason,
+                }));
+            }
+            Err(Attempt::Unreached(_)) => sleep(RETRY_PAUSE).await,
+            Err(_) => return Ok(None),
+        }
+    }
 }
 
 async fn retry(
@@ -100,7 +136,7 @@ fn not_upgraded(endpoints: BTreeSet<&str>) -> Failure {
 enum Attempt {
     Unreached(String),
     Unserved(String),
-    /// The node runs a release without users.
+    /// The node runs a release without this request.
     Older,
     /// TLS has failed, which may be due to the certificate of this node alone.
     Untrusted(Failure),
@@ -160,6 +196,8 @@ fn is_change(request: &AccessRequest) -> bool {
             | AccessRequest::Audit { .. }
             | AccessRequest::Standing { .. }
             | AccessRequest::Certs(CertsRequest::List)
+            | AccessRequest::Shard(ShardRequest::Status | ShardRequest::Findings)
+            | AccessRequest::Shards(SplitRequest::Map | SplitRequest::List)
     )
 }
 

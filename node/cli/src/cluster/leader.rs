@@ -6,6 +6,7 @@ use kelp_server::ports::members::RequestedChange;
 use serde_json::json;
 
 use super::member::request_change;
+use super::shard::routing::{Routing, ShardChoice};
 use super::status::query_members;
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context, OutputFormat};
@@ -27,6 +28,8 @@ enum LeaderCommand {
 #[derive(Debug, Args)]
 struct ShowArgs {
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -42,6 +45,8 @@ struct MoveArgs {
     #[arg(value_name = "N")]
     node: Option<u16>,
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -49,13 +54,19 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
     match args.command {
         LeaderCommand::Show(args) => {
             let target = args.client.resolve(context)?;
-            let (report, _) = block_on(query_members(&target))?;
+            let (mut report, _) = block_on(query_members(&target))?;
+            let routing = block_on(Routing::find(&target))?;
+            let shard = routing.choose(args.choice, None)?;
+            if !routing.shards().is_empty() {
+                (report, _) = block_on(query_members(&routing.target(shard)))?;
+            }
             let message = "no node leads now: `kelp status` shows who is missing";
             let leader = report.leader.ok_or_else(|| Failure::unavailable(message))?;
             print(&target, leader)
         }
         LeaderCommand::Move(args) => {
             let target = args.client.resolve(context)?;
+            let target = block_on(args.choice.target(&target, args.node))?;
             let done = request_change(&target, RequestedChange::Lead { id: args.node }, None)?;
             print(&target, done.id)
         }

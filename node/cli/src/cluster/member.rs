@@ -1,19 +1,19 @@
 //! `kelp member`: lists and changes the cluster's members.
 
+mod list;
+
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use comfy_table::{Table, presets};
 use kelp_client::{ClientError, RequestOptions, Status};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::config::quantity::parse_duration;
-use kelp_server::observe::cluster_view::states;
 use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
-use serde::Serialize;
 
 use super::join::Join;
+use super::shard::routing::{Routing, ShardChoice, join_peers};
 use super::status::query_members;
 use crate::base::connection::Target;
 use crate::base::output::print;
@@ -21,6 +21,9 @@ use crate::base::{ClientArgs, Context};
 
 /// A change of voters takes two log rounds, plus a leadership transfer if the leader is removed.
 const CHANGE_TIMEOUT_MIN: Duration = Duration::from_secs(15);
+
+/// The label of the progress bar.
+const CHANGING: &str = "changing the members";
 
 #[derive(Debug, Args)]
 pub(crate) struct MemberArgs {
@@ -49,6 +52,8 @@ Examples:
   kelp member list
   kelp member list -o json | jq '.members[] | select(.role == \"learner\")'")]
 struct ListArgs {
+    #[command(flatten)]
+    choice: ShardChoice,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -118,57 +123,27 @@ struct ChangeArgs {
     #[arg(long, value_name = "SINCE")]
     expect: Option<u64>,
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
-}
-
-/// The JSON of `kelp member list`: its shape is fixed.
-#[derive(Debug, Serialize)]
-struct MemberList {
-    members: Vec<ListedMember>,
-    since: Option<u64>,
-    changing: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct ListedMember {
-    id: u16,
-    name: String,
-    role: &'static str,
-    state: &'static str,
-    peer: String,
-    client: String,
 }
 
 pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failure> {
     match args.command {
-        MemberCommand::List(args) => list(&args.client.resolve(context)?),
-        MemberCommand::Add(args) => {
-            let member = args.member()?;
-            let change = args.change(member.clone())?;
-            let (target, done) = apply(args.options, change, context)?;
-            let next = next_steps(done.id, &member, &target);
-            print(target.output, &done, || next)?;
-            if args.wait {
-                let join = Join {
-                    node: done.id,
-                    stays_learner: args.learner,
-                    silence_max: None,
-                };
-                block_on(join.wait(&target))?;
-                terminal::message(format!("node {} has joined", done.id));
-            }
-            Ok(Exit::Done)
+        MemberCommand::List(args) => {
+            block_on(list::run(&args.client.resolve(context)?, args.choice))
         }
+        MemberCommand::Add(args) => add(args, context),
         MemberCommand::Promote(args) => {
             let change = RequestedChange::Promote { id: args.node };
-            let (target, done) = apply(args.options, change, context)?;
+            let (target, done) = apply(args, change, context)?;
             let text = format!("node {} has a vote\n", done.id);
             print(target.output, &done, || text)
         }
         MemberCommand::Remove(RemoveArgs { node, force }) => {
             let id = node.node;
             let change = RequestedChange::Remove { id, force };
-            let (target, done) = apply(node.options, change, context)?;
+            let (target, done) = apply(node, change, context)?;
             let text =
                 format!("node {id} is removed and stops by itself; its directory can be deleted\n");
             print(target.output, &done, || text)
@@ -176,20 +151,58 @@ pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failur
     }
 }
 
-impl AddArgs {
-    fn member(&self) -> Result<RequestedMember, Failure> {
-        // The id is used only for the default name, which here the leader assigns.
-        let parsed = MemberSettings::of_join(0, &self.peer).map_err(Failure::usage)?;
-        let name = if self.peer.contains('=') {
+fn add(args: AddArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let member = args.member()?;
+    let change = args.change(member.clone())?;
+    let given = args.options.client.resolve(context)?;
+    let progress = Progress::start(CHANGING, Measure::Time);
+    let routing = block_on(Routing::find(&given))?;
+    let shard = routing.choose(args.options.choice, None)?;
+    let target = routing.target(shard);
+    let done = request_change(&target, change, args.options.expect)?;
+    drop(progress);
+    let others = match routing.shards() {
+        [] => other_peers(done.id, &target),
+        shards => join_peers(shards, shard),
+    };
+    print(target.output, &done, || {
+        start_steps(done.id, &member, &others)
+    })?;
+    if args.wait {
+        let join = Join {
+            node: done.id,
+            stays_learner: args.learner,
+            silence_max: None,
+        };
+        block_on(join.wait(&target))?;
+        terminal::message(format!("node {} has joined", done.id));
+    }
+    Ok(Exit::Done)
+}
+
+/// Parses `[NAME=]HOST:PORT`, the peer address of a new node.
+pub(crate) fn parse_member(text: &str) -> Result<RequestedMember, Failure> {
+    // The id is used only for the default name, which here the leader assigns.
+    let parsed = MemberSettings::of_join(0, text).map_err(Failure::usage)?;
+    Ok(RequestedMember {
+        name: if text.contains('=') {
             parsed.name
         } else {
             String::new()
-        };
+        },
+        peer: parsed.peer,
+        client: parsed.client,
+        http: parsed.http,
+    })
+}
+
+impl AddArgs {
+    fn member(&self) -> Result<RequestedMember, Failure> {
+        let parsed = parse_member(&self.peer)?;
         Ok(RequestedMember {
-            name,
-            peer: parsed.peer,
             client: self.client_address.clone().unwrap_or(parsed.client),
             http: self.http.clone().unwrap_or(parsed.http),
+            ..parsed
         })
     }
 
@@ -211,21 +224,25 @@ impl AddArgs {
     }
 }
 
-/// Instructions for starting the new node.
-fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
-    let RequestedMember {
-        peer, client, http, ..
-    } = member;
-    let host = peer
-        .rsplit_once(':')
-        .map_or(peer.as_str(), |(host, _)| host);
+/// The peer addresses of all members but `id`.
+fn other_peers(id: u16, target: &Target) -> String {
     let members = block_on(query_members(target));
     let others = members.map(|(_, members)| {
         let others = members.into_iter().filter(|answer| answer.member.id != id);
         let others = others.map(|answer| answer.member.peer);
         others.collect::<Vec<_>>().join(",")
     });
-    let others = others.unwrap_or_else(|_| "A:4801,B:4801".to_owned());
+    others.unwrap_or_else(|_| "A:4801,B:4801".to_owned())
+}
+
+/// Instructions for starting a new node, which joins the peers `others`.
+pub(super) fn start_steps(id: u16, member: &RequestedMember, others: &str) -> String {
+    let RequestedMember {
+        peer, client, http, ..
+    } = member;
+    let host = peer
+        .rsplit_once(':')
+        .map_or(peer.as_str(), |(host, _)| host);
     format!(
         "node {id} may join\n\
          make its certificates where the authority's key is, and copy the folder to {host}:\n  \
@@ -236,15 +253,16 @@ fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
     )
 }
 
-/// Requests a membership change.
+/// Requests a change of a member from its shard.
 fn apply(
-    args: ChangeArgs,
+    NodeArgs { node, options }: NodeArgs,
     change: RequestedChange,
     context: Context<'_>,
 ) -> Result<(Target, ChangeDone), Failure> {
-    let target = args.client.resolve(context)?;
-    let _progress = Progress::start("changing the members", Measure::Time);
-    let done = request_change(&target, change, args.expect)?;
+    let given = options.client.resolve(context)?;
+    let _progress = Progress::start(CHANGING, Measure::Time);
+    let target = block_on(options.choice.target(&given, Some(node)))?;
+    let done = request_change(&target, change, options.expect)?;
     Ok((target, done))
 }
 
@@ -277,57 +295,4 @@ pub(crate) fn request_change(
 
 pub(super) fn not_understood(error: impl std::fmt::Display) -> Failure {
     Failure::refused(format!("a node sent what is not understood: {error}"))
-}
-
-fn list(target: &Target) -> Result<Exit, Failure> {
-    let (report, answers) = block_on(query_members(target))?;
-    let states = states(&answers).into_iter();
-    let members = answers
-        .iter()
-        .zip(states)
-        .map(|(answer, state)| ListedMember {
-            id: answer.member.id,
-            name: answer.member.name.clone(),
-            role: if answer.member.voter {
-                "voter"
-            } else {
-                "learner"
-            },
-            state,
-            peer: answer.member.peer.clone(),
-            client: answer.member.client.clone(),
-        });
-    let list = MemberList {
-        members: members.collect(),
-        since: report.members_since,
-        changing: report.members_changing,
-    };
-    print(target.output, &list, || list.table())
-}
-
-impl MemberList {
-    fn table(&self) -> String {
-        let mut table = Table::new();
-        let header = ["NODE", "NAME", "ROLE", "STATE", "PEER", "CLIENT"];
-        table.load_style(presets::NOTHING).set_header(header);
-        for member in &self.members {
-            table.add_row([
-                &member.id.to_string(),
-                &member.name,
-                member.role,
-                member.state,
-                &member.peer,
-                &member.client,
-            ]);
-        }
-        let since = self
-            .since
-            .map_or_else(|| "-".to_owned(), |since| since.to_string());
-        let changing = if self.changing {
-            "; a change of the voters is in progress"
-        } else {
-            ""
-        };
-        format!("{}\nSINCE {since}{changing}\n", table.trim_fmt())
-    }
 }

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::observe::cluster_view::{ClusterView, Health};
+use kelp_server::observe::cluster_view::{Answer, ClusterView, Health};
+use kelp_server::observe::status_report::StatusReport;
 use tokio::time::{Instant, sleep};
 
+use super::shard::routing::{Routing, ShardChoice};
+use super::shard::summary::Summary;
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
@@ -20,6 +23,8 @@ pub(crate) use members::{query_members, query_members_for, query_status};
 #[command(after_help = EXAMPLES)]
 pub(crate) struct StatusArgs {
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -29,7 +34,7 @@ the number of log entries not yet applied. SERVES shows which requests the node 
 VERSION is the release that it runs. A narrow terminal gets fewer columns.
 `can lose N more` is the number of nodes that can fail without stopping writes.
 Exit codes: 0 healthy; 1 degraded but serving; 2 no quorum, writes are refused; 3 no node
-answered.
+answered. With several shards it shows one row for each, and the worst gives the exit code.
 
 Examples:
   kelp status
@@ -40,7 +45,18 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let view = block_on(query(&target))?;
+    let (mut view, _) = block_on(query_view(&target, query_members))?;
+    let routing = block_on(Routing::find(&target))?;
+    if routing.is_ambiguous(args.choice) {
+        let summary = block_on(async { Ok(Summary::query(&routing).await) })?;
+        print(target.output, &summary, || summary.text())?;
+        return Ok(exit(summary.health));
+    }
+    let shard = routing.choose(args.choice, None)?;
+    if !routing.shards().is_empty() {
+        let members = async |target: &Target| routing.members(target, shard).await;
+        (view, _) = block_on(query_view(&routing.target(shard), members))?;
+    }
     let width = if io::stdout().is_terminal() {
         terminal::columns()
     } else {
@@ -59,25 +75,27 @@ fn exit(health: Health) -> Exit {
     }
 }
 
-/// Queries the cluster. Retries once without a quorum: elections are short, and writes wait.
-async fn query(target: &Target) -> Result<ClusterView, Failure> {
+/// Queries one group. Retries once without a quorum: elections are short, and writes wait.
+pub(super) async fn query_view(
+    target: &Target,
+    members: impl AsyncFn(&Target) -> Result<(StatusReport, Vec<Answer>), Failure>,
+) -> Result<(ClusterView, Vec<Answer>), Failure> {
+    let query_once = async |target: &Target| {
+        let (first, answers) = members(target).await?;
+        Ok::<_, Failure>((ClusterView::new(first.cluster_id, &answers), answers))
+    };
     let end = Instant::now() + target.timeout;
-    let view = query_once(target).await?;
+    let (view, answers) = query_once(target).await?;
     let left = end.saturating_duration_since(Instant::now());
     let left = left.checked_sub(ELECTION_TIME);
     let Some(left) =
         left.filter(|left| view.health() == Health::NoQuorum && *left >= ELECTION_TIME)
     else {
-        return Ok(view);
+        return Ok((view, answers));
     };
     sleep(ELECTION_TIME).await;
     let again = query_once(&target.within(left)).await;
-    Ok(again.unwrap_or(view))
-}
-
-async fn query_once(target: &Target) -> Result<ClusterView, Failure> {
-    let (first, answers) = query_members(target).await?;
-    Ok(ClusterView::new(first.cluster_id, &answers))
+    Ok(again.unwrap_or((view, answers)))
 }
 
 #[cfg(test)]

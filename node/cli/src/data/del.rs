@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_client::{Operation, ScanOptions};
+use kelp_client::{Client, ClientError, Operation, RedisError, RequestOptions, ScanOptions};
 use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_transfer::record::escape;
 use serde_json::json;
@@ -55,6 +55,28 @@ pub(crate) fn run(args: DelArgs, context: Context<'_>) -> Result<Exit, Failure> 
     }
 }
 
+/// Under the slot rule a batch takes the keys of one slot, and DEL takes any. Not every cluster has DEL.
+async fn delete_all(
+    client: &Client,
+    keys: &[&[u8]],
+    request: &RequestOptions,
+) -> Result<(), Failure> {
+    let deletes: Vec<_> = keys.iter().map(Operation::delete).collect();
+    match client.batch_with(&deletes, request).await {
+        Err(ClientError::Refused { message, .. }) if message.starts_with("CROSSSLOT") => {
+            let words = [b"DEL".as_slice()].into_iter().chain(keys.iter().copied());
+            client
+                .command::<()>(words)
+                .await
+                .map_err(|error| match error {
+                    RedisError::Client(error) => Failure::from(&error),
+                    error => Failure::caused(Exit::Refused, &error),
+                })
+        }
+        result => Ok(result.map(drop)?),
+    }
+}
+
 fn delete_prefix(target: &Target, prefix: &[u8]) -> Result<Exit, Failure> {
     if prefix.is_empty() {
         // An unset variable in a script must not clear a database.
@@ -70,13 +92,10 @@ fn delete_prefix(target: &Target, prefix: &[u8]) -> Result<Exit, Failure> {
             ..ScanOptions::prefix(prefix)
         });
         while let Some(page) = scan.next_entries().await? {
-            let deletes: Vec<_> = page
-                .iter()
-                .map(|entry| Operation::delete(&entry.key))
-                .collect();
-            if !deletes.is_empty() {
-                client.batch_with(&deletes, &request).await?;
-                count += deletes.len();
+            let keys: Vec<&[u8]> = page.iter().map(|entry| &entry.key[..]).collect();
+            if !keys.is_empty() {
+                delete_all(&client, &keys, &request).await?;
+                count += keys.len();
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 mod banner;
 mod memory;
+mod topology;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use kelp_seams::{OsRng, Rng, SystemClock};
 use kelp_server::process::{origin, removal, workers_per_node};
 use kelp_server::security::certs;
 use kelp_server::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
+pub(crate) use topology::{Topology, TopologyOptions};
 
 use super::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
 use super::http::ConsolePort;
@@ -23,7 +25,9 @@ use super::signals::Signals;
 use super::supervisor::{Started, Supervisor};
 
 /// Electing takes a second; re-applying a long log after a restart takes more.
-const READY_DEADLINE: Duration = Duration::from_mins(1);
+pub(super) const READY_DEADLINE: Duration = Duration::from_mins(1);
+/// The fewest nodes of which one may fail.
+const NODES_DEFAULT: u16 = 3;
 /// More nodes than a cluster of voters should have.
 pub(crate) const NODES_MAX: u16 = 9;
 /// The default base port.
@@ -60,17 +64,17 @@ pub struct DevOptions {
 /// `Usage` for options that do not fit the directory, `Unavailable` for taken ports, `Refused` for
 /// a directory that is in use or a node that does not start.
 pub async fn run(options: &DevOptions) -> Result<Exit, Failure> {
-    run_with_cluster_port(options, None).await
+    run_with(options, TopologyOptions::default()).await
 }
 
-/// Like [`run`], with the first port for clients of Redis Cluster.
-pub(crate) async fn run_with_cluster_port(
+/// Like [`run`], with shards or ports for clients of Redis Cluster.
+pub(crate) async fn run_with(
     options: &DevOptions,
-    cluster_port: Option<u16>,
+    wanted: TopologyOptions,
 ) -> Result<Exit, Failure> {
     let mut signals = Signals::new().map_err(|error| io_failure(Path::new("/"), &error))?;
     let cluster_dir = ClusterDir::open(options)?;
-    let outcome = run_in(&cluster_dir.layout, options, cluster_port, &mut signals).await;
+    let outcome = run_in(&cluster_dir.layout, options, wanted, &mut signals).await;
     // After a failure the logs are worth reading; before the first start there are none.
     let has_logs = files::exists(&cluster_dir.layout.root().join(CLUSTER_FILE));
     cluster_dir.close(options.keep || (outcome.is_err() && has_logs));
@@ -80,7 +84,7 @@ pub(crate) async fn run_with_cluster_port(
 async fn run_in(
     layout: &Layout,
     options: &DevOptions,
-    cluster_port: Option<u16>,
+    wanted: TopologyOptions,
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
     let root = layout.root();
@@ -93,20 +97,20 @@ async fn run_in(
     let existing = ClusterFile::read(root).map_err(|error| io_failure(root, &error))?;
     let has_any_ports = existing.is_none() && ports::are_any(options.base_port, options.resp_port);
     let mut attempts_left = if has_any_ports { FREE_PORT_ATTEMPTS } else { 1 };
-    let mut cluster = match existing {
-        Some(cluster) => resume(layout, cluster, options)?,
-        None => create(layout, options)?,
+    let (mut cluster, mut topology) = match existing {
+        Some(cluster) => wanted.resume(layout, cluster, options)?,
+        None => wanted.create(layout, options)?,
     };
     loop {
         let count = cluster.nodes.len();
         attempts_left -= 1;
-        let supervisor = Supervisor::new(cluster, layout, options.restart, cluster_port);
+        let supervisor = Supervisor::new(cluster, layout, options.restart, topology);
         let supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
         if let Some(exit) = supervise(supervisor, signals, attempts_left > 0).await? {
             return Ok(exit);
         }
         forget(layout, count)?;
-        cluster = create(layout, options)?;
+        (cluster, topology) = wanted.create(layout, options)?;
     }
 }
 
@@ -128,7 +132,12 @@ pub(crate) async fn start_new(
     let mut attempts_left = FREE_PORT_ATTEMPTS;
     loop {
         attempts_left -= 1;
-        let supervisor = Supervisor::new(create(&layout, &options)?, &layout, false, None);
+        let supervisor = Supervisor::new(
+            create(&layout, &options)?,
+            &layout,
+            false,
+            Topology::default(),
+        );
         let mut supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
         let failure = match supervisor.start_all(signals, READY_DEADLINE).await {
             Ok(Started::Ready { .. }) => return Ok(supervisor),
@@ -163,7 +172,7 @@ async fn supervise(
     may_retry: bool,
 ) -> Result<Option<Exit>, Failure> {
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
-        Ok(Started::Ready { leader }) => serve(&mut supervisor, leader, signals).await.map(Some),
+        Ok(Started::Ready { leaders }) => serve(&mut supervisor, &leaders, signals).await.map(Some),
         Ok(Started::Ended(exit)) => Ok(Some(exit)),
         Ok(Started::PortTaken(_)) if may_retry => Ok(None),
         Ok(Started::PortTaken(failure)) | Err(failure) => Err(failure),
@@ -177,7 +186,7 @@ async fn supervise(
 /// last, so that it never takes one that a node needs.
 async fn serve(
     supervisor: &mut Supervisor,
-    leader: u16,
+    leaders: &[u16],
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
     let layout = &supervisor.layout.clone();
@@ -187,7 +196,13 @@ async fn serve(
     });
     let (console, orders) = ConsolePort::open(wanted, layout, &supervisor.overview).await?;
     supervisor.publish_console(&console.url)?;
-    banner::announce(supervisor.cluster(), layout, leader, &console.url)?;
+    banner::announce(
+        supervisor.cluster(),
+        layout,
+        supervisor.topology,
+        leaders,
+        &console.url,
+    )?;
     supervisor.run(signals, orders).await
 }
 
@@ -320,9 +335,14 @@ fn ports_of(node: &ClusterNode) -> Option<NodePorts> {
     })
 }
 
-/// Allocates ports, certificates and directories. `cluster.json` is written last, as the commit.
+/// Creates a cluster without shards.
 fn create(layout: &Layout, options: &DevOptions) -> Result<ClusterFile, Failure> {
-    let count = options.nodes.unwrap_or(3);
+    let count = options.nodes.unwrap_or(NODES_DEFAULT);
+    commit(layout, prepare(layout, options, count)?)
+}
+
+/// Allocates ports, certificates and directories for `count` nodes.
+fn prepare(layout: &Layout, options: &DevOptions, count: u16) -> Result<ClusterFile, Failure> {
     let rng = rng()?;
     let (mut ports, resp_default) = match options.base_port.unwrap_or(BASE_PORT) {
         0 => (ports::any_free(count, &rng)?, 0),
@@ -337,10 +357,14 @@ fn create(layout: &Layout, options: &DevOptions) -> Result<ClusterFile, Failure>
         create_empty(&layout.node(id))?;
         nodes.push(ClusterNode::new(id, ports, layout));
     }
-    let cluster = ClusterFile {
+    Ok(ClusterFile {
         cluster_id: authority.cluster().to_string(),
         nodes,
-    };
+    })
+}
+
+/// Writes `cluster.json`, the last step of creating a cluster.
+fn commit(layout: &Layout, cluster: ClusterFile) -> Result<ClusterFile, Failure> {
     cluster
         .write(layout.root())
         .map_err(|error| io_failure(layout.root(), &error))?;
@@ -387,7 +411,7 @@ pub(crate) fn arguments(
     layout: &Layout,
     node: &ClusterNode,
     cluster: &ClusterFile,
-    cluster_port: Option<u16>,
+    topology: Topology,
 ) -> Vec<String> {
     let mut arguments = Vec::new();
     let mut add = |flag: &str, value: String| {
@@ -403,10 +427,8 @@ pub(crate) fn arguments(
     if let Some(resp) = &node.resp {
         add("resp", resp.clone());
     }
-    if let Some(first) = cluster_port {
-        // The node refuses a number that is too large for a port.
-        let port = u32::from(first) + u32::from(node.id) - 1;
-        add("resp-cluster", format!("127.0.0.1:{port}"));
+    if let Some(address) = topology.cluster_address(node) {
+        add("resp-cluster", address);
     }
     if cluster.nodes.len() > 1 {
         add("workers", workers_per_node(cluster.nodes.len()).to_string());
@@ -414,7 +436,15 @@ pub(crate) fn arguments(
     if let Some(part) = memory::part_of_each(cluster.nodes.len()) {
         add("memory", part);
     }
-    for member in &cluster.nodes {
+    if let Some(shards) = topology.shards.filter(|shards| !shards.is_founder(node)) {
+        let peers = shards.join_peers(node, cluster);
+        if !peers.is_empty() {
+            add("join", peers.join(","));
+        }
+        return arguments;
+    }
+    let is_listed = |node: &&ClusterNode| topology.shards.is_none_or(|all| all.is_founder(node));
+    for member in cluster.nodes.iter().filter(is_listed) {
         let ClusterNode { id, name, .. } = member;
         let (peer, client, http) = (&member.peer, &member.client, &member.http);
         let text = format!("id={id},name={name},peer={peer},client={client},http={http}");

@@ -17,10 +17,12 @@ use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::Order;
 use super::layout::Layout;
 use super::ports::NodePorts;
+use super::shards::{DevShards, SHARDED_NODES_MAX};
 use super::{control, ports};
 use crate::base::ClientArgs;
 use crate::base::tls_files::tls_of_bundle;
 use crate::cluster::join::Join;
+use crate::cluster::shard::routing::ShardChoice;
 
 /// A description is a few hundred bytes.
 const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
@@ -33,11 +35,19 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// # Errors
 /// `Unavailable` without a supervisor or a leader; `Refused` if the cluster rejects the change.
 pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
+    add_to_shard(directory, ShardChoice::default()).await
+}
+
+/// Like [`add_node`], also for a cluster with several shards.
+pub(super) async fn add_to_shard(
+    directory: &Path,
+    choice: ShardChoice,
+) -> Result<ClusterNode, Failure> {
     let cluster = control::running_cluster(directory)?;
     // The supervisor may have another working directory.
     let layout =
         Layout::new(&files::absolute(directory).map_err(|error| io_failure(directory, &error))?);
-    let node = prepare_node(&layout, &cluster).await?;
+    let node = prepare_node(&layout, &cluster, choice).await?;
     control::deliver(directory, Order::Adopt, node.id).await?;
     Ok(node)
 }
@@ -46,9 +56,11 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
 pub(crate) async fn prepare_node(
     layout: &Layout,
     cluster: &ClusterFile,
+    choice: ShardChoice,
 ) -> Result<ClusterNode, Failure> {
-    if cluster.nodes.len() >= usize::from(NODES_MAX) {
-        let message = format!("the cluster has {NODES_MAX} nodes, the most on one machine");
+    let nodes_max = DevShards::read(layout)?.map_or(NODES_MAX, |_| SHARDED_NODES_MAX);
+    if cluster.nodes.len() >= usize::from(nodes_max) {
+        let message = format!("the cluster has {nodes_max} nodes, the most on one machine");
         return Err(Failure::refused(message));
     }
     let rng = rng()?;
@@ -57,7 +69,7 @@ pub(crate) async fn prepare_node(
         ports::add_resp(&mut ports, 0, &rng).map(|()| ports[0])
     });
     let ports = planned.map_err(|error| Failure::unavailable(error.to_string()))?;
-    let id = add_member(layout, cluster, ports).await?;
+    let id = add_member(layout, cluster, choice, ports).await?;
     let request = NodeRequest::local(NodeId::new(id));
     Authority::open(&layout.authority())
         .and_then(|authority| authority.issue_node(&request, &SystemClock::new(), &rng))
@@ -94,7 +106,11 @@ fn next_ports(cluster: &ClusterFile) -> Option<NodePorts> {
 }
 
 /// On a terminal, shows how far an added node has caught up, until it is a voter.
-pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<(), Failure> {
+pub(crate) async fn show_join(
+    directory: &Path,
+    node: &ClusterNode,
+    choice: ShardChoice,
+) -> Result<(), Failure> {
     if !io::stderr().is_terminal() {
         return Ok(());
     }
@@ -107,7 +123,7 @@ pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<()
             stays_learner: false,
             silence_max: Some(SILENCE_MAX),
         };
-        join.wait(&target).await
+        join.wait(&choice.target(&target, None).await?).await
     };
     // The node has been added, so the exit code is the same as without a terminal.
     match followed.await {
@@ -121,15 +137,18 @@ pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<()
 async fn add_member(
     layout: &Layout,
     cluster: &ClusterFile,
+    choice: ShardChoice,
     ports: NodePorts,
 ) -> Result<u16, Failure> {
-    let endpoints = cluster.nodes.iter().map(|node| node.client.as_str());
     // The certificate of a member is an administrator also after `kelp auth enable`.
     let Some(running) = cluster.nodes.iter().find(|node| node.pid.is_some()) else {
         let text = "no node runs: start them with `kelp dev node start`";
         return Err(Failure::unavailable(text));
     };
-    let tls = tls_of_bundle(&layout.node_certs(running.id))?;
+    let bundle = layout.node_certs(running.id);
+    let tls = tls_of_bundle(&bundle)?;
+    let all = ClientArgs::resolve_bundle(cluster.endpoints(), bundle)?;
+    let endpoints = choice.target(&all, None).await?.endpoints;
     let client = Client::builder().endpoints(endpoints).tls(tls).build()?;
     let request = ChangeRequest {
         expected: None,

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/KELP_DEV  LOCK  cluster.json  supervisor.json  control/
+//! DIR/shards.json            only with `--shards`
 //! DIR/certs/ca.crt, ca.key   authority
 //! DIR/certs/n<id>/           bundle of a node
 //! DIR/certs/client/          bundle of a client
@@ -45,6 +46,11 @@ impl Layout {
     /// The identity of the supervisor.
     pub(crate) fn supervisor(&self) -> PathBuf {
         self.root.join("supervisor.json")
+    }
+
+    /// How the cluster was divided into shards.
+    pub(crate) fn shards(&self) -> PathBuf {
+        self.root.join("shards.json")
     }
 
     /// Requests to the supervisor and its replies.

@@ -133,6 +133,28 @@ fn set_resp(ports: &mut [NodePorts], base: u16) -> Result<(), PortError> {
     }
 }
 
+/// The first of one cluster-mode port for each node: `wanted`, or any from which all are free.
+pub(super) fn cluster_mode(
+    nodes: &[NodePorts],
+    wanted: Option<u16>,
+    rng: &dyn Rng,
+) -> Result<u16, Failure> {
+    let used: BTreeSet<u16> = nodes.iter().flat_map(NodePorts::all).collect();
+    let is_free = |port: &u16| !used.contains(port) && !is_taken(*port, TcpListener::bind);
+    let count = nodes.len();
+    let fits = |first: &u16| (*first..=u16::MAX).take(count).filter(is_free).count() == count;
+    match wanted {
+        Some(first) if fits(&first) => Ok(first),
+        Some(first) => Err(Failure::unavailable(format!(
+            "the {count} ports from {first} are not all free: choose others with --resp-cluster-port"
+        ))),
+        None => {
+            let found = (0..FREE_TRIES_MAX).map(|_| any_port(rng)).find(fits);
+            Ok(found.ok_or(PortError::NoneFree)?)
+        }
+    }
+}
+
 /// Whether either option asks for free ports.
 pub(crate) fn are_any(base: Option<u16>, resp: Option<u16>) -> bool {
     base == Some(0) || resp == Some(0)

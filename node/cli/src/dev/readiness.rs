@@ -1,4 +1,4 @@
-//! Waits until a cluster serves: a leader is elected and every node answers and follows it.
+//! Waits until a cluster serves: every node answers and follows the leader of its shard.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,12 +24,15 @@ pub(crate) fn client(endpoint: &str, certs: &Path) -> Result<Client, Failure> {
     Ok(builder.tls(tls_of_bundle(certs)?).build()?)
 }
 
-/// Waits until the nodes of all `clients` follow one leader, and returns its id.
-pub(crate) async fn wait(clients: Vec<Client>) -> u16 {
+/// Waits until the nodes of all `clients` follow one leader in each shard. Returns the leaders.
+pub(crate) async fn wait(clients: Vec<Client>) -> Vec<u16> {
     loop {
         let reports = join_all(clients.iter().map(status)).await;
-        if let Some(leader) = common_leader(&reports) {
-            return leader;
+        let reports: Option<Vec<_>> = reports.into_iter().collect();
+        if let Some(leaders) =
+            reports.and_then(|all| all.iter().map(|own| common_leader(own, &all)).collect())
+        {
+            return leaders;
         }
         sleep(POLL).await;
     }
@@ -40,14 +43,18 @@ async fn status(client: &Client) -> Option<StatusReport> {
     StatusReport::decode(json.as_bytes()).ok()
 }
 
-/// The leader that all nodes name, if each of them answers and the leader itself agrees.
-fn common_leader(reports: &[Option<StatusReport>]) -> Option<u16> {
-    let leader = reports.first()?.as_ref()?.leader?;
-    let follows = |report: &Option<StatusReport>| {
-        report.as_ref().is_some_and(|report| {
-            report.leader == Some(leader)
-                && (report.node == leader) == (report.role == ReportedRole::Leader)
-        })
+/// The leader that a node and all members of its shard name, if the leader itself agrees.
+fn common_leader(own: &StatusReport, reports: &[StatusReport]) -> Option<u16> {
+    let leader = own.leader?;
+    let is_member =
+        |report: &&StatusReport| own.members.iter().any(|member| member.id == report.node);
+    let follows = |report: &StatusReport| {
+        report.leader == Some(leader)
+            && (report.node == leader) == (report.role == ReportedRole::Leader)
     };
-    reports.iter().all(follows).then_some(leader)
+    reports
+        .iter()
+        .filter(is_member)
+        .all(follows)
+        .then_some(leader)
 }

@@ -3,6 +3,7 @@
 //! restarts a quarantined node.
 
 mod faults;
+mod founding;
 mod orders;
 
 use std::io;
@@ -19,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::child::NodeProcess;
-use super::cluster::arguments;
+use super::cluster::{Topology, arguments};
 use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::ControlInbox;
 use super::layout::Layout;
@@ -56,8 +57,7 @@ pub(crate) struct Supervisor {
     cluster: ClusterFile,
     pub(crate) layout: Layout,
     inbox: ControlInbox,
-    /// The first port for clients of Redis Cluster, for nodes that are added.
-    cluster_port: Option<u16>,
+    pub(super) topology: Topology,
     restart: bool,
     pub(super) overview: Arc<Overview>,
     /// The address of the console while it is served.
@@ -71,16 +71,15 @@ impl Supervisor {
         cluster: ClusterFile,
         layout: &Layout,
         restart: bool,
-        cluster_port: Option<u16>,
+        topology: Topology,
     ) -> io::Result<Self> {
-        let supervise =
-            |node| Supervised::new(node, arguments(layout, node, &cluster, cluster_port));
+        let supervise = |node| Supervised::new(node, arguments(layout, node, &cluster, topology));
         Ok(Self {
             nodes: cluster.nodes.iter().map(supervise).collect(),
             cluster,
             layout: layout.clone(),
             inbox: ControlInbox::open(layout)?,
-            cluster_port,
+            topology,
             restart,
             overview: Arc::default(),
             console: None,
@@ -99,7 +98,7 @@ impl Supervisor {
         self.publish().map_err(|error| self.io_failure(&error))
     }
 
-    /// Starts all nodes that are not quarantined, and waits until they all follow one leader.
+    /// Starts all nodes that are not quarantined, and waits until each shard has one leader.
     ///
     /// # Errors
     /// The exit code and last log line of the first node that exits; `Refused` if too many are
@@ -109,14 +108,17 @@ impl Supervisor {
         signals: &mut Signals,
         deadline: Duration,
     ) -> Result<Started, Failure> {
-        self.start_intact()?;
+        if let Some(interrupted) = self.found_shards(signals, deadline).await? {
+            return Ok(interrupted);
+        }
+        self.start_intact(self.nodes.len())?;
         self.publish().map_err(|error| self.io_failure(&error))?;
         let deadline_at = Instant::now() + deadline;
         let ready = readiness::wait(self.started_clients()?);
         tokio::pin!(ready);
         loop {
             tokio::select! {
-                leader = &mut ready => return Ok(Started::Ready { leader }),
+                leaders = &mut ready => return Ok(Started::Ready { leaders }),
                 event = signals.next() => match event {
                     Event::End(exit) => return Ok(Started::Ended(exit)),
                     Event::Child => match self.first_refusal() {
@@ -126,10 +128,7 @@ impl Supervisor {
                             ready.set(readiness::wait(self.started_clients()?));
                         }
                         None => {}
-                        Some(failure) if failure.exit == Exit::Unavailable => {
-                            return Ok(Started::PortTaken(failure));
-                        }
-                        Some(failure) => return Err(failure),
+                        Some(failure) => return Started::of_refusal(failure),
                     },
                     Event::Control => {}
                 },
@@ -149,11 +148,10 @@ impl Supervisor {
             .collect()
     }
 
-    /// Starts the nodes whose data is not known to be damaged, if they are a majority.
-    fn start_intact(&mut self) -> Result<(), Failure> {
+    /// Starts those of the first `count` nodes that are not quarantined, if they are a majority.
+    fn start_intact(&mut self, count: usize) -> Result<(), Failure> {
         let mut quarantined: Vec<Failure> = Vec::new();
-        let count = self.nodes.len();
-        for node in &mut self.nodes {
+        for node in self.nodes.iter_mut().take(count) {
             let id = node.process.id;
             if let Some(mut failure) = fenced(&node.data) {
                 failure.message = format!("node {id}: {}", failure.message);
@@ -363,12 +361,22 @@ impl Supervisor {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Started {
     Ready {
-        leader: u16,
+        leaders: Vec<u16>,
     },
     /// A signal came first.
     Ended(Exit),
     /// Another process took a port just before a node could bind it.
     PortTaken(Failure),
+}
+
+impl Started {
+    /// The outcome if a node has exited with `failure`.
+    fn of_refusal(failure: Failure) -> Result<Self, Failure> {
+        match failure.exit {
+            Exit::Unavailable => Ok(Self::PortTaken(failure)),
+            _ => Err(failure),
+        }
+    }
 }
 
 impl Supervised {

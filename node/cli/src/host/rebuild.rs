@@ -14,6 +14,7 @@ use kelp_server::ports::members::{RequestedChange, RequestedMember};
 use crate::base::connection::Target;
 use crate::base::{ClientArgs, Context};
 use crate::cluster::member::request_change;
+use crate::cluster::shard::routing::ShardChoice;
 use crate::cluster::status::query_members;
 
 #[derive(Debug, Args)]
@@ -34,6 +35,8 @@ pub(crate) struct RebuildArgs {
     #[arg(long, value_name = "[NAME=]HOST:PORT")]
     peer: Option<String>,
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -43,6 +46,7 @@ pub(crate) fn run(args: RebuildArgs, context: Context<'_>) -> Result<Exit, Failu
     let node = rebuild.node;
     let steps = Measure::Count(3);
     let progress = Progress::start("asking the members", steps);
+    let target = block_on(args.choice.target(&target, Some(node.get())))?;
     let member = member(&target, &rebuild, args.peer.as_deref())?;
     let change = RequestedChange::Renew {
         id: node.get(),

@@ -16,7 +16,7 @@ const TOPICS: [(&str, &[&str]); 4] = [
     (
         "Cluster",
         &[
-            "status", "member", "leader", "upgrade", "top", "slowlog", "doctor",
+            "status", "member", "leader", "shard", "upgrade", "top", "slowlog", "doctor",
         ],
     ),
     ("Access", &["user", "auth", "audit", "certs"]),

@@ -228,7 +228,7 @@ mod tests {
             }
         };
         for (line, expected) in [
-            ("s", "scan slowlog status "),
+            ("s", "scan shard slowlog status "),
             ("help ex", "exit expire export "),
             ("kelp member ", "add list promote remove "),
             (

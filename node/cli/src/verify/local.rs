@@ -8,6 +8,7 @@ use kelp_command::{Exit, files};
 use kelp_history::{Anomaly, Finding};
 use kelp_verify::{Action, Nemesis};
 
+use crate::cluster::shard::routing::ShardChoice;
 use crate::dev::control::Order;
 use crate::dev::growth::prepare_node;
 use crate::dev::supervisor::{Supervisor, last_line};
@@ -33,7 +34,12 @@ impl Local<'_> {
                 *faults.clock_millis.entry(node).or_default() += i64::from(seconds) * 1_000;
             }),
             Action::Add => {
-                let node = prepare_node(&supervisor.layout, supervisor.cluster()).await;
+                let node = prepare_node(
+                    &supervisor.layout,
+                    supervisor.cluster(),
+                    ShardChoice::default(),
+                )
+                .await;
                 let node = node.map_err(|failure| format!("cannot add a node: {failure}"))?;
                 supervisor.order(Order::Adopt, node.id).await
             }

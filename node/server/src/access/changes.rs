@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
+use kelp_raft::shard::SharedTable;
 use kelp_raft::{ACCESS_FEATURES, Command, Operation, ReplyStatus};
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -17,6 +18,7 @@ use super::{Access, AccessRefusal, UserEdit, source_text};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::replica::features::members_below;
 use crate::replica::proposer::outbox::WriteOutcome;
+use crate::replica::shard::{ShardError, TableChange};
 use crate::security::certs::pem::hexadecimal;
 
 /// The time for a change, with its retries: that of a request without a deadline.
@@ -50,6 +52,18 @@ pub(crate) enum AccessError {
     Unavailable(String),
     /// It may have been executed.
     Unknown,
+    /// It may have been executed, or has not reached all shards; the text says which.
+    Unconfirmed(String),
+}
+
+impl From<ShardError> for AccessError {
+    fn from(error: ShardError) -> Self {
+        match error {
+            ShardError::Refused(text) => Self::Invalid(text),
+            ShardError::Unavailable(text) => Self::Unavailable(text),
+            ShardError::Unknown(text) => Self::Unconfirmed(text),
+        }
+    }
 }
 
 impl From<AccessRefusal> for AccessError {
@@ -118,9 +132,23 @@ impl Access {
             let now = now.clock.get().saturating_add_signed(now.unix_offset);
             let checked = table.check(&change, now);
             checked.map_err(|error| AccessError::Invalid(error.to_string()))?;
+            let is_shared = change != AccessChange::Nothing;
+            let adds = matches!(change, AccessChange::SetUser(_));
             let command = command(actor, Some(table.revision()), description, change);
             let (replica, left) = (&self.parts.replica, until - Instant::now());
-            let outcome = replica.execute_as(actor.credential, &command, left).await;
+            let (credential, command) = (actor.credential, &command);
+            let outcome = if is_shared {
+                let table = SharedTable::Access;
+                let change = TableChange {
+                    table,
+                    credential,
+                    command,
+                    adds,
+                };
+                replica.shards.change_table(change, left).await?
+            } else {
+                replica.execute_as(credential, command, left).await
+            };
             match outcome {
                 WriteOutcome::Done { reply, index } if reply.status == ReplyStatus::Ok => {
                     // The client's next request meets the new table, unless this node is far behind.
@@ -301,7 +329,8 @@ impl Access {
         bytes
     }
 
-    async fn wait_for_features(&self, version: u32) -> Result<(), AccessError> {
+    /// Fails with the members that keep the cluster below a feature version.
+    pub(crate) async fn wait_for_features(&self, version: u32) -> Result<(), AccessError> {
         let replica = &self.parts.replica;
         if replica
             .raft
@@ -318,6 +347,9 @@ impl Access {
         }
         let subject = match version {
             ACCESS_FEATURES => "users and revocations",
+            kelp_raft::SLOT_RULE_FEATURES | kelp_raft::SHARD_FEATURES => {
+                "the commands of `kelp shard`"
+            }
             _ => "rules that limit channels or databases",
         };
         Err(AccessError::Unavailable(format!(

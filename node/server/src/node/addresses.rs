@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::{Member, NodeId, Raft};
 use kelp_wire::Status;
 use tokio::time::MissedTickBehavior;
 
+use super::NodeOptions;
 use super::startup::StartedParts;
-use super::{GROUP, NodeOptions};
 use crate::peer::PeerLinks;
 use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, RequestedMember};
+use crate::replica::shard::{Shards, all_nodes};
 
 /// Timeout for publishing this node's new addresses, and the pause before a retry.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -23,14 +25,16 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 /// Passes member addresses to the links until Raft stops. The log may be stale, so the configured
 /// address of a `named` member has priority until its address in the log changes. Both are tried.
 async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
-    let mut changes = raft.status_watch();
+    let (mut changes, mut shards) = (raft.status_watch(), raft.shard_watch());
     let mut last_set: BTreeMap<NodeId, String> = BTreeMap::new();
     let mut redial_tick = tokio::time::interval(REDIAL_INTERVAL);
     redial_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     redial_tick.reset();
     loop {
-        let members = raft.status().members;
-        for (node, member) in &members {
+        let (members, nodes) = (raft.status().members, all_nodes(&raft));
+        let foreign = nodes.keys().filter(|node| !members.contains_key(node));
+        links.book().set_foreign(foreign.copied().collect());
+        for (node, member) in &nodes {
             let before = last_set.insert(*node, member.peer.clone());
             let is_changed =
                 before.map_or(!named.contains_key(node), |before| before != member.peer);
@@ -39,7 +43,7 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
             }
         }
         last_set.retain(|node, _| {
-            let stays = members.contains_key(node);
+            let stays = nodes.contains_key(node);
             if !stays {
                 links.remove_peer(*node);
             }
@@ -47,6 +51,7 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
         });
         tokio::select! {
             news = changes.changed() => if news.is_err() { return },
+            _ = shards.changed() => {}
             _ = redial_tick.tick() => {
                 for (node, member) in &members {
                     if let Some(configured) = named.get(node) {
@@ -61,12 +66,15 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
 }
 
 /// Starts the membership service and the tasks that keep addresses up to date.
-pub(super) fn start_member_service(started: &StartedParts<'_>) -> MemberService {
+pub(super) fn start_member_service(
+    started: &StartedParts<'_>,
+    shards: Arc<Shards>,
+) -> MemberService {
     let (options, vitals) = (started.options, started.vitals);
     let (raft, links) = (started.raft, started.links);
     let named = options.members.clone();
     vitals.spawn("addresses", follow(raft.clone(), links.clone(), named));
-    let service = MemberService::new(raft.clone(), started.bus(), GROUP);
+    let service = MemberService::new(shards);
     let own = options.advertised.clone();
     if let Some(own) = own.or_else(|| first_addresses(options, raft)) {
         let described = publish_addresses(raft.clone(), service.clone(), options.node, own);

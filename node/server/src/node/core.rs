@@ -129,7 +129,8 @@ impl Core {
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
         let packer = start_packer(&started, &proposer);
         let clock = Arc::clone(&seams.clock);
-        let members = addresses::start_member_service(&started);
+        let shards = replica::shards(&started, &proposer, extras.backups.is_some());
+        let members = addresses::start_member_service(&started, Arc::clone(&shards));
         let disk = DiskWatch::start(&started, reserve);
         let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);
         let alarms = Arc::new(Alarms::new(options.node));
@@ -158,7 +159,7 @@ impl Core {
         let heartbeats = heartbeats::prepare(&started, addresses.peer, Arc::clone(&transport));
         // After the peer server: founding members ask each other, and all must be able to answer.
         bootstrap::run(options, &raft, &links).await?;
-        let replica = Replica::new(GROUP, raft, proposer, packer, clock, options.timing);
+        let replica = Replica::new(shards, proposer, packer, clock, options.timing);
         Ok(Self {
             addresses,
             boot,
@@ -244,6 +245,8 @@ impl Core {
             self.vitals.spawn("counts", counts),
             self.vitals.spawn("subscriber counts", subscribers),
             self.vitals.spawn("apply lag", apply_lag::follow(replica())),
+            self.vitals
+                .spawn("shards", Arc::clone(&self.replica.shards).run()),
         ]
     }
 
@@ -370,7 +373,7 @@ fn group_service(
     disks: Arc<Exchange>,
 ) -> GroupService {
     GroupService {
-        id: GROUP,
+        id: started.raft.group(),
         messages: started.raft.handler(),
         raft: started.raft.clone(),
         packer: packer.clone(),

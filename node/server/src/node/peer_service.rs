@@ -20,12 +20,20 @@ use crate::replica::certificates::{self, Certificates};
 use crate::replica::features::UpgradeHold;
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
+use crate::replica::shard::SHARDS;
 use crate::replica::{discovery, disk_space, features, integrity, rollback};
 
 pub(super) use group::GroupService;
 
 /// The reply to a peer, or the reason to close its connection.
 type PendingReply = BoxFuture<'static, Result<Bytes, HandleError>>;
+
+/// The messages that a node also takes from other shards, beside discovery.
+const IGNORE_GROUPS: [u8; 3] = [
+    rollback::POSITIONS,
+    redis_port::REDIS,
+    certificates::CERTIFICATES,
+];
 
 /// Dispatches peer requests by group and kind.
 pub(super) struct PeerService {
@@ -82,15 +90,15 @@ impl PeerHandler for PeerService {
             Err(error) => return refused(HandleError::Malformed(error.to_string())),
         };
         let group = &self.group;
-        if decoded.group != group.id {
-            let text = format!("group {} is not here", decoded.group);
-            return refused(HandleError::Malformed(text));
-        }
         let answer = match decoded.kind {
             discovery::DISCOVER => group.discover(from, &decoded),
             kind if self.certificates.refuses(from, kind < NODE_KIND_FIRST) => {
                 Ok(group.refuse_removed(kind))
             }
+            kind if decoded.group != group.id && !IGNORE_GROUPS.contains(&kind) => {
+                Ok(group.refuse_foreign(decoded.group, kind))
+            }
+            SHARDS => Arc::clone(&group.members.shards).answer_peer(&decoded.body),
             features::FEATURES => Ok(ready(self.known_features(&decoded))),
             certificates::CERTIFICATES => {
                 let answer = Arc::clone(&self.certificates).answer_peer(from, decoded.body);

@@ -48,7 +48,7 @@ impl ReadinessSource for Readiness {
         };
         let behind = self.replica.behind();
         let reason = behind.map_or(String::new(), |behind| format!("; this node {behind}"));
-        vec![
+        let mut checks = vec![
             ReadinessCheck {
                 name: "leader",
                 ready: leader.is_some(),
@@ -67,7 +67,16 @@ impl ReadinessSource for Readiness {
                 self.peers.dial_failure(node)
             }),
             running(self.stopping.load(Ordering::Relaxed)),
-        ]
+        ];
+        let state = self.replica.raft.shard_state();
+        if state.is_some_and(|state| state.is_undecided() || state.is_new_node(status.node)) {
+            checks.push(ReadinessCheck {
+                name: "shard",
+                ready: false,
+                detail: "this is a new node of a split that is not committed".to_owned(),
+            });
+        }
+        checks
     }
 }
 

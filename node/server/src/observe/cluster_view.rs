@@ -170,6 +170,11 @@ pub enum Health {
 }
 
 impl ClusterView {
+    /// How many more voters may fail.
+    pub fn can_lose(&self) -> usize {
+        self.can_lose
+    }
+
     /// Joins the answers of all members. There is at least one report among them.
     pub fn new(cluster_id: String, answers: &[Answer]) -> Self {
         let reports: Vec<&StatusReport> = answers

@@ -2,7 +2,7 @@
 //!
 //! Counters are atomics, read by status reports and metrics. Raft's safety does not depend on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -125,6 +125,8 @@ impl RefusalReason {
 pub struct PeerBook {
     clock: Arc<dyn Clock>,
     peers: Mutex<BTreeMap<NodeId, Arc<PeerRecord>>>,
+    /// The nodes of other shards.
+    foreign: Mutex<BTreeSet<NodeId>>,
     refusals: [AtomicU64; RefusalReason::ALL.len()],
 }
 
@@ -133,18 +135,24 @@ impl PeerBook {
         Self {
             clock,
             peers: Mutex::default(),
+            foreign: Mutex::default(),
             refusals: Default::default(),
         }
     }
 
-    /// The health of every known peer, by node id.
+    /// The health of every known peer outside of other shards, by node id.
     pub fn health(&self) -> Vec<PeerHealth> {
         let now = self.clock.monotonic();
-        let peers = lock(&self.peers);
+        let (peers, foreign) = (lock(&self.peers), lock(&self.foreign));
         peers
             .iter()
+            .filter(|(node, _)| !foreign.contains(node))
             .map(|(node, record)| record.health(*node, now))
             .collect()
+    }
+
+    pub(crate) fn set_foreign(&self, nodes: BTreeSet<NodeId>) {
+        *lock(&self.foreign) = nodes;
     }
 
     /// How often incoming connections were refused for `reason`.

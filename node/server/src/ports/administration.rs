@@ -1,4 +1,4 @@
-//! Requests about users, authentication, certificates, audit records and upgrades.
+//! Requests about users, authentication, certificates, audit records, upgrades and shards.
 //!
 //! They are JSON objects in the client request `members`, as reports are: an older node refuses them
 //! as an invalid membership change, and the public opcodes stay as they are.
@@ -12,9 +12,15 @@ use kelp_redis::acl::Action;
 use kelp_wire::Status;
 use serde::Serialize;
 
+use super::connections::PortContext;
 use super::members::Answer;
+use super::shard;
 use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit};
 
+pub use super::shard::{
+    CHECK_TIME_MAX, NodeFindings, ReportedFinding, ReportedShard, ReportedSplit, ShardLoad,
+    ShardNode, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
+};
 pub use crate::access::AuditEntry;
 pub use certificates::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};
 pub use request::{AccessRequest, AuthInfo, Changed, NodeStanding, UserInfo};
@@ -31,6 +37,8 @@ impl AccessRequest {
             Self::Audit { .. } => Some(Action::Audit),
             Self::Certs(_) => Some(Action::Certs),
             Self::FinishUpgrade | Self::Standing { .. } => Some(Action::Members),
+            Self::Shard(request) => Some(request.action()),
+            Self::Shards(request) => Some(request.action()),
         }
     }
 }
@@ -42,10 +50,10 @@ const PAGE_USERS_MAX: usize = 1_000;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// Executes a request.
-pub(crate) async fn serve(access: &Access, actor: Actor, request: AccessRequest) -> Answer {
-    match execute(access, actor, request).await {
+pub(crate) async fn serve(port: &PortContext, actor: Actor, request: AccessRequest) -> Answer {
+    match execute(port, actor, request).await {
         Ok(text) => Answer::new(Status::Ok, text),
-        Err(error) => answer_of(access, actor, error),
+        Err(error) => answer_of(&port.access, actor, error),
     }
 }
 
@@ -60,6 +68,7 @@ pub(crate) fn answer_of(access: &Access, actor: Actor, error: AccessError) -> An
         }
         AccessError::Invalid(text) => Answer::new(Status::BadRequest, text),
         AccessError::Unavailable(text) => Answer::new(Status::Unavailable, text),
+        AccessError::Unconfirmed(text) => Answer::new(Status::OutcomeUnknown, text),
         AccessError::Unknown => Answer::new(
             Status::OutcomeUnknown,
             "the leader has not answered; the change may or may not be made",
@@ -79,11 +88,11 @@ pub(crate) fn status_of(refusal: &AccessRefusal) -> Status {
 }
 
 async fn execute(
-    access: &Access,
+    port: &PortContext,
     actor: Actor,
     request: AccessRequest,
 ) -> Result<String, AccessError> {
-    let action = request.action();
+    let (access, action) = (&*port.access, request.action());
     let check = |rights: &kelp_redis::acl::Rights| action.map_or(Ok(()), |own| rights.check(own));
     Ok(match request {
         AccessRequest::WhoAmI => {
@@ -127,6 +136,8 @@ async fn execute(
             json(&certificates::execute(access, actor, request).await?)
         }
         AccessRequest::FinishUpgrade => json(&nodes::finish_upgrade(access, actor).await?),
+        AccessRequest::Shard(request) => json(&shard::execute(port, actor, request).await?),
+        AccessRequest::Shards(request) => json(&shard::execute_split(port, actor, request).await?),
         AccessRequest::Standing { id } => {
             access.authorize(actor, check).await?;
             json(&nodes::standing(access, id).await?)

@@ -344,6 +344,7 @@ fn check_capacity(copies: &BTreeMap<u64, Copying>) -> Result<(), (Status, String
 fn refusal(error: &PinError) -> (Status, String) {
     let status = match error {
         PinError::Read(ReadError::NoLeader { .. } | ReadError::NoQuorum) => Status::NoLeader,
+        PinError::Sharded => Status::Refused,
         _ => Status::Unavailable,
     };
     (status, error.to_string())

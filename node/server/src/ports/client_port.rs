@@ -40,6 +40,7 @@ use crate::security::tls::{Accepted, PortTls};
 pub use in_process::with_client;
 
 use session::Session;
+pub(super) use session::translate::operation as operation_of_step;
 
 /// The name of the port in logs.
 const PORT: &str = "client";

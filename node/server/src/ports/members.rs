@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::observe::history::RecentRequest;
 use crate::observe::reports::{ReportRequest, Reports};
+use crate::replica::shard::Shards;
 
 pub(crate) use message::{MEMBERS, encode_reply};
 pub use request::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
@@ -57,17 +58,19 @@ pub struct MemberService {
     raft: Raft,
     bus: Arc<dyn PeerBus>,
     group: GroupId,
+    pub(crate) shards: Arc<Shards>,
     /// Set when the ports open. Weak, because the client port owns it and its shutdown must not
     /// wait for the peer sessions that hold this service.
     reports: Arc<OnceLock<Weak<dyn Reports>>>,
 }
 
 impl MemberService {
-    pub(crate) fn new(raft: Raft, bus: Arc<dyn PeerBus>, group: GroupId) -> Self {
+    pub(crate) fn new(shards: Arc<Shards>) -> Self {
         Self {
-            raft,
-            bus,
-            group,
+            raft: shards.raft.clone(),
+            bus: Arc::clone(&shards.bus),
+            group: shards.raft.group(),
+            shards,
             reports: Arc::default(),
         }
     }
@@ -189,7 +192,7 @@ impl MemberService {
             RequestedChange::Describe { id, member } => self.describe(NodeId::new(id), member),
         };
         tracing::info!(?change, "a change of the members is asked for");
-        match self.raft.change_members(change, expected, deadline).await {
+        match super::shard::change_members(&self.shards, change, expected, deadline).await {
             Ok(changed) => done(changed.node, Some(changed.since)),
             Err(error) => refusal(&error),
         }
@@ -272,6 +275,8 @@ impl MemberService {
             self.own_report(|reports| reports.report(question.report))
         } else if let Some(question) = RecentRequest::decode(&request) {
             self.own_report(|reports| reports.recent(question))
+        } else if let Some(answer) = super::shard::answer_peer(&self.raft, &request) {
+            answer
         } else {
             self.execute(&request, deadline).await
         }

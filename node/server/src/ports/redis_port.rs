@@ -40,6 +40,7 @@ mod samples;
 mod saves;
 mod sentinel;
 mod session;
+mod shard;
 mod slow_commands;
 mod socket;
 mod state;
@@ -247,6 +248,7 @@ pub(crate) async fn run(
     services.spawn(task::boxed(registry::close_when_isolated(Arc::clone(
         &context,
     ))));
+    services.spawn(task::boxed(shard::follow_slots(Arc::clone(&context))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
     let announced = |is_cluster: bool| {

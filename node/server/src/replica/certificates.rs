@@ -76,7 +76,7 @@ impl Certificates {
     }
 
     pub(crate) fn members(&self) -> Vec<NodeId> {
-        self.raft.status().members.into_keys().collect()
+        super::shard::all_nodes(&self.raft).into_keys().collect()
     }
 
     /// The chain that a member presents now.

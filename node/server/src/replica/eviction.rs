@@ -152,10 +152,16 @@ impl Evictor {
         let (mut view, mut walk) = (self.replica.raft.state().view(), Walk::default());
         loop {
             let (usage, now) = (Arc::clone(&self.usage), self.replica.clock.monotonic());
+            let served = self.replica.raft.slot_guard().served();
             let step = move || {
-                let keys = view
+                let mut keys = view
                     .redis(0)?
                     .read(|store| walk.step(|span| store.scan(span, Direction::Forward)))?;
+                if let Some(served) = served {
+                    let leaving = keys
+                        .extract_if(.., |own| served.check_key(own.database, &own.key).is_err());
+                    walk.bytes -= leaving.map(|key| key.bytes).sum::<u64>();
+                }
                 let time = view.time()?;
                 if let Some(order) = settings.eviction_order() {
                     for key in keys

@@ -16,6 +16,8 @@ use kelp_storage::{Database, Seams};
 use crate::node::GROUP;
 use crate::peer::PeerHealth;
 use crate::replica::features::KNOWN_FEATURES;
+use crate::replica::proposer::Proposer;
+use crate::replica::shard::{Host, Shards};
 use crate::security::tls::fixtures::CLUSTER;
 
 /// A bus on which every call fails.
@@ -57,6 +59,18 @@ pub(crate) async fn start_raft(
         observer,
     };
     Raft::start(options, parts).await.unwrap()
+}
+
+/// The part of that replica among shards.
+pub(crate) fn shards(raft: &Raft, proposer: &Arc<Proposer>, seams: &Seams) -> Arc<Shards> {
+    let (raft, proposer) = (raft.clone(), Arc::clone(proposer));
+    Shards::new(
+        raft,
+        Arc::new(NoPeers),
+        proposer,
+        seams.clone(),
+        Host::default(),
+    )
 }
 
 /// Node 1 as the leader of `member_count` members, of which the first three vote.

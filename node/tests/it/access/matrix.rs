@@ -1,6 +1,7 @@
 //! Each operation for each kind of user, by password and by certificate.
 
 use bytes::BytesMut;
+use kelp_server::ports::administration::{ShardRequest, SplitRequest};
 use kelp_wire::{
     Condition, Expiry, Opcode, Operation, Operations, Scan, ScanBound, SessionAction, Transaction,
     Watch, WriteOptions,
@@ -143,6 +144,10 @@ fn rows(opcode: Opcode) -> Vec<(Request<'static>, &'static str)> {
             ),
             (access(AccessRequest::SetAuth { on: true }), "x"),
             (access(audit()), "x"),
+            (access(AccessRequest::Shard(ShardRequest::Status)), "mox"),
+            (access(AccessRequest::Shard(ShardRequest::Disable)), "ox"),
+            (access(AccessRequest::Shard(ShardRequest::Findings)), "x"),
+            (access(AccessRequest::Shards(SplitRequest::Map)), "mox"),
         ],
     }
 }

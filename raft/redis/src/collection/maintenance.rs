@@ -35,6 +35,9 @@ pub(crate) fn maintain(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
     let (mut count_left, mut finished) = (COMMAND_STEP_COUNT, 0_u64);
     for (database, key, id) in owners.ok_or_else(Error::syntax)? {
         let is_finished = context.in_database(database, |context| {
+            if !context.serves(database, &key) {
+                return Ok(true);
+            }
             match open_if_due(context, &key)?.filter(|collection| collection.id == id) {
                 Some(collection) => collection.maintain(context, &mut count_left),
                 None => Ok(true),

@@ -179,7 +179,9 @@ fn readable_parts(context: &Context<'_>, span: Span) -> Vec<Span> {
 
 fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Stored)>> {
     let value = Stored::decode(record)?;
-    Ok((!context.has_expired(value.deadline)).then(|| (key.slice(2..), value)))
+    let is_shown =
+        context.serves(context.database, &key[2..]) && !context.has_expired(value.deadline);
+    Ok(is_shown.then(|| (key.slice(2..), value)))
 }
 
 /// Stores a position, which is a database and a user key, and returns its cursor.

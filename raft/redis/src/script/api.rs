@@ -200,6 +200,9 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             )));
         }
         let mut context = self.context.borrow_mut();
+        if let Some(slots) = context.slots {
+            slots.add_call(context.database, row, arguments)?;
+        }
         let reply = context.call(row, arguments);
         context.release_finished();
         let reply = reply?;

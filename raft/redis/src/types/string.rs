@@ -40,7 +40,7 @@ commands! {
     "incrbyfloat" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => incrbyfloat, "2.6.0" "Adds to a floating-point number.";
     "lcs" -3 [ReadOnly] Range(1, 2, 1): Read, View => subsequence::lcs, "7.0.0"
         "Returns the longest common subsequence of two strings.";
-    "mget" -2 [ReadOnly Fast] Range(1, -1, 1): Read, View => mget, "1.0.0" "Returns several strings.";
+    "mget" -2 [ReadOnly Fast; AtomicPerSlot] Range(1, -1, 1): Read, View => mget, "1.0.0" "Returns several strings.";
     "mset" -3 [Write DenyOom] Range(1, -1, 2): Write, Opcode(Opcode::MultiSet) => replace::mset, "1.0.1"
         "Stores several strings.";
     "msetex" -4 [Write DenyOom; NewIn0_3] Found(replace::msetex_keys): Write, Log => replace::msetex, "8.4.0"

@@ -34,6 +34,8 @@ fn names_keys(operation: &OperationRef<'_>) -> bool {
         | OperationRef::RaiseFeatures { .. }
         | OperationRef::Announce { .. }
         | OperationRef::SetUnixOffset { .. }
+        | OperationRef::SlotRule { .. }
+        | OperationRef::Shard { .. }
         | OperationRef::NoteMachine { .. } => false,
     }
 }
@@ -67,15 +69,9 @@ pub fn check_operation(rights: &Rights, operation: &OperationRef<'_>) -> Result<
         OperationRef::Batch(batch) => batch
             .parts()
             .try_for_each(|part| check_operation(rights, &part)),
-        OperationRef::Transaction(transaction) => {
-            let compared = transaction
-                .comparisons()
-                .map(|(key, _)| OperationRef::Get { key });
-            compared
-                .chain(transaction.operations(true))
-                .chain(transaction.operations(false))
-                .try_for_each(|part| check_operation(rights, &part))
-        }
+        OperationRef::Transaction(transaction) => transaction
+            .all_parts()
+            .try_for_each(|part| check_operation(rights, &part)),
         OperationRef::Redis { .. }
         | OperationRef::Access { .. }
         | OperationRef::OpenSession
@@ -85,6 +81,8 @@ pub fn check_operation(rights: &Rights, operation: &OperationRef<'_>) -> Result<
         | OperationRef::RaiseFeatures { .. }
         | OperationRef::Announce { .. }
         | OperationRef::SetUnixOffset { .. }
+        | OperationRef::SlotRule { .. }
+        | OperationRef::Shard { .. }
         | OperationRef::NoteMachine { .. } => Ok(()),
     }
 }

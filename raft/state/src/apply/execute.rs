@@ -15,7 +15,10 @@ mod range;
 pub(super) mod redis;
 pub(super) mod removals;
 mod segments;
+mod shard;
 mod transaction;
+
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_redis::{Kind, ScanCache, Settings};
@@ -33,6 +36,7 @@ use crate::model::{
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
     SubBatchOutcome, decode_replies,
 };
+use crate::shard::{AppliedRule, ShardState};
 use crate::state::{
     AppliedRecord, Form, HashPass, Limits, MetaKey, RECORD_HEAD_BYTES, Record, StateError,
     StateKey, decode_directory, encode_directory, encode_features, encode_machine, put_record_head,
@@ -70,6 +74,8 @@ pub(super) struct Execution<'a> {
     pub(super) batch_start: usize,
     pub(super) redis: redis::RedisExecution,
     pub(super) access: access::AccessExecution,
+    pub(super) slots: AppliedRule,
+    pub(super) shards: Option<Arc<ShardState>>,
 }
 
 impl Execution<'_> {
@@ -166,6 +172,9 @@ impl Execution<'_> {
         if let Some(status) = self.check_limits(&operation) {
             return Ok(CommandReply::of(status));
         }
+        if let Some(refusal) = self.slots.refusal(command.head.database, &operation) {
+            return Ok(refusal);
+        }
         // Other commands read only the batch, so it must hold the writes of earlier Redis requests.
         if !matches!(operation, OperationRef::Redis { .. }) {
             self.store_overlay();
@@ -222,6 +231,8 @@ impl Execution<'_> {
             OperationRef::CloseSession { .. } => Ok(CommandReply::of(ReplyStatus::NotFound)),
             OperationRef::Announce { directory } => self.announce(node, directory),
             OperationRef::SetUnixOffset { millis } => Ok(self.set_unix_offset(millis)),
+            OperationRef::SlotRule { change } => Ok(self.change_slot_rule(change)),
+            OperationRef::Shard { command } => self.shard(command),
             OperationRef::NoteMachine { clock } => {
                 let key = StateKey::MachineClock { node }.encode();
                 self.batch.put(key, encode_machine(clock));
@@ -402,6 +413,8 @@ impl Execution<'_> {
             | OperationRef::CloseSession { .. }
             | OperationRef::Announce { .. }
             | OperationRef::SetUnixOffset { .. }
+            | OperationRef::SlotRule { .. }
+            | OperationRef::Shard { .. }
             | OperationRef::NoteMachine { .. } => None,
         }
     }

@@ -18,6 +18,7 @@ use crate::model::{
     BatchNumber, Boot, CommandRef, CommandReply, DatabaseId, Deadline, KEY_BYTES_MAX, NodeId,
     OperationRef, ReplyStatus, Revision, SessionId, StampMillis, SubBatch, SubBatchOutcome,
 };
+use crate::shard::AppliedRule;
 
 /// The state of a group.
 #[derive(Default)]
@@ -45,6 +46,7 @@ pub struct ReferenceModel {
     directories: BTreeMap<NodeId, DatabaseId>,
     sessions: BTreeMap<SessionId, Session>,
     access: AccessTable,
+    slots: AppliedRule,
 }
 
 /// Database, key and new value; `None` if the key was removed.
@@ -90,7 +92,7 @@ struct Session {
 impl ReferenceModel {
     /// Begins an entry with this stamp. Returns the keys whose relative TTL ends with that.
     pub fn tick(&mut self, clock: u64) -> Vec<KeyChange> {
-        self.work = 0;
+        (self.work, self.slots) = (0, AppliedRule::new(self.slots.rule, None));
         let after = |clock| {
             (
                 Deadline::Clock(StampMillis::new(clock + 1)),
@@ -265,13 +267,23 @@ impl ReferenceModel {
                     ..
                 }
         );
-        if needs_dates && !self.has_dates {
+        let needs_slot_rule = matches!(operation, OperationRef::SlotRule { .. });
+        if (needs_dates && !self.has_dates) || (needs_slot_rule && self.features < 15) {
             return CommandReply::of(ReplyStatus::UnknownOpcode);
         }
         if let Some(status) = refusal(&operation, self.value_bytes_max()) {
             return CommandReply::of(status);
         }
+        if let Some(refusal) = self.slots.refusal(database, &operation) {
+            return refusal;
+        }
         match operation {
+            OperationRef::SlotRule { change } => {
+                self.slots
+                    .rule
+                    .change(change, revision, StampMillis::new(self.clock));
+                CommandReply::done(revision)
+            }
             OperationRef::Announce { directory } => {
                 if *self.directories.entry(node).or_insert(directory) == directory {
                     CommandReply::done(revision)

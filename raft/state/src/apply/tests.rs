@@ -19,6 +19,8 @@ mod renewals;
 mod replica;
 mod segments;
 mod sessions;
+mod shards;
+mod slot_rule;
 mod tombstones;
 mod transactions;
 

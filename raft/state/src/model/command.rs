@@ -95,6 +95,10 @@ opcodes! {
     SET_UNIX_OFFSET = 0x57, "set_unix_offset";
     /// Records the offset of the replicated clock from the sending node's boottime.
     NOTE_MACHINE = 0x58, "note_machine";
+    /// Enables, disables or checks the slot rule.
+    SLOT_RULE = 0x59, "slot_rule";
+    /// A step of a split, or a copy of what all shards share.
+    SHARD = 0x5A, "shard";
 }
 
 impl CommandOpcode {

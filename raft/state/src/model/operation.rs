@@ -17,6 +17,7 @@ use super::expiry::Expiry;
 use super::ids::SessionId;
 use super::machine_clock::MachineClock;
 use super::transaction::{Transaction, TransactionRef};
+use crate::shard::RuleChange;
 
 pub(super) use codec::put_key;
 
@@ -159,6 +160,16 @@ pub enum Operation {
         /// The machine's boot id and the offset.
         clock: MachineClock,
     },
+    /// Enables, disables or checks the slot rule.
+    SlotRule {
+        /// Which of these.
+        change: RuleChange,
+    },
+    /// A step of a split, or a copy of what all shards share.
+    Shard {
+        /// An encoded `ShardCommand`.
+        command: Bytes,
+    },
 }
 
 impl Operation {
@@ -228,6 +239,8 @@ impl Operation {
             },
             Self::SetUnixOffset { millis } => OperationRef::SetUnixOffset { millis: *millis },
             Self::NoteMachine { clock } => OperationRef::NoteMachine { clock: *clock },
+            Self::SlotRule { change } => OperationRef::SlotRule { change: *change },
+            Self::Shard { command } => OperationRef::Shard { command },
         }
     }
 
@@ -314,6 +327,10 @@ impl Operation {
             OperationRef::Announce { directory } => Self::Announce { directory },
             OperationRef::SetUnixOffset { millis } => Self::SetUnixOffset { millis },
             OperationRef::NoteMachine { clock } => Self::NoteMachine { clock },
+            OperationRef::SlotRule { change } => Self::SlotRule { change },
+            OperationRef::Shard { command } => Self::Shard {
+                command: shared(body, command),
+            },
         })
     }
 }
@@ -438,6 +455,16 @@ pub enum OperationRef<'a> {
     NoteMachine {
         /// The machine's boot id and the offset.
         clock: MachineClock,
+    },
+    /// Enables, disables or checks the slot rule.
+    SlotRule {
+        /// Which of these.
+        change: RuleChange,
+    },
+    /// A step of a split, or a copy of what all shards share.
+    Shard {
+        /// An encoded `ShardCommand`.
+        command: &'a [u8],
     },
 }
 

@@ -34,6 +34,8 @@ pub enum ReplyStatus {
     /// Replaces `TryAgain` from feature version 9. Neither this command nor a later one of its node
     /// was executed; the node sends them again.
     Deferred = 9,
+    /// This shard does not serve the command; nothing was executed. The value says what it needs.
+    Moved = 10,
     /// The body is not laid out as the opcode says.
     Malformed = 16,
     /// This version of the state machine does not execute the opcode.
@@ -52,10 +54,12 @@ pub enum ReplyStatus {
     SequenceTooFar = 24,
     /// The transaction exceeds the limit on range deletes or on reply size.
     TransactionTooLarge = 23,
+    /// The command breaks the slot rule. The value is the text of the error.
+    CrossSlot = 25,
 }
 
 impl ReplyStatus {
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 21] = [
         Self::Ok,
         Self::NotFound,
         Self::ConditionFalse,
@@ -66,6 +70,7 @@ impl ReplyStatus {
         Self::OutOfRange,
         Self::TryAgain,
         Self::Deferred,
+        Self::Moved,
         Self::Malformed,
         Self::UnknownOpcode,
         Self::UnknownFlags,
@@ -75,6 +80,7 @@ impl ReplyStatus {
         Self::Forbidden,
         Self::TransactionTooLarge,
         Self::SequenceTooFar,
+        Self::CrossSlot,
     ];
 
     /// The number of the status in the formats.

@@ -102,6 +102,14 @@ pub struct TransactionRef<'a> {
 }
 
 impl<'a> TransactionRef<'a> {
+    /// A get for each comparison, and then the operations of both branches.
+    pub(crate) fn all_parts(&self) -> impl Iterator<Item = OperationRef<'a>> + use<'a> {
+        let compared = self.comparisons().map(|(key, _)| OperationRef::Get { key });
+        compared
+            .chain(self.operations(true))
+            .chain(self.operations(false))
+    }
+
     /// The encoded body.
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.bytes

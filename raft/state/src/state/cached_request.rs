@@ -18,6 +18,7 @@ use kelp_storage::{Cached, RangeIterator, ReadView, StorageError};
 
 use super::StateView;
 use super::redis::{features_of_reads, run_or_roll_back};
+use crate::shard::SlotGuard;
 
 /// The work budget: a few thousand elements or 400 pages, which take about a millisecond.
 const WORK_MAX: u64 = 512 << 10;
@@ -42,8 +43,9 @@ pub struct CachedRequest<'a> {
     pub seed: u64,
     /// The rights of its user; `None` allows everything.
     pub rights: Option<&'a Rights>,
-    /// With settings it runs as apply would. The caller must propose it if it needs the log.
-    pub trial: Option<Settings>,
+    /// With settings and the slot rule it runs as apply would.
+    /// The caller must propose it if it needs the log.
+    pub trial: Option<(Settings, &'a SlotGuard)>,
 }
 
 /// Why a [`CachedRequest`] has no outcome.
@@ -98,14 +100,21 @@ impl StateView {
         let (time, features) = self.cached_basis().ok_or(NotCached::MayBlock)?;
         let mut environment = self.environment(time, call.seed);
         environment.work_max = store.work_max;
-        if let Some(settings) = call.trial {
+        let mut slots = None;
+        if let Some((settings, guard)) = call.trial {
+            slots = guard.begin();
             (environment.settings, environment.is_replicated) = (settings, true);
         }
-        let outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
+        let mut outcome = run_or_roll_back(store, overlay, environment, call.database, |context| {
             let context = context.at_features(features_of_reads(features));
-            context.execute_as(call.request, call.rights)
+            context
+                .with_slot_check(slots.as_ref())
+                .execute_as(call.request, call.rights)
         });
         overlay.roll_back();
+        if let (Some(slots), Some((_, guard)), Ok(outcome)) = (slots, call.trial, &mut outcome) {
+            guard.finish(slots, outcome);
+        }
         match (outcome, store.failure.get()) {
             (_, Some(failure)) => Err(failure),
             (Ok(outcome), None) if outcome.is_over_budget => Err(NotCached::TooLong),

@@ -51,10 +51,14 @@ pub enum MetaKey {
     FeatureVersion = 8,
     /// The range of the state that was hashed last, and when.
     HashPass = 10,
+    /// The slot rule.
+    Shard = 12,
+    /// The group's shard, and its copy of the map.
+    ShardState = 13,
 }
 
 impl MetaKey {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::Applied,
         Self::Chain,
         Self::Membership,
@@ -64,6 +68,8 @@ impl MetaKey {
         Self::RevisionBase,
         Self::FeatureVersion,
         Self::HashPass,
+        Self::Shard,
+        Self::ShardState,
     ];
 
     /// The encoded key.

@@ -17,6 +17,7 @@ use kelp_storage::{Cached, ReadView, StorageError};
 use super::{StateError, StateView};
 use crate::features::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
 use crate::model::{DecodeError, ReplicatedTime};
+use crate::shard::SlotGuard;
 
 /// The work budget of a request that needs only point reads: about a thousand lookups.
 const CACHED_WORK_MAX: u64 = 512 << 10;
@@ -29,6 +30,7 @@ pub struct RedisView<'a> {
     overlay: Overlay,
     environment: Environment,
     rights: Option<&'a Rights>,
+    slot_guard: Option<&'a SlotGuard>,
 }
 
 impl StateView {
@@ -41,6 +43,7 @@ impl StateView {
             overlay: Overlay::default(),
             environment,
             rights: None,
+            slot_guard: None,
         })
     }
 
@@ -90,6 +93,14 @@ impl<'a> RedisView<'a> {
         self
     }
 
+    /// Holds the calls of scripts to the slot rule.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_slot_guard(mut self, guard: &'a SlotGuard) -> Self {
+        self.slot_guard = Some(guard);
+        self
+    }
+
     /// Lowers the work budget of each request, which also bounds its memory.
     #[must_use]
     pub fn with_work_max(mut self, work_max: u64) -> Self {
@@ -108,7 +119,8 @@ impl<'a> RedisView<'a> {
     /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
     pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
         let features = features_of_reads(self.state.features()?);
-        let outcome = run_or_roll_back(
+        let slots = self.slot_guard.and_then(SlotGuard::begin);
+        let mut outcome = run_or_roll_back(
             &self.store,
             &mut self.overlay,
             self.environment,
@@ -116,9 +128,13 @@ impl<'a> RedisView<'a> {
             |context| {
                 context
                     .at_features(features)
+                    .with_slot_check(slots.as_ref())
                     .execute_as(request, self.rights)
             },
         );
+        if let (Some(guard), Some(slots), Ok(outcome)) = (self.slot_guard, slots, &mut outcome) {
+            guard.finish(slots, outcome);
+        }
         outcome.map_err(|error| self.store.cause_of(&error))
     }
 

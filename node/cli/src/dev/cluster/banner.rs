@@ -2,16 +2,17 @@
 
 use std::path::PathBuf;
 
-use super::{ClusterFile, Exit, Failure, Layout, terminal};
+use super::{ClusterFile, Exit, Failure, Layout, Topology, terminal};
 
 /// Prints `ready`, the address of the console, the endpoints and what to try next.
 pub(super) fn announce(
     cluster: &ClusterFile,
     layout: &Layout,
-    leader: u16,
+    topology: Topology,
+    leaders: &[u16],
     url: &str,
 ) -> Result<(), Failure> {
-    let text = announcement(cluster, layout, leader, url, &program());
+    let text = announcement(cluster, layout, topology, leaders, url, &program());
     match terminal::data(text.as_bytes()) {
         // Keep the cluster running even if the reader closed the pipe.
         Err(failure) if failure.exit == Exit::Done => Ok(()),
@@ -22,7 +23,8 @@ pub(super) fn announce(
 pub(super) fn announcement(
     cluster: &ClusterFile,
     layout: &Layout,
-    leader: u16,
+    topology: Topology,
+    leaders: &[u16],
     url: &str,
     program: &str,
 ) -> String {
@@ -38,7 +40,7 @@ pub(super) fn announcement(
     ];
     for node in &cluster.nodes {
         let role = match node.pid {
-            _ if node.id == leader => "leader",
+            _ if leaders.contains(&node.id) => "leader",
             Some(_) => "follower",
             None => "fenced",
         };
@@ -55,11 +57,20 @@ pub(super) fn announcement(
     }
     lines.push("try, in another terminal:".to_owned());
     lines.push(format!("  export KELP_ENDPOINTS={}", cluster.endpoints()));
-    lines.push(format!("  {program} put greeting 'hello, kelp'"));
-    lines.push(format!("  {program} get greeting"));
+    let first = cluster.nodes.first().filter(|_| topology.shards.is_some());
+    if let Some(address) = first.and_then(|node| topology.cluster_address(node)) {
+        lines.push(format!(
+            "  redis-cli -c -u redis://{address} set greeting 'hello, kelp'"
+        ));
+        lines.push(format!("  {program} shard list"));
+    } else {
+        lines.push(format!("  {program} put greeting 'hello, kelp'"));
+        lines.push(format!("  {program} get greeting"));
+    }
     lines.push(format!("  {program} status"));
     lines.push(format!(
-        "  {program} dev node kill {leader} --dir {}",
+        "  {program} dev node kill {} --dir {}",
+        leaders.first().unwrap_or(&1),
         layout.root().display()
     ));
     lines.push("stop the cluster with Ctrl-C".to_owned());

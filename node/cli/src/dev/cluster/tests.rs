@@ -63,16 +63,52 @@ fn a_cluster_whose_directory_was_moved_lives_where_it_is_now() {
 #[test]
 fn children_are_configured_by_flags_alone() {
     let (_directory, layout, cluster) = created();
-    let arguments = arguments(&layout, &cluster.nodes[0], &cluster, None);
+    let arguments = arguments(&layout, &cluster.nodes[0], &cluster, Topology::default());
     let members = arguments.iter().filter(|word| *word == "--member");
     assert_eq!(members.count(), 3);
     assert_eq!(arguments[0], "--dir");
 }
 
 #[test]
+fn a_cluster_is_resumed_only_with_all_of_its_shards() {
+    let directory = tempfile::tempdir().unwrap();
+    let (layout, options) = (Layout::new(directory.path()), options(directory.path()));
+    let wanted = |shards| TopologyOptions {
+        shards,
+        cluster_port: None,
+    };
+    let (cluster, topology) = wanted(Some(5)).create(&layout, &options).unwrap();
+    let mut shards = topology.shards.unwrap();
+    let joined = [0, 1, 2, 3, 7, 8, 9, 10, 11].map(|at| &cluster.nodes[at].peer);
+    assert_eq!(shards.join_peers(&cluster.nodes[14], &cluster), joined);
+    let refusal = |count| {
+        Some(
+            wanted(count)
+                .resume(&layout, cluster.clone(), &options)
+                .err()?
+                .exit,
+        )
+    };
+    assert_eq!(refusal(None), Some(Exit::Refused));
+    shards.is_founded = true;
+    shards.write(&layout).unwrap();
+    assert_eq!(
+        [None, Some(5), Some(4)].map(refusal),
+        [None, None, Some(Exit::Usage)]
+    );
+}
+
+#[test]
 fn the_announcement_begins_with_ready_and_names_every_endpoint() {
     let (_directory, layout, cluster) = created();
-    let text = banner::announcement(&cluster, &layout, 2, "http://127.0.0.1:4809", "kelp");
+    let text = banner::announcement(
+        &cluster,
+        &layout,
+        Topology::default(),
+        &[2],
+        "http://127.0.0.1:4809",
+        "kelp",
+    );
     assert!(text.starts_with("ready\nconsole http://127.0.0.1:4809\n"));
     assert!(text.contains(&cluster.endpoints()));
     assert!(text.contains("node 2 leader"));

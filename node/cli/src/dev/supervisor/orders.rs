@@ -128,7 +128,7 @@ impl Supervisor {
     fn adopt(&mut self, id: u16) -> Result<usize, String> {
         let node = growth::described(&self.layout, id)?;
         self.cluster.nodes.push(node.clone());
-        let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.cluster_port);
+        let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.topology);
         self.nodes.push(Supervised::new(&node, arguments));
         self.change_faults(|_| ())?;
         Ok(self.nodes.len() - 1)

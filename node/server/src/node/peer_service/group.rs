@@ -7,11 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::{GroupId, HandleError, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit};
+use kelp_raft::{
+    GroupId, HandleError, NODE_KIND_FIRST, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit,
+};
 use kelp_seams::Clock;
 use tokio::time::sleep;
 
 use super::{PendingReply, ready};
+use crate::base::task;
 use crate::ports::members::{self, MemberService};
 use crate::replica::discovery::{self, Addresses, DiscoveryReply, MemberStatus};
 use crate::replica::disk_space::{self, DiskSpace};
@@ -74,16 +77,12 @@ impl GroupService {
         if let Some(address) = address {
             self.addresses.suggest(from, &address);
         }
-        let addresses = self.addresses.known();
+        let (addresses, group) = (self.addresses.known(), request.group);
         let (raft, clock) = (self.raft.clone(), Arc::clone(&self.clock));
         let answer = async move {
             let has_log = raft.status().last_log.is_some();
             let member_status = if has_log {
-                match raft.is_member(from, MEMBER_CHECK_TIMEOUT).await {
-                    Ok(true) => MemberStatus::Member,
-                    Ok(false) => MemberStatus::NotMember,
-                    Err(_) => MemberStatus::Unknown,
-                }
+                member_status(&raft, from, group).await
             } else {
                 MemberStatus::Unknown
             };
@@ -144,6 +143,15 @@ impl GroupService {
         sleep(UNCHECKED_PAUSE).map(|()| Ok(reply)).boxed()
     }
 
+    /// Executes nothing for another group. The link stays, because a split needs it.
+    pub(super) fn refuse_foreign(&self, group: GroupId, kind: u8) -> PendingReply {
+        if kind < NODE_KIND_FIRST && self.raft.status().last_log.is_none() {
+            let raft = self.raft.clone();
+            task::spawn(async move { raft.enter_if_empty(group).await });
+        }
+        self.refuse_removed(kind)
+    }
+
     /// Sends a delayed empty reply while this node does not take part in Raft yet. The sender
     /// treats it as a failed call and retries on the same connection.
     pub(super) fn answer_later(&self) -> PendingReply {
@@ -156,5 +164,30 @@ impl GroupService {
             Ok(Bytes::new())
         };
         answer.boxed()
+    }
+}
+
+/// Whether `node`, which runs in `group`, belongs to the cluster.
+async fn member_status(raft: &Raft, node: NodeId, group: GroupId) -> MemberStatus {
+    if group != raft.group() {
+        // The map may be behind in all else, but an abort is final.
+        let is_aborted = raft
+            .shard_state()
+            .is_some_and(|state| state.map.is_aborted(group));
+        return if is_aborted {
+            MemberStatus::NotMember
+        } else {
+            MemberStatus::Unknown
+        };
+    }
+    let is_member = raft.is_member(node, MEMBER_CHECK_TIMEOUT).await;
+    // An empty node runs in group 0 until its own leader reaches it.
+    let shard = raft
+        .shard_state()
+        .and_then(|state| state.map.shard_of(node));
+    match is_member {
+        Ok(true) => MemberStatus::Member,
+        Ok(false) if shard.is_none_or(|shard| shard == group) => MemberStatus::NotMember,
+        _ => MemberStatus::Unknown,
     }
 }

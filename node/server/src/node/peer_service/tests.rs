@@ -19,7 +19,7 @@ use crate::replica::quarantine::Notice;
 use crate::replica::rollback::{Exchange, ExchangeParts, PeerPositions, RaftGate};
 use crate::security::tls::Decisions;
 use crate::security::tls::fixtures::{authority, material, node_bundle};
-use crate::testing::replica::{NoPeers, start_raft};
+use crate::testing::replica::{NoPeers, shards, start_raft};
 
 /// Records suggested addresses.
 #[derive(Default)]
@@ -80,7 +80,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
         EntryLimits::default().in_flight_max,
     );
     tokio::spawn(packing);
-    let members = MemberService::new(raft.clone(), Arc::new(NoPeers), GROUP);
+    let members = MemberService::new(shards(&raft, &proposer, &seams));
     let redis = Arc::new(Registry::new(NodeId::new(1), Boot::new(1), clock.clone()));
     let material = material(&node_bundle(&authority(1), 1));
     let certificates = Certificates::new(material, GROUP, raft.clone(), Arc::new(NoPeers), seams);

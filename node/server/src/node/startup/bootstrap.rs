@@ -26,7 +26,7 @@ pub(crate) async fn run(
     raft: &Raft,
     links: &PeerLinks,
 ) -> Result<(), StartError> {
-    if raft.status().last_log.is_some() {
+    if raft.status().last_log.is_some() || raft.group() != GROUP {
         return Ok(());
     }
     let own = options.node;

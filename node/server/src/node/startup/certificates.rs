@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::StartedParts;
-use crate::node::GROUP;
 use crate::node::vital::VitalTasks;
 use crate::observe::{Observer, watch_certificate};
 use crate::replica::Replica;
@@ -12,7 +11,13 @@ use crate::replica::certificates::Certificates;
 /// Puts the replicated CAs and revocations into effect.
 pub(in crate::node) fn start(started: &StartedParts<'_>) -> Arc<Certificates> {
     let (material, seams) = (started.options.material.clone(), started.seams.clone());
-    Certificates::new(material, GROUP, started.raft.clone(), started.bus(), seams)
+    Certificates::new(
+        material,
+        started.raft.group(),
+        started.raft.clone(),
+        started.bus(),
+        seams,
+    )
 }
 
 /// Follows the state and the files from here on.

@@ -7,7 +7,6 @@ use kelp_storage::Database;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::node::GROUP;
 use crate::node::vital::VitalTasks;
 use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
@@ -41,7 +40,7 @@ impl ClientPorts {
         if let Some(address) = listeners.first().map(|first| first.mode.address) {
             let peers = RedisPeers {
                 links: self.links,
-                group: GROUP,
+                group: self.context.replica.group,
                 registry: self.redis,
             };
             let context = Arc::clone(&self.context);

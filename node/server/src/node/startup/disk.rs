@@ -6,7 +6,7 @@ use kelp_storage::{Reserve, Seams};
 use tokio::sync::watch;
 
 use super::StartedParts;
-use crate::node::{GROUP, NodeOptions, watchdog};
+use crate::node::{NodeOptions, watchdog};
 use crate::replica::disk_space::{self, DiskSpace, MonitorParts};
 
 /// The reserve file has `disk_free_min` divided by this many bytes.
@@ -32,7 +32,7 @@ impl DiskWatch {
         let (raft, database) = (started.raft, started.database);
         let disk_space = Arc::<DiskSpace>::default();
         let monitor = MonitorParts {
-            group: GROUP,
+            group: started.raft.group(),
             raft: raft.clone(),
             bus: started.bus(),
             disk_space: Arc::clone(&disk_space),

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use kelp_client::Transport;
 
 use super::StartedParts;
-use crate::node::GROUP;
 use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, Identity, NodeHost};
 
 /// `address` is the one on which the peer port really listens.
@@ -28,7 +27,7 @@ pub(in crate::node) fn prepare(
     let parts = HeartbeatParts {
         identity: Identity {
             cluster: options.cluster,
-            group: GROUP,
+            group: started.raft.group(),
             node: options.node,
             boot: started.boot,
         },

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::StartedParts;
-use crate::node::GROUP;
 use crate::replica::quarantine::{Alarms, Fence, QuarantineParts, pass_on};
 
 /// Watches the local database for corruption and relays the notices of other nodes.
@@ -13,7 +12,7 @@ pub(in crate::node) fn start(started: &StartedParts<'_>, alarms: &Arc<Alarms>) -
     let parts = QuarantineParts {
         node: started.options.node,
         boot: started.boot,
-        group: GROUP,
+        group: started.raft.group(),
         raft: started.raft.clone(),
         bus: started.bus(),
         clock: Arc::clone(&started.seams.clock),

@@ -10,6 +10,7 @@ use crate::base::memory_plan::MemoryPlan;
 use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::replica::proposer::Proposer;
 use crate::replica::rollback::{Exchange, ExchangeParts, GatedBus, PeerPositions, RaftGate};
+use crate::replica::shard::{Host, Shards};
 
 /// Starts the replica. It sends nothing until the gate opens.
 pub(crate) async fn start(
@@ -48,7 +49,7 @@ pub(in crate::node) fn exchange(
     let vfs = Arc::clone(&seams.vfs);
     let exchange = Exchange::new(ExchangeParts {
         node: options.node,
-        group: GROUP,
+        group: started.raft.group(),
         raft: started.raft.clone(),
         database: started.database.clone(),
         bus: started.bus(),
@@ -63,6 +64,23 @@ pub(in crate::node) fn exchange(
     let exchange = Arc::new(exchange);
     vitals.spawn("positions of disks", Arc::clone(&exchange).run());
     Ok(exchange)
+}
+
+/// Prepares this node's part among shards.
+pub(in crate::node) fn shards(
+    started: &StartedParts<'_>,
+    proposer: &Arc<Proposer>,
+    takes_backups: bool,
+) -> Arc<Shards> {
+    let options = started.options;
+    let host = Host {
+        directory: options.directory.clone(),
+        disk_free_min: options.disk_free_min,
+        snapshot_rate: options.snapshot_bytes_per_second,
+        takes_backups,
+    };
+    let (raft, seams) = (started.raft.clone(), started.seams.clone());
+    Shards::new(raft, started.bus(), Arc::clone(proposer), seams, host)
 }
 
 fn raft_options(options: &NodeOptions, plan: &MemoryPlan) -> RaftOptions {

@@ -59,6 +59,10 @@ pub enum AccessRequest {
         /// The node id.
         id: u16,
     },
+    /// Manages the slot rule, and returns a [`SlotRuleReport`](super::SlotRuleReport).
+    Shard(super::ShardRequest),
+    /// Lists or splits shards.
+    Shards(super::SplitRequest),
 }
 
 #[derive(Serialize, Deserialize)]

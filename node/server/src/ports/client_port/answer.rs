@@ -12,7 +12,6 @@ use kelp_wire::{
 
 use super::read::FRAME_BYTES_TARGET;
 use super::session::RequestMark;
-use crate::ports::connections::EPOCH;
 use crate::ports::connections::PortContext;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
@@ -168,6 +167,10 @@ fn command_reply(
         plain_refusal(out, mark, status, &text);
         return status;
     }
+    if reply.status == ReplyStatus::CrossSlot {
+        plain_refusal(out, mark, status, &String::from_utf8_lossy(&reply.value));
+        return status;
+    }
     if status.is_error() {
         return refused_command(out, mark, reply.status);
     }
@@ -183,7 +186,7 @@ fn command_reply(
         revision: (revision.get() > 0).then_some(revision),
         token: Some(SessionToken {
             index: index.get(),
-            epoch: EPOCH,
+            epoch: mark.shard.get().into(),
         }),
         ..ResponseFields::default()
     };
@@ -230,7 +233,7 @@ pub(super) fn redis_written(
         Some(value) if value.len() <= bytes_max => {
             let token = SessionToken {
                 index: index.get(),
-                epoch: EPOCH,
+                epoch: mark.shard.get().into(),
             };
             put_frames(out, mark, value, Some(token));
             return Status::Ok;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::access::check_operation;
+use kelp_raft::shard::{Coverage, Served, SlotGuard, Target, check_served};
 use kelp_raft::{
     CachedRecord, OperationRef, Record, ReplyStatus, StateError, StateView, Transaction,
 };
@@ -15,9 +16,9 @@ use kelp_wire::{Response, ResponseFields, Revision, SessionToken, Status, encode
 
 use super::answer;
 use super::session::RequestMark;
-use crate::ports::connections::EPOCH;
 use crate::ports::connections::disk_read::{ReadLimit, Tried};
 use crate::ports::connections::lane::footprint::Footprint;
+use crate::ports::connections::scan::half_open;
 use crate::ports::connections::scan::{
     PageEnd, PageReader, Place, ScanJob, TOO_MANY_SNAPSHOTS, check_range,
 };
@@ -50,6 +51,7 @@ pub(super) enum Read {
         request: kelp_redis::Request,
         /// They decide what a listing shows.
         rights: Arc<Rights>,
+        slot_guard: Arc<SlotGuard>,
     },
 }
 
@@ -59,6 +61,27 @@ impl Read {
         match self {
             Self::Get { database, key, .. } => Footprint::of_key(*database, key),
             Self::Scan(_) | Self::Transaction { .. } | Self::Redis { .. } => Footprint::Everything,
+        }
+    }
+
+    pub(super) fn check_served(&self, served: Served) -> Result<(), Target> {
+        match self {
+            Self::Get { database, key, .. } => served.check_key(*database, key),
+            Self::Scan(job) => {
+                let (first, end) = half_open(&job.range.start, &job.range.end);
+                served.check_range(job.range.database, &first, end.as_deref())
+            }
+            Self::Transaction {
+                database,
+                transaction,
+            } => check_served(
+                served,
+                *database,
+                &OperationRef::Transaction(transaction.borrow()),
+            ),
+            Self::Redis {
+                database, request, ..
+            } => served.check_request(*database, request, Coverage::Cluster),
         }
     }
 
@@ -168,14 +191,23 @@ impl Read {
                 database,
                 request,
                 rights,
+                slot_guard,
             } => {
                 let seed = mark.started.as_nanos();
-                let redis = view.redis(seed)?.with_rights(rights);
+                let redis = view
+                    .redis(seed)?
+                    .with_rights(rights)
+                    .with_slot_guard(slot_guard);
                 let Some(outcome) = limit.execute(redis, *database, request)? else {
                     return Ok(None);
                 };
                 let reply = outcome.reply.encode(request.version);
-                Ok(Some(answer::redis_read(out, mark, &reply, token(view)?)))
+                Ok(Some(answer::redis_read(
+                    out,
+                    mark,
+                    &reply,
+                    token(view, mark)?,
+                )))
             }
         }
     }
@@ -191,11 +223,11 @@ fn answered(answer: Option<&[u8]>, mark: RequestMark, out: &mut BytesMut) -> Sta
 }
 
 /// The session token for a read from this view.
-fn token(view: &StateView) -> Result<Option<SessionToken>, StateError> {
+fn token(view: &StateView, mark: RequestMark) -> Result<Option<SessionToken>, StateError> {
     let applied = view.applied()?;
     Ok(applied.map(|index| SessionToken {
         index: index.get(),
-        epoch: EPOCH,
+        epoch: mark.shard.get().into(),
     }))
 }
 
@@ -209,7 +241,7 @@ fn get(
     let Some(record) = record else {
         let absent = Response {
             fields: ResponseFields {
-                token: token(view)?,
+                token: token(view, mark)?,
                 ..ResponseFields::default()
             },
             ..Response::new(mark.id, mark.opcode, Status::NotFound)
@@ -222,7 +254,7 @@ fn get(
     }
     let fields = ResponseFields {
         time_left: view.time_left(&record)?,
-        token: token(view)?,
+        token: token(view, mark)?,
         ..ResponseFields::with_revision(record.revision)
     };
     let found = Response {

@@ -16,7 +16,8 @@ pub(super) mod translate;
 use std::error::Error;
 use std::sync::Arc;
 
-use kelp_raft::{LogIndex, ReadError, ReplyStatus, StateError, StateView, copy_step};
+use kelp_raft::shard::{Coverage, Target};
+use kelp_raft::{GroupId, LogIndex, ReadError, ReplyStatus, StateError, StateView, copy_step};
 use kelp_seams::Monotonic;
 use kelp_wire::{
     Decode, FrameError, FrameFault, FrameLimits, LARGE_REPLY_BYTES_MAX, LARGE_VALUE_BYTES_MAX,
@@ -42,6 +43,7 @@ use crate::ports::connections::mailbox::{Mailbox, ServedRead};
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{Answered, KeyStart};
+use crate::ports::shard::{self, Placement};
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
@@ -57,6 +59,8 @@ pub(crate) struct RequestMark {
     pub(crate) bytes: usize,
     /// The minimum applied index for a read.
     pub(crate) token: Option<LogIndex>,
+    /// The epoch of the tokens in its reply: this node's shard.
+    pub(crate) shard: GroupId,
     /// The start of the key, for the slow log.
     pub(crate) key: KeyStart,
     /// Whether it changes the cluster or deletes many keys.
@@ -356,6 +360,11 @@ impl Session {
         if let (Read::Redis { rights, .. }, Some(user)) = (&mut read, self.gate.user()) {
             *rights = Arc::clone(&user.rights);
         }
+        if let Err(target) =
+            shard::check_read(&self.port.replica.raft, |served| read.check_served(served))
+        {
+            return self.refuse_unserved(mark, target);
+        }
         match view.applied() {
             Ok(applied) if applied >= mark.token => {}
             Ok(_) => {
@@ -403,7 +412,16 @@ impl Session {
         self.refuse(mark, Status::Unavailable, BROKEN_READ);
     }
 
+    fn refuse_unserved(&mut self, mark: RequestMark, target: Target) {
+        let raft = &self.port.replica.raft;
+        let (status, text) = Placement::of(raft, target, Coverage::Cluster).refusal(raft, target);
+        self.refuse(mark, status, &text);
+    }
+
     fn reply_write(&mut self, mark: RequestMark, outcome: &WriteOutcome) {
+        if let Some(target) = shard::unserved(outcome) {
+            return self.refuse_unserved(mark, target);
+        }
         if let WriteOutcome::Done { reply, index } = outcome
             && mark.is_redis
             && reply.status != ReplyStatus::Forbidden

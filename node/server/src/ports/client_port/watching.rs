@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::shard::Coverage;
 use kelp_raft::{ReadError, Revision, Trimmed, TypedChange, Watched};
 use kelp_wire::{CollectionType, Status, Watch};
 use tokio::sync::watch::Receiver;
@@ -20,12 +21,13 @@ use super::session::RequestMark;
 use crate::access::{AccessRefusal, Actor};
 use crate::ports::administration::answer_of;
 use crate::ports::connections::change_reader::{
-    ChangeFailure, ChangePage, ChangeReader, watch_change,
+    ChangeFailure, ChangePage, ChangeReader, check_served, watch_change,
 };
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::{PortContext, Share};
 use crate::ports::members::Answer;
+use crate::ports::shard::Placement;
 
 /// How long a request without a deadline waits for a change.
 const WAIT_DEFAULT: Duration = Duration::from_secs(10);
@@ -126,6 +128,12 @@ impl WatchJob {
                 tracing::error!(%error, "a watch cannot read the state");
                 Answer::new(Status::Unavailable, "this node cannot read a changed value")
             }
+            Err(WatchFailure::Read(ChangeFailure::Unserved(target))) => {
+                let raft = &self.port.replica.raft;
+                let (status, text) =
+                    Placement::of(raft, target, Coverage::Cluster).refusal(raft, target);
+                Answer::new(status, text)
+            }
             Err(WatchFailure::NoMajority(error)) => {
                 let text = format!("no majority confirms that nothing has changed: {error}");
                 Answer::new(Status::Unavailable, text)
@@ -154,6 +162,7 @@ impl WatchJob {
         let Some(after) = self.after else {
             // A new watch: return the revision after which the client sees all changes.
             let through = self.confirmed(self.wait).await?;
+            check_served(&self.port, &self.watched)?;
             return Ok((Vec::new(), through));
         };
         let mut reader = ChangeReader {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use kelp_raft::shard::Target;
 use kelp_raft::{Change, Revision, StateError, Trimmed, TypedChange, VALUE_BYTES_MAX, Watched};
 use kelp_redis::Kind;
 use kelp_seams::blocking;
@@ -31,6 +32,8 @@ pub(crate) struct ChangeReader<'a> {
 
 pub(crate) enum ChangeFailure {
     Trimmed(Trimmed),
+    /// The keys may change in another shard.
+    Unserved(Target),
     NoMemory,
     Unreadable(StateError),
     /// The connection or the node has ended.
@@ -47,13 +50,19 @@ impl ChangeReader<'_> {
     /// Returns true once there are changes or the node stops, and false after `time`.
     pub(crate) async fn wait(&mut self, time: Duration) -> Result<bool, ChangeFailure> {
         let (changes, end) = (self.port.replica.raft.changes(), Instant::now() + time);
+        let mut shards = self.port.replica.raft.shard_watch();
         loop {
+            check_served(self.port, self.watched)?;
             let (news, through) = self.read(1)?;
             if !news.is_empty() || changes.is_closed() {
                 return Ok(true);
             }
             let mut waiter = changes.waiter(self.watched, through);
-            let is_over = timeout_at(end, waiter.changed()).await.is_err();
+            let is_over = tokio::select! {
+                biased;
+                result = timeout_at(end, waiter.changed()) => result.is_err(),
+                _ = shards.changed() => false,
+            };
             self.after = waiter.unchanged_through();
             if is_over {
                 return Ok(false);
@@ -66,6 +75,11 @@ impl ChangeReader<'_> {
         &self,
         share: &mut Option<Share>,
     ) -> Result<ChangePage, ChangeFailure> {
+        let page = self.reserved_page(share).await?;
+        check_served(self.port, self.watched).map(|()| page)
+    }
+
+    async fn reserved_page(&self, share: &mut Option<Share>) -> Result<ChangePage, ChangeFailure> {
         let page = self.read(self.bytes_max)?;
         if has_segments(&page) {
             drop(page);
@@ -153,6 +167,18 @@ impl ChangeReader<'_> {
         }
         Ok(bytes)
     }
+}
+
+/// Call it after reading a revision. One from after a suspension would hide changes in the child.
+pub(crate) fn check_served(port: &PortContext, watched: &Watched) -> Result<(), ChangeFailure> {
+    let checked = crate::ports::shard::check_read(&port.replica.raft, |served| {
+        if watched.is_prefix {
+            served.check_prefix(watched.database, &watched.key)
+        } else {
+            served.check_key(watched.database, &watched.key)
+        }
+    });
+    checked.map_err(ChangeFailure::Unserved)
 }
 
 fn has_segments((changes, _): &ChangePage) -> bool {

@@ -13,7 +13,8 @@ use kelp_wire::{CollectionType, Scan, ScanEntry};
 
 use super::PortContext;
 use bounds::Bounds;
-pub(crate) use bounds::{check_range, check_scan};
+pub(crate) use bounds::half_open;
+pub(crate) use bounds::{check_range, check_scan, snapshot_range};
 use cursor::Cursor;
 pub(crate) use snapshots::ScanSnapshots;
 use snapshots::TooMany;

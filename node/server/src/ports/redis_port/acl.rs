@@ -123,6 +123,7 @@ impl RedisContext {
             },
             AccessError::Invalid(text) => Error::new(format!("ERR {text}")),
             AccessError::Unavailable(text) => Error::new(format!("TRYAGAIN {text}; not executed")),
+            AccessError::Unconfirmed(text) => Error::new(format!("INDOUBT {text}")),
             AccessError::Unknown => Error::of(
                 "INDOUBT no leader has confirmed the change of the users; it may or may not be executed",
             ),

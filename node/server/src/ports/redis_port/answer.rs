@@ -134,6 +134,7 @@ pub(super) fn refusal_text(reply: &CommandReply) -> Option<String> {
         ReplyStatus::KeyTooLong => "ERR the key is too long",
         ReplyStatus::ValueTooLarge => "ERR string exceeds maximum allowed size",
         ReplyStatus::Forbidden => "NOPERM this user may not do that",
+        ReplyStatus::CrossSlot | ReplyStatus::Moved => &String::from_utf8_lossy(&reply.value),
         status => return Some(format!("ERR refused: {status:?}")),
     };
     Some(text.to_owned())

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use kelp_raft::shard::Served;
 use kelp_raft::{StateError, StateView};
 use kelp_redis::command::Command;
 use kelp_redis::{Error, Reply, Result};
@@ -109,9 +110,9 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
             .map(|waiter| waiter.id)
             .collect();
         let (view, seed) = (raft.state().view(), context.next_seed());
-        let access = Arc::clone(&context.port.access);
+        let (access, served) = (Arc::clone(&context.port.access), raft.slot_guard().served());
         let admitted = context
-            .on_disk(move || admit(&view, &access, seed, changed))
+            .on_disk(move || admit(&view, served, &access, seed, changed))
             .await
             .unwrap_or_else(|error| {
                 for id in all {
@@ -152,6 +153,7 @@ type Admitted = (Arc<Waiter>, Option<Reply>);
 
 fn admit(
     view: &StateView,
+    served: Option<Served>,
     access: &Access,
     seed: u64,
     changed: Vec<(Key, Vec<Arc<Waiter>>)>,
@@ -160,6 +162,12 @@ fn admit(
     let mut view = view.redis(seed)?;
     let (mut admitted, mut tried, mut has_written) = (Vec::new(), BTreeSet::new(), false);
     for ((database, key), waiters) in changed {
+        if served.is_some_and(|served| served.is_foreign(database, &key)) {
+            // Apply refuses them, and that redirects them.
+            let new = waiters.into_iter().filter(|waiter| tried.insert(waiter.id));
+            admitted.extend(new.map(|waiter| (waiter, None)));
+            continue;
+        }
         let mut found = view.head(database, &key)?;
         for waiter in waiters {
             let has_type = found

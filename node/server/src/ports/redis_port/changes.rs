@@ -105,6 +105,7 @@ fn error_of(failure: ChangeFailure) -> Error {
         ChangeFailure::Trimmed(Trimmed { kept_from }) => Error::new(format!(
             "TRIMMED changes are kept from revision {kept_from} on; read the keys again with KELP.RANGE, and continue from its revision"
         )),
+        ChangeFailure::Unserved(target) => target.into(),
         ChangeFailure::NoMemory | ChangeFailure::Abandoned => shortage_error(Shortage::Busy),
         ChangeFailure::Unreadable(error) => {
             tracing::error!(%error, "a watch cannot read the state");

@@ -1,7 +1,7 @@
 //! The commands of the cluster-mode port, which presents the nodes as a Redis Cluster.
 //!
-//! Every node holds all keys. Slots only spread the clients' requests, and divide the listings that
-//! clients request from every node.
+//! Every node holds all keys of its shard. Within that, slots only spread the clients' requests, and
+//! divide the listings that clients request from every node.
 
 mod describe;
 mod topology;
@@ -101,6 +101,9 @@ impl RedisContext {
         UserView { view, rights }: UserView,
         slots: Range<usize>,
     ) -> Result<Reply> {
+        if !self.served_slots().contains(&slots.start) {
+            return Ok(Reply::Integer(0));
+        }
         let estimate = self.replica().raft.counts().estimate_keys(0);
         let count = move || {
             let mut count = 0_usize;
@@ -123,6 +126,9 @@ impl RedisContext {
         slot: usize,
         count_max: usize,
     ) -> Result<Reply> {
+        if !self.served_slots().contains(&slot) {
+            return Ok(Reply::Array(Vec::new()));
+        }
         let list = move || {
             let (mut keys, mut bytes) = (Vec::new(), 0);
             for (seen, found) in records(&view, &rights, 0, &[]).enumerate() {

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
+use kelp_raft::shard::Coverage;
 use kelp_raft::{
     COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, Raft, ReplyStatus, Revision, StateError,
     StateView, VALUE_BYTES_MAX, command_bytes_max,
 };
 use kelp_redis::acl::Rights;
-use kelp_redis::table::Spec;
+use kelp_redis::command::Command;
 use kelp_redis::{
     Context, Environment, Error, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, Result,
     table,
@@ -30,6 +31,7 @@ use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
+use crate::ports::shard::check_read;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// About 200,000 set members, or a second.
@@ -129,12 +131,15 @@ impl RedisContext {
         &self,
         credential: Credential,
         database: u8,
-        spec: &Spec,
+        command: &Command,
         arguments: &[Bytes],
     ) -> Result<UserView> {
         let (view, rights) = (self.view().await?, self.rights_of(credential)?);
-        let checked = rights.check_in(database, spec, arguments);
+        let checked = rights.check_in(database, command, arguments);
         checked.map_err(|denial| denial.error(rights.user()))?;
+        check_read(&self.replica().raft, |served| {
+            served.check_command(database, command, arguments, Coverage::OwnShard)
+        })?;
         Ok(UserView { view, rights })
     }
 
@@ -190,11 +195,14 @@ impl RedisContext {
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
         let long_work_max = self.port.budget.plan().read_work_max();
         let metrics = Arc::clone(&self.metrics);
+        let slot_guard = Arc::clone(self.replica().raft.slot_guard());
         self.within_memory(
             |outcome: &Outcome| &outcome.reply,
             move |limit| {
                 let view = view.redis(seed)?.for_trials(settings).with_rights(&rights);
-                let mut view = view.with_work_max(limit.work_max);
+                let mut view = view
+                    .with_slot_guard(&slot_guard)
+                    .with_work_max(limit.work_max);
                 let (outcome, lookups) = Lookups::of(|| view.execute(call.database, &call.request));
                 let outcome = outcome?;
                 let is_final = !outcome.needs_log && !outcome.saw_overdue;
@@ -270,7 +278,8 @@ impl RedisContext {
         let mut step = call.clone();
         step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
         loop {
-            let executed = self.propose(&step).await?;
+            let outcome = Box::pin(self.outcome_at_owner(&step, Purpose::Command)).await?;
+            let executed = self.executed(outcome, Purpose::Command).await?;
             match Reply::decode(&mut executed.reply.clone()) {
                 Some(Reply::Null) => return Ok(None),
                 Some(Reply::Push(state) | Reply::Array(state)) => {

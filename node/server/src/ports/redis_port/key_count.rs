@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use kelp_raft::{KeyScope, StateCounts, StateError, StateView};
 use kelp_redis::acl::{KeyAccess, Rights};
-use kelp_redis::cluster::SLOT_COUNT;
 
 use super::RedisContext;
 
@@ -20,6 +19,8 @@ pub(super) struct KeyCount {
     rights: Arc<Rights>,
     database: u8,
     slots: Option<Range<usize>>,
+    /// The slots whose keys the estimate covers.
+    stored_slot_count: usize,
 }
 
 impl KeyCount {
@@ -35,6 +36,7 @@ impl KeyCount {
             rights,
             database,
             slots: None,
+            stored_slot_count: context.served_slots().len().max(1),
         }
     }
 
@@ -61,7 +63,10 @@ impl KeyCount {
             return Ok(usize::try_from(count).unwrap_or(usize::MAX));
         }
         let all = usize::try_from(estimate.max(READ_COUNT_MAX)).unwrap_or(usize::MAX);
-        let slot_count = self.slots.as_ref().map_or(SLOT_COUNT, Range::len);
-        Ok(all.saturating_mul(slot_count) / SLOT_COUNT)
+        let slot_count = self
+            .slots
+            .as_ref()
+            .map_or(self.stored_slot_count, Range::len);
+        Ok(all.saturating_mul(slot_count) / self.stored_slot_count)
     }
 }

@@ -178,17 +178,20 @@ impl RedisContext {
                 .map_err(|error| sync_refusal(&error))?;
             tracing::info!(target: AUDIT_TARGET, %by, %mode, "a client set the sync mode");
         }
+        let mut confirmed = Ok(Reply::ok());
         if !replicated.is_empty() {
             let values: Vec<_> = replicated.iter().map(|text| shown(text)).collect();
             tracing::info!(target: AUDIT_TARGET, %by, ?values, "a client sets Redis parameters");
             replicated.insert(0, "kelp.configure".into());
-            self.propose(&Call {
+            let call = Call {
                 database: 0,
                 request: Request::command(replicated, RespVersion::V2),
                 credential: actor.credential,
-            })
-            .await?
-            .into_result()?;
+            };
+            match self.propose(&call).await {
+                Err(error) if super::shard::is_unconfirmed(&error) => confirmed = Err(error),
+                executed => executed?.into_result()?,
+            }
             // It is executed; this only lets the connection's next command see it.
             let _applied_or_late = self.catch_up().await;
         }
@@ -199,14 +202,16 @@ impl RedisContext {
         lock(&self.registry().tracking).trim(self.parameters.get(Local::TrackedKeysMax));
         // Last, because the client may lose its user by it.
         let rules = match password {
-            None => return Ok(Reply::ok()),
+            None => return confirmed,
             Some(password) if password.is_empty() => vec!["nopass".into()],
             Some(password) => {
                 let rule = [&b">"[..], &password].concat();
                 vec!["on".into(), "resetpass".into(), rule.into()]
             }
         };
-        self.set_user(actor, b"default", &rules).await
+        self.set_user(actor, b"default", &rules)
+            .await
+            .and(confirmed)
     }
 
     fn check(&self, pairs: &[Bytes]) -> Result<Update> {

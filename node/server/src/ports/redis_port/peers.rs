@@ -15,6 +15,7 @@ use kelp_wire::RespVersion;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 use crate::base::task;
+use crate::replica::shard::all_nodes;
 
 /// The kind of the message.
 pub(crate) const REDIS: u8 = NODE_KIND_FIRST + 9;
@@ -34,6 +35,12 @@ impl RedisContext {
             .into_keys()
             .filter(|node| *node != self.node())
             .collect()
+    }
+
+    /// Like `other_members`, with the nodes of all shards.
+    pub(super) fn other_nodes(&self) -> Vec<NodeId> {
+        let nodes = all_nodes(&self.replica().raft).into_keys();
+        nodes.filter(|node| *node != self.node()).collect()
     }
 
     /// `None` if the node does not answer, or runs a version without this message.
@@ -87,7 +94,7 @@ impl RedisContext {
         }
         let own = self.registry().answer(sender, arguments)?;
         let others = task::join_few(
-            self.other_members()
+            self.other_nodes()
                 .into_iter()
                 .map(|node| self.call(node, &body)),
         )

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kelp_raft::shard::SharedTable;
 use kelp_raft::{
     Command, CommandReply, LogIndex, Operation, REDIS_FEATURES, ReadError, ReplyStatus, is_digest,
 };
@@ -60,6 +61,11 @@ impl RedisContext {
         }
         let (request, time_max) = call.encode(&replica.raft)?;
         let command = Operation::Redis { request }.command(call.database);
+        if replica.raft.slot_guard().is_active()
+            && let Some(table) = SharedTable::changed_in(&call.request)
+        {
+            return Box::pin(self.change_table(table, call, &command, time_max)).await;
+        }
         let since = replica.clock.monotonic();
         loop {
             let outcome = self.attempt(call, &command, purpose, since, time_max);
@@ -91,7 +97,7 @@ impl RedisContext {
         let WriteOutcome::Done { reply, index } = &outcome else {
             return Err(unknown());
         };
-        if reply.value.is_empty() {
+        if reply.value.is_empty() || reply.status == ReplyStatus::Moved {
             return Err(refusal_text(reply).map_or_else(unknown, Error::new));
         }
         if is_digest(reply) {

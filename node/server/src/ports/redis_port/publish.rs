@@ -5,12 +5,12 @@
 //! others a bounded backlog is kept. If that overflows, the receiver closes its subscribers.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{Boot, NodeId};
-use kelp_redis::Reply;
+use kelp_raft::{Boot, NodeId, Revision};
+use kelp_redis::{Event, Reply};
 use kelp_seams::{Monotonic, mutant};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
@@ -32,9 +32,15 @@ const AGE_NANOS_PER_MILLI: u64 = 970_000;
 
 #[derive(Default)]
 pub(super) struct Publisher {
-    /// The streams, and the count of Raft status changes at which they matched the members.
-    streams: Mutex<(BTreeMap<NodeId, Stream>, Option<u64>)>,
+    streams: Mutex<Streams>,
     has_work: Notify,
+}
+
+#[derive(Default)]
+struct Streams {
+    by_node: BTreeMap<NodeId, Stream>,
+    /// The count of Raft status changes and the version of the map at which they matched the nodes.
+    known: Option<(u64, Option<Revision>)>,
 }
 
 #[derive(Default)]
@@ -47,19 +53,68 @@ struct Stream {
     bytes: usize,
     is_sending: bool,
     is_down: bool,
+    /// Whether its node is in another shard, and so does not apply this one's log.
+    is_foreign: bool,
 }
 
 impl RedisContext {
+    /// The streams to all nodes that there are now.
+    fn streams(&self) -> MutexGuard<'_, Streams> {
+        let (mut streams, state) = (
+            lock(&self.publisher.streams),
+            self.replica().raft.shard_state(),
+        );
+        let changes = *self.replica().leadership.changes().borrow();
+        let now = (changes, state.as_ref().map(|state| state.map.version));
+        if streams.known.replace(now) != Some(now) {
+            let (mut old, members) = (std::mem::take(&mut streams.by_node), self.other_members());
+            for node in self.other_nodes() {
+                let mut stream = old.remove(&node).unwrap_or_default();
+                stream.is_foreign = !members.contains(&node)
+                    || state
+                        .as_ref()
+                        .is_some_and(|state| state.leaving.contains(&node));
+                streams.by_node.insert(node, stream);
+            }
+        }
+        streams
+    }
+
+    /// Queues the messages of an entry, such as those of scripts. It does not block.
+    pub(super) fn publish_to_other_shards(&self, events: &[Event]) {
+        if self.replica().raft.slot_guard().served().is_none() {
+            return;
+        }
+        let (mut streams, sent) = (self.streams(), self.port.clock.monotonic());
+        for event in events.iter().cloned() {
+            let Event::Message {
+                channel,
+                payload,
+                is_sharded,
+            } = event
+            else {
+                continue;
+            };
+            let message = Message {
+                channel,
+                payload,
+                is_sharded,
+                sent,
+            };
+            for stream in streams.by_node.values_mut().filter(|own| own.is_foreign) {
+                // No publisher waits for these, so a slow node gets the backlog of one that is down.
+                if stream.bytes > BACKLOG_BYTES_MAX {
+                    stream.fail();
+                }
+                stream.push(message.clone());
+            }
+        }
+        self.publisher.has_work.notify_one();
+    }
+
     /// Delivers and queues a message now. The future returns the number of receivers.
     pub(super) fn publish(&self, message: &Message) -> impl Future<Output = Reply> + use<> {
-        let (streams, known) = &mut *lock(&self.publisher.streams);
-        let changes = *self.replica().leadership.changes().borrow();
-        if known.replace(changes) != Some(changes) {
-            let members = self.other_members().into_iter();
-            *streams = members
-                .map(|node| (node, streams.remove(&node).unwrap_or_default()))
-                .collect();
-        }
+        let streams = &mut self.streams().by_node;
         // Under the lock, so that all nodes see one order.
         let local = lock(&self.registry().subscriptions).deliver(message);
         let counts: Vec<_> = streams
@@ -88,7 +143,7 @@ pub(super) async fn send_to_peers(context: Arc<RedisContext>) {
             Some(_) = calls.join_next() => {}
             () = context.publisher.has_work.notified() => {}
         }
-        for (node, stream) in &mut lock(&context.publisher.streams).0 {
+        for (node, stream) in &mut lock(&context.publisher.streams).by_node {
             if !stream.is_sending && (stream.is_down || !stream.queue.is_empty()) {
                 stream.is_sending = true;
                 let batch = stream.batch(context.registry().boot, context.port.clock.monotonic());
@@ -101,7 +156,7 @@ pub(super) async fn send_to_peers(context: Arc<RedisContext>) {
 async fn send(context: Arc<RedisContext>, node: NodeId, first: u64, batch: Reply) {
     let update = |change: &dyn Fn(&mut Stream)| {
         lock(&context.publisher.streams)
-            .0
+            .by_node
             .get_mut(&node)
             .map(change)
     };
@@ -158,7 +213,9 @@ impl Stream {
         if self.dropped_below <= first {
             self.dropped_below = 0;
         }
-        for count in counts {
+        // The backlog may have dropped some of the batch meanwhile.
+        let dropped = usize::try_from(self.first.saturating_sub(first)).unwrap_or(usize::MAX);
+        for count in counts.iter().skip(dropped) {
             if let (Some(sender), Reply::Integer(count)) = (self.pop(), count) {
                 let _publisher_may_be_gone = sender.send(*count);
             }

@@ -1,7 +1,7 @@
 //! The state of this node's Redis clients that the applier and other nodes act on.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -53,6 +53,8 @@ pub(crate) struct Registry {
     pub(super) samples: Samples,
     pub(super) topology: Topology,
     pub(super) sentinel: Sentinel,
+    /// Set when the port opens.
+    pub(super) port: OnceLock<Weak<RedisContext>>,
     /// Until when reads and writes are paused.
     pause: watch::Sender<[Monotonic; 2]>,
     may_be_paused: AtomicBool,
@@ -75,6 +77,7 @@ impl Registry {
             samples: Samples::default(),
             topology: Topology::default(),
             sentinel: Sentinel::new(node),
+            port: OnceLock::new(),
             pause: watch::Sender::new([Monotonic::from_nanos(0); 2]),
             may_be_paused: AtomicBool::new(false),
         }
@@ -207,6 +210,12 @@ impl ChangeListener for Registry {
         lock(&self.watches).changed(changes);
         lock(&self.tracking).changed(changes);
         self.waiting.changed(changes);
+    }
+
+    fn proposed(&self, events: &[Event]) {
+        if let Some(port) = self.port.get().and_then(Weak::upgrade) {
+            port.publish_to_other_shards(events);
+        }
     }
 
     fn skipped(&self) {

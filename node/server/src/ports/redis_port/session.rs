@@ -37,6 +37,7 @@ mod rights;
 mod scan;
 mod scripts;
 mod server;
+mod shard;
 mod sizes;
 mod state_memory;
 mod stores;

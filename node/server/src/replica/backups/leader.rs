@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use kelp_backup::{Generation, GenerationName, History, Repository, RepositoryError};
-use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, Raft, Revision};
+use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, PinError, Raft, Revision};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -106,6 +106,9 @@ impl<'a> Leader<'a> {
         let found = found.await?;
         // After the listing, so that the state has all that an earlier leader has archived.
         self.wait_until_current().await?;
+        if !self.task.replica.shards.state().is_whole() {
+            return Err(PinError::Sharded.to_string());
+        }
         let (cluster, name) = (self.task.cluster, found.as_ref().map(|(own, _)| own.name()));
         let end = self.blocking(move |_, raft| {
             let checked = found.map(|(newest, end)| own_end(raft, cluster, &newest, end));

@@ -32,6 +32,7 @@ impl Certificates {
 
     pub(super) async fn follow_decisions(&self) {
         let (mut table, mut status) = (self.raft.access(), self.raft.status_watch());
+        let mut shards = self.raft.shard_watch();
         let (mut waiting, mut waiting_until) = (BTreeSet::new(), Instant::now());
         loop {
             let is_settled = self.apply_decisions();
@@ -43,6 +44,7 @@ impl Certificates {
                 biased;
                 changed = table.changed() => changed,
                 changed = status.changed() => changed,
+                changed = shards.changed() => changed,
                 () = sleep(APPLIED_POLL), if !is_settled => Ok(()),
                 () = sleep_until(waiting_until), if !waiting.is_empty() => {
                     self.material.decide(|before| Decisions {
@@ -81,7 +83,8 @@ impl Certificates {
         is_settled
     }
 
-    /// The node ids that were given out; `None` if the list of members is not the applied one.
+    /// The node ids that were given out, without those that the map has in other shards or as
+    /// admitted. `None` if the list of members is not the applied one.
     fn given_ids(&self, status: &RaftStatus) -> Result<Option<BTreeSet<NodeId>>, StateError> {
         if status.members.is_empty() {
             return Ok(Some(BTreeSet::new()));
@@ -90,7 +93,16 @@ impl Certificates {
         if view.membership()?.map(|record| record.position.index) != status.members_since {
             return Ok(None);
         }
-        let given = (1..=view.newest_node()?.get()).map(NodeId::new);
-        Ok(Some(given.collect()))
+        let (newest, state) = (view.newest_node()?, self.raft.shard_state());
+        let last = state
+            .as_ref()
+            .map_or(newest, |state| state.map.newest_node.max(newest));
+        let mut given: BTreeSet<_> = (1..=last.get()).map(NodeId::new).collect();
+        for (shard, node, _) in state.iter().flat_map(|state| state.map.nodes()) {
+            if shard != self.raft.group() || node > newest {
+                given.remove(&node);
+            }
+        }
+        Ok(Some(given))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{ClusterId, NodeId, PeerBus, PeerClass};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -67,7 +68,7 @@ pub(crate) async fn search(parts: SearchParts) {
             Some(Route::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
             route => route.is_some(),
         };
-        if reaches_leader {
+        if reaches_leader && parts.deciding_nodes().is_empty() {
             continue;
         }
         let has_log = parts.replica.raft.status().last_log.is_some();
@@ -117,6 +118,7 @@ impl SearchParts {
                 }
             }
         }
+        peers.extend(self.deciding_nodes());
         peers.remove(&own);
         let answers = task::join_few(peers.into_iter().map(|peer| self.query_peer(peer))).await;
         let answers: Vec<DiscoveryReply> = answers.into_iter().flatten().collect();
@@ -135,6 +137,24 @@ impl SearchParts {
             self.links.suggest_address(*node, address);
         }
         Ok(answers)
+    }
+
+    /// The nodes from which an undecided child learns that it was aborted.
+    fn deciding_nodes(&self) -> Vec<NodeId> {
+        let Some(state) = self
+            .replica
+            .raft
+            .shard_state()
+            .filter(|state| state.is_undecided())
+        else {
+            return Vec::new();
+        };
+        let shards = [Some(FIRST_SHARD), state.map.parent_of(state.own)];
+        let nodes = state
+            .map
+            .nodes()
+            .filter(|(shard, ..)| shards.contains(&Some(*shard)));
+        nodes.map(|(_, node, _)| node).collect()
     }
 
     async fn query_peer(&self, peer: NodeId) -> Option<DiscoveryReply> {

@@ -74,7 +74,7 @@ async fn common_version(replica: &Replica, bus: &dyn PeerBus) -> Option<u32> {
             None => return None,
         }
     }
-    Some(newest)
+    Some(newest.min(replica.shards.features_max().await?))
 }
 
 /// Describes each member that keeps the cluster below `version`.

@@ -11,6 +11,7 @@ use crate::access::{
 };
 use crate::features::{ACCESS_FEATURES, OPERATION_FEATURES};
 use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus, Revision};
+use crate::shard::{SharedTable, Target, moved};
 use crate::state::StateError;
 
 /// A flush finds its record among so many of the newest deletions, and of at most this age. An older
@@ -33,6 +34,10 @@ impl AccessExecution {
             audit,
             caller: None,
         }
+    }
+
+    pub(super) fn replace_table(&mut self, table: AccessTable) {
+        (self.table, self.caller) = (Arc::new(table), None);
     }
 
     /// The user of the current command; `None` for the cluster's own commands in a closed cluster.
@@ -78,6 +83,14 @@ impl Execution<'_> {
         else {
             return CommandReply::of(ReplyStatus::Malformed);
         };
+        if !command.change.is_audit_only()
+            && self
+                .slots
+                .served
+                .is_some_and(|served| !served.has_databases)
+        {
+            return moved(Target::FirstShard);
+        }
         let (table, now) = (&self.access.table, self.now().unix_millis());
         if command
             .expected
@@ -95,6 +108,7 @@ impl Execution<'_> {
         self.audit(kind, node, command.source, command.description);
         if !command.change.is_audit_only() {
             self.access.caller = None;
+            self.note_shared_change(SharedTable::Access);
             for (key, value) in Arc::make_mut(&mut self.access.table).change(command.change, now) {
                 match value {
                     Some(value) => self.batch.put(key, value),
@@ -169,5 +183,7 @@ pub(in crate::apply) fn needs_user(opcode: CommandOpcode) -> bool {
             | CommandOpcode::ANNOUNCE
             | CommandOpcode::SET_UNIX_OFFSET
             | CommandOpcode::NOTE_MACHINE
+            | CommandOpcode::SLOT_RULE
+            | CommandOpcode::SHARD
     )
 }

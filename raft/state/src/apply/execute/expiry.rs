@@ -24,6 +24,9 @@ use crate::state::{
     EntryStore, Form, MetaKey, StateError, StateKey, expiry_start, put_expiry_key, put_record_head,
 };
 
+/// The sweep returns to a key of a suspended slot after this time, about the length of a suspension.
+const PAUSED_MILLIS: u64 = 500;
+
 impl Execution<'_> {
     /// The new deadline of a key whose current deadline is `kept`.
     pub(super) fn deadline(&self, expiry: Expiry, kept: Option<Deadline>) -> Option<Deadline> {
@@ -154,7 +157,16 @@ impl Execution<'_> {
             seen += 1;
             bytes += entry.len();
             let named = value.first_chunk().copied().map(u64::from_be_bytes);
-            if let Some(deadline) = named.filter(|deadline| *deadline > now) {
+            if let Some(served) = self.slots.served
+                && let Err(target) = served.check_key(database, &key)
+            {
+                // The key expires in the shard that gets it.
+                if served.is_paused(target) {
+                    let key = self.record_key(database, &key);
+                    let later = named.unwrap_or(now).max(now.saturating_add(PAUSED_MILLIS));
+                    self.put_index_entry(at.with_millis(later), &key, Bytes::new());
+                }
+            } else if let Some(deadline) = named.filter(|deadline| *deadline > now) {
                 let key = self.record_key(database, &key);
                 self.put_index_entry(at.with_millis(deadline), &key, Bytes::new());
             } else {

@@ -60,8 +60,8 @@ impl Execution<'_> {
             return Ok(reply);
         }
         let reply = self.run_command(node, command)?;
-        // `TryAgain` is not stored: the client retries the command.
-        if reply.status != ReplyStatus::TryAgain {
+        // These are not stored: the client retries the command.
+        if !matches!(reply.status, ReplyStatus::TryAgain | ReplyStatus::Moved) {
             record.highest = record.highest.max(sequence);
             self.keep_reply(session, &mut record, sequence, &reply);
             self.sessions.put(session, record);
@@ -77,11 +77,12 @@ impl Execution<'_> {
         while let Some(evicted) = self.sessions.next_eviction() {
             self.close_session(evicted);
         }
-        let session = SessionId::new(self.revision.get());
+        let revision = self.session_revision();
+        let session = SessionId::new(revision.get());
         self.sessions
             .put(session, SessionRecord::new(self.applied.position.index));
         self.sessions.set_owner(session, self.user_id());
-        CommandReply::done(self.revision)
+        CommandReply::done(revision)
     }
 
     /// Whether the session is of the current user. Any other could read its kept replies.

@@ -9,6 +9,7 @@ use std::cell::OnceCell;
 
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
+use kelp_redis::shard::{SharedTable, SlotCheck, Violation};
 use kelp_redis::{
     Class, Context, Environment, Event, HELD_BYTES_MAX, Kind, Outcome, Overlay, Reply, Request,
     Settings, Value, WORK_MAX, Write,
@@ -22,6 +23,7 @@ use crate::access::AuditKind;
 use crate::changes::{Change, TypedChange, in_segments};
 use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
+use crate::shard::moved;
 use crate::state::{EntryStore, Form, RECORD_HEAD_BYTES, Record, StateError, run_or_roll_back};
 use buffers::Buffers;
 
@@ -66,6 +68,8 @@ pub struct RedisEffects {
     string_lengths: Vec<(usize, usize)>,
     /// The replies whose outcome has only a digest, with the node that sent the request.
     pub large_replies: Vec<(NodeId, Revision, Bytes)>,
+    /// The scripts that broke the slot rule during a check, with the node that sent each.
+    pub violations: Vec<(NodeId, Violation)>,
     /// The work that the requests were charged.
     pub work: u64,
 }
@@ -137,9 +141,38 @@ impl Execution<'_> {
         let Some(request) = self.redis.buffers.decode(request) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
-        let reply = self.run_request(node, database, &request);
+        let reply = match self.slots.rule.check_at(self.now().clock) {
+            None => self.run_request(node, database, &request, None),
+            Some(slots) => self.run_within_slots(node, database, &request, slots),
+        };
         self.redis.buffers.recycle(request);
         reply
+    }
+
+    /// Runs a request while the slot rule is enabled or is being checked.
+    fn run_within_slots(
+        &mut self,
+        node: NodeId,
+        database: u8,
+        request: &Request,
+        slots: SlotCheck,
+    ) -> Result<CommandReply, StateError> {
+        let slots = slots.in_shard(self.slots.served);
+        let reply = self.run_request(node, database, request, Some(&slots))?;
+        if let Some(target) = slots.unserved() {
+            return Ok(moved(target));
+        }
+        if self.slots.served.is_some_and(|served| served.has_databases)
+            && let Some(table) = SharedTable::changed_in(request)
+        {
+            self.note_shared_change(table);
+        }
+        if let Some(violation) = slots.into_violation_of_script()
+            && self.slots.rule.is_checked_at(self.now().clock)
+        {
+            self.redis.effects.violations.push((node, violation));
+        }
+        Ok(reply)
     }
 
     fn run_request(
@@ -147,6 +180,7 @@ impl Execution<'_> {
         node: NodeId,
         database: u8,
         request: &Request,
+        slots: Option<&SlotCheck>,
     ) -> Result<CommandReply, StateError> {
         let limits_bytes = self.features >= HELD_BYTES_FEATURES;
         if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX
@@ -173,7 +207,8 @@ impl Execution<'_> {
             if limits_bytes {
                 context = context.with_held_bytes_max(HELD_BYTES_MAX);
             }
-            context.of_user(user_id).execute_as(request, rights)
+            let context = context.of_user(user_id).with_slot_check(slots);
+            context.execute_as(request, rights)
         })?;
         let mut value = self.redis.buffers.encode(&outcome.reply, request.version);
         if limits_bytes {

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::reference::ReferenceModel;
+use crate::shard::RuleChange;
 use crate::state::{Record, ScanRange, StateView};
 
 /// A command over few keys, so that commands collide.
@@ -32,6 +33,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             sweep(if of_dates { Deadline::Date(from) } else { clock(from) }, count_max)
         }),
         1 => (-9..9_i64).prop_map(|millis| Operation::SetUnixOffset { millis }),
+        1 => prop_oneof![Just(RuleChange::Enable), Just(RuleChange::Disable)]
+            .prop_map(|change| Operation::SlotRule { change }),
         2 => key.clone().prop_map(remove),
         1 => (0..2_u8).prop_map(announce),
         2 => (key.clone(), condition.clone(), prop::option::of(value.clone()), expiries()).prop_map(
@@ -154,7 +157,7 @@ proptest! {
 
     #[test]
     fn outcomes_and_states_equal_the_model_after_each_sub_batch(
-        version in prop_oneof![Just(1_u32), Just(5), Just(PAGES_FEATURES), Just(crate::OWN_COMMANDS_FEATURES)],
+        version in prop_oneof![Just(1_u32), Just(5), Just(PAGES_FEATURES), Just(crate::OWN_COMMANDS_FEATURES), Just(crate::SLOT_RULE_FEATURES)],
         entries in entries(),
     ) {
         let mut replica = Replica::new();

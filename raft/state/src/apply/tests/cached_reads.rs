@@ -10,12 +10,13 @@ use crate::state::{CachedRequest, NotCached, StateView};
 use crate::testing::redis::{EXAMPLES, FlushedState};
 
 fn cached_as(view: &StateView, line: &str, trial: Option<Settings>) -> Result<Outcome, NotCached> {
+    let guard = crate::shard::SlotGuard::default();
     let call = CachedRequest {
         database: 0,
         request: &request(line),
         seed: 1,
         rights: None,
-        trial,
+        trial: trial.zip(Some(&guard)),
     };
     let mut overlay = Overlay::default();
     let outcome = view.execute_cached(call, &mut overlay);

@@ -15,6 +15,7 @@ use crate::model::ids::{SessionId, StampMillis};
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::machine_clock::MachineClock;
 use crate::model::transaction::TransactionRef;
+use crate::shard::RuleChange;
 
 const ACTION_PUT: u8 = 1;
 const ACTION_DELETE: u8 = 2;
@@ -46,6 +47,8 @@ impl<'a> OperationRef<'a> {
             Self::Announce { .. } => CommandOpcode::ANNOUNCE,
             Self::SetUnixOffset { .. } => CommandOpcode::SET_UNIX_OFFSET,
             Self::NoteMachine { .. } => CommandOpcode::NOTE_MACHINE,
+            Self::SlotRule { .. } => CommandOpcode::SLOT_RULE,
+            Self::Shard { .. } => CommandOpcode::SHARD,
         }
     }
 
@@ -92,11 +95,14 @@ impl<'a> OperationRef<'a> {
             Self::Sweep { .. } => size_of::<u64>() + size_of::<u32>(),
             Self::HashAt { from, .. } => size_of::<u32>() + from.len(),
             Self::RaiseFeatures { .. } => size_of::<u32>(),
-            Self::Redis { request: body } | Self::Access { command: body } => body.len(),
+            Self::Redis { request: body }
+            | Self::Access { command: body }
+            | Self::Shard { command: body } => body.len(),
             Self::OpenSession => 0,
             Self::CloseSession { .. } | Self::SetUnixOffset { .. } => size_of::<u64>(),
             Self::Announce { directory } => directory.as_bytes().len(),
             Self::NoteMachine { .. } => MachineClock::BYTES,
+            Self::SlotRule { .. } => RuleChange::BYTES,
         };
         self.expiry().encoded_bytes() + body_bytes
     }
@@ -155,12 +161,15 @@ impl<'a> OperationRef<'a> {
                 out.put_slice(from);
             }
             Self::RaiseFeatures { version } => out.put_u32(*version),
-            Self::Redis { request: body } | Self::Access { command: body } => out.put_slice(body),
+            Self::Redis { request: body }
+            | Self::Access { command: body }
+            | Self::Shard { command: body } => out.put_slice(body),
             Self::OpenSession => {}
             Self::CloseSession { session } => out.put_u64(session.get()),
             Self::Announce { directory } => out.put_slice(directory.as_bytes()),
             Self::SetUnixOffset { millis } => out.put_i64(*millis),
             Self::NoteMachine { clock } => clock.encode_into(out),
+            Self::SlotRule { change } => change.encode_into(out),
         }
     }
 
@@ -223,6 +232,10 @@ impl<'a> OperationRef<'a> {
                 millis: i64::from_be_bytes(exactly(body)?),
             },
             CommandOpcode::NOTE_MACHINE => read_machine(body)?,
+            CommandOpcode::SHARD => Self::Shard { command: body },
+            CommandOpcode::SLOT_RULE => Self::SlotRule {
+                change: RuleChange::decode(body)?,
+            },
             _ => return Err(OperationError::Opcode(opcode)),
         })
     }

@@ -75,6 +75,7 @@ fn mark() -> RequestMark {
         is_major: false,
         waits: false,
         is_redis: false,
+        shard: crate::node::GROUP,
         takes_large: false,
         kind: crate::observe::RequestKind::Read,
     }

@@ -39,8 +39,7 @@ impl Session {
         let (port, actor) = (Arc::clone(&self.port), self.gate.actor());
         match AccessRequest::decode(json) {
             Some(Ok(request)) => {
-                let access = Arc::clone(&port.access);
-                let work = async move { administration::serve(&access, actor, request).await };
+                let work = async move { administration::serve(&port, actor, request).await };
                 return self.spawn(mark, async move { served(work.await) });
             }
             Some(Err(text)) => return self.refuse(mark, Status::BadRequest, text),

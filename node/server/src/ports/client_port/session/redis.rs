@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::shard::{Coverage, SharedTable, Target};
 use kelp_raft::{
     CommandReply, LogIndex, OperationRef, REDIS_FEATURES, RELEASE_0_3_FEATURES, is_digest,
 };
@@ -18,6 +19,7 @@ use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
 use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::shard::SHARED_ALONE;
 
 impl Session {
     pub(super) fn redis(
@@ -44,6 +46,16 @@ impl Session {
             absent_through: 0,
             commands,
         };
+        if let Some(served) = self.port.replica.raft.slot_guard().served() {
+            if SharedTable::changed_in(&request).is_some() {
+                return self.refuse(mark, Status::Refused, SHARED_ALONE);
+            }
+            // Apply decides on keys, because a repeated write gets its kept reply there.
+            if served.check_request(database, &request, Coverage::Cluster) == Err(Target::AllSlots)
+            {
+                return self.refuse_unserved(mark, Target::AllSlots);
+            }
+        }
         if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) {
             let options = ReadOptions {
                 deadline: options.deadline,
@@ -58,6 +70,7 @@ impl Session {
                     database,
                     request,
                     rights,
+                    slot_guard: Arc::clone(self.port.replica.raft.slot_guard()),
                 },
                 options,
             );

@@ -22,11 +22,11 @@ use crate::observe::reports::ReportKind;
 use crate::ports::client_port::needs;
 use crate::ports::client_port::read::Read;
 use crate::ports::client_port::watching::WatchJob;
-use crate::ports::connections::EPOCH;
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::scan::{ScanFault, ScanJob};
+use crate::ports::shard;
 
 /// Deadline of a request that names none.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
@@ -70,6 +70,7 @@ impl Session {
             started,
             bytes,
             token: None,
+            shard: self.port.replica.group,
             key: KeyStart::of(plain.as_ref().map_or(&[], Request::key)),
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
@@ -87,6 +88,12 @@ impl Session {
         self.memory_use.in_flight_bytes += bytes;
         if let Verdict::Refused(refusal) = verdict {
             self.deny(mark, &refusal);
+            return Some(Flow::Continue);
+        }
+        if let Some(text) =
+            shard::refusal(&self.port, &self.caller, || shard::check_binary(&request))
+        {
+            self.refuse(mark, Status::BadRequest, &text);
             return Some(Flow::Continue);
         }
         match (plain, request) {
@@ -373,14 +380,22 @@ impl Session {
         (bytes > bytes_max).then_some((Status::TooLarge, text))
     }
 
-    pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, options: ReadOptions) {
+    pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, mut options: ReadOptions) {
         mark.kind = RequestKind::Read;
         if !self.admits(mark) {
             return;
         }
-        if options.token.is_some_and(|token| token.epoch != EPOCH) {
-            let text = "the token is of another history of this cluster; read again without it";
-            return self.refuse(mark, Status::RevisionGone, text);
+        if let Some(token) = options
+            .token
+            .take_if(|token| token.epoch != u64::from(mark.shard.get()))
+        {
+            let state = self.port.replica.raft.shard_state();
+            if state.is_none_or(|state| token.epoch > u64::from(state.map.newest_shard.get())) {
+                let text = "the token is of another history of this cluster; read again without it";
+                return self.refuse(mark, Status::RevisionGone, text);
+            }
+            // The index is of another shard's log.
+            options.consistency = Consistency::Linearizable;
         }
         mark.token = options.token.map(|token| LogIndex::new(token.index));
         let deadline = mark.started + deadline_of(options.deadline);

@@ -82,6 +82,20 @@ pub(crate) fn check_range(
     start: &Bound<Bytes>,
     end: &Bound<Bytes>,
 ) -> Result<(), Denial> {
+    let (start, end) = half_open(start, end);
+    rights.check_range(Action::Scan, (&start, end.as_deref()), KeyAccess::Read)
+}
+
+/// The range of a valid scan that begins a snapshot.
+pub(crate) fn snapshot_range(scan: &Scan<'_>) -> Option<(Vec<u8>, Option<Vec<u8>>)> {
+    let bounds = scan.snapshot.then(|| Bounds::of(scan))?.ok()?;
+    bounds
+        .snapshot_id
+        .is_none()
+        .then(|| half_open(&bounds.start, &bounds.end))
+}
+
+pub(crate) fn half_open(start: &Bound<Bytes>, end: &Bound<Bytes>) -> (Vec<u8>, Option<Vec<u8>>) {
     let after = |key: &Bytes| [&key[..], &[0]].concat();
     let start = match start {
         Bound::Included(key) => key.to_vec(),
@@ -93,5 +107,5 @@ pub(crate) fn check_range(
         Bound::Excluded(key) => Some(key.to_vec()),
         Bound::Unbounded => None,
     };
-    rights.check_range(Action::Scan, (&start, end.as_deref()), KeyAccess::Read)
+    (start, end)
 }

@@ -6,6 +6,7 @@ use kelp_redis::{Error, Reply, Result};
 use sha2::{Digest, Sha256};
 
 use crate::ports::redis_port::{Endpoint, RedisContext};
+use crate::replica::shard::all_nodes;
 
 /// A node as cluster clients see it.
 struct Shard {
@@ -49,8 +50,19 @@ impl RedisContext {
         Ok(Reply::text(lines.collect::<String>()))
     }
 
+    /// The node that clients are sent to for a slot, as in MOVED.
+    pub(in crate::ports::redis_port) async fn address_of(&self, slot: usize) -> Option<String> {
+        self.ask_unknown_shards().await;
+        let (node, endpoint, _) = self
+            .slot_owners()
+            .find(|(.., slots)| slots.contains(&slot))?;
+        let Endpoint { host, port } = endpoint.reaching(all_nodes(&self.replica().raft).get(&node));
+        Some(format!("{host}:{port}"))
+    }
+
     async fn live_shards(&self) -> Result<Vec<Shard>> {
         self.ask_new_members().await;
+        self.ask_unknown_shards().await;
         let shards = self.shards();
         if self.replica().leadership.is_lost() {
             // An isolated node would claim all slots, and clients would forget the other nodes.
@@ -86,7 +98,7 @@ impl RedisContext {
     }
 
     fn shards(&self) -> Vec<Shard> {
-        let members = self.replica().raft.status().members;
+        let members = all_nodes(&self.replica().raft);
         let shards = self.slot_owners().map(|(node, endpoint, slots)| {
             let Endpoint { host, port } = endpoint.reaching(members.get(&node));
             Shard {

@@ -12,6 +12,8 @@ use std::time::Duration;
 use kelp_raft::{BusError, NodeId, OPERATION_FEATURES};
 use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
+use kelp_redis::shard::Served;
+use kelp_seams::mutant;
 
 use crate::base::lock::lock;
 use crate::base::task;
@@ -21,6 +23,12 @@ use crate::ports::redis_port::{Endpoint, RedisContext};
 const PERIOD: Duration = Duration::from_millis(250);
 /// A node keeps its slots after one failed call, which a reconnection can cause.
 const FAILURES_MAX: u8 = 1;
+/// The nodes of other shards are asked in turn, so many in each period. With 100 nodes, the slots of
+/// one that is down then move after a few seconds.
+const FOREIGN_COUNT_MAX: usize = 12;
+
+/// A node, its port and its slots.
+type Owner = (NodeId, Endpoint, Range<usize>);
 
 #[derive(Default)]
 pub(crate) struct Topology {
@@ -54,41 +62,64 @@ impl Topology {
 
 impl RedisContext {
     pub(crate) fn own_slots(&self) -> Range<usize> {
+        if mutant!("list_foreign_keys") {
+            return 0..SLOT_COUNT;
+        }
         let own = self.slot_owners().find(|(node, ..)| *node == self.node());
         own.map_or(0..0, |(.., slots)| slots)
     }
 
-    /// Equal ranges in the order of node ids.
-    pub(super) fn slot_owners(&self) -> impl Iterator<Item = (NodeId, Endpoint, Range<usize>)> {
+    /// Those of this node's shard.
+    pub(crate) fn served_slots(&self) -> Range<usize> {
+        let served = self.replica().raft.slot_guard().served();
+        served.map_or(0..SLOT_COUNT, Served::slots)
+    }
+
+    /// The slots of each shard, divided among its nodes.
+    pub(super) fn slot_owners(&self) -> impl Iterator<Item = Owner> + use<> {
         let topology = &self.registry().topology;
-        let live: BTreeMap<_, _> = lock(&topology.peers)
-            .iter()
-            .filter(|(_, (_, failures))| *failures <= FAILURES_MAX)
-            .filter_map(|(node, (address, _))| Some((*node, address.clone()?)))
-            .chain(
-                topology
-                    .own
-                    .get()
-                    .map(|(_, own)| (self.node(), own.clone())),
-            )
-            .collect();
-        let count = live.len();
-        live.into_iter()
-            .enumerate()
-            .map(move |(at, (node, address))| {
-                (
-                    node,
-                    address,
-                    at * SLOT_COUNT / count..(at + 1) * SLOT_COUNT / count,
-                )
-            })
+        let mut ports = lock(&topology.peers).clone();
+        ports.insert(
+            self.node(),
+            (topology.own.get().map(|(_, own)| own.clone()), 0),
+        );
+        let Some(state) = self.replica().raft.shard_state() else {
+            return divide(0..SLOT_COUNT, ports.into_iter()).into_iter();
+        };
+        let mut owners = Vec::new();
+        for shard in state.map.shards.values() {
+            let own = shard
+                .members
+                .keys()
+                .filter_map(|node| ports.remove_entry(node));
+            owners.extend(divide(
+                shard.slots.start.into()..shard.slots.end.into(),
+                own,
+            ));
+        }
+        owners.into_iter()
     }
 
     /// Asks the members that were never asked, so that the first client sees all of them.
     pub(super) async fn ask_new_members(&self) {
-        let mut members = self.other_members();
+        let mut members = self.other_nodes();
         members.retain(|node| !lock(&self.registry().topology.peers).contains_key(node));
         task::join_few(members.into_iter().map(|node| self.ask_for_port(node))).await;
+    }
+
+    /// Asks the nodes of each shard that has no known port, as right after a quick split.
+    pub(super) async fn ask_unknown_shards(&self) {
+        let Some(state) = self.replica().raft.shard_state() else {
+            return;
+        };
+        let starts: Vec<_> = self.slot_owners().map(|(.., slots)| slots.start).collect();
+        let mut nodes = Vec::new();
+        for shard in state.map.shards.values() {
+            if !starts.contains(&shard.slots.start.into()) {
+                nodes.extend(shard.members.keys().copied());
+            }
+        }
+        task::join_few(nodes.into_iter().map(|node| self.ask_for_port(node))).await;
     }
 
     async fn ask_for_port(&self, node: NodeId) {
@@ -112,12 +143,35 @@ impl RedisContext {
     }
 }
 
+/// Equal ranges in the order of node ids. If no node answers, the last known ones keep the slots:
+/// clients refuse a cluster in which a slot has no node.
+fn divide(
+    slots: Range<usize>,
+    ports: impl Iterator<Item = (NodeId, (Option<Endpoint>, u8))>,
+) -> Vec<Owner> {
+    let known = ports.filter_map(|(node, (endpoint, failures))| Some((node, endpoint?, failures)));
+    let (live, down): (Vec<_>, _) = known.partition(|(.., failures)| *failures <= FAILURES_MAX);
+    let nodes = if live.is_empty() { down } else { live };
+    let count = nodes.len().min(slots.len());
+    let start = |at: usize| slots.start + at * slots.len() / count;
+    let ranges = (0..count).map(|at| start(at)..start(at + 1));
+    let owners = nodes.into_iter().zip(ranges);
+    owners
+        .map(|((node, endpoint, _), slots)| (node, endpoint, slots))
+        .collect()
+}
+
 /// Runs until the cluster-mode port closes.
 pub(crate) async fn follow_peers(context: Arc<RedisContext>) {
+    let mut turn = 0;
     loop {
-        let members = context.other_members();
-        lock(&context.registry().topology.peers).retain(|node, _| members.contains(node));
-        task::join_few(members.into_iter().map(|node| context.ask_for_port(node))).await;
+        let (mut asked, mut foreign) = (context.other_members(), context.other_nodes());
+        lock(&context.registry().topology.peers).retain(|node, _| foreign.contains(node));
+        foreign.retain(|node| !asked.contains(node));
+        turn = (turn + FOREIGN_COUNT_MAX) % foreign.len().max(1);
+        foreign.rotate_left(turn);
+        asked.extend(foreign.into_iter().take(FOREIGN_COUNT_MAX));
+        task::join_few(asked.into_iter().map(|node| context.ask_for_port(node))).await;
         tokio::time::sleep(PERIOD).await;
     }
 }

@@ -162,7 +162,7 @@ async fn push_chunk(context: &RedisContext, call: &Call) -> kelp_redis::Result<(
     let clock = &context.port.clock;
     let end = clock.monotonic() + RETRY_TIME_MAX;
     loop {
-        let outcome = context.outcome_of(call, Purpose::Detached).await?;
+        let outcome = context.outcome_at_owner(call, Purpose::Detached).await?;
         if !was_not_executed(&outcome) || clock.monotonic() >= end {
             let executed = context.executed(outcome, Purpose::Detached).await;
             return executed?.into_result();

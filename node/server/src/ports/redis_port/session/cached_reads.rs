@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::shard::SlotGuard;
 use kelp_raft::{CachedRequest, NotCached, StateView};
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
@@ -61,7 +62,7 @@ pub(super) struct Place<'a> {
     /// The reply slot of its command.
     pub(super) slot: u64,
     pub(super) database: u8,
-    pub(super) trial: Option<Settings>,
+    pub(super) trial: Option<(Settings, &'a SlotGuard)>,
 }
 
 impl CachedReads {

@@ -1,7 +1,8 @@
 //! Takes each command from the parser to the place where it runs, by its row in the table.
 //!
 //! ```text
-//! command    finds the row and checks the rights
+//! command    finds the row, and checks the rights and the slot rule
+//!   |-> it is for another shard, or waits for a split (shard)
 //!   |-> on a plain connection, a read from memory may be answered here (cached_reads)
 //!   |-> on a plain connection, `Route::Opcode` starts here without a copy of its arguments (keys)
 //!   |-> so does a small write with `Route::Log` (requests)
@@ -37,6 +38,7 @@ use crate::ports::connections::connection::Flow;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::node_call::encoded;
 use crate::ports::redis_port::read::Read;
+use crate::ports::shard;
 
 impl Session {
     /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
@@ -77,14 +79,20 @@ impl Session {
                 Err(error) => Err(error),
             };
             if let Err(error) = allowed {
-                let mut mark = self.open(found, arguments, bytes);
-                mark.is_major = false;
-                self.reject(mark, error);
-                return Some(Flow::Continue);
+                return Some(self.reject_unopened(found, arguments, bytes, error));
             }
             checked = Some(copy);
         }
         let command = found.expect("an unknown command is refused");
+        if let Some(text) = self.slot_refusal(command, arguments) {
+            return Some(self.reject_unopened(found, arguments, bytes, Error::new(text)));
+        }
+        self.pass.served = self.context.replica().raft.slot_guard().served();
+        if let Some(served) = self.pass.served
+            && self.divert(served, command, arguments, bytes).is_some()
+        {
+            return Some(Flow::Continue);
+        }
         // A read that is answered here needs no slot, so this precedes `open`.
         if plain.is_some() && command.is_get() {
             if touches(command, self.settings(), &self.client) {
@@ -110,6 +118,33 @@ impl Session {
             self.admit(mark, command, checked.unwrap_or_else(|| copied(arguments)));
         }
         Some(Flow::Continue)
+    }
+
+    /// Refuses a command that has no reply slot yet.
+    fn reject_unopened(
+        &mut self,
+        command: Option<&'static Command>,
+        arguments: RespArguments<'_>,
+        bytes: usize,
+        error: Error,
+    ) -> Flow {
+        let mut mark = self.open(command, arguments, bytes);
+        mark.is_major = false;
+        self.reject(mark, error);
+        Flow::Continue
+    }
+
+    /// EXEC checks the data commands of a transaction together.
+    #[inline]
+    fn slot_refusal(&self, command: &Command, arguments: RespArguments<'_>) -> Option<String> {
+        if self.transaction.is_open() && !matches!(command.route, Route::Node(_)) {
+            return None;
+        }
+        shard::refusal(&self.context.port, &self.login.caller, || {
+            shard::check_redis(self.database, command, self.is_cluster, || {
+                copied(arguments)
+            })
+        })
     }
 
     pub(super) fn call_of(&self, mut request: Request) -> Arc<Call> {
@@ -180,7 +215,7 @@ impl Session {
     }
 
     /// Refuses, delays, queues or runs a command that has passed the check of rights.
-    fn admit(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
+    pub(super) fn admit(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
         let name = command.name;
         self.pass.last_command = Some(command);
         // Refusals precede the queue, so that they fail an open transaction.
@@ -245,7 +280,9 @@ impl Session {
         }
         // Keys are registered before they are read, or a write in between would not invalidate them.
         self.recipient.track(command, &arguments);
-        self.run(mark, command, arguments);
+        if let Some(arguments) = self.run_among_shards(mark, command, arguments) {
+            self.run(mark, command, arguments);
+        }
         // Only now: EXEC registers the keys of its commands while it runs.
         self.forget_caching(command);
     }
@@ -378,7 +415,7 @@ impl Session {
         }
     }
 
-    fn single_call(&self, arguments: Vec<Bytes>) -> Arc<Call> {
+    pub(super) fn single_call(&self, arguments: Vec<Bytes>) -> Arc<Call> {
         self.call_of(Request::command(arguments, self.version))
     }
 
@@ -451,7 +488,7 @@ fn has_block_option(arguments: &[Bytes]) -> bool {
 }
 
 /// All arguments in one allocation: there may be a million.
-fn copied(arguments: RespArguments<'_>) -> Vec<Bytes> {
+pub(super) fn copied(arguments: RespArguments<'_>) -> Vec<Bytes> {
     let mut bytes = BytesMut::with_capacity(arguments.from(0).map(<[u8]>::len).sum());
     arguments
         .from(0)

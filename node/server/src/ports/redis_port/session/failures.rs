@@ -3,6 +3,7 @@
 //! "Not executed" becomes `LOADING`, and "unknown" closes the connection after the earlier replies.
 //! The commands behind the failed one are refused.
 
+use kelp_raft::shard::Target;
 use kelp_redis::Error;
 use kelp_wire::Status;
 
@@ -18,6 +19,10 @@ impl Session {
     pub(super) fn replaces_error(&mut self, mark: Mark, text: &[u8]) -> bool {
         if let Some(popped) = self.replies.undelivered_mut().remove(mark.slot) {
             popped.put_back(&self.context);
+        }
+        if let Some(target) = Target::of_error(text) {
+            self.redirect(mark, target);
+            return true;
         }
         if !self.context.outage.reconnects() {
             return false;

@@ -5,6 +5,7 @@
 //! again. The view that a script has waited for serves the input that had arrived with the script.
 
 use kelp_raft::StateView;
+use kelp_raft::shard::Served;
 use kelp_redis::command::Command;
 use kelp_redis::prefetch::COMMAND_COUNT_MIN;
 use kelp_redis::{Lookups, Reply, Settings};
@@ -36,6 +37,8 @@ pub(super) struct Pass {
     /// Whether that command was answered directly.
     has_answered: bool,
     settings: Option<Settings>,
+    /// What the shard served when the last command was parsed; `None` if there is no other.
+    pub(super) served: Option<Served>,
     pub(super) last_command: Option<&'static Command>,
 }
 
@@ -141,7 +144,7 @@ impl Session {
     }
 
     /// Gives the pass a view, if it needs no round for that. Returns whether the pass has one, on
-    /// which the rights that were checked still hold.
+    /// which the rights and slots that were checked still hold.
     pub(super) fn take_view(&mut self) -> bool {
         if self.pass.view.is_some() {
             return true;
@@ -150,7 +153,9 @@ impl Session {
         self.now();
         self.pass.view = self.lane.replica().raft.view_alone();
         self.pass.served_bytes = usize::MAX;
-        self.pass.view.is_some() && !self.follow_table()
+        self.pass.view.is_some()
+            && !self.follow_table()
+            && self.pass.served == self.context.replica().raft.slot_guard().served()
     }
 
     /// Appends the reply to a read that has no slot. Without memory for it, it does nothing and

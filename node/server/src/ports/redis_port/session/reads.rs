@@ -80,7 +80,7 @@ impl Session {
         bytes <= SMALL_REPLY_BYTES || bytes <= self.memory_use.reply_bytes_free()
     }
 
-    fn serve(&mut self, mark: Mark, read: Read, view: Arc<StateView>) {
+    fn serve(&mut self, mark: Mark, mut read: Read, view: Arc<StateView>) {
         // A request checks itself when it is executed.
         let allowed = self
             .login
@@ -97,6 +97,9 @@ impl Session {
             });
         if let Err(error) = allowed {
             return self.refuse(mark, error);
+        }
+        if let Err(target) = self.check_served(&mut read) {
+            return self.redirect(mark, target);
         }
         if let Read::Get(database, key) = &read
             && let Some(reply) = cached_value(&view, *database, key)

@@ -46,7 +46,8 @@ impl Session {
     }
 
     fn run_on_pass_view(&mut self, mark: Mark, call: Arc<Call>) {
-        let trial = self.settings();
+        let settings = self.settings();
+        let trial = settings.zip(Some(&**self.context.replica().raft.slot_guard()));
         let outcome = self.pass.view().and_then(|view| {
             let place = Place {
                 view,

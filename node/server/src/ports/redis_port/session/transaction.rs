@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
 use kelp_redis::command::Command;
 use kelp_redis::route::{ClientCommand, DirectCommand, NodeCommand, Route, TransactionCommand};
+use kelp_redis::shard::check_transaction;
 use kelp_redis::table::Flag;
 use kelp_redis::{Error, Reply, Request};
 use kelp_wire::RespEncoder;
@@ -19,6 +20,7 @@ use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
+use crate::ports::shard;
 
 const WATCH: Route = Route::Node(NodeCommand::Transaction(TransactionCommand::Watch));
 
@@ -115,6 +117,9 @@ impl Session {
             Ok(finished) => finished,
             Err(error) => return self.answer(mark, Err(error)),
         };
+        if let Some(text) = self.slot_refusal_of_queue(&queue, watched.as_ref()) {
+            return self.refuse(mark, Error::new(text));
+        }
         self.audit_queue(&queue);
         self.hold_until_answered(&mut mark, &queue);
         let call = self.transaction_call(&queue, watched.as_ref());
@@ -163,6 +168,22 @@ impl Session {
     fn fail_watch(&mut self) {
         let watched = self.transaction.watch(&self.context);
         watched.add((self.database, Bytes::new()));
+    }
+
+    fn slot_refusal_of_queue(
+        &self,
+        queue: &[Queued],
+        watched: Option<&WatchedKeys>,
+    ) -> Option<String> {
+        shard::refusal(&self.context.port, &self.login.caller, || {
+            let keys = watched.map(WatchedKeys::watches).unwrap_or_default();
+            let in_request = queue.iter().filter(|queued| !queued.is_of_node());
+            check_transaction(
+                self.database,
+                &keys,
+                in_request.map(|queued| &queued.arguments[..]),
+            )
+        })
     }
 
     fn audit_queue(&self, queue: &[Queued]) {

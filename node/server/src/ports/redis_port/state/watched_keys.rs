@@ -87,6 +87,20 @@ impl WatchedKeys {
         seen.collect()
     }
 
+    /// Forgets the keys that have left this shard before WATCH could read them.
+    pub(crate) fn forget_redirected(&mut self) {
+        let Some(served) = self.context.replica().raft.slot_guard().served() else {
+            return;
+        };
+        let is_redirected = |(database, key): &Key, seen: &mut Seen| {
+            seen.revision == u64::MAX && !key.is_empty() && served.is_foreign(*database, key)
+        };
+        for (key, _) in self.keys.extract_if(.., is_redirected) {
+            self.bytes -= Self::bytes_of(&key.1);
+            lock(&self.context.registry().watches).remove(key);
+        }
+    }
+
     /// Takes the result of [`WatchedKeys::read`].
     pub(crate) fn note_read(&mut self, seen: Vec<(Key, Seen)>) {
         self.keys.extend(seen);

@@ -1,0 +1,134 @@
+//! `kelp shard`: checks and enables the slot rule, and splits and lists shards.
+
+mod check;
+mod list;
+pub(crate) mod routing;
+pub(crate) mod split;
+pub(crate) mod summary;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use kelp_command::{Exit, Failure, block_on, terminal};
+use kelp_server::ports::administration::{
+    AccessRequest, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
+};
+use serde_json::json;
+
+use crate::access::request::call;
+use crate::base::connection::Target;
+use crate::base::output::print;
+use crate::base::{ClientArgs, Context};
+
+/// The pause between two queries about a split. Each reaches all shards.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The slot rule: in database 0, an atomic request stays within one of the 16,384 hash slots of Redis
+Cluster. Keys with the same {tag} share a slot. The other databases have no such rule.
+
+Examples:
+  kelp shard check 10m          lists the requests that break the rule, and refuses none
+  kelp shard enable
+  kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801 --preview
+  kelp shard list")]
+pub(crate) struct ShardArgs {
+    #[command(subcommand)]
+    command: ShardCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ShardCommand {
+    /// List the requests that break the slot rule. Exits with 1 if there are any
+    Check {
+        /// How long to watch, such as 30s, 10m or 24h. Ctrl-C ends it sooner
+        #[arg(default_value = "1m", value_parser = check::parse_length)]
+        duration: Duration,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Refuse the requests that break the slot rule
+    Enable(ClientArgs),
+    /// Stop refusing them
+    Disable(ClientArgs),
+    /// Show whether the slot rule is enabled
+    Status(ClientArgs),
+    /// Move half of a shard's slots to new nodes (preview)
+    Split(split::SplitArgs),
+    /// Show the slots, nodes, size and load of each shard, and the progress of splits
+    List(ClientArgs),
+    /// Abort a split that is not committed
+    Cancel {
+        /// The shard that is being split
+        shard: u32,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+}
+
+pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure> {
+    let (client, request) = match args.command {
+        ShardCommand::Check { duration, client } => {
+            return block_on(check::run(&client.resolve(context)?, duration));
+        }
+        ShardCommand::Split(args) => return split::run(args, context),
+        ShardCommand::List(client) => {
+            let target = client.resolve(context)?;
+            let report = block_on(request(&target, SplitRequest::List))?;
+            return print(target.output, &report, || list::text(&report.shards));
+        }
+        ShardCommand::Cancel { shard, client } => {
+            let target = client.resolve(context)?;
+            let report = block_on(request(&target, SplitRequest::Cancel { shard }))?;
+            return print(target.output, &report, || {
+                format!(
+                    "the split of shard {shard} is aborted; its new nodes stop by themselves, and \
+                     their directories can be deleted\n"
+                )
+            });
+        }
+        ShardCommand::Enable(client) => (client, ShardRequest::Enable),
+        ShardCommand::Disable(client) => (client, ShardRequest::Disable),
+        ShardCommand::Status(client) => (client, ShardRequest::Status),
+    };
+    let target = client.resolve(context)?;
+    let SlotRuleReport {
+        enabled, missing, ..
+    } = block_on(ask(&target, request))?;
+    for node in &missing {
+        terminal::message(format!(
+            "node {node} has not confirmed the last change; it follows when it catches up"
+        ));
+    }
+    let state = if enabled { "enabled" } else { "disabled" };
+    let shown = json!({"enabled": enabled, "missing_nodes": missing});
+    print(target.output, &shown, || {
+        format!("the slot rule is {state}\n")
+    })
+}
+
+/// Refuses a split unless the user has given `--preview`.
+pub(crate) fn require_preview(is_given: bool) -> Result<(), Failure> {
+    if is_given {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        "shards are a preview: a split cluster has no backups and no `kelp recover`, keys of other \
+         shards are reached only through the cluster-mode port, and a split cannot be undone; \
+         --preview accepts that",
+    ))
+}
+
+/// Sends a request about shards.
+pub(crate) async fn request(
+    target: &Target,
+    request: SplitRequest,
+) -> Result<ShardsReport, Failure> {
+    Ok(call(target, &AccessRequest::Shards(request)).await?.0)
+}
+
+/// Sends a request about the slot rule.
+pub(crate) async fn ask(target: &Target, request: ShardRequest) -> Result<SlotRuleReport, Failure> {
+    Ok(call(target, &AccessRequest::Shard(request)).await?.0)
+}

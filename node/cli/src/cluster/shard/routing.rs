@@ -1,0 +1,182 @@
+//! Finds the nodes to which a command about one shard must go. Nodes do not forward such requests.
+//!
+//! A cluster that gives no map, because of its release or the user's rights, is one shard.
+
+use std::time::Duration;
+
+use clap::Args;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use kelp_command::Failure;
+use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::status_report::StatusReport;
+use kelp_server::ports::administration::{
+    AccessRequest, ReportedShard, ShardNode, ShardsReport, SplitRequest,
+};
+use tokio::time::timeout;
+
+use crate::access::request::call_if_served;
+use crate::base::connection::Target;
+use crate::cluster::status::query_members;
+
+/// The wait for other endpoints after the first reply; they may have a newer map.
+const OTHERS_TIME_MAX: Duration = Duration::from_millis(200);
+
+/// The most addresses that `kelp start --join` takes.
+pub(crate) const JOIN_PEERS_MAX: usize = 9;
+
+/// The option `--shard`.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(crate) struct ShardChoice {
+    /// The shard, if the cluster has several
+    #[arg(long, value_name = "SHARD")]
+    pub(crate) shard: Option<u32>,
+}
+
+/// The newest map of the given endpoints.
+pub(crate) struct Routing {
+    given: Target,
+    /// Empty unless the cluster is split or being split.
+    shards: Vec<ReportedShard>,
+    /// The shard of each given endpoint. Behind port mapping, only these can be reached.
+    endpoints: Vec<(String, u32)>,
+}
+
+impl Routing {
+    /// Asks all endpoints for the map.
+    ///
+    /// # Errors
+    /// `Unavailable` if none is reached within the timeout.
+    pub(crate) async fn find(target: &Target) -> Result<Self, Failure> {
+        let request = &AccessRequest::Shards(SplitRequest::Map);
+        let queries = target.endpoints.iter().map(|endpoint| async move {
+            let map = call_if_served::<ShardsReport>(target, endpoint, request).await?;
+            Ok::<_, Failure>(map.map(|map| (endpoint.clone(), map)))
+        });
+        let mut queries: FuturesUnordered<_> = queries.collect();
+        let mut maps = Vec::new();
+        while let Some(answer) = queries.next().await {
+            if answer.is_ok() || queries.is_empty() {
+                maps.extend(answer?);
+                break;
+            }
+        }
+        while let Ok(Some(answer)) = timeout(OTHERS_TIME_MAX, queries.next()).await {
+            maps.extend(answer.ok().flatten());
+        }
+        // A node without data has version 0 too, and does not know its shard.
+        maps.retain(|(_, map)| map.version > 0);
+        let newest = maps
+            .iter()
+            .map(|(_, map)| map)
+            .max_by_key(|map| map.version);
+        let shards = newest.map(|map| map.shards.clone());
+        let is_split = |shard: &ReportedShard| shard.shard > 0 || shard.split.is_some();
+        let shards = shards.filter(|shards| shards.iter().any(is_split));
+        Ok(Self {
+            given: target.clone(),
+            shards: shards.unwrap_or_default(),
+            endpoints: maps.into_iter().map(|(at, map)| (at, map.own)).collect(),
+        })
+    }
+
+    /// The shards; none unless the cluster is split or being split.
+    pub(crate) fn shards(&self) -> &[ReportedShard] {
+        &self.shards
+    }
+
+    /// Whether a command covers several shards.
+    pub(crate) fn is_ambiguous(&self, choice: ShardChoice) -> bool {
+        choice.shard.is_none() && self.shards.len() > 1
+    }
+
+    /// The chosen shard, or else the only one, or else that of `node`.
+    pub(crate) fn choose(&self, choice: ShardChoice, node: Option<u16>) -> Result<u32, Failure> {
+        let hint = "`kelp shard list` shows the shards";
+        if !self.is_ambiguous(choice) {
+            let number = choice.shard.unwrap_or(0);
+            if number == 0 || self.shards.iter().any(|shard| shard.shard == number) {
+                return Ok(number);
+            }
+            return Err(Failure::refused(format!("there is no shard {number}")).hint(hint));
+        }
+        let Some(id) = node else {
+            let count = self.shards.len();
+            let text = format!("the cluster has {count} shards: choose one with --shard");
+            return Err(Failure::usage(text).hint(hint));
+        };
+        let mut shards = self.shards.iter();
+        let found = shards.find(|shard| {
+            let mut nodes = shard.nodes.iter().chain(new_nodes(shard));
+            nodes.any(|node| node.id == id)
+        });
+        let unknown = || {
+            let text = format!("no shard lists node {id}: check the id, or give --shard");
+            Failure::refused(text).hint(hint)
+        };
+        found.map(|shard| shard.shard).ok_or_else(unknown)
+    }
+
+    /// The target with the endpoints of one shard, which [`Routing::choose`] has returned.
+    pub(crate) fn target(&self, number: u32) -> Target {
+        let mut target = self.given.clone();
+        if let Some(shard) = self.shards.iter().find(|shard| shard.shard == number) {
+            let all = || shard.nodes.iter().chain(self.foreign_nodes(number));
+            let given = self.endpoints.iter().filter(|(endpoint, own)| {
+                *own == number && all().all(|node| node.client != *endpoint)
+            });
+            let listed = shard.nodes.iter().map(|node| &node.client);
+            let endpoints = given.map(|(endpoint, _)| endpoint).chain(listed);
+            target.endpoints = endpoints.cloned().collect();
+        }
+        target
+    }
+
+    /// Queries the members of a shard at its `target`. The new nodes of a split are left out: they
+    /// stay its learners for a while after they have elected their own leader.
+    pub(crate) async fn members(
+        &self,
+        target: &Target,
+        number: u32,
+    ) -> Result<(StatusReport, Vec<Answer>), Failure> {
+        let (report, mut answers) = query_members(target).await?;
+        answers.retain(|answer| {
+            self.foreign_nodes(number)
+                .all(|node| node.id != answer.member.id)
+        });
+        Ok((report, answers))
+    }
+
+    fn foreign_nodes(&self, number: u32) -> impl Iterator<Item = &ShardNode> {
+        let others = self
+            .shards
+            .iter()
+            .filter(move |shard| shard.shard != number);
+        let members = others.flat_map(|shard| &shard.nodes);
+        members.chain(self.shards.iter().flat_map(new_nodes))
+    }
+}
+
+impl ShardChoice {
+    /// The target for a change of this shard, or else of the shard of `node`.
+    pub(crate) async fn target(self, given: &Target, node: Option<u16>) -> Result<Target, Failure> {
+        let routing = Routing::find(given).await?;
+        Ok(routing.target(routing.choose(self, node)?))
+    }
+}
+
+/// The value of `--join` for a new node of a shard: peers of that shard, and of shard 0.
+pub(crate) fn join_peers(shards: &[ReportedShard], number: u32) -> String {
+    let asked = shards
+        .iter()
+        .rev()
+        .filter(|shard| [0, number].contains(&shard.shard));
+    let nodes = asked.flat_map(|shard| shard.nodes.iter().take(JOIN_PEERS_MAX / 2));
+    nodes
+        .map(|node| node.peer.as_str())
+        .collect::<Vec<_>>()
+        .join(",")
+}
+
+fn new_nodes(shard: &ReportedShard) -> impl Iterator<Item = &ShardNode> {
+    shard.split.iter().flat_map(|split| &split.nodes)
+}

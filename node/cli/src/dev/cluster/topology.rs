@@ -1,0 +1,109 @@
+//! Creates or resumes a cluster with the options `--shards` and `--resp-cluster-port`.
+
+use kelp_command::{Failure, files};
+
+use super::{
+    DevOptions, NODES_DEFAULT, commit, create, io_failure, ports_of, prepare, resume, rng,
+};
+use crate::dev::cluster_file::{ClusterFile, ClusterNode};
+use crate::dev::layout::Layout;
+use crate::dev::ports;
+use crate::dev::shards::{CLUSTER_PORT, DevShards, SHARDED_NODES_MAX};
+
+/// These are no fields of [`DevOptions`], because programs construct that by its fields.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TopologyOptions {
+    pub(crate) shards: Option<u16>,
+    pub(crate) cluster_port: Option<u16>,
+}
+
+/// What the nodes' arguments depend on, beside `cluster.json`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Topology {
+    pub(crate) shards: Option<DevShards>,
+    /// The first port for clients of Redis Cluster.
+    cluster_port: Option<u16>,
+}
+
+impl TopologyOptions {
+    pub(super) fn create(
+        self,
+        layout: &Layout,
+        options: &DevOptions,
+    ) -> Result<(ClusterFile, Topology), Failure> {
+        let Some(count) = self.shards else {
+            // An interrupted start may have left it.
+            let path = layout.shards();
+            if files::exists(&path) {
+                files::remove(&path).map_err(|error| io_failure(&path, &error))?;
+            }
+            return Ok((create(layout, options)?, self.with(None)));
+        };
+        let nodes_per_shard = options.nodes.unwrap_or(NODES_DEFAULT);
+        let total = count.saturating_mul(nodes_per_shard);
+        if total > SHARDED_NODES_MAX {
+            return Err(Failure::usage(format!(
+                "{count} shards of {nodes_per_shard} nodes are more than {SHARDED_NODES_MAX} nodes: \
+                 lower --shards or --nodes"
+            )));
+        }
+        let cluster = prepare(layout, options, total)?;
+        let used: Vec<_> = cluster.nodes.iter().filter_map(ports_of).collect();
+        let default = (options.base_port != Some(0)).then_some(CLUSTER_PORT);
+        let shards = DevShards {
+            count,
+            nodes_per_shard,
+            cluster_port: ports::cluster_mode(&used, self.cluster_port.or(default), &rng()?)?,
+            is_founded: false,
+        };
+        shards.write(layout)?;
+        Ok((commit(layout, cluster)?, self.with(Some(shards))))
+    }
+
+    pub(super) fn resume(
+        self,
+        layout: &Layout,
+        cluster: ClusterFile,
+        options: &DevOptions,
+    ) -> Result<(ClusterFile, Topology), Failure> {
+        let mut options = options.clone();
+        let shards = DevShards::read(layout)?;
+        let differs = |given: Option<u16>, own| given.is_some_and(|given| given != own);
+        let has_other_options = shards.map_or(self.shards.is_some(), |shards| {
+            differs(self.shards, shards.count)
+                || differs(options.nodes.take(), shards.nodes_per_shard)
+        });
+        if has_other_options {
+            return Err(Failure::usage(
+                "this cluster keeps the shards that it was made with: leave out --shards and \
+                 --nodes, or choose another --dir",
+            ));
+        }
+        if shards.is_some_and(|shards| !shards.is_founded) {
+            return Err(Failure::refused(format!(
+                "the first start in {} ended before all shards existed: delete the directory",
+                layout.root().display()
+            )));
+        }
+        Ok((resume(layout, cluster, &options)?, self.with(shards)))
+    }
+
+    fn with(self, shards: Option<DevShards>) -> Topology {
+        let cluster_port = self
+            .cluster_port
+            .or(shards.map(|shards| shards.cluster_port));
+        Topology {
+            shards,
+            cluster_port,
+        }
+    }
+}
+
+impl Topology {
+    /// The address of a node's cluster-mode port, if it has one.
+    pub(super) fn cluster_address(self, node: &ClusterNode) -> Option<String> {
+        // The node refuses a number that is too large for a port.
+        let port = u32::from(self.cluster_port?) + u32::from(node.id) - 1;
+        Some(format!("127.0.0.1:{port}"))
+    }
+}

@@ -1,0 +1,157 @@
+//! The Redis port among shards: redirections, and the commands that go to another shard.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kelp_raft::shard::{Coverage, SharedTable, Target};
+use kelp_raft::{Command, Operation};
+use kelp_redis::table::{self, Flag};
+use kelp_redis::{Error, Result};
+use kelp_seams::Monotonic;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::RedisContext;
+use super::execute::Call;
+use super::proposal::Purpose;
+use super::timeouts::REPLY_TIME_MAX;
+use crate::base::lock::lock;
+use crate::ports::shard::{self, Placement};
+use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
+use crate::replica::shard::{ShardError, TableChange, UNCONFIRMED};
+
+/// Longer than a suspension while shard 0 answers.
+const DECISION_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// About the time in which a child learns of its commit.
+const CHILD_PAUSE: Duration = Duration::from_millis(20);
+
+impl RedisContext {
+    /// Waits for the decision about a split, as long as a command that arrived at `since` may.
+    pub(super) async fn placement(
+        &self,
+        target: Target,
+        coverage: Coverage,
+        since: Monotonic,
+    ) -> Placement {
+        let end = since + self.outage.time_max(REPLY_TIME_MAX).min(DECISION_TIME_MAX);
+        let left = end.saturating_duration_since(self.port.clock.monotonic());
+        let decided = timeout(left, shard::decided(&self.replica().raft, target, coverage));
+        decided.await.unwrap_or(Placement::Paused)
+    }
+
+    /// The error for a command that was not executed.
+    pub(super) async fn redirection(
+        &self,
+        target: Target,
+        coverage: Coverage,
+        since: Monotonic,
+    ) -> Error {
+        // The leader reports an outcome before this node has applied the suspension.
+        if Placement::of(&self.replica().raft, target, coverage) == Placement::Here {
+            let _applied_or_late = self.view().await;
+        }
+        match (self.placement(target, coverage, since).await, target) {
+            (Placement::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
+                Error::new(match self.address_of(slot.into()).await {
+                    Some(address) => format!("MOVED {slot} {address}"),
+                    None => format!(
+                        "CLUSTERDOWN no cluster-mode port of shard {shard} is known; not executed"
+                    ),
+                })
+            }
+            (placement, _) => Error::new(placement.refusal(&self.replica().raft, target).1),
+        }
+    }
+
+    /// Executes a request that changes a shared table.
+    pub(super) async fn change_table(
+        &self,
+        table: SharedTable,
+        call: &Call,
+        command: &Command,
+        time_max: Duration,
+    ) -> Result<WriteOutcome> {
+        let adds = |arguments: &Vec<_>| {
+            table::resolve(arguments).is_ok_and(|spec| spec.has(Flag::DenyOom))
+        };
+        let (credential, adds) = (call.credential, call.request.commands.iter().any(adds));
+        let change = TableChange {
+            table,
+            credential,
+            command,
+            adds,
+        };
+        match self.replica().shards.change_table(change, time_max).await {
+            Ok(WriteOutcome::NotExecuted(WriteRefusal::NoLeader)) => Err(Error::of(
+                "CLUSTERDOWN no leader of shard 0 took the change; not executed",
+            )),
+            Ok(outcome) => Ok(outcome),
+            Err(ShardError::Refused(text)) => Err(Error::new(format!("ERR {text}"))),
+            Err(ShardError::Unavailable(text)) => {
+                Err(Error::new(format!("TRYAGAIN {text}; not executed")))
+            }
+            Err(ShardError::Unknown(text)) => Err(Error::new(format!("INDOUBT {text}"))),
+        }
+    }
+
+    /// Like `outcome_of`, in the shard that has the keys by then. It is for a step that completes an
+    /// earlier one, which no client could repeat. The reply must be short.
+    pub(super) async fn outcome_at_owner(
+        &self,
+        call: &Call,
+        purpose: Purpose<'_>,
+    ) -> Result<WriteOutcome> {
+        let (raft, end) = (&self.replica().raft, Instant::now() + DECISION_TIME_MAX);
+        while Instant::now() < end {
+            let outcome = self.outcome_of(call, purpose).await?;
+            let (Some(target), WriteOutcome::Done { index, .. }) =
+                (shard::unserved(&outcome), &outcome)
+            else {
+                return Ok(outcome);
+            };
+            let decided = async {
+                self.applied(*index).await.ok()?;
+                Some(shard::decided(raft, target, Coverage::Cluster).await)
+            };
+            match timeout_at(end, decided).await {
+                Ok(Some(Placement::Here)) => {}
+                Ok(Some(Placement::Shard(owner))) => {
+                    let (request, time_max) = call.encode(raft)?;
+                    let command = Operation::Redis { request }.command(call.database);
+                    let shards = &self.replica().shards;
+                    let outcome = shards
+                        .execute_in(owner, call.credential, &command, time_max)
+                        .await;
+                    if shard::unserved(&outcome).is_none() {
+                        return Ok(outcome);
+                    }
+                    sleep(CHILD_PAUSE).await;
+                }
+                _ => break,
+            }
+        }
+        Ok(WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed))
+    }
+}
+
+/// Whether the command has taken effect in shard 0, despite this error.
+pub(super) fn is_unconfirmed(error: &Error) -> bool {
+    matches!(error, Error::Reply(text) if text.starts_with(format!("INDOUBT {UNCONFIRMED}").as_bytes()))
+}
+
+/// Wakes blocked clients and invalidates tracked keys when slots leave this shard: their next
+/// changes are made elsewhere. Runs until the port closes.
+pub(super) async fn follow_slots(context: Arc<RedisContext>) {
+    let (raft, registry) = (&context.replica().raft, context.registry());
+    registry.port.get_or_init(|| Arc::downgrade(&context));
+    let (mut states, mut known) = (raft.shard_watch(), None);
+    loop {
+        let served = raft.slot_guard().served();
+        if std::mem::replace(&mut known, served) != served {
+            lock(&registry.tracking).invalidate_all();
+            registry.waiting.wake_all();
+        }
+        // The replica keeps the channel open.
+        let _changed = states.changed().await;
+    }
+}

@@ -1,0 +1,22 @@
+//! Shards as clients see them: the slot rule for arriving requests, the shard that has a key, and
+//! the requests of `kelp shard`.
+
+mod admission;
+mod arrival;
+mod operator;
+mod placement;
+mod report;
+mod split;
+mod split_request;
+
+pub(crate) use admission::change_members;
+pub(crate) use arrival::{check_binary, check_redis, refusal};
+pub(crate) use operator::execute;
+pub use operator::{CHECK_TIME_MAX, ShardRequest};
+pub(crate) use placement::{Placement, SHARED_ALONE, check_read, decided, unserved};
+pub(crate) use report::answer_peer;
+pub use report::{NodeFindings, ReportedFinding, SlotRuleReport};
+pub(crate) use split::execute as execute_split;
+pub use split_request::{
+    ReportedShard, ReportedSplit, ShardLoad, ShardNode, ShardsReport, SplitRequest,
+};

@@ -1,0 +1,97 @@
+//! Where a request belongs that this node's shard has not served, and what its client is told.
+
+use kelp_raft::shard::{Coverage, Served, Target};
+use kelp_raft::{GroupId, Raft, ReplyStatus};
+use kelp_seams::mutant;
+use kelp_wire::Status;
+
+use crate::replica::proposer::outbox::WriteOutcome;
+
+/// Only then does the node wait for all shards to have the change.
+pub(crate) const SHARED_ALONE: &str =
+    "with several shards, functions are changed only on a Redis port and outside of transactions";
+
+/// The place of a [`Target`], by this node's copy of the map.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Placement {
+    /// A split has been aborted since, so the request can be sent again.
+    Here,
+    /// A split is not decided.
+    Paused,
+    Shard(GroupId),
+    /// The request needs several shards.
+    Nowhere,
+}
+
+impl Placement {
+    pub(crate) fn of(raft: &Raft, target: Target, coverage: Coverage) -> Self {
+        let state = raft.shard_state();
+        let Some((served, state)) = state.and_then(|state| Some((state.served_part()?, state)))
+        else {
+            return Self::Here;
+        };
+        match state.map.owner_of(target) {
+            _ if served.check(target, coverage).is_ok() => Self::Here,
+            None if coverage == Coverage::Cluster => Self::Nowhere,
+            Some(shard) if !served.is_paused(target) => Self::Shard(shard),
+            _ => Self::Paused,
+        }
+    }
+
+    /// The refusal on a port that does not redirect. It begins with a code of Redis errors.
+    pub(crate) fn refusal(self, raft: &Raft, target: Target) -> (Status, String) {
+        let subject = target.subject();
+        let text = match self {
+            Self::Here | Self::Paused => {
+                let text = format!("TRYAGAIN a split has suspended {subject}; not executed");
+                return (Status::Unavailable, text);
+            }
+            Self::Nowhere => "database 0 is divided into shards: use a prefix with a {tag}, or the cluster-mode port of each node".to_owned(),
+            Self::Shard(shard) => {
+                let state = raft.shard_state();
+                let nodes = state.iter().flat_map(|state| state.map.nodes());
+                let nodes: Vec<_> = nodes
+                    .filter(|(own, ..)| *own == shard)
+                    .map(|(_, node, member)| format!("node {node} ({})", member.client))
+                    .collect();
+                format!("shard {shard} has {subject}: use the cluster-mode port, or {}", nodes.join(", "))
+            }
+        };
+        (Status::Refused, format!("WRONGSHARD {text}; not executed"))
+    }
+}
+
+/// Checks a read after its view was taken. `check` runs only if there are several shards.
+#[inline]
+pub(crate) fn check_read(
+    raft: &Raft,
+    check: impl FnOnce(Served) -> Result<(), Target>,
+) -> Result<(), Target> {
+    let served = raft
+        .slot_guard()
+        .served()
+        .filter(|_| !mutant!("slots_before_view"));
+    served.map_or(Ok(()), check)
+}
+
+/// What a write needs, if apply has refused it for that.
+#[inline]
+pub(crate) fn unserved(outcome: &WriteOutcome) -> Option<Target> {
+    match outcome {
+        WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::Moved => {
+            Target::of_error(&reply.value)
+        }
+        _ => None,
+    }
+}
+
+/// Waits while `target` is paused.
+pub(crate) async fn decided(raft: &Raft, target: Target, coverage: Coverage) -> Placement {
+    let mut states = raft.shard_watch();
+    loop {
+        let placement = Placement::of(raft, target, coverage);
+        if placement != Placement::Paused || states.changed().await.is_err() {
+            return placement;
+        }
+    }
+}

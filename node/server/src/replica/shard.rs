@@ -1,0 +1,88 @@
+//! This node among the shards: its calls to other groups, and the tasks of a split (docs/adr/0067).
+//!
+//! ```text
+//! parent's leader    adds the new nodes -> waits for the copy -> suspend -> asks for abort after 10 s
+//! child's leader     all nodes have its first entry -> asks for commit
+//! shard 0            decides, and sends the map and the shared tables to all shards
+//! each leader        reports its members, drops the learners of a split, deletes foreign rows
+//! ```
+//!
+//! Each step follows from the replicated state and can be repeated, so the next leader continues.
+
+mod calls;
+mod copy;
+mod message;
+mod report;
+mod tables;
+mod upkeep;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use kelp_raft::shard::Members;
+use kelp_raft::{NodeId, PeerBus, Raft, Role};
+use kelp_storage::Seams;
+
+use super::proposer::Proposer;
+
+pub(crate) use calls::ShardError;
+pub(crate) use message::{SHARDS, decode_all};
+pub(crate) use report::{Host, ShardReport};
+pub(crate) use tables::{TableChange, UNCONFIRMED};
+
+/// It does nothing before the first split is planned.
+pub(crate) struct Shards {
+    pub(crate) raft: Raft,
+    pub(crate) bus: Arc<dyn PeerBus>,
+    proposer: Arc<Proposer>,
+    seams: Seams,
+    host: Host,
+    /// What the leader of a parent waits for.
+    progress: Mutex<String>,
+}
+
+impl Shards {
+    pub(crate) fn new(
+        raft: Raft,
+        bus: Arc<dyn PeerBus>,
+        proposer: Arc<Proposer>,
+        seams: Seams,
+        host: Host,
+    ) -> Arc<Self> {
+        let progress = Mutex::default();
+        Arc::new(Self {
+            raft,
+            bus,
+            proposer,
+            seams,
+            host,
+            progress,
+        })
+    }
+
+    /// Runs until the node stops.
+    pub(crate) async fn run(self: Arc<Self>) {
+        drop(self.raft.shard_watch().wait_for(Option::is_some).await);
+        tokio::join!(
+            self.drive_splits(),
+            self.follow_members(),
+            self.clean_up(),
+            self.send_tables()
+        );
+    }
+
+    fn leads(&self) -> bool {
+        self.raft.status().role == Role::Leader
+    }
+}
+
+/// The members of this node's group, and the nodes of the map.
+pub(crate) fn all_nodes(raft: &Raft) -> Members {
+    let mut nodes: BTreeMap<NodeId, _> = BTreeMap::new();
+    if let Some(state) = raft.shard_state() {
+        let others = state.map.nodes().filter(|(shard, ..)| *shard != state.own);
+        nodes.extend(others.map(|(_, node, member)| (node, member.clone())));
+    }
+    nodes.extend(raft.status().members);
+    nodes
+}

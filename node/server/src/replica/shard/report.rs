@@ -1,0 +1,156 @@
+//! What a node tells other groups, and the leader of a split, about itself.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kelp_raft::shard::{ShardState, SharedTable};
+use kelp_raft::{HandleError, LogIndex, NodeId, Revision};
+use serde::{Deserialize, Serialize};
+
+use super::Shards;
+use super::calls::COMMAND_TIME_MAX;
+use super::message::{self, Request};
+use crate::base::lock::lock;
+
+/// A leader that was silent for longer does not count: a few elections.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+
+/// The options of a node that matter for a split.
+#[derive(Default)]
+pub(crate) struct Host {
+    pub(crate) directory: PathBuf,
+    pub(crate) disk_free_min: u64,
+    pub(crate) snapshot_rate: u64,
+    pub(crate) takes_backups: bool,
+}
+
+/// The versions and slots are of one committed state.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts of a message"
+)]
+pub(crate) struct ShardReport {
+    pub(crate) node: u16,
+    pub(crate) leader: Option<u16>,
+    pub(crate) features: u32,
+    pub(crate) applied: Option<u64>,
+    pub(crate) map: u64,
+    pub(crate) tables: [u64; SharedTable::ALL.len()],
+    /// It serves the slots from `first` to `end`. Those up to `paused_end` are suspended.
+    pub(crate) first: u16,
+    pub(crate) end: u16,
+    pub(crate) paused_end: u16,
+    pub(crate) voter_count: usize,
+    /// Whether the log has its directory and its machine's clock.
+    pub(crate) is_announced: bool,
+    pub(crate) is_flushing: bool,
+    pub(crate) is_cleaning: bool,
+    pub(crate) takes_backups: bool,
+    /// The size of its tables.
+    pub(crate) bytes: u64,
+    /// How much data it can hold. Only a node that may be new measures it.
+    pub(crate) capacity: Option<u64>,
+    /// The changes of keys that it has applied since its start.
+    pub(crate) changes: u64,
+    pub(crate) snapshot_rate: u64,
+    pub(crate) progress: String,
+}
+
+impl Shards {
+    /// Handles the peer message.
+    pub(crate) fn answer_peer(
+        self: Arc<Self>,
+        body: &Bytes,
+    ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
+        let request = Request::decode(body)?;
+        let answer = async move {
+            let clock = &self.seams.clock;
+            match request {
+                Request::Execute(credential, command) => {
+                    let outcome = self
+                        .execute_here(credential, &command, COMMAND_TIME_MAX)
+                        .await;
+                    return Ok(message::encode_outcome(clock.wall(), &outcome));
+                }
+                Request::Flush => self.raft.state().keyspace().flush(),
+                Request::Report => {}
+            }
+            let capacity = self.capacity().await;
+            let report = ShardReport {
+                capacity,
+                ..self.own_report()
+            };
+            Ok(message::encode_report(clock.wall(), &report))
+        };
+        Ok(answer.boxed())
+    }
+
+    /// The applied state, also before the first split is planned.
+    pub(crate) fn state(&self) -> Arc<ShardState> {
+        let undivided = || Arc::new(ShardState::undivided(&self.raft.status().members));
+        self.raft.shard_state().unwrap_or_else(undivided)
+    }
+
+    pub(crate) fn own_report(&self) -> ShardReport {
+        let (raft, state) = (&self.raft, self.state());
+        let (status, served, reader) = (raft.status(), state.served(), raft.state());
+        let is_heard = status.leader_contact.is_some_and(|age| age <= SILENCE_MAX);
+        let has_learners = state
+            .leaving
+            .iter()
+            .any(|node| status.members.contains_key(node));
+        ShardReport {
+            node: status.node.get(),
+            leader: status.leader.filter(|_| is_heard).map(NodeId::get),
+            features: raft.features(),
+            applied: status.applied.map(LogIndex::get),
+            map: state.map.version.get(),
+            tables: state.tables.map(Revision::get),
+            first: served.first,
+            end: served.end,
+            paused_end: served.paused_end,
+            voter_count: status
+                .members
+                .values()
+                .filter(|member| member.voter)
+                .count(),
+            is_announced: matches!(reader.view().directory_of(status.node), Ok(Some(_)))
+                && raft.known_stamp().is_some()
+                && raft.clock_notes().is_ok_and(|notes| notes.is_empty()),
+            is_flushing: reader.keyspace().frozen_memtables() > 0,
+            is_cleaning: state.cleanup.is_some() || has_learners,
+            takes_backups: self.host.takes_backups,
+            bytes: reader.keyspace().disk_bytes(),
+            capacity: None,
+            changes: raft.write_volume().changes,
+            snapshot_rate: self.host.snapshot_rate,
+            progress: lock(&self.progress).clone(),
+        }
+    }
+
+    /// The free space above the node's minimum, and what it has copied already.
+    async fn capacity(&self) -> Option<u64> {
+        let status = self.raft.status();
+        if status
+            .members
+            .get(&status.node)
+            .is_some_and(|own| own.voter)
+        {
+            return None;
+        }
+        let (vfs, directory) = (Arc::clone(&self.seams.vfs), self.host.directory.clone());
+        let free = kelp_seams::blocking(&*self.seams.executor, move || vfs.free_space(&directory));
+        let free = free.await.ok()?.ok()?;
+        let received = self.raft.incoming_snapshot().map_or(0, |(done, _)| done);
+        let held = self.raft.state().keyspace().disk_bytes() + received;
+        Some(
+            free.saturating_add(held)
+                .saturating_sub(self.host.disk_free_min),
+        )
+    }
+}

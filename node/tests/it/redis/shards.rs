@@ -1,0 +1,248 @@
+//! What clients see of a split. The key `a` goes to the child, and `b` stays.
+//!
+//! A test node does not restart by itself, so each test decides how long the suspension lasts.
+
+use kelp_client::{ScanOptions, Status};
+use kelp_raft::{KnownFeatures, SLOT_RULE_FEATURES};
+use kelp_server::ports::administration::{AccessRequest, SplitRequest};
+
+use super::*;
+use crate::cluster::{assert_has, assert_refused, long_timeout};
+
+const LIBRARY: &[u8] = b"#!lua name=own\nredis.register_function('seven', function() return 7 end)";
+
+fn undivided() -> (TestCluster, Wire) {
+    alone_with(ClusterOptions::with(|options| {
+        options.cluster_port_count = 2;
+    }))
+}
+
+fn send(cluster: &TestCluster, request: SplitRequest) {
+    let request = AccessRequest::Shards(request).encode();
+    block_on(cluster.client(0).change_members(&request, &long_timeout())).expect("it is valid");
+}
+
+/// Plans the split of a cluster of one. The new node does not run yet.
+fn plan(cluster: &mut TestCluster) {
+    cluster.kelp().with_long_timeout().succeeds("shard enable");
+    let at = cluster.newcomer(2);
+    let members = vec![(&cluster.nodes[at].member).into()];
+    send(
+        cluster,
+        SplitRequest::Split {
+            shard: 0,
+            at: None,
+            members,
+        },
+    );
+}
+
+/// Splits a cluster of one, up to the moment when the new node must restart.
+fn suspend(cluster: &mut TestCluster) {
+    plan(cluster);
+    cluster.start_node(1);
+    assert_eq!(cluster.wait_for_failure(1), "the node enters another shard");
+}
+
+/// Lets the child form, and returns a connection to it and the redirection of `a`.
+fn commit(cluster: &mut TestCluster) -> (Wire, String) {
+    cluster.start_node(1);
+    let moved = format!("-MOVED 15495 {}", cluster.nodes[1].resp_cluster.unwrap());
+    cluster_mode(cluster, 0).until("GET a", &moved);
+    let mut child = cluster_mode(cluster, 1);
+    child.until("EXISTS {a}none", ":0");
+    (child, moved)
+}
+
+fn cluster_mode(cluster: &TestCluster, at: usize) -> Wire {
+    Wire::open(&cluster.nodes[at].resp_cluster.unwrap().to_string())
+}
+
+#[test]
+fn each_port_serves_its_own_slots_and_names_the_shard_of_the_others() {
+    let (mut cluster, mut plain) = undivided();
+    plain.check(
+        "MSET a 1 b 2; SELECT 1; SET a 3; SELECT 0",
+        "OK; OK; OK; OK",
+    );
+    suspend(&mut cluster);
+    let mut flushing = cluster_mode(&cluster, 0);
+    flushing.start("PING; FLUSHALL");
+    flushing.expect("PONG");
+    plain.check("GET b", "2");
+    let (mut child, moved) = commit(&mut cluster);
+    flushing.expect_start("-TRYAGAIN ");
+    let mut parent = cluster_mode(&cluster, 0);
+    for line in [
+        "SET a 5",
+        "LPOP a",
+        "BLPOP a 0",
+        "WATCH a",
+        "EVAL return(redis.call('get','a')) 0",
+        "KELP.CHANGES {a}",
+    ] {
+        parent.check(line, &moved);
+        plain.check_start(line, "-WRONGSHARD shard 1 has slot 15495");
+    }
+    // The redirected WATCH has left nothing behind.
+    parent.check("MULTI; GET b; EXEC", "OK; QUEUED; [2]");
+    parent.check("MULTI; INCR a", &format!("OK; {moved}"));
+    parent.check_start("EXEC", "-EXECABORT");
+    let listings = "KEYS *; DBSIZE; RANDOMKEY; SCAN 0";
+    parent.check(listings, "[b]; :1; b; [0 [b]]");
+    child.check(listings, "[a]; :1; a; [0 [a]]");
+    child.check_part("CLUSTER NODES", "connected 0-8191");
+    for line in [
+        "KEYS *", "DBSIZE", "FLUSHALL", "SYNC", "MGET b a", "DEL b a",
+    ] {
+        plain.check_start(line, "-WRONGSHARD ");
+    }
+    child.check("INCR a; FLUSHDB; DBSIZE", ":2; OK; :0");
+    plain.check("GET b; SELECT 1; GET a", "2; OK; 3");
+    let mut other = cluster.wire(1);
+    other.check("SELECT 1", "OK");
+    other.check_start("GET a", "-WRONGSHARD shard 0 has the other databases");
+
+    let (client, address) = (cluster.client(0), &cluster.nodes[1].member.client);
+    block_on(async {
+        assert_refused(client.get("a").await, Status::Refused, address);
+        assert_refused(client.put("a", "1").await, Status::Refused, address);
+        let page = client.scan(ScanOptions::default()).next_page().await;
+        assert_refused(page, Status::Refused, "divided into shards");
+    });
+    cluster.put(1, "a");
+    assert!(cluster.has(1, "a"));
+    let kelp = cluster.kelp().with_long_timeout();
+    for (line, cause) in [
+        ("shard disable", "cannot be disabled"),
+        ("backup copy", "several shards"),
+    ] {
+        assert_has(&kelp.run(line).errors, cause);
+    }
+}
+
+#[test]
+fn clients_that_wait_for_a_key_learn_that_it_has_left() {
+    let (mut cluster, mut plain) = undivided();
+    let [mut blocked, mut staying, mut watching, mut tracking] =
+        [(); 4].map(|()| cluster_mode(&cluster, 0));
+    blocked.start("BLPOP a 0");
+    staying.start("BLPOP b 0");
+    plain.until("INFO clients", "blocked_clients:2");
+    tracking.ask("HELLO 3");
+    tracking.check("CLIENT TRACKING ON; GET a", "OK; nil");
+    watching.check("WATCH a; MULTI; SET a 1", "OK; OK; QUEUED");
+    suspend(&mut cluster);
+    let (_, moved) = commit(&mut cluster);
+    blocked.expect_start("-MOVED 15495 ");
+    watching.check("EXEC", &moved);
+    assert_has(&tracking.next().unwrap(), "invalidate");
+    plain.check("RPUSH b 1", ":1");
+    staying.expect("[b 1]");
+}
+
+#[test]
+fn users_settings_functions_and_messages_reach_every_shard() {
+    let (mut cluster, mut parent) = undivided();
+    suspend(&mut cluster);
+    // The parent cannot confirm a change for the child.
+    parent.check_part("ACL SETUSER early on nopass", "not confirmed by shard 0");
+    let (mut child, _) = commit(&mut cluster);
+    child.check("ACL SETUSER late on nopass", "OK");
+    parent.check("ACL DELUSER late early", ":2");
+    child.check_start("AUTH late any", "-WRONGPASS");
+    child.send_words(&[b"FUNCTION", b"LOAD", LIBRARY]);
+    child.expect("own");
+    child.check(
+        "FCALL seven 1 a; CONFIG SET notify-keyspace-events E$",
+        ":7; OK",
+    );
+    parent.check("FCALL seven 1 b; FUNCTION FLUSH", ":7; OK");
+    child.check_start("FCALL seven 1 a", "-ERR Function not found");
+
+    let mut subscriber = cluster.wire(0);
+    subscriber.ask("SUBSCRIBE probe");
+    child.until("PUBLISH probe 1", ":1");
+    let mut subscriber = cluster.wire(0);
+    subscriber.ask("PSUBSCRIBE __keyevent*");
+    child.check("SET a 1", "OK");
+    subscriber.expect("[pmessage __keyevent* __keyevent@0__:set a]");
+    parent.check("SET b 1", "OK");
+    subscriber.expect("[pmessage __keyevent* __keyevent@0__:set b]");
+}
+
+#[test]
+fn a_split_that_is_cancelled_in_its_suspension_leaves_all_as_it_was() {
+    let (mut cluster, mut plain) = undivided();
+    plain.check(
+        "SET a 1; ACL SETUSER reader on >password +kelp.status",
+        "OK; OK",
+    );
+    suspend(&mut cluster);
+    let cancel = AccessRequest::Shards(SplitRequest::Cancel { shard: 0 }).encode();
+    let denied = block_on(
+        cluster
+            .client_as("reader", "password")
+            .change_members(&cancel, &long_timeout()),
+    );
+    assert_refused(denied, Status::Refused, "permissions");
+    let [mut flushing, mut waiting] = [(); 2].map(|()| cluster_mode(&cluster, 0));
+    flushing.start("FLUSHDB");
+    plain.check_start("INCR a", "-TRYAGAIN a split has suspended slot 15495");
+    flushing.expect_start("-TRYAGAIN ");
+    waiting.start("INCR a; GET a");
+    send(&cluster, SplitRequest::Cancel { shard: 0 });
+    waiting.expect(":2; 2");
+    plain.check("KEYS *", "[a]");
+    assert_has(&cluster.start_refused(1), "not a member");
+    cluster.report_when(0, |report| report.members.len() == 1);
+    let kelp = cluster.kelp().with_long_timeout();
+    kelp.succeeds("shard disable");
+    kelp.succeeds("backup copy");
+}
+
+#[test]
+fn popped_elements_return_to_the_shard_that_has_their_key_now() {
+    let (mut cluster, mut plain) = undivided();
+    // The reply is larger than the buffers of a socket.
+    let element = vec![b'x'; 1 << 19];
+    for count in 1..=20 {
+        plain.send_words(&[b"RPUSH", b"a", &element]);
+        plain.expect(&format!(":{count}"));
+    }
+    let mut gone = cluster_mode(&cluster, 0);
+    gone.start("LPOP a 19");
+    wait_until(|| plain.ask("LLEN a") == ":1");
+    suspend(&mut cluster);
+    let (mut child, _) = commit(&mut cluster);
+    child.check("LLEN a", ":1");
+    drop(gone);
+    child.until("LLEN a", ":20");
+}
+
+#[test]
+fn a_split_onto_a_disk_that_is_too_small_is_aborted_with_the_cause() {
+    let (mut cluster, mut plain) = undivided();
+    plan(&mut cluster);
+    cluster.nodes[1].disk.set_free(0);
+    cluster.start_node(1);
+    let parent = &cluster.nodes[0].member.client;
+    let kelp = cluster.kelp().with_endpoints(parent).with_long_timeout();
+    let cause = "the disk of node 2 is too small";
+    wait_until(|| kelp.succeeds("shard list").contains(cause));
+    plain.check("SET a 1; KEYS *", "OK; [a]");
+}
+
+#[test]
+fn a_split_is_refused_while_a_member_is_too_old() {
+    let (cluster, _) = alone_with(ClusterOptions::with(|options| {
+        options.features = Some(KnownFeatures {
+            oldest: 1,
+            newest: SLOT_RULE_FEATURES,
+        });
+    }));
+    let kelp = cluster.kelp();
+    kelp.with_long_timeout().succeeds("shard enable");
+    let split = "shard split 0 127.0.0.1:4801 --preview";
+    kelp.check(split, 3, "feature version 16");
+}
