@@ -34,6 +34,7 @@ pub mod program;
 mod report;
 pub mod scenario;
 pub mod setup;
+pub mod shards;
 mod states;
 mod trace;
 pub mod workload;

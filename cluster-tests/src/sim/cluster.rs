@@ -53,9 +53,9 @@ impl Cluster {
     pub fn new(knobs: Knobs, log: Option<Level>, rng: &SimRng, trace: Trace) -> Self {
         let clock = WorldClock::new();
         clock.set_os_clock();
-        if let Some(level) = log {
+        if log.is_some() {
             // A second cluster in the process reuses the subscriber of the first.
-            let _ = super::logs::print(level, clock.clone());
+            let _ = super::logs::subscribe(log, None, clock.clone());
         }
         let network = Network::new(rng.fork("network"), trace.clone());
         let setup = Arc::new(Setup::new(knobs, &rng.fork("setup")));
@@ -178,11 +178,16 @@ impl Cluster {
         let members = status.members.keys().copied();
         let is_new = |id: &NodeId| !self.has(*id) && !self.departed.contains(id);
         for id in members.filter(is_new).collect::<Vec<_>>() {
-            let rng = self.rng.fork(&format!("recruit {id}"));
-            let node = new_node(id, &self.setup, &self.clock, &self.trace, rng);
-            self.nodes.insert(id, node);
-            self.start(id);
+            self.join(id, Vec::new());
         }
+    }
+
+    /// Creates and starts a node, with the addresses of `seeds` or else of the first members.
+    pub fn join(&mut self, id: NodeId, seeds: Vec<NodeId>) {
+        let rng = self.rng.fork(&format!("recruit {id}"));
+        let node = new_node(id, &self.setup, &self.clock, &self.trace, rng);
+        self.nodes.insert(id, node.joining(seeds));
+        self.start(id);
     }
 
     /// One node.
@@ -319,6 +324,10 @@ impl Cluster {
     /// Records exited processes and schedules their restarts.
     fn record_exits(&mut self, now: Monotonic) {
         for (id, node) in &mut self.nodes {
+            if node.is_restarting() {
+                node.kill(&self.network, Death::Process);
+                self.restarts.insert(*id, now);
+            }
             let Some(exit) = node.take_exit(&self.network) else {
                 continue;
             };

@@ -6,6 +6,7 @@
 use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kelp_raft::NodeId;
 use kelp_seams::Clock;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -13,25 +14,45 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use super::clock::WorldClock;
 
+/// Receives each of Kelp's lines of at least INFO with its node, before that node continues.
+pub(super) type Listener = Box<dyn Fn(NodeId, &str) + Send + Sync>;
+
 /// Prints events of at least a level, with the time of the world and the node.
 struct Printer {
-    level: Level,
+    level: Option<Level>,
+    listener: Option<Listener>,
     clock: WorldClock,
     /// The node whose machine runs; 0 outside of all.
     node: AtomicU64,
 }
 
-/// Prints the log lines of all nodes of at least `level` from now on.
+/// Prints the log lines of all nodes of at least `level` from now on, and calls `listener`.
 ///
 /// # Errors
 /// Something in this process prints log lines already.
-pub(super) fn print(level: Level, clock: WorldClock) -> anyhow::Result<()> {
+pub(super) fn subscribe(
+    level: Option<Level>,
+    listener: Option<Listener>,
+    clock: WorldClock,
+) -> anyhow::Result<()> {
     let printer = Printer {
         level,
+        listener,
         clock,
         node: AtomicU64::new(0),
     };
     Ok(tracing::subscriber::set_global_default(printer)?)
+}
+
+impl Printer {
+    fn prints(&self, metadata: &Metadata<'_>) -> bool {
+        self.level.is_some_and(|level| *metadata.level() <= level)
+    }
+
+    fn listener_of(&self, metadata: &Metadata<'_>) -> Option<&Listener> {
+        let is_wanted = *metadata.level() <= Level::INFO && metadata.target().starts_with("kelp");
+        self.listener.as_ref().filter(|_| is_wanted)
+    }
 }
 
 impl Subscriber for Printer {
@@ -39,7 +60,7 @@ impl Subscriber for Printer {
         if metadata.is_span() {
             return metadata.name() == super::node::SPAN;
         }
-        *metadata.level() <= self.level
+        self.prints(metadata) || self.listener_of(metadata).is_some()
     }
 
     /// Only node spans are enabled. The span id is the node id.
@@ -59,6 +80,14 @@ impl Subscriber for Printer {
         event.record(&mut line);
         let seconds = std::time::Duration::from_nanos(self.clock.monotonic().as_nanos());
         let metadata = event.metadata();
+        if let Some(listener) = self.listener_of(metadata)
+            && let Ok(node) = u16::try_from(self.node.load(Ordering::Relaxed))
+        {
+            listener(NodeId::new(node), &line.0);
+        }
+        if !self.prints(metadata) {
+            return;
+        }
         eprintln!(
             "{:9.3} n{} {:5} {}:{}",
             seconds.as_secs_f64(),

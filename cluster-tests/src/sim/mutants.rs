@@ -6,9 +6,17 @@
 
 mod list;
 
-use super::plan::{FaultKind, Plan};
+use std::sync::LazyLock;
 
-pub use list::MUTANTS;
+use super::plan::{FaultKind, Plan};
+use super::shards::{self, ShardRun};
+
+/// All planted bugs, sorted by name.
+pub static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
+    let mut all = [list::MUTANTS, shards::mutants::MUTANTS].concat();
+    all.sort_by_key(|mutant| mutant.name);
+    all
+});
 
 /// Each mutant must be found within this many seeds.
 pub const SEEDS_MAX: u64 = 200;
@@ -18,7 +26,7 @@ pub const SEEDS_MAX: u64 = 200;
 pub struct Mutant {
     /// The value of `KELP_MUTANT` that enables it.
     pub name: &'static str,
-    /// The file where it is planted, from the root of the repository.
+    /// The files where it is planted, from the root of the repository, with spaces between them.
     pub place: &'static str,
     /// The bug and its consequence.
     pub bug: &'static str,
@@ -39,13 +47,15 @@ pub enum Needs {
     Workload(&'static str),
     /// This [`scenario`](super::scenario), because random faults rarely expose the bug.
     Scenario(&'static str),
+    /// This run of a cluster that splits.
+    Shards(ShardRun),
 }
 
 impl Needs {
     /// Whether a run of `plan` is worth trying. The plan of a scenario always is.
     pub fn is_met_by(self, plan: &Plan) -> bool {
         match self {
-            Self::Traffic | Self::Scenario(_) => true,
+            Self::Traffic | Self::Scenario(_) | Self::Shards(_) => true,
             Self::Faults(kinds) => kinds.iter().any(|kind| plan.faults.contains(kind)),
             Self::Workload(needed) => plan.workloads.iter().any(|name| name == needed),
         }

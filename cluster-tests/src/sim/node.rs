@@ -6,7 +6,10 @@ use std::time::Duration;
 use anyhow::Chain;
 use kelp_raft::{KnownFeatures, NodeId, Raft};
 use kelp_seams::Clock;
-use kelp_server::node::{Node, NodeNetwork, NodeOptions, ReplicaWatcher, StartError};
+use kelp_server::node::{
+    Node, NodeExtras, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
+};
+use kelp_server::tls::PortTls;
 use kelp_storage::{Database, OpenError, Seams};
 use tokio::sync::{oneshot, watch};
 
@@ -16,7 +19,7 @@ use super::executor::SimExecutor;
 use super::invariants::ShownClock;
 use super::machine::Machine;
 use super::net::{Death, Network};
-use super::setup::Setup;
+use super::setup::{CLUSTER_PORT, Setup, address};
 use super::{Host, SimRng, lock, lying_peer};
 
 /// The name of the span in which the machine of a node runs.
@@ -53,6 +56,8 @@ pub enum Phase {
     Starting,
     /// It serves.
     Running(Inside),
+    /// It has stopped in order to start again at once, as a node does that changes its shard.
+    Restarting,
     /// Its process ended by itself.
     Ended(Exit),
 }
@@ -80,6 +85,8 @@ pub struct SimNode {
     skew_millis: i64,
     /// The number of machine reboots.
     machine_starts: u64,
+    /// The nodes of its `--join`. Without any, it has the addresses of the first members.
+    seeds: Vec<NodeId>,
 }
 
 impl SimNode {
@@ -96,7 +103,14 @@ impl SimNode {
             frozen: None,
             skew_millis: 0,
             machine_starts: 0,
+            seeds: Vec::new(),
         }
+    }
+
+    /// Makes it start as with `--join` and the addresses of `seeds`.
+    #[must_use]
+    pub fn joining(self, seeds: Vec<NodeId>) -> Self {
+        Self { seeds, ..self }
     }
 
     /// Its identity.
@@ -242,16 +256,27 @@ impl SimNode {
                 .then(|| lying_peer::wrap(network.mesh(self.id), self.id, &clock)),
             watcher: Some(watcher),
         };
-        let options = NodeOptions {
+        let mut options = NodeOptions {
             features: self.features,
             ..self.setup.options(self.id, clock)
         };
+        if !self.seeds.is_empty() {
+            let peer = |seed: &NodeId| self.setup.peer_address(*seed).to_string();
+            // The mesh cannot ask who is at an address, so there the node gets the ids too.
+            let known = self.seeds.iter().filter(|_| !self.setup.knobs.wire);
+            options.members = known
+                .map(|seed| (*seed, self.setup.learner(*seed)))
+                .collect();
+            options.seeds = self.seeds.iter().map(peer).collect();
+            options.advertised = Some(self.setup.learner(self.id));
+        }
         let phase = Arc::new(Mutex::new(Phase::Starting));
         let (stop, stopped) = oneshot::channel();
         machine.spawn(run_node(
             options,
             seams,
             network,
+            self.setup.knobs.sharded,
             Arc::clone(&phase),
             stopped,
         ));
@@ -340,6 +365,12 @@ impl SimNode {
         tracing::error_span!(SPAN, node = u64::from(id)).in_scope(|| machine.advance(tick));
     }
 
+    /// Whether it has stopped in order to start again at once.
+    pub fn is_restarting(&self) -> bool {
+        let asks = |process: &Incarnation| matches!(*lock(&process.phase), Phase::Restarting);
+        self.incarnation.as_ref().is_some_and(asks)
+    }
+
     /// If its process has exited, cleans it up and returns the exit status.
     pub fn take_exit(&mut self, network: &Network) -> Option<Exit> {
         let phase = lock(&self.incarnation.as_ref()?.phase);
@@ -358,10 +389,21 @@ async fn run_node(
     options: NodeOptions,
     seams: Seams,
     network: NodeNetwork,
+    has_cluster_port: bool,
     phase: Arc<Mutex<Phase>>,
     stopped: oneshot::Receiver<Duration>,
 ) {
-    let node = match Node::start(options, seams, network).await {
+    let mut extras = NodeExtras::default();
+    if has_cluster_port {
+        let listener = network
+            .transport
+            .listen(address(options.node, CLUSTER_PORT))
+            .await;
+        let port =
+            listener.and_then(|port| RedisListener::cluster_mode(port, PortTls::plaintext()));
+        extras.resp_cluster = Some(port.expect("the ports of a new process are free"));
+    }
+    let node = match Node::start_with(options, seams, network, extras).await {
         Ok(node) => node,
         Err(error) => {
             *lock(&phase) = Phase::Ended(exit_of(&error));
@@ -375,14 +417,19 @@ async fn run_node(
     });
     let ended = tokio::select! {
         biased;
-        reason = node.failed() => Err(reason),
+        end = node.ended() => Err(end),
         grace = stopped => Ok(grace),
     };
     let damaged = node.damage().is_some();
     let removed = node.refusal().is_some();
     let scrubbed = node.database().metrics().scrub_damages > 0;
     let reason = match ended {
-        Err(reason) => reason,
+        Err(end) if end.is_restart => {
+            node.stop(Duration::ZERO).await;
+            *lock(&phase) = Phase::Restarting;
+            return;
+        }
+        Err(end) => end.reason,
         Ok(Err(_)) => return,
         Ok(Ok(grace)) => {
             node.stop(grace).await;

@@ -299,6 +299,7 @@ fn knobs(rng: &SimRng) -> Knobs {
         wire: rng.chance(250),
         peer_names: false,
         client_tls: false,
+        sharded: false,
         timing: Timing {
             heartbeat: Duration::from_millis(heartbeat),
             election_min: Duration::from_millis(election_min),

@@ -197,7 +197,7 @@ fn not_staged(situation: &str, deadline: Duration) -> Failure {
 }
 
 /// Fails the run unless `holds`; `otherwise` says what is wrong then.
-fn demand(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), Failure> {
+pub(super) fn demand(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), Failure> {
     if holds {
         return Ok(());
     }

@@ -30,6 +30,8 @@ const MOVED_PEER_PORT: u16 = 4811;
 pub const HTTP_PORT: u16 = 4802;
 /// The port for Redis clients.
 pub const RESP_PORT: u16 = 6379;
+/// The port for clients of Redis Cluster.
+pub const CLUSTER_PORT: u16 = 7000;
 
 /// The configuration shared by all nodes.
 pub struct Setup {
@@ -43,6 +45,7 @@ pub struct Setup {
 
 /// Sizes and times that a seed decides.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate choice")]
 pub struct Knobs {
     /// The simulation step. Packets arrive at the next tick at the earliest; timers within a
     /// machine fire at their own times.
@@ -55,6 +58,8 @@ pub struct Knobs {
     pub peer_names: bool,
     /// Whether clients of both protocols have to use TLS and a certificate.
     pub client_tls: bool,
+    /// Whether nodes have a cluster-mode port, and certificates for any id. It excludes `client_tls`.
+    pub sharded: bool,
     /// Raft's timing.
     pub timing: Timing,
     /// Sizes of the engine.
@@ -127,7 +132,11 @@ impl Setup {
 
     /// The start options of `node`.
     pub(super) fn options(&self, node: NodeId, clock: Arc<NodeClock>) -> NodeOptions {
-        let material = certificates::material(node, clock);
+        let material = if self.knobs.sharded {
+            super::shards::certificates::material(node, clock)
+        } else {
+            certificates::material(node, clock)
+        };
         let port = if self.knobs.client_tls {
             certificates::port(&material)
         } else {

@@ -19,13 +19,13 @@ pub(super) enum Held {
     Row(Row),
 }
 
-/// Compares all records of all nodes whose disks were not damaged and that serve.
+/// Compares all records of those `nodes` whose disks were not damaged and that serve.
 ///
 /// # Errors
 /// The first difference, or a read error.
-pub(super) fn compare(cluster: &Cluster) -> Result<(), String> {
+pub(super) fn compare(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), String> {
     let mut first: Option<(NodeId, Vec<Held>)> = None;
-    for node in cluster.nodes() {
+    for node in nodes.iter().map(|id| cluster.node(*id)) {
         if cluster.is_damaged(node.id()) {
             continue;
         }

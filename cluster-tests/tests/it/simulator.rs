@@ -25,6 +25,12 @@ fn a_seed_passes_under_faults() {
 }
 
 #[test]
+fn a_suspended_split_ends_and_loses_nothing() {
+    let run = sim("--shards suspension --seed 2 --no-folder");
+    assert!(run.is_success(), "{}", run.text());
+}
+
+#[test]
 fn an_unknown_name_is_refused_with_the_valid_names() {
     let run = sim("--seed 1 --faults earthquake");
     assert_eq!(run.code, Some(2));

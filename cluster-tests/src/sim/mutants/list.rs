@@ -7,8 +7,8 @@ use crate::sim::plan::FaultKind::{
     Names, Partial, PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
 };
 
-/// All planted bugs, sorted by name.
-pub const MUTANTS: &[Mutant] = &[
+/// The planted bugs that need no split, sorted by name.
+pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "accept_torn_tail",
         place: "storage/src/log/wal/format.rs",
@@ -388,7 +388,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "skip_table_fsync",
-        place: "storage/src/tables/sstable/writer.rs",
+        place: "storage/src/tables/sstable/writer/output.rs",
         bug: "A table joins the state before its content is durable, and the log before it is \
               discarded.",
         needs: Faults(&[PowerCut, Blackout]),

@@ -48,7 +48,12 @@ fn plants() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn list_and_plants_agree() {
-    let row = |mutant: &Mutant| (mutant.name.to_owned(), [mutant.place.to_owned()].into());
+    let row = |mutant: &Mutant| {
+        (
+            mutant.name.to_owned(),
+            mutant.place.split(' ').map(str::to_owned).collect(),
+        )
+    };
     let listed: BTreeMap<String, BTreeSet<String>> = MUTANTS.iter().map(row).collect();
     assert_eq!(plants(), listed);
 }
@@ -62,12 +67,12 @@ fn list_names_mutants_that_can_be_enabled() {
 #[test]
 fn the_scenario_of_a_bug_exists_and_many_seeds_have_its_workload() {
     let plans: Vec<Plan> = (1..=SEEDS_MAX).map(Plan::of).collect();
-    for Mutant { name, needs, .. } in MUTANTS {
+    for Mutant { name, needs, .. } in MUTANTS.iter() {
         let suitable = plans.iter().filter(|plan| needs.is_met_by(plan));
         match needs {
             Needs::Scenario(script) => assert!(scenario::named(script).is_some(), "{name}"),
             Needs::Workload(_) => assert!(suitable.count() >= 10, "{name}"),
-            Needs::Traffic | Needs::Faults(_) => {}
+            Needs::Traffic | Needs::Faults(_) | Needs::Shards(_) => {}
         }
     }
 }

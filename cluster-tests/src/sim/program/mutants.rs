@@ -75,7 +75,7 @@ fn wanted(options: &Options) -> anyhow::Result<Vec<&'static Mutant>> {
     let mut wanted = Vec::new();
     for name in options.mutants.iter().flatten() {
         if name == "all" {
-            wanted.extend(MUTANTS);
+            wanted.extend(MUTANTS.iter());
         } else if let Some(sample) = name.strip_prefix("sample:") {
             let numbers = sample.split_once(':').context("say sample:COUNT:TURN")?;
             let (count, turn): (usize, usize) = (numbers.0.parse()?, numbers.1.parse()?);
@@ -104,8 +104,10 @@ fn search(mutant: &Mutant, options: &Options) -> anyhow::Result<Search> {
         broken: Vec::new(),
     };
     let mut options = options.clone();
-    if let Needs::Scenario(scenario) = mutant.needs {
-        options.scenario = Some(scenario.to_owned());
+    match mutant.needs {
+        Needs::Scenario(scenario) => options.scenario = Some(scenario.to_owned()),
+        Needs::Shards(shards) => options.shards = Some(shards),
+        Needs::Traffic | Needs::Faults(_) | Needs::Workload(_) => {}
     }
     let count = options.seeds.unwrap_or(SEEDS_MAX);
     for seed in options.first..options.first.saturating_add(count) {

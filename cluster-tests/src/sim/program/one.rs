@@ -15,9 +15,10 @@ pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
     let written = Written::new(options);
     let trace = written.trace()?;
     kelp_sim_shims::take_over(seed);
-    let outcome = catch_unwind(AssertUnwindSafe(|| match script {
-        Some(scenario) => world::run(plan, &trace, |world| scenario.run(world)),
-        None => world::run(plan, &trace, World::run),
+    let outcome = catch_unwind(AssertUnwindSafe(|| match (options.shards, script) {
+        (Some(shards), _) => shards.run(&plan, &trace),
+        (None, Some(scenario)) => world::run(plan, &trace, |world| scenario.run(world)),
+        (None, None) => world::run(plan, &trace, World::run),
     }));
     kelp_sim_shims::give_back();
     let outcome = outcome.unwrap_or_else(|panic| Outcome {

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 use crate::sim::plan::{FaultKind, Plan};
 use crate::sim::scenario::{self, Scenario};
+use crate::sim::shards::ShardRun;
 
 /// Simulates Kelp clusters under faults, deterministically from a seed, and checks every reply.
 ///
@@ -74,6 +75,9 @@ pub(super) struct Options {
     /// Run this scenario instead of random faults; "list" describes all scenarios.
     #[arg(long)]
     pub(super) scenario: Option<String>,
+    /// Run a cluster that splits into shards.
+    #[arg(long, conflicts_with_all = ["scenario", "shrink", "workloads", "chaos_ms"])]
+    pub(super) shards: Option<ShardRun>,
     /// Count the seeds needed to find each of these planted bugs: names, "all", or
     /// "sample:COUNT:TURN". Needs a binary built by `cargo xtask check planted-bugs`.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["seed", "minutes"])]
@@ -95,9 +99,10 @@ pub(super) struct Options {
 impl Options {
     /// The plan of `seed` with the command-line overrides applied.
     pub(super) fn plan(&self, seed: u64) -> anyhow::Result<Plan> {
-        let mut plan = match self.script()? {
-            Some(scenario) => scenario.plan(seed),
-            None => Plan::of(seed),
+        let mut plan = match (self.shards, self.script()?) {
+            (Some(shards), _) => shards.plan(seed),
+            (None, Some(scenario)) => scenario.plan(seed),
+            (None, None) => Plan::of(seed),
         };
         if let Some(names) = &self.faults {
             let names = names.iter().filter(|name| *name != "none");
@@ -149,6 +154,8 @@ impl Options {
         };
         let names = |names: &Vec<String>| names.join(",");
         add("scenario", self.scenario.clone());
+        let shards = self.shards.and_then(|shards| shards.to_possible_value());
+        add("shards", shards.map(|shards| shards.get_name().to_owned()));
         add("faults", self.faults.as_ref().map(names));
         add("workloads", self.workloads.as_ref().map(names));
         add("chaos-ms", self.chaos_ms.map(|time| time.to_string()));

@@ -44,7 +44,7 @@ impl World {
             world.cluster.now().as_nanos() % 50_000_000 == 0 && world.all_equal()
         })?;
         if equal {
-            return states::compare(&self.cluster).map_err(Failure::Apart);
+            return states::compare(&self.cluster, &self.cluster.ids()).map_err(Failure::Apart);
         }
         if self.cluster.may_halt() {
             self.note("halted apart");

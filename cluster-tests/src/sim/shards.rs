@@ -1,0 +1,97 @@
+//! Runs of a cluster that splits into shards. A [`World`](super::world::World) has one log, so these
+//! have a driver of their own on the same [`Cluster`](super::cluster::Cluster).
+//!
+//! ```text
+//! script -> operator: split, cancel, add, remove, through the client port
+//!        -> Driver: each tick -> Faults: aimed at the steps that nodes log
+//!                             -> Groups: the newest state of each shard, and its invariants
+//!                             <- Board <- clients, which follow MOVED
+//!        -> end: calm, power cut of all nodes, last reads, history
+//! ```
+
+mod board;
+pub(super) mod certificates;
+mod driver;
+mod end;
+mod faults;
+mod groups;
+pub(super) mod mutants;
+mod operator;
+mod router;
+mod scripts;
+mod suspension;
+mod tables;
+mod throughput;
+mod traffic;
+
+use std::time::Duration;
+
+use kelp_raft::{LogRetention, Timing};
+use kelp_server::node::EntryLimits;
+
+use super::plan::Plan;
+use super::{DiskSpeed, NetProfile, Outcome, SimRng, Trace};
+use driver::Driver;
+
+/// The share of the runs of [`ShardRun::Split`] that have faults.
+const FAULTS_PERMILLE: u64 = 800;
+
+/// A kind of run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum ShardRun {
+    /// One to three splits, with faults at their steps, cancels and changes of members.
+    Split,
+    /// A split that a paused new node holds in its suspension.
+    Suspension,
+    /// One shard grows to 33 under faults.
+    Growth,
+    /// Eight shards must write seven times as much as one, on disks of limited throughput.
+    Throughput,
+}
+
+impl ShardRun {
+    /// The plan of `seed` for this kind of run.
+    pub fn plan(self, seed: u64) -> Plan {
+        let mut plan = Plan::general(seed);
+        let has_faults = match self {
+            Self::Split => SimRng::new(seed).fork("has faults").chance(FAULTS_PERMILLE),
+            Self::Growth => true,
+            Self::Suspension | Self::Throughput => false,
+        };
+        plan.faults = faults::KINDS.into_iter().filter(|_| has_faults).collect();
+        plan.workloads.clear();
+        let knobs = &mut plan.knobs;
+        (knobs.nodes, knobs.sharded, knobs.client_tls) = (3, true, false);
+        knobs.tick = Duration::from_millis(4);
+        // With less, steady writes outdate each snapshot, and the copy never ends.
+        knobs.retention.held_bytes_max = LogRetention::default().held_bytes_max;
+        knobs.retention.kept_bytes = knobs.retention.kept_bytes.max(4 << 10);
+        knobs.database.memtable_bytes = knobs.database.memtable_bytes.max(16 << 10);
+        if !has_faults || self == Self::Growth {
+            plan.profile = NetProfile::CALM;
+            (knobs.timing, knobs.entries) = (Timing::default(), EntryLimits::default());
+            knobs.disk_speed = DiskSpeed::FAST;
+        }
+        match self {
+            Self::Growth => knobs.wire = false,
+            Self::Throughput => throughput::prepare(knobs),
+            Self::Split | Self::Suspension => {}
+        }
+        plan
+    }
+
+    /// Runs `plan` to its end or to the first failure. A process can do that once.
+    pub(super) fn run(self, plan: &Plan, trace: &Trace) -> Outcome {
+        // Enough tags for some in each shard.
+        let (script, tag_count): (fn(&mut Driver) -> _, _) = match self {
+            Self::Split => (scripts::split, 16),
+            Self::Suspension => (suspension::hold, 8),
+            Self::Growth => (scripts::growth, 64),
+            Self::Throughput => (throughput::compare, throughput::WRITERS),
+        };
+        let mut driver = Driver::new(plan, trace, tag_count);
+        let failure = script(&mut driver).err();
+        let report = driver.report(plan.seed);
+        Outcome { report, failure }
+    }
+}

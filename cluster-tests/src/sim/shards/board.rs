@@ -1,0 +1,120 @@
+//! What the clients and the driver of a run share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use kelp_client::{Client, Transport};
+use kelp_raft::NodeId;
+use kelp_redis::cluster::{SLOT_COUNT, slot_of};
+use kelp_seams::{Clock, Monotonic};
+
+use super::tables::TableChange;
+use crate::history::{History, ProcessId};
+use crate::sim::clock::WorldClock;
+use crate::sim::cluster::Cluster;
+use crate::sim::setup::{CLIENT_PORT, address};
+use crate::sim::{Host, SimRng, lock};
+
+/// The start of each tag. It is long enough to be found in the keys of the engine.
+pub(super) const TAG_START: &str = "{tag-";
+
+pub(super) struct Board {
+    /// Hash tags with their braces: one in each of as many equal intervals of slots, in that order.
+    pub(super) tags: Vec<String>,
+    pub(super) history: History,
+    pub(super) transport: Arc<dyn Transport>,
+    clock: WorldClock,
+    notes: Mutex<Notes>,
+}
+
+#[derive(Default)]
+pub(super) struct Notes {
+    /// The nodes that have not left for good.
+    pub(super) nodes: Vec<NodeId>,
+    /// Whether clients must end.
+    pub(super) is_stopped: bool,
+    /// What the driver has not checked yet.
+    pub(super) observations: Vec<Observation>,
+    /// For the report.
+    pub(super) counters: BTreeMap<String, u64>,
+    process_count: u32,
+}
+
+/// Something that a client has seen.
+pub(super) enum Observation {
+    /// A node has executed a request for a key, or has listed the key.
+    Served {
+        node: NodeId,
+        key: String,
+        began: Monotonic,
+        is_listing: bool,
+    },
+    /// A change of a shared table was acknowledged.
+    Changed(TableChange),
+    /// A reply that is wrong in any state.
+    Wrong(String),
+}
+
+impl Board {
+    pub(super) fn new(cluster: &Cluster, tag_count: usize) -> Self {
+        let tag = |interval| {
+            let mut tags = (0..u32::MAX).map(|number| format!("{TAG_START}{number}}}"));
+            let tag = tags.find(|tag| slot_of(tag.as_bytes()) * tag_count / SLOT_COUNT == interval);
+            tag.expect("each slot has a tag")
+        };
+        Self {
+            tags: (0..tag_count).map(tag).collect(),
+            history: History::new(),
+            transport: cluster.network().transport(Host::Client(0)),
+            clock: cluster.clock().clone(),
+            notes: Mutex::default(),
+        }
+    }
+
+    pub(super) fn notes(&self) -> MutexGuard<'_, Notes> {
+        lock(&self.notes)
+    }
+
+    pub(super) fn now(&self) -> Monotonic {
+        self.clock.monotonic()
+    }
+
+    pub(super) fn next_process(&self) -> ProcessId {
+        let mut notes = self.notes();
+        notes.process_count += 1;
+        ProcessId::new(notes.process_count)
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.notes().is_stopped
+    }
+
+    pub(super) fn observe(&self, observation: Observation) {
+        self.notes().observations.push(observation);
+    }
+
+    /// Fails the run at the end of this tick.
+    pub(super) fn fail(&self, reason: String) {
+        self.observe(Observation::Wrong(reason));
+    }
+
+    pub(super) fn count(&self, name: &str) {
+        *self.notes().counters.entry(name.to_owned()).or_default() += 1;
+    }
+
+    /// A client of the client port of `node`. It writes in a session.
+    pub(super) fn client(&self, node: NodeId, rng: &SimRng) -> Client {
+        Client::builder()
+            .endpoints([address(node, CLIENT_PORT).to_string()])
+            .exactly_once(true)
+            .transport(Arc::clone(&self.transport))
+            .rng(Arc::new(rng.clone()))
+            .build()
+            .expect("the address has a port")
+    }
+}
+
+/// The slot of a key, as the map counts it.
+pub(super) fn slot(key: impl AsRef<[u8]>) -> u16 {
+    u16::try_from(slot_of(key.as_ref())).expect("there are 16,384 slots")
+}

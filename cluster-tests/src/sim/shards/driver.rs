@@ -1,0 +1,213 @@
+//! Advances a sharded cluster tick by tick, with its faults and checks.
+
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, NodeId, RaftStatus};
+
+use super::board::Board;
+use super::faults::Faults;
+use super::groups::Groups;
+use super::router::Router;
+use crate::history::Call;
+use crate::sim::cluster::Cluster;
+use crate::sim::plan::Plan;
+use crate::sim::{Failure, Report, SimRng, Trace, logs, panics};
+
+/// The limit of each wait: several of the longest faults in a row.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(90);
+
+pub(super) struct Driver {
+    pub(super) cluster: Cluster,
+    pub(super) groups: Groups,
+    pub(super) faults: Faults,
+    pub(super) board: Arc<Board>,
+    pub(super) rng: SimRng,
+}
+
+impl Driver {
+    /// Starts the nodes of shard 0.
+    pub(super) fn new(plan: &Plan, trace: &Trace, tag_count: usize) -> Self {
+        panics::watch();
+        let rng = SimRng::new(plan.seed);
+        let mut cluster = Cluster::new(
+            plan.knobs.clone(),
+            None,
+            &rng.fork("cluster"),
+            trace.clone(),
+        );
+        let faults = Faults::new(plan, rng.fork("aimed faults"));
+        logs::subscribe(plan.log, Some(faults.listener()), cluster.clock().clone())
+            .expect("a process has one run");
+        cluster.network().set_profile(plan.profile);
+        cluster.start_all();
+        Self {
+            board: Arc::new(Board::new(&cluster, tag_count)),
+            cluster,
+            groups: Groups::default(),
+            faults,
+            rng: rng.fork("script"),
+        }
+    }
+
+    /// A client with the random stream `name`.
+    pub(super) fn router(&self, name: &str, time_limit: Duration) -> Router {
+        Router::new(&self.board, self.rng.fork(name), time_limit)
+    }
+
+    /// The shards of the newest map.
+    pub(super) fn shards(&self) -> Vec<GroupId> {
+        self.groups.map().map_or(vec![FIRST_SHARD], |map| {
+            map.shards.keys().copied().collect()
+        })
+    }
+
+    /// The members of one of them.
+    pub(super) fn members(&self, shard: GroupId) -> Vec<NodeId> {
+        match self.groups.map() {
+            Some(map) => map.shards[&shard].members.keys().copied().collect(),
+            None => self.cluster.setup().nodes().collect(),
+        }
+    }
+
+    pub(super) fn pass(&mut self, time: Duration) -> Result<(), Failure> {
+        self.pass_while(time, |_| true)
+    }
+
+    pub(super) fn pass_while(
+        &mut self,
+        time_max: Duration,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Result<(), Failure> {
+        let until = self.cluster.now() + time_max;
+        while self.cluster.now() < until && holds(self) {
+            self.tick()?;
+        }
+        Ok(())
+    }
+
+    /// Runs for a random time up to `time_max`.
+    pub(super) fn pass_up_to(&mut self, time_max: Duration) -> Result<(), Failure> {
+        self.pass(self.rng.duration(Duration::ZERO, time_max))
+    }
+
+    /// Runs until `find` succeeds. Its last error says what is missing.
+    pub(super) fn wait<T>(
+        &mut self,
+        mut find: impl FnMut(&mut Self) -> Result<Result<T, String>, Failure>,
+    ) -> Result<T, Failure> {
+        let until = self.cluster.now() + WAIT_MAX;
+        loop {
+            match find(self)? {
+                Ok(found) => return Ok(found),
+                Err(lack) if self.cluster.now() >= until => {
+                    return Err(Failure::Demand(format!("after {WAIT_MAX:?}: {lack}")));
+                }
+                Err(_) => self.tick()?,
+            }
+        }
+    }
+
+    /// Runs until `holds`.
+    pub(super) fn until(
+        &mut self,
+        lack: &str,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Result<(), Failure> {
+        self.wait(|driver| Ok(holds(driver).then_some(()).ok_or_else(|| lack.to_owned())))
+    }
+
+    /// Runs until `task` has ended on the machine of the clients.
+    pub(super) fn complete<T: Send + 'static>(
+        &mut self,
+        name: &str,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (sender, receiver) = mpsc::channel();
+        self.cluster
+            .clients()
+            .spawn(async move { drop(sender.send(task.await)) });
+        self.wait(|_| Ok(receiver.try_recv().map_err(|_| format!("no end of {name}"))))
+    }
+
+    pub(super) fn report(&self, seed: u64) -> Report {
+        let count = |has: fn(&Call) -> bool| {
+            self.board
+                .history
+                .with_calls(|calls| calls.iter().map(|call| u64::from(has(call))).sum())
+        };
+        let mut counters = self.board.notes().counters.clone();
+        counters.insert(
+            "splits committed".to_owned(),
+            self.shards().len() as u64 - 1,
+        );
+        counters.insert(
+            "splits aborted".to_owned(),
+            self.groups.aborted.len() as u64,
+        );
+        Report {
+            virtual_ms: self.cluster.now().as_nanos() / 1_000_000,
+            nodes: u16::try_from(self.cluster.ids().len()).expect("each node has an id"),
+            operations: [
+                count(|_| true),
+                count(|call| call.reply().is_some()),
+                count(Call::has_failed),
+                count(Call::is_open),
+            ],
+            faults: self.faults.by_kind.clone(),
+            facts: self.faults.by_step.clone(),
+            counters,
+            history: self.board.history.to_jsonl(),
+            ..Report::none(seed, self.cluster.trace())
+        }
+    }
+
+    fn tick(&mut self) -> Result<(), Failure> {
+        self.board.notes().nodes = self.cluster.ids();
+        self.cluster.tick();
+        if let Some(first) = panics::take().into_iter().next() {
+            return Err(Failure::Panic(first));
+        }
+        if let Some((node, exit)) = self.cluster.ended().iter().find(|(_, exit)| !exit.removed) {
+            return Err(Failure::Demand(format!(
+                "node {node} has exited: {}",
+                exit.reason
+            )));
+        }
+        self.groups.check(&self.cluster)?;
+        let observations = std::mem::take(&mut self.board.notes().observations);
+        for observation in observations {
+            self.groups.verify(observation)?;
+        }
+        self.start_new_nodes();
+        self.faults.step(&mut self.cluster, &self.groups);
+        Ok(())
+    }
+
+    /// Starts the nodes that were planned or added, as an operator would.
+    fn start_new_nodes(&mut self) {
+        let Some(map) = self.groups.map() else {
+            return;
+        };
+        for (shard, node, _) in map.nodes() {
+            if self.cluster.has(node) || self.cluster.departed().contains(&node) {
+                continue;
+            }
+            let parent = map.parent_of(shard);
+            // The map also has nodes that got an id, and whose addition then failed.
+            let has_added = |status: &RaftStatus| {
+                status.members.contains_key(&node) && status.members_since <= status.committed
+            };
+            if parent.is_some() || self.cluster.statuses().values().any(has_added) {
+                let mut seeds = [
+                    self.members(FIRST_SHARD),
+                    self.members(parent.unwrap_or(shard)),
+                ]
+                .concat();
+                seeds.retain(|seed| *seed < node);
+                self.cluster.join(node, seeds);
+            }
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! A client of the cluster-mode port. It follows MOVED, and repeats nothing else.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kelp_raft::NodeId;
+use kelp_workloads::{RedisConnection, RespValue, Target};
+use tokio::time::{Instant, timeout_at};
+
+use super::board::{Board, Observation, slot};
+use crate::sim::setup::{CLUSTER_PORT, address};
+use crate::sim::{Host, SimRng};
+
+/// Parent and child name each other until both know the decision.
+const REDIRECTIONS_MAX: usize = 4;
+
+/// The errors that faults and splits explain, and that mean "not executed".
+const REFUSALS: [&str; 3] = ["MOVED ", "TRYAGAIN ", "CLUSTERDOWN "];
+
+pub(super) struct Router {
+    pub(super) board: Arc<Board>,
+    pub(super) rng: SimRng,
+    /// The time for one request to one node.
+    pub(super) time_limit: Duration,
+    /// The node that last served each slot.
+    routes: BTreeMap<u16, NodeId>,
+    connections: BTreeMap<NodeId, RedisConnection>,
+}
+
+/// Why a command has no reply of its own.
+#[derive(Debug)]
+pub(super) enum Unserved {
+    /// It was not executed.
+    Refused(String),
+    /// It may have been executed.
+    Unknown(String),
+}
+
+impl Router {
+    pub(super) fn new(board: &Arc<Board>, rng: SimRng, time_limit: Duration) -> Self {
+        Self {
+            board: Arc::clone(board),
+            rng,
+            time_limit,
+            routes: BTreeMap::new(),
+            connections: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn any_node(&self) -> NodeId {
+        *self.rng.pick(&self.board.notes().nodes)
+    }
+
+    pub(super) fn any_tag(&self) -> String {
+        self.rng.pick(&self.board.tags).clone()
+    }
+
+    /// The node that last served the slot of `key`, or else any.
+    pub(super) fn node_of(&self, key: &str) -> NodeId {
+        let known = self.routes.get(&slot(key)).copied();
+        known.unwrap_or_else(|| self.any_node())
+    }
+
+    /// Sends a command about `key` to its shard.
+    pub(super) async fn call(
+        &mut self,
+        key: &str,
+        command: &[&str],
+    ) -> Result<RespValue, Unserved> {
+        let mut node = self.node_of(key);
+        self.routes.remove(&slot(key));
+        for _ in 0..REDIRECTIONS_MAX {
+            match self.call_about(node, key, command).await {
+                Err(Unserved::Refused(text)) if text.starts_with("MOVED ") => {
+                    self.board.count("redirections");
+                    let Some(next) = redirection(&text, key) else {
+                        self.board
+                            .fail(format!("node {node} answers {command:?} with {text}"));
+                        break;
+                    };
+                    node = next;
+                }
+                result => return result,
+            }
+        }
+        Err(Unserved::Refused("too many redirections".to_owned()))
+    }
+
+    /// Sends a command about `key` to one node. The driver checks that the node may execute it.
+    pub(super) async fn call_about(
+        &mut self,
+        node: NodeId,
+        key: &str,
+        command: &[&str],
+    ) -> Result<RespValue, Unserved> {
+        let began = self.board.now();
+        let reply = self.call_node(node, command).await?;
+        if !matches!(reply, RespValue::Error(_)) {
+            self.routes.insert(slot(key), node);
+            self.board.observe(Observation::Served {
+                node,
+                key: key.to_owned(),
+                began,
+                is_listing: false,
+            });
+        }
+        Ok(reply)
+    }
+
+    /// Sends a command to one node. An error that no fault explains is returned as a reply.
+    pub(super) async fn call_node(
+        &mut self,
+        node: NodeId,
+        command: &[&str],
+    ) -> Result<RespValue, Unserved> {
+        let deadline = Instant::now() + self.time_limit;
+        let mut connection = if let Some(connection) = self.connections.remove(&node) {
+            connection
+        } else {
+            let (endpoint, target) = (address(node, CLUSTER_PORT).to_string(), Target::default());
+            let dial = RedisConnection::dial(&*self.board.transport, &endpoint, &target, deadline);
+            dial.await.map_err(|error| Unserved::Refused(error.text))?
+        };
+        let Ok(Ok(())) = timeout_at(deadline, connection.send(&[command])).await else {
+            return Err(Unserved::Refused(format!("not sent to node {node}")));
+        };
+        let Ok(Ok(reply)) = timeout_at(deadline, connection.reply()).await else {
+            return Err(Unserved::Unknown(format!("no reply from node {node}")));
+        };
+        self.connections.insert(node, connection);
+        match reply {
+            RespValue::Error(text) if text.starts_with("INDOUBT ") => Err(Unserved::Unknown(text)),
+            RespValue::Error(text) if REFUSALS.iter().any(|start| text.starts_with(start)) => {
+                Err(Unserved::Refused(text))
+            }
+            reply => Ok(reply),
+        }
+    }
+}
+
+/// The node that a MOVED names; `None` unless it has the slot of `key` and a cluster-mode port.
+fn redirection(text: &str, key: &str) -> Option<NodeId> {
+    let endpoint = text.strip_prefix(&format!("MOVED {} ", slot(key)))?;
+    let endpoint: SocketAddr = endpoint.parse().ok()?;
+    match Host::at(endpoint.ip())? {
+        Host::Node(node) if endpoint.port() == CLUSTER_PORT => Some(node),
+        _ => None,
+    }
+}

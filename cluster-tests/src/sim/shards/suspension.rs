@@ -1,0 +1,150 @@
+//! A scripted split, for the situations that random faults rarely reach.
+
+use std::sync::Arc;
+
+use kelp_raft::shard::{FIRST_SHARD, ShardCommand, SharedTable};
+use kelp_raft::{BatchNumber, Boot, EntryBuilder, NodeId, Revision, SubBatchBuilder, SubBatchId};
+
+use super::driver::Driver;
+use super::faults;
+use super::router::Unserved;
+use super::scripts::{SECOND, await_suspension, prepare, start_clients};
+use super::traffic::list;
+use crate::sim::plan::FaultKind;
+use crate::sim::scenario::demand;
+use crate::sim::{Cut, Failure};
+
+const LATE_COPIES: &str = "late copies of a table";
+
+/// The new hosts' clocks are an hour ahead, and one of them pauses at `suspend`. The parent must
+/// serve its own half and refuse a flush. Then the split is cancelled, times out or commits.
+pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
+    prepare(driver)?;
+    start_clients(driver)?;
+    let old = driver.cluster.ids();
+    driver.split(FIRST_SHARD, None)?;
+    let new = driver.cluster.ids().split_off(old.len());
+    for node in &new {
+        driver.cluster.node_mut(*node).skew(3_600_000);
+    }
+    await_suspension(driver, FIRST_SHARD)?;
+    driver.cluster.freeze(new[0], true);
+    read_from_lagging(driver, &old)?;
+    ask_while_suspended(driver, old[0])?;
+    let ending = driver.rng.below(4);
+    match ending {
+        0 => driver.await_decisions()?,
+        1 => driver.cancel(FIRST_SHARD)?,
+        _ => {}
+    }
+    keep_listing(driver, old[0]);
+    driver.cluster.freeze(new[0], false);
+    driver.await_decisions()?;
+    if driver.shards().len() > 1 {
+        copy_older_table(driver, &new)?;
+    }
+    driver.finish()?;
+    let (found, expected) = (driver.shards().len(), if ending < 2 { 1 } else { 2 });
+    demand(found == expected, || {
+        format!("there are {found} shards instead of {expected}")
+    })
+}
+
+/// Reads a suspended slot through followers that learn of `suspend` only while the read waits.
+fn read_from_lagging(driver: &mut Driver, parent: &[NodeId]) -> Result<(), Failure> {
+    for node in parent.iter().copied() {
+        faults::set(
+            &mut driver.cluster,
+            FaultKind::Isolation,
+            &[node],
+            Some(Cut::Late),
+        );
+        let mut router = driver.router("lagging", 3 * SECOND);
+        let key = driver.board.tags.last().expect("a run has tags").clone();
+        driver.cluster.clients().spawn(async move {
+            drop(router.call_about(node, &key, &["GET", &key]).await);
+        });
+    }
+    // Less than an election timeout.
+    driver.pass(SECOND / 20)?;
+    driver.cluster.network().heal_all();
+    Ok(())
+}
+
+fn ask_while_suspended(driver: &mut Driver, node: NodeId) -> Result<(), Failure> {
+    let (mut router, kept) = (
+        driver.router("flush", 8 * SECOND),
+        driver.board.tags[0].clone(),
+    );
+    let replies = driver.complete("a write and a flush", async move {
+        let write = router.call_about(node, &kept, &["SET", &kept, "v"]).await;
+        (write, router.call_node(node, &["FLUSHDB"]).await)
+    })?;
+    demand(
+        matches!(replies, (Ok(_), Err(Unserved::Refused(_)))),
+        || format!("during the suspension, a write to a kept slot and FLUSHDB get {replies:?}"),
+    )
+}
+
+/// Lists keys without a pause, because foreign keys exist only until the cleanup.
+fn keep_listing(driver: &Driver, node: NodeId) {
+    let (mut router, until) = (
+        driver.router("listings", 3 * SECOND),
+        driver.cluster.now() + SECOND,
+    );
+    driver.cluster.clients().spawn(async move {
+        while router.board.now() < until {
+            let tag = router.any_tag();
+            list(&mut router, node, &tag).await;
+        }
+    });
+}
+
+/// Logs the first version of each table in the child, as a former leader of shard 0 might.
+fn copy_older_table(driver: &mut Driver, child: &[NodeId]) -> Result<(), Failure> {
+    driver.wait(|driver| {
+        for node in child {
+            let board = Arc::clone(&driver.board);
+            driver
+                .cluster
+                .node(*node)
+                .spawn_inside(|inside| async move {
+                    inside.raft.clock_known().await;
+                    if let Ok(proposal) = inside.raft.propose_built(empty_tables()).await
+                        && proposal.await.is_ok()
+                    {
+                        board.count(LATE_COPIES);
+                    }
+                });
+        }
+        driver.pass(SECOND / 4)?;
+        let is_logged = driver.board.notes().counters.contains_key(LATE_COPIES);
+        Ok(is_logged
+            .then_some(())
+            .ok_or("the child logs no late copy".to_owned()))
+    })
+}
+
+fn empty_tables() -> EntryBuilder {
+    let (mut commands, mut entry) = (SubBatchBuilder::new(), EntryBuilder::new());
+    for table in SharedTable::ALL {
+        let copy = ShardCommand::CopyTable {
+            table,
+            version: Revision::ABSENT,
+            rows: Vec::new(),
+        };
+        commands
+            .append(&copy.operation().command(0))
+            .expect("the command is small");
+    }
+    // No node has this id, so the sub-batch is no duplicate.
+    let id = SubBatchId {
+        node: NodeId::new(u16::MAX),
+        boot: Boot::new(1),
+        batch: BatchNumber::FIRST,
+    };
+    entry
+        .push(commands.take(id, id.batch))
+        .expect("the entry is empty");
+    entry
+}

@@ -1,0 +1,282 @@
+//! The requests of clients for keys. Each tag has a string and a list that grow by unique elements,
+//! and a counter. Their names make the checks of the workloads `append` and `counter` apply.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_client::{Client, Executed, RequestOptions};
+use kelp_raft::NodeId;
+use kelp_seams::Monotonic;
+use kelp_workloads::RespValue;
+use tokio::time::sleep;
+
+use super::board::{Observation, slot};
+use super::router::{Router, Unserved};
+use crate::history::{CallId, Operation, ProcessId, Reply, Seen};
+
+/// The starts of the keys that the history has. The tag follows.
+pub(super) const PREFIXES: [&str; 3] = [STRING, LIST, COUNTER];
+const STRING: &str = "append/string";
+const LIST: &str = "append/list";
+const COUNTER: &str = "counter/";
+
+/// The start of the keys that expire within `TTL`.
+pub(super) const EXPIRING: &str = "expiring/";
+const TTL: Duration = Duration::from_secs(3);
+
+/// The size of each element of a list, which soon has rows of its own.
+const ELEMENT_BYTES: u8 = 150;
+
+const PAUSE_MAX: Duration = Duration::from_millis(150);
+
+/// Appends to a key that it does not declare.
+const APPEND_SCRIPT: &str = "return redis.call('APPEND', ARGV[1], ARGV[2])";
+
+/// One client.
+pub(super) struct Traffic {
+    router: Router,
+    sessions: BTreeMap<NodeId, Client>,
+    /// Its last key with a TTL, and when it was sent.
+    expiring: Option<(String, Monotonic)>,
+    process: ProcessId,
+}
+
+impl Traffic {
+    pub(super) fn new(router: Router) -> Self {
+        let process = router.board.next_process();
+        Self {
+            router,
+            sessions: BTreeMap::new(),
+            expiring: None,
+            process,
+        }
+    }
+
+    /// Sends random requests until the clients are stopped.
+    pub(super) async fn run(mut self) {
+        let rng = self.router.rng.clone();
+        while !self.router.board.is_stopped() {
+            let tag = self.router.any_tag();
+            match rng.below(16) {
+                0..4 => self.append(&tag).await,
+                4 | 5 => self.increment(&format!("{COUNTER}{tag}")).await,
+                6 => self.leave_slot(&tag).await,
+                7 | 8 => self.use_ttl(&tag).await,
+                9 | 10 => {
+                    let node = self.router.any_node();
+                    list(&mut self.router, node, &tag).await;
+                }
+                _ => _ = self.read(&format!("{}{tag}", rng.pick(&PREFIXES))).await,
+            }
+            sleep(rng.duration(Duration::ZERO, PAUSE_MAX)).await;
+        }
+    }
+
+    /// Reads a key of the history. Returns whether it was served.
+    pub(super) async fn read(&mut self, key: &str) -> bool {
+        let call = self.begin(Operation::Read {
+            key: key.to_owned().into(),
+        });
+        let command: &[&str] = if key.starts_with(LIST) {
+            &["LRANGE", key, "0", "-1"]
+        } else {
+            &["GET", key]
+        };
+        let reply = self.router.call(key, command).await;
+        // A read has no effect, whatever became of it.
+        let reply = reply
+            .map_err(|(Unserved::Refused(text) | Unserved::Unknown(text))| Unserved::Refused(text));
+        let is_served = reply.is_ok();
+        self.end(call, reply, |reply| {
+            let value = Bytes::from(strings(reply)?.concat());
+            Some(Seen::Value((!value.is_empty()).then_some(value)))
+        });
+        is_served
+    }
+
+    async fn append(&mut self, tag: &str) {
+        let (number, is_list) = (self.call_count(), self.router.rng.chance(500));
+        let (prefix, unit) = if is_list {
+            (LIST, ELEMENT_BYTES)
+        } else {
+            (STRING, 1)
+        };
+        let key = format!("{prefix}{tag}");
+        let element = format!("{number:0width$};", width = usize::from(unit) - 1);
+        let call = self.begin(Operation::Append {
+            key: key.clone().into(),
+            value: element.clone().into(),
+        });
+        let command: &[&str] = match self.router.rng.below(3) {
+            _ if is_list => &["RPUSH", &key, &element],
+            0 => &["APPEND", &key, &element],
+            1 => &["EVAL", APPEND_SCRIPT, "1", tag, &key, &element],
+            _ => &["EVAL", APPEND_SCRIPT, "0", &key, &element],
+        };
+        let reply = self.router.call(&key, command).await;
+        self.end(call, reply, |reply| number_times(reply, unit));
+    }
+
+    async fn increment(&mut self, key: &str) {
+        let delta = i64::try_from(self.call_count()).expect("a run has few calls") + 1;
+        let call = self.begin(Operation::Increment {
+            key: key.to_owned().into(),
+            delta,
+        });
+        let reply = if self.router.rng.chance(500) {
+            self.router
+                .call(key, &["INCRBY", key, &delta.to_string()])
+                .await
+        } else {
+            self.increment_in_session(key, delta).await
+        };
+        self.end(call, reply, |reply| number_times(reply, 1));
+    }
+
+    /// Uses the client port, whose client sends a write again if its reply is lost.
+    async fn increment_in_session(&mut self, key: &str, delta: i64) -> Result<RespValue, Unserved> {
+        let (router, node) = (&self.router, self.router.node_of(key));
+        let client = self
+            .sessions
+            .entry(node)
+            .or_insert_with(|| router.board.client(node, &router.rng));
+        let options = RequestOptions {
+            timeout: Some(router.time_limit),
+            ..RequestOptions::default()
+        };
+        match client.increment_with(key, delta, &options).await {
+            Ok(incremented) => {
+                self.router.board.count("writes in sessions");
+                Ok(RespValue::Integer(incremented.value))
+            }
+            Err(error) if error.executed() == Executed::No => {
+                Err(Unserved::Refused(error.to_string()))
+            }
+            Err(error) => Err(Unserved::Unknown(error.to_string())),
+        }
+    }
+
+    /// Runs a script that writes to a second slot. The history check would find its element.
+    async fn leave_slot(&mut self, tag: &str) {
+        let other = format!("{STRING}{}", self.router.any_tag());
+        if other.ends_with(tag) {
+            return;
+        }
+        match self
+            .router
+            .call(tag, &["EVAL", APPEND_SCRIPT, "1", tag, &other, "crossed;"])
+            .await
+        {
+            Ok(RespValue::Error(text)) if text.contains("CROSSSLOT") => {}
+            Ok(reply) => self
+                .router
+                .board
+                .fail(format!("a script of {tag} writes {other}: {reply:?}")),
+            Err(_) => {}
+        }
+    }
+
+    /// Sets a key with a TTL, or reads the last one, which must last for half of that at least.
+    async fn use_ttl(&mut self, tag: &str) {
+        if let Some((key, sent)) = self.expiring.take() {
+            let reply = self.router.call(&key, &["GET", &key]).await;
+            if matches!(reply, Ok(RespValue::Null)) && self.router.board.now() < sent + TTL / 2 {
+                self.router
+                    .board
+                    .fail(format!("{key} is gone before its time"));
+            }
+            return;
+        }
+        let (key, sent) = (
+            format!("{EXPIRING}{tag}{}", self.call_count()),
+            self.router.board.now(),
+        );
+        let command = ["SET", &key, "v", "EX", &TTL.as_secs().to_string()];
+        if self.router.call(&key, &command).await.is_ok() {
+            self.expiring = Some((key, sent));
+        }
+    }
+
+    fn call_count(&self) -> usize {
+        self.router.board.history.with_calls(<[_]>::len)
+    }
+
+    fn begin(&self, operation: Operation) -> CallId {
+        let board = &self.router.board;
+        board
+            .history
+            .invoke(board.now(), self.process, None, operation)
+    }
+
+    fn end(
+        &mut self,
+        call: CallId,
+        reply: Result<RespValue, Unserved>,
+        parse: impl FnOnce(&RespValue) -> Option<Seen>,
+    ) {
+        let board = &self.router.board;
+        match reply.map(|reply| parse(&reply).ok_or(reply)) {
+            Ok(Ok(seen)) => board.history.ok(call, board.now(), Reply::new(seen)),
+            Ok(Err(reply)) => board.fail(format!("call {call} is answered with {reply:?}")),
+            Err(Unserved::Refused(text)) => board.history.fail(call, board.now(), text),
+            Err(Unserved::Unknown(text)) => {
+                board.history.info(call, board.now(), text);
+                self.process = board.next_process();
+            }
+        }
+    }
+}
+
+/// Lists keys of `node` in one of four ways. The driver checks that none is foreign.
+pub(super) async fn list(router: &mut Router, node: NodeId, tag: &str) {
+    let (began, slot) = (router.board.now(), slot(tag).to_string());
+    let commands: [&[&str]; 4] = [
+        &["KEYS", "*"],
+        &["SCAN", "0", "COUNT", "100"],
+        &["RANDOMKEY"],
+        &["CLUSTER", "GETKEYSINSLOT", &slot, "10"],
+    ];
+    let command = *router.rng.pick(&commands);
+    let Ok(reply) = router.call_node(node, command).await else {
+        return;
+    };
+    let Some(keys) = strings(&reply) else {
+        return router
+            .board
+            .fail(format!("node {node} answers {command:?} with {reply:?}"));
+    };
+    router.board.count("listings");
+    // The reply of SCAN begins with its cursor.
+    for key in keys.into_iter().skip(usize::from(command[0] == "SCAN")) {
+        router.board.observe(Observation::Served {
+            node,
+            key,
+            began,
+            is_listing: true,
+        });
+    }
+}
+
+/// The strings of a reply, in order; `None` if it has anything else.
+fn strings(reply: &RespValue) -> Option<Vec<String>> {
+    match reply {
+        RespValue::Null => Some(Vec::new()),
+        RespValue::Bulk(bytes) => Some(vec![String::from_utf8(bytes.to_vec()).ok()?]),
+        RespValue::Array(items) => Some(
+            items
+                .iter()
+                .map(strings)
+                .collect::<Option<Vec<_>>>()?
+                .concat(),
+        ),
+        _ => None,
+    }
+}
+
+fn number_times(reply: &RespValue, unit: u8) -> Option<Seen> {
+    match reply {
+        RespValue::Integer(number) => Some(Seen::Number(number * i64::from(unit))),
+        _ => None,
+    }
+}

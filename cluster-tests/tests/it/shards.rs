@@ -1,0 +1,145 @@
+//! An operator splits a cluster that serves, and then runs its shards through any node.
+
+use std::fs;
+use std::io::Write as _;
+
+use kelp_test_kit::{DevCluster, Kelp, Process, free_ports, kelp_program, redis_line, wait_until};
+use serde_json::Value;
+
+use crate::driver::{program, report_when};
+
+fn address(port: u16) -> String {
+    format!("127.0.0.1:{port}")
+}
+
+/// Starts or resumes the cluster in `c`. Also returns the program with node 1 as its only endpoint.
+fn start(kelp: &Kelp, options: &str) -> (DevCluster, Kelp) {
+    let options: Vec<_> = options.split_whitespace().collect();
+    let often = [("KELP_SCRUB_INTERVAL", "1s"), ("KELP_SCRUB_RATE", "1GiB")];
+    let program = kelp_program().expect("it was built before");
+    let cluster = DevCluster::launch(&program, &kelp.path("c"), &options, &often)
+        .expect("the cluster starts");
+    let first = cluster.node(1).expect("it is never removed");
+    (cluster, kelp.with_endpoints(&first.client))
+}
+
+/// Starts a new node by the commands that `kelp shard split` has printed for it.
+fn follow_steps(kelp: &Kelp, printed: &str, id: u16, cluster_port: u16) -> Process {
+    let printed = printed.replace("\\\n", "");
+    let bundle = format!(" n{id}");
+    let mut commands = printed
+        .lines()
+        .filter_map(|line| line.strip_prefix("  kelp "))
+        .filter(|line| line.contains(&bundle));
+    let mut next = || commands.next().expect("each node has two commands");
+    kelp.succeeds(&next().replace("authority", "c/certs"));
+    let start = next().replace("/var/lib/kelp", &format!("data{id}"));
+    kelp.spawn(&format!(
+        "{start} --log error --resp-cluster {}",
+        address(cluster_port)
+    ))
+}
+
+async fn wait_for_output(kelp: &Kelp, line: &str, code: i32, part: &str) {
+    wait_until(async || {
+        let run = kelp.run(line);
+        run.code == Some(code) && run.text().contains(part)
+    })
+    .await;
+}
+
+/// Increments a key of slot 12182. Follows `MOVED`, and checks that each write counts once.
+fn increment(node: &mut String, count: &mut u64) {
+    let reply = redis_line(node, "INCR foo").expect("the node answers");
+    if let Some(owner) = reply.strip_prefix("-MOVED 12182 ") {
+        owner.clone_into(node);
+    } else if !reply.starts_with("-TRYAGAIN") {
+        *count += 1;
+        assert_eq!(reply, format!(":{count}"));
+    }
+}
+
+#[tokio::test]
+async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
+    let kelp = program();
+    let (redis, first, second) = (free_ports(4), free_ports(3) + 1, free_ports(3) + 1);
+    let (_cluster, kelp) = start(&kelp, &format!("--nodes 2 --resp-cluster-port {redis}"));
+    let split = format!("shard split 0 {},{}", address(first), address(second));
+    kelp.check(&split, 2, "no backups");
+    let split = format!("{split} --preview");
+    kelp.check(&split, 5, "kelp shard enable");
+    kelp.succeeds("shard enable");
+    kelp.check(&format!("{split} --at 0"), 5, "slot");
+    kelp.check(
+        &format!("shard split 0 {} --preview", address(first)),
+        5,
+        "voters",
+    );
+
+    // The second new node is not started, so this split stays pending.
+    let printed = kelp.check(&split, 0, "each new node copies").output;
+    let mut node = follow_steps(&kelp, &printed, 3, redis + 2);
+    kelp.check("shard list", 0, "slots 8192-16383 to shard 1 on nodes 3,4");
+    kelp.check(&split, 5, "split");
+    report_when(&address(first - 1), |report| report.applied.is_some()).await;
+    wait_for_output(&kelp, "status", 0, "2 of 2 nodes up").await;
+    kelp.succeeds("shard cancel 0");
+    wait_until(async || node.child().try_wait().unwrap().is_some()).await;
+    kelp.check("shard list", 0, "was aborted");
+    wait_for_output(&kelp, "shard list", 0, "serving").await;
+
+    let (mut owner, mut count) = (address(redis), 0);
+    increment(&mut owner, &mut count);
+    let printed = kelp.succeeds(&format!("{split} --at 12000"));
+    let _nodes =
+        [(5, redis + 2), (6, redis + 3)].map(|(id, port)| follow_steps(&kelp, &printed, id, port));
+    wait_until(async || {
+        let before = count;
+        increment(&mut owner, &mut count);
+        count > before && owner == address(redis + 2)
+    })
+    .await;
+    let list: Value = serde_json::from_str(&kelp.succeeds("shard list -o json")).unwrap();
+    assert_eq!(list["shards"][0]["last_slot"], 11_999, "{list}");
+    kelp.check("get foo", 5, "WRONGSHARD");
+    kelp.check("shard cancel 0", 5, "");
+}
+
+#[tokio::test]
+async fn commands_through_shard_0_change_and_repair_another_shard() {
+    let (cluster, kelp) = start(&program(), "--shards 2 --nodes 2 --preview");
+    kelp.check("shard list", 0, "8192-16383");
+    let through = |cluster: &DevCluster, id| kelp.with_endpoints(&cluster.node(id).unwrap().client);
+    through(&cluster, 3).succeeds("put foo kept");
+    let add = format!("member add {}", address(free_ports(3) + 1));
+    kelp.check(&add, 2, "--shard");
+    kelp.check(&format!("{add} --shard 7"), 5, "no shard 7");
+    kelp.check(&format!("{add} --shard 1"), 0, "node 5 may join");
+    kelp.check("member list --shard 1", 0, "learner");
+    kelp.succeeds("member remove 5");
+    kelp.succeeds("dev node add --shard 1 --dir c");
+    wait_for_output(&kelp, "status --shard 1", 0, "can lose 1 more").await;
+    kelp.check("leader move 6", 0, "node 6 leads");
+
+    let path = kelp.path("c/n3/data/CURRENT");
+    let damaged = [fs::read(&path).unwrap()[0] ^ 1];
+    let file = fs::File::options().write(true).open(path);
+    file.unwrap().write_all(&damaged).unwrap();
+    wait_until(async || cluster.node(3).unwrap().pid.is_none()).await;
+    wait_for_output(
+        &kelp,
+        "status",
+        1,
+        "2 shards; shard 1 can lose 0 more: node 3 is down",
+    )
+    .await;
+    kelp.succeeds("rebuild --dir c/n3/data");
+    cluster.stop().unwrap();
+    let (cluster, _) = start(&kelp, "");
+    wait_for_output(&kelp, "status --shard 1", 0, "can lose 1 more").await;
+    through(&cluster, 3).check("get foo", 0, "kept");
+
+    cluster.kill(&[3, 4, 6]).await.unwrap();
+    kelp.check("status", 2, "shard 1 has no quorum");
+    wait_for_output(&kelp, "status --shard 0", 0, "2 of 2 nodes up").await;
+}
