@@ -1,7 +1,7 @@
 //! All nodes of a cluster get other addresses, one after the other, while it serves clients that check names in
 //! certificates: the steps of "Change all addresses" in docs/operations/members.md.
 
-use kelp_test_kit::{Kelp, Process, Signal, own_host, wait_until};
+use kelp_test_kit::{Kelp, Process, Signal, free_ports, own_host, wait_until};
 
 use crate::driver::program;
 
@@ -86,4 +86,29 @@ async fn all_nodes_get_other_addresses_while_clients_are_served() {
     for node in moved {
         stop(node);
     }
+}
+
+#[tokio::test]
+async fn a_node_on_all_addresses_does_not_take_those_of_the_member_that_it_joins() {
+    let (kelp, port) = (program(), free_ports(3));
+    kelp.succeeds("certs init --ca-dir ca");
+    for node in [1, 3] {
+        certify(&kelp, node, &format!("--host {}", host(2, node)));
+    }
+    let first = format!("{}:4801", host(2, 1));
+    let _first = start(&kelp, 2, 1, &first);
+    let operator = kelp
+        .with_endpoints(&format!("{}:4800", host(2, 1)))
+        .with_long_timeout();
+    // Node 2 has the same ports as node 3, so it cannot run on this machine.
+    let [other, own] = [2, 3].map(|node| format!("{}:{}", host(2, node), port + 1));
+    for peer in [&other, &own] {
+        operator.succeeds(&format!("member add {peer}"));
+    }
+    let [client, peer, http] = [0, 1, 2].map(|next| format!("0.0.0.0:{}", port + next));
+    let _third = kelp.spawn(&format!(
+        "start --dir data3 --certs certs3 --log error --client {client} --peer {peer} --http {http} --join {other},{first}"
+    ));
+    wait_until(async || operator.run("leader move 3").is_success()).await;
+    operator.check("member list", 0, &own);
 }

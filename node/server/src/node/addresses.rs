@@ -77,7 +77,10 @@ pub(super) fn start_member_service(
     let service = MemberService::new(shards);
     let own = options.advertised.clone();
     if let Some(own) = own.or_else(|| first_addresses(options, raft)) {
-        let described = publish_addresses(raft.clone(), service.clone(), options.node, own);
+        // A node that listens on all addresses matches any entry of `--join` with its ports.
+        let is_guess = options.members.is_empty() && options.peer.ip().is_unspecified();
+        let described =
+            publish_addresses(raft.clone(), service.clone(), options.node, own, is_guess);
         vitals.spawn("own addresses", described);
     }
     service
@@ -106,7 +109,13 @@ pub(super) fn default_address(listener: SocketAddr) -> String {
 }
 
 /// Updates this node's addresses in the membership, from which clients and new nodes get them.
-async fn publish_addresses(raft: Raft, service: MemberService, node: NodeId, own: Member) {
+async fn publish_addresses(
+    raft: Raft,
+    service: MemberService,
+    node: NodeId,
+    own: Member,
+    is_guess: bool,
+) {
     let mut changes = raft.status_watch();
     let mut own = RequestedMember::from(&own);
     let mut has_warned = false;
@@ -115,6 +124,14 @@ async fn publish_addresses(raft: Raft, service: MemberService, node: NodeId, own
         let known = status.members.get(&node).map(RequestedMember::from);
         if let Some(known) = known.as_ref().filter(|_| own.name.is_empty()) {
             own.name.clone_from(&known.name);
+        }
+        let is_taken = || {
+            all_nodes(&raft)
+                .iter()
+                .any(|(other, member)| *other != node && member.peer == own.peer)
+        };
+        if is_guess && is_taken() {
+            return;
         }
         let is_outdated = known.is_some_and(|known| known != own);
         if is_outdated && status.leader.is_some() {
