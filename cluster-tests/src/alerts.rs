@@ -26,6 +26,7 @@ pub type RealCause = fn(&Path) -> Result<Sampled>;
 /// The faults that need real nodes, by alert name.
 pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpNodeRestarts", restarts),
+    ("KelpShardDown", lost_shard),
     ("KelpSlowSync", slow_syncs),
     ("KelpSlowApply", slow_apply::paused_scripts),
     ("KelpDescriptors", descriptors),
@@ -63,6 +64,18 @@ fn restarts(program: &Path) -> Result<Sampled> {
         std::thread::sleep(Duration::from_secs(1));
     }
     recording.finish(0)
+}
+
+fn lost_shard(program: &Path) -> Result<Sampled> {
+    let mut recording = Recording::launch(
+        program,
+        &["--shards", "2", "--nodes", "1", "--preview"],
+        &[],
+    )?;
+    recording.sample(HEALTHY_SAMPLES)?;
+    recording.mark_fault();
+    recording.cluster.control_node("kill", 2)?;
+    recording.finish(12)
 }
 
 /// C source that delays every sync. `cc` is available because it is also the linker.

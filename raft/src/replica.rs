@@ -18,7 +18,7 @@ mod recovery;
 mod redis;
 mod replay;
 pub(crate) mod restore;
-mod shard;
+pub(crate) mod shard;
 mod start;
 mod status;
 pub(crate) mod survivor;

@@ -43,9 +43,23 @@ impl Recording {
 
     /// Starts a cluster, with these variables of the environment.
     pub(super) fn start(program: &Path, variables: &[(&str, &str)]) -> Result<Self> {
+        Self::launch(program, &[], variables)
+    }
+
+    /// Like `start`, with further arguments of `kelp dev`.
+    pub(super) fn launch(
+        program: &Path,
+        arguments: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         Ok(Self {
-            cluster: DevCluster::start_with(program, &folder.path().join("cluster"), variables)?,
+            cluster: DevCluster::launch(
+                program,
+                &folder.path().join("cluster"),
+                arguments,
+                variables,
+            )?,
             program: program.to_owned(),
             folder,
             sampled: Sampled::new(INTERVAL),

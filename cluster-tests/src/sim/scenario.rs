@@ -5,7 +5,7 @@
 
 mod asking;
 mod clients;
-mod copies;
+pub(super) mod copies;
 mod damage;
 mod differences;
 mod disks;

@@ -1,9 +1,13 @@
 //! An operator splits a cluster that serves, and then runs its shards through any node.
 
+mod disasters;
+
 use std::fs;
 use std::io::Write as _;
 
-use kelp_test_kit::{DevCluster, Kelp, Process, free_ports, kelp_program, redis_line, wait_until};
+use kelp_test_kit::{
+    DevCluster, Kelp, Metrics, Process, free_ports, kelp_program, redis_line, wait_until,
+};
 use serde_json::Value;
 
 use crate::driver::{program, report_when};
@@ -65,7 +69,7 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
     let (redis, first, second) = (free_ports(4), free_ports(3) + 1, free_ports(3) + 1);
     let (_cluster, kelp) = start(&kelp, &format!("--nodes 2 --resp-cluster-port {redis}"));
     let split = format!("shard split 0 {},{}", address(first), address(second));
-    kelp.check(&split, 2, "no backups");
+    kelp.check(&split, 2, "cannot be undone");
     let split = format!("{split} --preview");
     kelp.check(&split, 5, "kelp shard enable");
     kelp.succeeds("shard enable");
@@ -111,6 +115,20 @@ async fn commands_through_shard_0_change_and_repair_another_shard() {
     kelp.check("shard list", 0, "8192-16383");
     let through = |cluster: &DevCluster, id| kelp.with_endpoints(&cluster.node(id).unwrap().client);
     through(&cluster, 3).succeeds("put foo kept");
+    let metrics = Metrics::scrape(&cluster.node(3).unwrap().http)
+        .await
+        .unwrap();
+    assert_eq!(
+        metrics.count(r#"kelp_shard_slots{group="1",state="served"}"#),
+        Some(8_192)
+    );
+    assert_eq!(
+        metrics.count(r#"kelp_raft_members{group="1",role="voter"}"#),
+        Some(2)
+    );
+    kelp.check("top --every 200ms --times 1 -o json", 0, r#""node":4"#);
+    kelp.succeeds("doctor --out findings");
+    assert!(kelp.path("findings/node4.metrics").exists());
     let add = format!("member add {}", address(free_ports(3) + 1));
     kelp.check(&add, 2, "--shard");
     kelp.check(&format!("{add} --shard 7"), 5, "no shard 7");

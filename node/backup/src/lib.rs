@@ -18,6 +18,7 @@ mod repository;
 mod restore;
 mod sealed;
 mod segment;
+mod shard;
 mod store;
 mod target;
 
@@ -28,15 +29,16 @@ pub use error::{RepositoryError, time_text};
 pub use generation::{Generation, GenerationName, History};
 pub use repository::{Added, Repository, Source};
 pub use restore::{Plan, Reach, Restored, parse_until};
+pub use shard::{is_shard_folder, shard_path};
 pub use target::Target;
 
-/// Decodes any bytes as a generation and as a segment, also with a correct checksum.
+/// Decodes any bytes as a generation, a segment and an origin, also with a correct checksum.
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     let resealed = sealed::reseal(bytes);
     for bytes in [bytes, &resealed] {
         drop(Generation::decode(bytes));
-        drop(segment::decode(bytes));
+        drop((segment::decode(bytes), shard::decode(bytes)));
     }
 }
 

@@ -19,6 +19,7 @@ use crate::error::{RepositoryError, Result};
 use crate::generation::{table_in, table_name};
 use crate::repository::{GENERATIONS, LOG, PENDING, PRUNING, Repository, TABLES, pause};
 use crate::segment::SegmentName;
+use crate::shard::ORIGIN;
 
 /// Tables are removed for this long under one marker.
 const LEASE: Duration = Duration::from_secs(10);
@@ -40,15 +41,24 @@ struct UsedTables {
 }
 
 impl Repository {
-    /// Keeps the newest `keep` generations, and the archive from the oldest of them on. Returns how
-    /// many generations were removed.
+    /// Keeps the newest `keep` generations, those that a new shard builds on, and the archive from
+    /// the oldest of them on. Returns how many generations were removed.
     pub fn prune(&self, keep: NonZeroUsize) -> Result<usize> {
         let names = self.generations()?;
-        let (old, kept) = names.split_at(names.len().saturating_sub(keep.get()));
+        let mut old_count = names.len().saturating_sub(keep.get());
+        if let Some(needed) = self.needed_by_children()? {
+            let base = names.iter().rposition(|name| name.revision <= needed);
+            old_count = old_count.min(base.unwrap_or(0));
+        }
+        let (old, kept) = names.split_at(old_count);
+        let mut origin = self.origin()?;
+        if origin.take_if(|_| !old.is_empty()).is_some() {
+            self.store.remove(ORIGIN)?;
+        }
         for name in old {
             self.store.remove(&format!("{GENERATIONS}/{name}"))?;
         }
-        if let Some(oldest) = kept.first() {
+        if let Some(oldest) = kept.first().filter(|_| origin.is_none()) {
             let bound = SegmentName::bound(oldest.revision);
             let objects = self.store.list(LOG, "")?.into_iter();
             for object in objects.take_while(|object| object.name < bound) {

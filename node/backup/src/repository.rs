@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{ArchivedEntries, ClusterId, Revision};
+use kelp_raft::{ArchivedEntries, ClusterId, GroupId, Revision};
 use kelp_seams::{Clock, Rng};
 use kelp_storage::{BackupFile, Vfs};
 use xxhash_rust::xxh3::Xxh3;
@@ -48,7 +48,7 @@ pub struct Added {
     pub copied_bytes: u64,
 }
 
-/// The generations and the log archive of one cluster. Any number of processes may use it at once.
+/// The generations and the log archive of one shard. Any number of processes may use it at once.
 #[derive(Clone)]
 pub struct Repository {
     pub(crate) store: Arc<dyn Store>,
@@ -57,6 +57,8 @@ pub struct Repository {
     pub(crate) target: Target,
     /// Ends the names of its pending markers.
     pub(crate) id: u64,
+    /// The repository of shard 0, and the number of this shard if it is another.
+    pub(crate) part_of: Option<(Arc<Self>, GroupId)>,
 }
 
 impl Repository {
@@ -84,6 +86,7 @@ impl Repository {
         Ok(Self {
             store,
             id: rng.next_u64(),
+            part_of: None,
             clock,
             rng,
             target,
@@ -110,6 +113,7 @@ impl Repository {
         if self.exists()? {
             return Ok(());
         }
+        self.register()?;
         // Another process may have made it meanwhile.
         if let Err(error) = self.store.check_unused() {
             return self.exists()?.then_some(()).ok_or(error);
@@ -215,14 +219,19 @@ impl Repository {
                 files.insert(table_name(&file), file);
             }
         }
-        let newest = newest.ok_or_else(|| self.no_generation())?;
+        let (newest, oldest) = match (newest, self.origin()?) {
+            (Some(newest), _) => (newest, names[0]),
+            // Its tables are checked with the parent.
+            (None, Some(origin)) => (self.plan(None)?.generation, origin.into()),
+            (None, None) => return Err(self.no_generation()),
+        };
         for file in files.values() {
             self.read_table(file, &mut |_, piece| {
                 on_read(piece.len() as u64);
                 Ok(())
             })?;
         }
-        for name in self.segments_after(names[0].revision)? {
+        for name in self.segments_after(oldest.revision)? {
             self.segment(name)?;
         }
         Ok(newest)

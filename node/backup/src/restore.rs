@@ -6,8 +6,10 @@ use std::sync::mpsc;
 use std::thread;
 
 use jiff::Timestamp;
+use kelp_raft::shard::Origin;
 use kelp_raft::{
-    ClusterId, ENTRY_REVISIONS, KnownFeatures, NewCluster, Replay, Restoration, Revision, Until,
+    ClusterId, ENTRY_REVISIONS, KnownFeatures, NewCluster, Replay, Restoration, RestoreAs,
+    Revision, Until,
 };
 use kelp_storage::{Database, Staging};
 
@@ -54,6 +56,8 @@ pub struct Plan {
     /// That of the next generation, if the archive has nothing beyond it.
     next_revision: Option<Revision>,
     until: Option<Until>,
+    /// The restore of the parent up to the split, if the generation is one of an ancestor.
+    parent: Option<Box<Plan>>,
 }
 
 /// The end of a restored state.
@@ -81,11 +85,12 @@ impl Repository {
 
     /// Plans a restore up to `until`, or of all that the repository has.
     pub fn plan(&self, until: Option<Until>) -> Result<Plan> {
-        let names = if self.exists()? {
-            self.generations()?
+        let (mut names, origin) = if self.exists()? {
+            (self.generations()?, self.origin()?)
         } else {
-            Vec::new()
+            (Vec::new(), None)
         };
+        names.splice(..0, origin.map(GenerationName::from));
         let oldest = names.first().ok_or_else(|| self.no_generation())?;
         let at = names.iter().rposition(|name| match until {
             Some(Until::Revision(revision)) => name.revision <= revision,
@@ -93,11 +98,11 @@ impl Repository {
             None => true,
         });
         let at = at.ok_or_else(|| {
-            RepositoryError::NotCovered(format!(
-                "that is before the oldest generation, which has revision {} and was taken at {}",
-                oldest.revision,
-                time_text(oldest.taken_ms)
-            ))
+            let (revision, time) = (oldest.revision, time_text(oldest.taken_ms));
+            RepositoryError::NotCovered(match origin {
+                Some(_) => format!("shard {} began later, at {time}", self.shard()),
+                None => format!("that is before the oldest generation, which has revision {revision} and was taken at {time}"),
+            })
         })?;
         let segments = self.segments_after(names[at].revision)?;
         // A time may be behind the next generation's last entry, and before it was taken.
@@ -114,16 +119,38 @@ impl Repository {
         if !is_covered {
             return Err(not_covered(reach));
         }
+        let parent = origin
+            .filter(|_| at == 0)
+            .map(|origin| self.plan_parent(origin))
+            .transpose()?;
         Ok(Plan {
-            generation: self
-                .generation(names[at])?
-                .ok_or_else(|| self.no_generation())?,
+            generation: match &parent {
+                Some(parent) => parent.generation.clone(),
+                None => self
+                    .generation(names[at])?
+                    .ok_or_else(|| self.no_generation())?,
+            },
+            parent,
             repository: self.clone(),
             segments: chain(names[at].revision, &segments),
             reach,
             next_revision: next.map(|next| next.revision),
             until,
         })
+    }
+
+    fn plan_parent(
+        &self,
+        Origin {
+            parent, revision, ..
+        }: Origin,
+    ) -> Result<Box<Plan>> {
+        match self.of_shard(parent).plan(Some(Until::Revision(revision))) {
+            Err(RepositoryError::NotCovered(cause)) => Err(RepositoryError::NotCovered(format!(
+                "this needs shard {parent} up to its split at revision {revision}: {cause}"
+            ))),
+            plan => plan.map(Box::new),
+        }
     }
 }
 
@@ -134,12 +161,13 @@ impl Plan {
         &self,
         database: &Database,
         new: &NewCluster,
+        role: RestoreAs,
         known: KnownFeatures,
         keeps_users: bool,
         on_read: &dyn Fn(u64),
     ) -> Result<Restored> {
         let backup = &self.generation.backup;
-        let restoration = Restoration::begin(database, backup, new)?;
+        let restoration = Restoration::begin(database, backup, new, role)?;
         let mut staging = database.stage(restoration.keyspace(), &backup.description)?;
         self.copy_tables(&mut staging, on_read)?;
         restoration.install(staging.finish()?)?;
@@ -156,6 +184,9 @@ impl Plan {
     /// Reads on a second thread, so that neither side waits for the other's disk or network.
     #[expect(clippy::disallowed_methods, reason = "no node runs during a restore")]
     fn copy_tables(&self, staging: &mut Staging, on_read: &dyn Fn(u64)) -> Result<()> {
+        if let Some(parent) = &self.parent {
+            return parent.copy_tables(staging, on_read);
+        }
         let files = self.generation.files()?;
         let (queue, pieces) = mpsc::sync_channel(PIECES_AHEAD_MAX);
         let read_all = move || {
@@ -181,6 +212,10 @@ impl Plan {
     }
 
     fn replay(&self, replay: &mut Replay) -> Result<()> {
+        if let Some(parent) = &self.parent {
+            parent.replay(replay)?;
+            replay.enter_child(self.repository.shard())?;
+        }
         match self.until {
             Some(Until::Revision(revision)) if revision == replay.revision() => return Ok(()),
             // The node's clock, which dates the generation, was behind that of the cluster.

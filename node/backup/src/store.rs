@@ -20,7 +20,7 @@ pub(crate) struct Object {
     pub(crate) bytes: u64,
 }
 
-/// A name is `FILE` or `FOLDER/FILE`. A listing shows every write and removal that has returned.
+/// A name is a path with slashes. A listing shows every write and removal that has returned.
 pub(crate) trait Store: Send + Sync {
     /// The objects of `folder` whose names sort after `after`, in order.
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Object>>;

@@ -6,6 +6,7 @@
 mod formats;
 mod interruptions;
 mod s3;
+mod shards;
 
 use std::path::Path;
 use std::sync::{Arc, mpsc};

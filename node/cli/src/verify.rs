@@ -12,6 +12,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Args, Subcommand, value_parser};
 use kelp_client::Consistency;
 use kelp_command::{Exit, Failure};
+use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_server::config::quantity::parse_duration;
 use kelp_verify::{FaultKind, workload_names};
 use kelp_workloads::Target;
@@ -28,6 +29,9 @@ const TIME_MIN: Duration = Duration::from_secs(1);
 /// The history is in memory, and a call takes about half a KiB.
 const CALLS_MAX: u64 = 10_000_000;
 
+/// With seven nodes each, they are within what `kelp dev` runs on one machine.
+const SHARDS_MAX: i64 = 6;
+
 /// Older than any cut lasts, so that an isolated node answers.
 const SELF_TEST_AGE: Duration = Duration::from_mins(1);
 
@@ -39,6 +43,9 @@ pub(super) struct VerifyArgs {
     /// Number of nodes of its own cluster [default: 3]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=7), conflicts_with_all = ["endpoints", "redis"])]
     nodes: Option<u16>,
+    /// Split its own cluster into this many shards during the run; the keys move each time
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=SHARDS_MAX), conflicts_with_all = ["database", "self_test"])]
+    shards: Option<u32>,
     /// How long the load runs, such as 90s or 10m [default: 1m]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     time: Option<Duration>,
@@ -88,6 +95,7 @@ Exit codes: 0 valid; 1 invalid; 2 usage; 3 unknown.
 Examples:
   kelp verify                                  three nodes, all workloads and faults, one minute
   kelp verify --nodes 5 --time 10m --workloads bank,lock --faults kill,partition
+  kelp verify --shards 4                       splits three times, each under a fault
   kelp verify --endpoints A:4800,B:4800,C:4800 --certs DIR --hook ./faults.sh
   kelp verify --redis 127.0.0.1:6379           any Redis server
   kelp verify --self-test                      shows that the checks can fail
@@ -155,9 +163,9 @@ pub(super) fn run(args: &VerifyArgs, context: Context<'_>) -> Result<Exit, Failu
             "--hook and the options of a connection need --endpoints or --redis",
         ));
     }
-    if !is_own && (args.nodes.is_some() || args.self_test) {
+    if !is_own && (args.nodes.is_some() || args.shards.is_some() || args.self_test) {
         return Err(Failure::usage(
-            "--nodes and --self-test are for its own cluster: leave out --endpoints",
+            "--shards, --nodes and --self-test are for its own cluster: leave out --endpoints",
         ));
     }
     let mut options = args.options(is_own, has_endpoints)?;
@@ -186,7 +194,13 @@ impl VerifyArgs {
             )));
         }
         let random = crate::dev::cluster::rng()?;
-        let name = format!("{:012x}", kelp_seams::Rng::next_u64(&random) >> 16);
+        let shards = self.shards.unwrap_or(1);
+        // The child of a split gets the upper half of the slots.
+        let slot_min = SLOT_COUNT - (SLOT_COUNT >> (shards - 1));
+        let name =
+            std::iter::repeat_with(|| format!("{:012x}", kelp_seams::Rng::next_u64(&random) >> 16))
+                .find(|name| slot_of(name.as_bytes()) >= slot_min)
+                .expect("the names have no end");
         let workloads = if self.self_test {
             ["register", "monotonic"].map(str::to_owned).into()
         } else {
@@ -194,6 +208,7 @@ impl VerifyArgs {
         };
         Ok(Options {
             nodes: self.nodes.unwrap_or(3),
+            shards,
             time,
             rate: self.rate,
             seed: self
@@ -209,7 +224,8 @@ impl VerifyArgs {
                 prefix: format!("kelp-verify/{{{name}}}/"),
                 database: self.database,
                 redis_database: self.database,
-                reports_down: is_own,
+                // After a split, a client does not know which node it reaches.
+                reports_down: is_own && shards == 1,
                 stale_reads: self.self_test.then_some(SELF_TEST_AGE),
                 ..Target::default()
             },

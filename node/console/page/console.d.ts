@@ -11,6 +11,16 @@ export interface Page { keys: Key[]; folders?: Folder[]; cursor?: string | null 
 export interface ClusterEvent { id: string; at_ms: number; kind: string; node: number; text: string }
 export interface ApiError extends Error { status: number; body: { current?: Key | null } }
 
+export interface Shard {
+  shard: number; first_slot: number; last_slot: number; nodes: { id: number; name: string }[];
+  split: { child: number; progress: string } | null;
+  load: {
+    leader: number | null; silent: number[]; can_lose: number; bytes: number;
+    writes_per_second: number; is_cleaning: boolean; rejoining: string | null;
+  } | null;
+}
+export interface Shards { own: number; shards: Shard[]; consoles: Record<number, string | undefined> }
+
 type Child = Node | string | number | false | null | undefined;
 export type Content = Child | Child[];
 type Field = "database" | "prefix" | "separators" | "pattern" | "type" | "prompt-database" | "line";

@@ -164,7 +164,9 @@ function showCluster() {
   const { status, health, warnings, members, caller } = cluster;
   // A cluster that is open only to its own host is the default, so that note goes to the footer.
   const footnote = !status.access?.exposed && warnings.find((text) => text.startsWith("open to "));
-  showHealth(...HEALTH[health], warnings.filter((text) => text !== footnote));
+  const [tone, word, meaning] = HEALTH[health];
+  const subject = cluster.shard == null ? "" : `Shard ${cluster.shard}: `;
+  showHealth(tone, subject + word, meaning, warnings.filter((text) => text !== footnote));
   render($("footnote"), footnote && `${capital(footnote).replaceAll("`", '"')}.`);
   const up = status.nodes.filter((node) => node.state === "up").length;
   render($("figures"), facts({
@@ -331,6 +333,8 @@ async function poll() {
     render($("offline"));
     showCluster();
     emit("cluster", answer);
+    $("shards").hidden = answer.shard == null;
+    if (answer.shard != null) import("./shards.js").then(({ showShards }) => showShards());
     if (turn % POLLS_PER_SLOW_LOG === 1 || !$("slow").firstChild) showSlowRequests();
   }
   if (!isStale || freshDev) {

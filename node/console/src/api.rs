@@ -11,6 +11,7 @@ pub(crate) mod keys;
 pub(crate) mod login;
 mod rounds;
 pub(crate) mod sessions;
+pub(crate) mod shards;
 mod slots;
 pub(crate) mod slow;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use cluster::Collected;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{Action, Denial, Rights};
 use kelp_server::access::{AccessGate, AccessRefusal, RightsCheck};
+use kelp_server::ports::administration::ShardsReport;
 use kelp_server::ports::connections::PortContext;
 use kelp_server::ports::http::{Client, Console, ConsoleParts};
 use rounds::Rounds;
@@ -99,6 +101,7 @@ pub(crate) struct Api {
     parts: ConsoleParts,
     cluster: Rounds<Collected>,
     slow: Rounds<SlowRequests>,
+    shards: Rounds<ShardsReport>,
     sessions: Sessions,
     slots: Slots,
 }
@@ -109,6 +112,7 @@ pub fn open(parts: ConsoleParts) -> Arc<dyn Console> {
         parts,
         cluster: Rounds::default(),
         slow: Rounds::default(),
+        shards: Rounds::default(),
         sessions: Sessions::default(),
         slots: Slots::new(),
     })

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str, &str)] = &[
     file!("names.js", SCRIPT),
     file!("items.js", SCRIPT),
     file!("commands.js", SCRIPT),
+    file!("shards.js", SCRIPT),
     file!("icon.svg", "image/svg+xml"),
 ];
 

@@ -5,7 +5,7 @@
 use axum::http::Method;
 use kelp_redis::acl::Action;
 
-use crate::api::{Endpoint, Precondition, cluster, databases, keys, login, slow};
+use crate::api::{Endpoint, Precondition, cluster, databases, keys, login, shards, slow};
 
 /// The JSON API. Its requests pass the guard first.
 pub(crate) static ENDPOINTS: &[Endpoint] = &[
@@ -14,6 +14,12 @@ pub(crate) static ENDPOINTS: &[Endpoint] = &[
         path: "/api/v1/cluster",
         needs: Precondition::Right(Action::Status),
         handler: |call| Box::pin(cluster::get(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/shards",
+        needs: Precondition::Right(Action::Status),
+        handler: |call| Box::pin(shards::get(call)),
     },
     Endpoint {
         method: Method::GET,

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kelp_raft::{AppliedTotals, Estimate, LogIndex, NodeId, Raft, RaftStatus};
+use kelp_raft::shard::ShardState;
+use kelp_raft::{AppliedTotals, Estimate, GroupId, LogIndex, NodeId, Raft, RaftStatus};
 use kelp_seams::{Clock, Monotonic, WallMillis};
 use kelp_storage::{Database, StorageMetrics};
 use prometheus::{Registry, TextEncoder};
@@ -112,6 +113,8 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn material(&self) -> Option<&TlsMaterial>;
     /// The scheduled backups, and how often their archive broke off.
     fn backups(&self) -> Option<(ReportedBackups, u64)>;
+    /// This node's shard, and what it has applied about shards.
+    fn shard(&self) -> (GroupId, Option<Arc<ShardState>>);
     /// The current monotonic time.
     fn now(&self) -> Monotonic;
     fn wall(&self) -> WallMillis;
@@ -237,6 +240,10 @@ impl Sources for NodeSources {
     fn backups(&self) -> Option<(ReportedBackups, u64)> {
         let report = self.backups.report(self.clock.wall())?;
         Some((report, self.backups.break_count()))
+    }
+
+    fn shard(&self) -> (GroupId, Option<Arc<ShardState>>) {
+        (self.raft.group(), self.raft.shard_state())
     }
 
     fn now(&self) -> Monotonic {

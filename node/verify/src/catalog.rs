@@ -35,6 +35,10 @@ const CATALOG: [(&str, Port); 20] = [
     ("redis-fresh", Port::Redis),
 ];
 
+/// Its subscribers would stay on the old shard. It allows no gap, and a message for another shard
+/// is lost if its sender fails first.
+pub const NOT_THROUGH_SPLITS: &str = "redis-pubsub";
+
 /// The names that Jepsen's users know.
 const ALIASES: [(&str, &[&str]); 3] = [
     ("list-append", &["append", "redis-lists"]),

@@ -26,7 +26,7 @@ const JUMP_SECONDS: [i32; 6] = [-3_600, -300, -20, 20, 300, 3_600];
 
 pub(crate) struct Deck {
     kinds: Vec<FaultKind>,
-    nodes: Vec<u16>,
+    pub(crate) nodes: Vec<u16>,
     /// The rest of this round.
     round: Vec<FaultKind>,
     dealt: usize,

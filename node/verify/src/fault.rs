@@ -122,6 +122,27 @@ pub trait Nemesis {
     fn down(&self) -> Vec<u16> {
         Vec::new()
     }
+
+    /// Plans a split that moves the keys of the run, and starts its nodes.
+    fn split(&mut self) -> LocalBoxFuture<'_, Result<NewShard, String>> {
+        Box::pin(async { Err("these servers cannot be split".to_owned()) })
+    }
+
+    /// Waits for the decision about that split.
+    fn is_split_committed(&mut self) -> LocalBoxFuture<'_, Result<bool, String>> {
+        Box::pin(async { Ok(false) })
+    }
+}
+
+/// The nodes of a split, in the order of their ids.
+#[derive(Debug, Default)]
+pub struct NewShard {
+    /// Their ids.
+    pub ids: Vec<u16>,
+    /// Their client ports.
+    pub endpoints: Vec<String>,
+    /// Their Redis ports.
+    pub redis: Vec<String>,
 }
 
 /// One planned fault.

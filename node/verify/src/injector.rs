@@ -1,5 +1,7 @@
 //! Injects one fault after another, records each with its effect, and always undoes it.
 
+mod split;
+
 use std::time::Duration;
 
 use kelp_history::{Anomaly, Mark, Note};
@@ -32,7 +34,8 @@ const RECOVERY_TIME_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) struct Injector<'a> {
     pub(crate) env: &'a Env,
-    pub(crate) servers: &'a Servers,
+    /// Those that have the keys.
+    pub(crate) servers: Servers,
     pub(crate) nemesis: &'a mut dyn Nemesis,
     /// True once the user wants the run to end.
     pub(crate) interrupted: watch::Receiver<bool>,
@@ -44,11 +47,12 @@ impl Injector<'_> {
     /// Runs until `end`, and passes a line about each fault to `say`. Returns the kinds that struck.
     pub(crate) async fn run(
         &mut self,
-        mut deck: Deck,
+        deck: &mut Deck,
         end: Instant,
         say: &mut dyn FnMut(&str),
     ) -> Vec<FaultKind> {
         let mut struck = Vec::new();
+        deck.nodes = self.servers.ids();
         self.pass(CALM.min(end.saturating_duration_since(Instant::now())))
             .await;
         while self.goes_on() && Instant::now() + TIME_LEFT_MIN < end {
@@ -59,50 +63,43 @@ impl Injector<'_> {
             let from = self.env.now();
             self.env.history().nemesis(from, &fault.text, Mark::Begun);
             let effect = self.strike(&fault, &before).await;
-            let to = self.record_end(&fault, from, effect.clone());
             struck.push(fault.kind);
-            if self.goes_on()
-                && !self
-                    .wait_until(|view, ids| ids.iter().all(|id| view.contains_key(id)))
-                    .await
-            {
-                self.give_up(format!(
-                    "not all servers answer after the fault: {}",
-                    fault.text
-                ));
-            }
-            self.pass(CALM).await;
-            let (from, now) = (from.as_nanos(), self.env.now().as_nanos());
-            let pause = self
-                .env
-                .history()
-                .with_calls(|calls| Writes::since(calls, from).longest_gap(from, now));
-            let line = FaultLine::new(
-                fault.kind_name(),
-                fault.text,
-                [from, to.as_nanos()],
-                effect,
-                seconds(pause),
-            );
-            say(&line.to_string());
+            self.end(fault.kind_name(), fault.text, from, effect, say)
+                .await;
         }
         self.pass(end.saturating_duration_since(Instant::now()))
             .await;
         struck
     }
 
-    fn record_end(&self, fault: &Fault, from: Monotonic, effect: Option<String>) -> Monotonic {
-        let (history, to) = (self.env.history(), self.env.now());
-        history.nemesis(to, &fault.text, Mark::Ended);
+    /// Records the end of a fault, lets the servers recover, and passes its line to `say`.
+    async fn end(
+        &mut self,
+        kind: String,
+        text: String,
+        from: Monotonic,
+        effect: Option<String>,
+        say: &mut dyn FnMut(&str),
+    ) {
+        let (history, ended) = (self.env.history(), self.env.now());
+        let (from, to) = (from.as_nanos(), ended.as_nanos());
+        history.nemesis(ended, &text, Mark::Ended);
         let note = Note::Fault {
-            kind: fault.kind_name(),
-            text: fault.text.clone(),
-            from: from.as_nanos(),
-            to: to.as_nanos(),
-            effect,
+            kind: kind.clone(),
+            text: text.clone(),
+            from,
+            to,
+            effect: effect.clone(),
         };
-        history.note(to, note);
-        to
+        history.note(ended, note);
+        let all_answer = |view: &View, ids: &[u16]| ids.iter().all(|id| view.contains_key(id));
+        if self.goes_on() && !self.wait_until(all_answer).await {
+            self.give_up(format!("not all servers answer after the fault: {text}"));
+        }
+        self.pass(CALM).await;
+        let now = self.env.now().as_nanos();
+        let pause = history.with_calls(|calls| Writes::since(calls, from).longest_gap(from, now));
+        say(&FaultLine::new(kind, text, [from, to], effect, seconds(pause)).to_string());
     }
 
     /// Begins and ends the fault, and returns its effect.
@@ -234,7 +231,7 @@ impl Injector<'_> {
         );
     }
 
-    fn goes_on(&self) -> bool {
+    pub(crate) fn goes_on(&self) -> bool {
         !self.is_broken && !*self.interrupted.borrow()
     }
 

@@ -17,13 +17,14 @@ mod fault;
 mod injector;
 mod pause;
 mod report;
+mod routes;
 mod run;
 mod servers;
 mod verdict;
 
-pub use catalog::{Selection, select, workload_names};
+pub use catalog::{NOT_THROUGH_SPLITS, Selection, select, workload_names};
 pub use elle::export;
-pub use fault::{Action, FaultKind, Nemesis};
+pub use fault::{Action, FaultKind, Nemesis, NewShard};
 pub use report::report;
 pub use run::{Plan, run};
 pub use servers::{Node, Servers, SurveyError};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kelp_client::TokioTransport;
+use kelp_client::{TokioTransport, Transport};
 use kelp_history::{Anomaly, History, Note};
 use kelp_seams::SystemClock;
 use kelp_wire::NodeId;
@@ -19,6 +19,7 @@ use crate::deck::Deck;
 use crate::effect::report;
 use crate::fault::{FaultKind, Nemesis};
 use crate::injector::Injector;
+use crate::routes::Routes;
 use crate::servers::Servers;
 use crate::verdict::{Conclusion, Verdict};
 
@@ -55,6 +56,8 @@ pub struct Plan {
     pub needs_anomaly: bool,
     /// Whether other clients may use the cluster, so that its replicas never rest at one index.
     pub is_shared: bool,
+    /// How many shards the cluster has in the end. The keys move in each split.
+    pub shards: u32,
 }
 
 /// Runs the plan and returns its history. `say` gets a line about each fault. Once `interrupted` is
@@ -69,8 +72,14 @@ pub async fn run(
     say: &mut dyn FnMut(&str),
 ) -> History {
     let (rng, (stop, stopped)) = (Random::new(plan.seed), watch::channel(false));
+    let routes = Arc::new(Routes::new(servers.ports()));
+    let transport: Arc<dyn Transport> = if plan.shards > 1 {
+        routes.clone()
+    } else {
+        Arc::new(TokioTransport)
+    };
     let env = Env::new(EnvParts {
-        transports: Arc::new(|_| Arc::new(TokioTransport)),
+        transports: Arc::new(move |_| Arc::clone(&transport)),
         nodes: servers.ids().into_iter().map(NodeId::new).collect(),
         clients: CLIENTS,
         nodes_leave: false,
@@ -97,13 +106,12 @@ pub async fn run(
     let clients: JoinSet<()> = clients.into_iter().collect();
     let mut injector = Injector {
         env: &env,
-        servers,
+        servers: servers.clone(),
         nemesis,
         interrupted: interrupted.clone(),
         is_broken: false,
     };
-    let deck = Deck::new(plan.faults.clone(), servers.ids(), rng.fork("faults"));
-    let struck = injector.run(deck, Instant::now() + plan.time, say).await;
+    let (struck, shards) = run.inject(&mut injector, &routes, &rng, say).await;
     stop.send_replace(true);
     let is_broken = injector.is_broken;
     let finish = async {
@@ -111,7 +119,7 @@ pub async fn run(
         if !is_broken {
             run.note_missing_faults(&struck);
             run.read_last(&workloads).await;
-            run.compare_replicas().await;
+            join_all(shards.iter().map(|shard| run.compare_replicas(shard))).await;
         }
     };
     tokio::select! {
@@ -140,6 +148,45 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    /// Gives each shard an equal part of the time, and each split what it takes. Returns the kinds
+    /// that struck, and all shards.
+    async fn inject(
+        &self,
+        injector: &mut Injector<'_>,
+        routes: &Routes,
+        rng: &Random,
+        say: &mut dyn FnMut(&str),
+    ) -> (Vec<FaultKind>, Vec<Servers>) {
+        let Plan {
+            faults,
+            time,
+            shards: count,
+            ..
+        } = self.plan;
+        let mut deck = Deck::new(faults.clone(), self.servers.ids(), rng.fork("faults"));
+        let (mut struck, mut shards) = (Vec::new(), Vec::new());
+        for part in 1..=*count {
+            struck.extend(
+                injector
+                    .run(&mut deck, Instant::now() + *time / *count, say)
+                    .await,
+            );
+            if part < *count && injector.goes_on() {
+                match injector
+                    .split(routes, faults, rng.fork(&format!("split {part}")), say)
+                    .await
+                {
+                    Some(parent) => shards.push(parent),
+                    None => self.note(Note::Untested(format!(
+                        "Split {part}, which was not committed."
+                    ))),
+                }
+            }
+        }
+        shards.push(injector.servers.clone());
+        (struck, shards)
+    }
+
     fn note_start(&self) {
         let Selection {
             chosen,
@@ -156,6 +203,9 @@ impl Run<'_> {
                 "Workloads that need the other port: {}.",
                 lacking_port.join(", ")
             ));
+        }
+        if self.plan.shards > 1 {
+            untested.push("Messages, which can be lost between shards.".to_owned());
         }
         let absent = FaultKind::ALL
             .into_iter()
@@ -213,15 +263,15 @@ impl Run<'_> {
     }
 
     /// Looks until all nodes were seen at one log index. Their hashes must be equal there.
-    async fn compare_replicas(&self) {
-        let ids = self.servers.ids();
-        if !self.servers.is_kelp() || ids.len() == 1 {
+    async fn compare_replicas(&self, servers: &Servers) {
+        let ids = servers.ids();
+        if !servers.is_kelp() || ids.len() == 1 {
             return;
         }
         let deadline = Instant::now() + COMPARE_TIME_MAX;
         let mut hashes: BTreeMap<u64, BTreeMap<u16, String>> = BTreeMap::new();
         while Instant::now() < deadline {
-            let view = self.servers.look().await;
+            let view = servers.look().await;
             for report in ids.iter().filter_map(|id| report(&view, *id)) {
                 let Some(index) = report.applied.filter(|_| !report.chain_hash.is_empty()) else {
                     continue;

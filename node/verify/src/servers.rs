@@ -14,6 +14,10 @@ use kelp_server::observe::status_report::FullStatus;
 use kelp_server::ports::members::{ChangeRequest, RequestedChange};
 use kelp_wire::NodeId;
 use kelp_workloads::{Addresses, RespValue, Target};
+use tokio::time::{Instant, sleep};
+
+use crate::fault::NewShard;
+use crate::routes::Ports;
 
 /// A node that takes longer counts as silent during a fault.
 const LOOK_TIME: Duration = Duration::from_millis(700);
@@ -37,6 +41,7 @@ pub struct Node {
 }
 
 /// The servers of a run.
+#[derive(Clone)]
 pub struct Servers {
     /// In the order of their ids.
     pub nodes: Vec<Node>,
@@ -190,6 +195,38 @@ impl Servers {
             }
         }
         Ok(())
+    }
+
+    /// Surveys the shard to which the keys have moved. Its nodes learn of that one by one.
+    pub(crate) async fn survey_shard(&self, new: &NewShard) -> Result<Self, String> {
+        let end = Instant::now() + self.timeout;
+        loop {
+            // Without named Redis ports, a survey that fails removes no keys.
+            let target = Target {
+                redis_port: None,
+                ..self.target.clone()
+            };
+            let problem = match Self::survey(&new.endpoints, &[], target, self.timeout).await {
+                Ok(child) if child.target.redis_port.is_some() => return Ok(child),
+                Ok(child) => child.untested.join(" "),
+                Err(SurveyError::Unavailable(problem) | SurveyError::Mismatch(problem)) => problem,
+            };
+            if Instant::now() > end {
+                return Err(problem);
+            }
+            sleep(LOOK_TIME).await;
+        }
+    }
+
+    pub(crate) fn ports(&self) -> Ports {
+        let kinds = self
+            .target
+            .client_port
+            .iter()
+            .chain(&self.target.redis_port);
+        kinds
+            .flat_map(|port| self.nodes.iter().map(|node| port(NodeId::new(node.id))))
+            .collect()
     }
 
     pub(crate) fn ids(&self) -> Vec<u16> {

@@ -2,11 +2,12 @@
 //! Version 2 has the node's shard as u32 before the term. So the shard outlives a rebuild.
 
 use std::io;
+use std::sync::mpsc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_state::GroupId;
 use kelp_state::shard::FIRST_SHARD;
-use kelp_storage::Log;
+use kelp_storage::{Log, StorageError};
 use tokio::sync::oneshot;
 
 use crate::base::codec::{Codec, CodecError, Reader};
@@ -27,9 +28,12 @@ pub(crate) async fn save(log: &Log, shard: GroupId, vote: &Vote) -> io::Result<(
     result.map_err(io::Error::other)
 }
 
-/// Encodes a vote of shard 0 for the log.
-pub(crate) fn encode(vote: &Vote) -> Bytes {
-    encode_in(FIRST_SHARD, vote)
+/// Like `save`, for a node that does not run.
+pub(crate) fn save_blocking(log: &Log, shard: GroupId, vote: &Vote) -> Result<(), StorageError> {
+    let (done, durable) = mpsc::channel();
+    let on_durable = Box::new(move |result| drop(done.send(result)));
+    log.put_vote(&encode_in(shard, vote), on_durable)?;
+    durable.recv().unwrap_or(Err(StorageError::Closed))
 }
 
 pub(crate) fn encode_in(shard: GroupId, vote: &Vote) -> Bytes {
@@ -67,8 +71,8 @@ mod tests {
     #[test]
     fn a_vote_survives_the_log_and_keeps_its_bytes() {
         let vote = crate::testing::vote(5, 3, true);
-        assert_eq!(decode(encode(&vote)).unwrap(), vote);
-        golden::check("vote_record.bin", &encode(&vote));
+        assert_eq!(decode(encode_in(FIRST_SHARD, &vote)).unwrap(), vote);
+        golden::check("vote_record.bin", &encode_in(FIRST_SHARD, &vote));
         let (shard, record) = (GroupId::new(7), encode_in(GroupId::new(7), &vote));
         golden::check("vote_record_of_shard.bin", &record);
         assert_eq!(decode_with_shard(record).unwrap(), (shard, vote));

@@ -32,9 +32,6 @@ pub enum PinError {
     /// The state cannot be read.
     #[error("the state cannot be read: {0}")]
     State(String),
-    /// The state is only a part of the cluster's.
-    #[error("a cluster with several shards cannot be backed up yet")]
-    Sharded,
 }
 
 impl From<StateError> for PinError {
@@ -79,9 +76,6 @@ impl Raft {
                 Ok::<_, StateError>((view.applied()?, view.revision()?))
             });
             let (applied, revision) = inspected.await.map_err(|_| ReadError::Stopped)??;
-            if self.shard_state().is_some_and(|state| !state.is_whole()) {
-                return Err(PinError::Sharded);
-            }
             if applied >= index {
                 return Ok(PinnedState { files, revision });
             }

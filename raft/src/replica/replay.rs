@@ -4,11 +4,14 @@ use std::sync::mpsc;
 
 use bytes::Bytes;
 use kelp_state::internal::{collection_prefix_bytes, is_entry};
-use kelp_state::{ChainHash, Entry, EntryApplier, KnownFeatures, ReplicatedTime, Revision};
+use kelp_state::{
+    ChainHash, Entry, EntryApplier, GroupId, KnownFeatures, ReplicatedTime, Revision, StateView,
+};
 use kelp_storage::{IndexedBatch, Keyspace, LogEntry, StorageError};
 
 use super::archive::ENTRY_REVISIONS;
 use super::restore::RestoreError;
+use super::shard::convert::child_records;
 
 /// The last change that a restore keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +83,19 @@ impl Replay {
         self.keyspace.write(batch.into_batch())?;
         self.revision = Revision::new(self.revision.get() + revisions);
         Ok(until != Some(Until::Revision(self.revision)))
+    }
+
+    /// Continues as `child`, from a state that ends with its suspension.
+    pub fn enter_child(&mut self, child: GroupId) -> Result<(), RestoreError> {
+        let records = child_records(&StateView::new(self.keyspace.view()), child)?;
+        let lacks = || {
+            RestoreError::Shard(format!(
+                "the parent's archive lacks the split into shard {child}"
+            ))
+        };
+        self.keyspace.write(records.ok_or_else(lacks)?)?;
+        self.applier = EntryApplier::load(&self.keyspace.view())?;
+        Ok(())
     }
 
     /// `None` for a blank or a membership, which have no time.

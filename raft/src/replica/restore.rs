@@ -16,6 +16,7 @@ use kelp_state::internal::{
     AuditCounts, AuditKind, cluster_ranges, encode_newest_node, encode_revision_base, trust_range,
     users_range,
 };
+use kelp_state::shard::{FIRST_SHARD, ShardState};
 use kelp_state::{
     AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, GroupId, KnownFeatures, Member,
     MembershipRecord, MetaKey, NodeId, Revision, StateError, StateReader, StateView,
@@ -23,11 +24,14 @@ use kelp_state::{
 };
 use kelp_storage::{
     Backup, BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex,
-    LogPosition, StagedVersion, StorageError, WriteBatch,
+    LogNumber, LogPosition, StagedVersion, StorageError, WriteBatch,
 };
 
 use crate::base::payload;
-use crate::base::type_config::{LogPayload, MemberNode, Membership, raft_node};
+use crate::base::type_config::{LogPayload, MemberNode, Membership, Vote, raft_node};
+use crate::log::vote_record;
+use crate::replica::archive::ENTRY_REVISIONS;
+use crate::replica::shard::offline::RestoreAs;
 use crate::replica::{Replay, encode_owner};
 
 /// The revision gap after a restore. It covers later writes of the old cluster, at 65,536 revisions
@@ -81,9 +85,17 @@ pub enum RestoreError {
     /// The flush timed out.
     #[error("the state was not flushed within {FLUSH_TIME_MAX:?}")]
     NotFlushed,
-    /// The archive reaches beyond a split.
-    #[error("the cluster was split, and this is only one shard: restore an earlier moment")]
-    Sharded,
+    /// The backup has these shards, and none was chosen.
+    #[error("the cluster had the shards {}: restore each with --shard", list(.0))]
+    Sharded(Vec<GroupId>),
+    /// The backup cannot become the chosen shard.
+    #[error("{0}")]
+    Shard(String),
+}
+
+fn list(shards: &[GroupId]) -> String {
+    let numbers: Vec<_> = shards.iter().map(ToString::to_string).collect();
+    numbers.join(", ")
 }
 
 /// Restores the backup in `folder` into an empty `database`. Blocks until it is durable.
@@ -119,17 +131,20 @@ fn restore_folder(
     keeps_users: bool,
 ) -> Result<Revision, RestoreError> {
     let backup = folder.read()?;
-    let restoration = Restoration::begin(database, &backup, new)?;
-    restoration.install(folder.stage(&backup, database, restoration.keyspace())?)?;
-    restoration.finish(Revision::new(backup.revision), keeps_users)
+    Restoration::begin(database, &backup, new, RestoreAs::Cluster)?.finish_from(
+        folder,
+        &backup,
+        keeps_users,
+    )
 }
 
-/// A restore in steps, for a backup that is not in a [`BackupFolder`]. All of them block.
+/// A restore in steps, for any kind of backup and for shards. All of them block.
 pub struct Restoration<'a> {
     database: &'a Database,
     reader: StateReader,
     old_cluster: ClusterId,
     new: &'a NewCluster,
+    role: RestoreAs,
 }
 
 impl<'a> Restoration<'a> {
@@ -138,16 +153,39 @@ impl<'a> Restoration<'a> {
         database: &'a Database,
         backup: &Backup,
         new: &'a NewCluster,
+        role: RestoreAs,
     ) -> Result<Self, RestoreError> {
-        if backup.owner == new.cluster.get() {
-            return Err(RestoreError::SameCluster(new.cluster));
-        }
+        Self::check(backup, new.cluster, role)?;
         Ok(Self {
             database,
             reader: StateReader::open(database, new.group)?,
             old_cluster: ClusterId::new(backup.owner),
             new,
+            role,
         })
+    }
+
+    /// Only a lost shard is restored into the cluster of its backup.
+    pub fn check(backup: &Backup, cluster: ClusterId, role: RestoreAs) -> Result<(), RestoreError> {
+        let owner = ClusterId::new(backup.owner);
+        match (matches!(role, RestoreAs::LostShard(..)), owner == cluster) {
+            (false, true) => Err(RestoreError::SameCluster(cluster)),
+            (true, false) => Err(RestoreError::Shard(format!(
+                "the backup is of cluster {owner}, and the certificate of cluster {cluster}"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// All further steps, for the `backup` in `folder`.
+    pub fn finish_from(
+        self,
+        folder: &BackupFolder,
+        backup: &Backup,
+        keeps_users: bool,
+    ) -> Result<Revision, RestoreError> {
+        self.install(folder.stage(backup, self.database, self.keyspace())?)?;
+        self.finish(Revision::new(backup.revision), keeps_users)
     }
 
     /// The keyspace for which the tables must be staged.
@@ -174,18 +212,13 @@ impl<'a> Restoration<'a> {
             self.old_cluster,
             if keeps_users { "" } else { ", without users" },
         );
-        if self
-            .reader
-            .view()
-            .shard_state()?
-            .is_some_and(|state| !state.is_whole())
-        {
-            return Err(RestoreError::Sharded);
-        }
+        let shards = self.role.record(self.reader.view().shard_state()?, new)?;
+        let is_new = self.old_cluster != new.cluster;
         let map = kelp_redis::layout::prefix_span(MetaKey::ShardState.to_bytes());
         let of_old_cluster = cluster_ranges()
             .into_iter()
-            .chain([trust_range(), (map.start, map.end)]);
+            .chain([(map.start, map.end)])
+            .chain(is_new.then(trust_range));
         let dropped = of_old_cluster.chain((!keeps_users).then(users_range));
         delete_ranges(keyspace, &self.reader.view(), dropped)?;
         let first_member = FirstMember {
@@ -200,7 +233,20 @@ impl<'a> Restoration<'a> {
             },
             since: self.database.now(),
             command,
+            shards,
+            after: match self.role {
+                RestoreAs::LostShard(_, after) => after,
+                _ => Revision::ABSENT,
+            },
         };
+        if self.role.shard() != FIRST_SHARD {
+            let log = self.database.log(LogNumber::new(new.group.get()))?;
+            vote_record::save_blocking(
+                &log,
+                self.role.shard(),
+                &Vote::new(0, raft_node(new.node)),
+            )?;
+        }
         bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
         // The owner comes last, so an interrupted restore leaves no directory that claims a cluster.
         self.database.bind(&encode_owner(new.node, new.cluster))?;
@@ -217,6 +263,9 @@ pub(crate) struct FirstMember {
     /// When it became the only member, and by what: both go into an audit record.
     pub(crate) since: WallMillis,
     pub(crate) command: String,
+    pub(crate) shards: Option<ShardState>,
+    /// A revision that the cluster has reached, and the state may not have.
+    pub(crate) after: Revision,
 }
 
 /// Durably turns the state into that of a one-node cluster, with a much higher revision base.
@@ -232,6 +281,13 @@ pub(crate) fn bootstrap_from_state(
         time: old.time()?,
     };
     let last = old.revision()?.get();
+    // In whole entries, as the archive counts them.
+    let last = last
+        + first_member
+            .after
+            .get()
+            .saturating_sub(last)
+            .next_multiple_of(ENTRY_REVISIONS);
     // The base excludes the log index's share of each revision.
     let gap = if mutant!("restore_over_revisions") {
         0
@@ -255,6 +311,9 @@ pub(crate) fn bootstrap_from_state(
     batch.put(MetaKey::NewestNode.to_bytes(), newest_node);
     let base = encode_revision_base(Revision::new(base));
     batch.put(MetaKey::RevisionBase.to_bytes(), base);
+    if let Some(shards) = &first_member.shards {
+        batch.put(MetaKey::ShardState.to_bytes(), shards.record());
+    }
     add_audit_record(&old, first_member, &mut batch)?;
     keyspace.write(batch)?;
     flush(keyspace, &applied)

@@ -2,6 +2,7 @@
 
 pub(super) mod convert;
 pub(super) mod members;
+pub(crate) mod offline;
 
 use std::sync::Arc;
 

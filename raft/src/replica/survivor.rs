@@ -5,15 +5,15 @@
 //! as committed and applied. That state starts a one-node cluster, whose log continues in a new
 //! term and whose revisions are far above any that the lost nodes may have issued.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::mpsc;
 
 use bytes::Bytes;
 use kelp_seams::mutant;
-use kelp_state::shard::{MapChange, ShardCommand};
+use kelp_state::shard::{FIRST_SHARD, ShardCommand};
 use kelp_state::{
-    ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader, StateView,
-    Term,
+    ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, Revision, StateError, StateReader,
+    StateView, Term,
 };
 use kelp_storage::{
     Database, EntryTerm, IndexedBatch, Keyspace, Log, LogNumber, LogPosition, StorageError,
@@ -27,6 +27,7 @@ use crate::log::store::READ_BYTES_MAX;
 use crate::log::vote_record;
 use crate::replica::decode_owner;
 use crate::replica::restore::{FirstMember, RestoreError, bootstrap_from_state};
+use crate::replica::shard::offline::Tail;
 
 /// The cluster information in a stopped node's data.
 #[derive(Clone, Debug)]
@@ -65,9 +66,9 @@ pub enum RecoverError {
     /// Something in the log cannot be read.
     #[error("the log cannot be understood: {0}")]
     Log(String),
-    /// Another shard may serve slots that this node takes for its own.
-    #[error("the cluster has several shards or a pending split, and cannot be recovered yet")]
-    Sharded,
+    /// The node was copying a shard for a split.
+    #[error("node {0} may be a new node of a split: recover one of the shard's own members")]
+    NewNode(NodeId),
 }
 
 impl From<CodecError> for RecoverError {
@@ -94,8 +95,8 @@ pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, Recover
     if voters.len() == 1 && voters.contains(&raft_node(node)) {
         return Err(RecoverError::Alone(node));
     }
-    if may_be_divided(&state, &log)? {
-        return Err(RecoverError::Sharded);
+    if !voters.contains(&raft_node(node)) && may_be_new_node(&state, &log, node)? {
+        return Err(RecoverError::NewNode(node));
     }
     let members = membership.nodes().map(|(id, member)| {
         let member = member.member(voters.contains(id));
@@ -124,15 +125,19 @@ pub fn recover(
     let log = database.log(LogNumber::new(group.get()))?;
     let state = StateReader::open(database, group)?;
     let keyspace = state.keyspace();
-    let applier = apply_all(&log, keyspace)?;
+    let (applier, tail) = apply_all(&log, keyspace)?;
+    let shards = tail.recovered();
 
     let node = raft_node(survivor.node);
     let voted = log.vote().map(vote_record::decode).transpose()?;
     let voted = voted.map_or(0, |vote| vote.leader_id.term);
     let term = voted.max(survivor.last.term.term) + 1;
     // Write the vote first: it must never be older than the log.
-    save_vote(&log, term, node)?;
+    let shard = shards.as_ref().map_or(FIRST_SHARD, |state| state.own);
+    vote_record::save_blocking(&log, shard, &Vote::new(term, node))?;
     let first_member = FirstMember {
+        shards,
+        after: Revision::ABSENT,
         node: survivor.node,
         member,
         position: LogPosition {
@@ -153,7 +158,9 @@ pub fn recover(
 }
 
 /// Applies all unapplied log entries.
-fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverError> {
+fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<(EntryApplier, Tail), RecoverError> {
+    let state = || StateView::new(keyspace.view());
+    let (mut tail, committed) = (Tail::after(&state())?, log.committed().map(|own| own.index));
     let mut applier = EntryApplier::load(&keyspace.view())?;
     let after = |last: Option<LogPosition>| last.map_or(LogIndex::new(0), |last| last.index.next());
     let end = after(log.last());
@@ -170,9 +177,14 @@ fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverErro
             let done = applier.apply(entry.position(), &entry.payload, &view, &mut batch);
             done.map_err(|error| RecoverError::Log(chain(&error)))?;
             keyspace.write(batch.into_batch())?;
+            match Some(entry.index).cmp(&committed) {
+                Ordering::Greater => tail.add(&state())?,
+                Ordering::Less if entry.index.next() < end => {}
+                _ => tail = Tail::after(&state())?,
+            }
         }
     }
-    Ok(applier)
+    Ok((applier, tail))
 }
 
 /// Gives the empty database of a renewed member the vote for the current leader, so that it never
@@ -187,16 +199,8 @@ pub fn vote_for_leader(
     leader: NodeId,
 ) -> Result<(), RecoverError> {
     let log = database.log(LogNumber::new(group.get()))?;
-    save_vote(&log, term.get(), raft_node(leader))
-}
-
-/// Votes for `node` in `term`, durable when this returns.
-fn save_vote(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
-    let vote = Vote::new(term, node);
-    let (sender, durable) = mpsc::channel();
-    let on_durable = Box::new(move |result| drop(sender.send(result)));
-    log.put_vote(&vote_record::encode(&vote), on_durable)?;
-    Ok(durable.recv().unwrap_or(Err(StorageError::Closed))?)
+    let vote = Vote::new(term.get(), raft_node(leader));
+    Ok(vote_record::save_blocking(&log, FIRST_SHARD, &vote)?)
 }
 
 /// The last membership in the log, else that of the state.
@@ -210,24 +214,15 @@ fn newest_membership(state: &StateView, log: &Log) -> Result<Option<Membership>,
     Ok(newest.map(payload::decode_membership).transpose()?)
 }
 
-/// Whether this node knows of a split that was not aborted.
-fn may_be_divided(state: &StateView, log: &Log) -> Result<bool, RecoverError> {
-    let shards = state.shard_state()?;
-    let mut is_split = shards
-        .as_ref()
-        .is_some_and(|own| own.map.shards.len() > 1 || own.is_undecided());
-    let mut is_planned = shards.is_some_and(|own| own.map.is_divided());
+/// Whether a learner may have joined for a split. The map has such a node in the child.
+fn may_be_new_node(state: &StateView, log: &Log, node: NodeId) -> Result<bool, RecoverError> {
+    let mut may_be = state
+        .shard_state()?
+        .is_some_and(|own| own.is_new_node(node));
     visit_unapplied(state, log, |entry| {
-        for command in ShardCommand::all_in(&entry) {
-            match command {
-                ShardCommand::ChangeMap(MapChange::Plan { .. }) => is_planned = true,
-                ShardCommand::ChangeMap(MapChange::Abort { .. }) => is_planned = false,
-                ShardCommand::ChangeMap(MapChange::Commit { .. }) => is_split |= is_planned,
-                _ => {}
-            }
-        }
+        may_be |= !ShardCommand::all_in(&entry).is_empty();
     })?;
-    Ok(is_split || is_planned)
+    Ok(may_be)
 }
 
 /// Reads the payloads of the log after the state.

@@ -24,8 +24,8 @@ class Cluster {
     this.directory = fs.mkdtempSync(path.join(os.tmpdir(), "kelp-console-"));
   }
 
-  async start() {
-    this.process = spawn(this.program, ["dev", "--base-port", "0", "--dir", this.directory]);
+  async start(...options) {
+    this.process = spawn(this.program, ["dev", "--base-port", "0", "--dir", this.directory, ...options]);
     this.process.on("error", (error) => (this.output += error.message));
     this.exited = new Promise((resolve) => this.process.once("close", resolve));
     for (const stream of [this.process.stdout, this.process.stderr]) {

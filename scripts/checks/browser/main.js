@@ -10,7 +10,7 @@ const { Cluster } = require("./cluster");
 // The logins come last, because they turn authentication on.
 const CHECKS = [
   "./loading", "./keys", "./tests/tree", "./tests/items", "./tests/commands", "./other_sites",
-  "./nodes", "./tests/events", "./logins",
+  "./nodes", "./tests/events", "./tests/shards", "./logins",
 ].flatMap((file) => Object.entries(require(file)));
 
 async function main() {

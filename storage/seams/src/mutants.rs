@@ -59,6 +59,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "read_without_deadline",
     "read_without_read_index",
     "recover_without_log",
+    "recover_without_map",
     "renew_nothing",
     "reply_before_apply",
     "resend_late_writes",

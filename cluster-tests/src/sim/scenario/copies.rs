@@ -15,6 +15,7 @@ use super::asking::ask;
 use super::{
     Scenario, demand, follower, isolate, leader, not_staged, reach_enough_load, reconnect, staged,
 };
+use crate::sim::cluster::Cluster;
 use crate::sim::net::Death;
 use crate::sim::setup::DIRECTORY;
 use crate::sim::states::{Held, difference, records};
@@ -156,19 +157,19 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
         .observe(|inside| inside.raft.state().view());
     let held = view.ok_or_else(|| Failure::Demand(format!("node {node} does not serve")))?;
     world.cluster.kill(node, Death::Power);
-    let recovered = recover(world, node, &held);
+    let recovered = recover(&world.cluster, node).and_then(|database| same(&held, &database));
     world.cluster.start(node);
     recovered.map_err(|error| Failure::Demand(format!("the survivor is of no use: {error}")))
 }
 
 /// Makes a copy of the node's disk the data of a cluster of one.
-fn recover(world: &World, node: NodeId, held: &StateView) -> Result<(), Box<dyn Error>> {
+pub(in crate::sim) fn recover(cluster: &Cluster, node: NodeId) -> Result<Database, Box<dyn Error>> {
     let directory = Path::new(DIRECTORY);
-    let copy = copy_of(world.cluster.disk(node), directory);
+    let copy = copy_of(cluster.disk(node), directory);
     let database = open(Arc::new(copy?), directory)?;
     let survivor = kelp_raft::survivor(&database, GROUP)?;
     kelp_raft::recover(&database, GROUP, &survivor)?;
-    same(held, &database)
+    Ok(database)
 }
 
 fn copy_of(disk: &dyn Vfs, directory: &Path) -> std::io::Result<MemFs> {

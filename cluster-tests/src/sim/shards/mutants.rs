@@ -69,6 +69,13 @@ pub(in crate::sim) const MUTANTS: &[Mutant] = &[
         finder: "a node lists only what its shard has",
     },
     Mutant {
+        name: "recover_without_map",
+        place: "raft/state/src/shard/state.rs",
+        bug: "A recovered parent serves at once, also the slots of a child that it has not heard of.",
+        needs: Shards(Suspension),
+        finder: "a survivor from before `suspend` serves no slot",
+    },
+    Mutant {
         name: "script_leaves_slot",
         place: "raft/redis/src/shard/execution.rs",
         bug: "The calls of a script are not checked, so it writes keys of other shards.",

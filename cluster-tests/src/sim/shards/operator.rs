@@ -33,6 +33,7 @@ impl Driver {
             let request = SplitRequest::Split {
                 shard: parent.get(),
                 at,
+                numbers: None,
                 members,
             };
             (driver.any_shard(), AccessRequest::Shards(request).encode())

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use kelp_raft::shard::{FIRST_SHARD, ShardCommand, SharedTable};
-use kelp_raft::{BatchNumber, Boot, EntryBuilder, NodeId, Revision, SubBatchBuilder, SubBatchId};
+use kelp_raft::{
+    BatchNumber, Boot, EntryBuilder, NodeId, Revision, StateReader, SubBatchBuilder, SubBatchId,
+};
 
 use super::driver::Driver;
 use super::faults;
@@ -11,7 +13,7 @@ use super::router::Unserved;
 use super::scripts::{SECOND, await_suspension, prepare, start_clients};
 use super::traffic::list;
 use crate::sim::plan::FaultKind;
-use crate::sim::scenario::demand;
+use crate::sim::scenario::{copies, demand};
 use crate::sim::{Cut, Failure};
 
 const LATE_COPIES: &str = "late copies of a table";
@@ -27,6 +29,7 @@ pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
     for node in &new {
         driver.cluster.node_mut(*node).skew(3_600_000);
     }
+    recover_copy(driver, old[0])?;
     await_suspension(driver, FIRST_SHARD)?;
     driver.cluster.freeze(new[0], true);
     read_from_lagging(driver, &old)?;
@@ -48,6 +51,26 @@ pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
     demand(found == expected, || {
         format!("there are {found} shards instead of {expected}")
     })
+}
+
+/// Recovers a copy of a disk that has the plan, and will never learn whether the child serves.
+fn recover_copy(driver: &mut Driver, node: NodeId) -> Result<(), Failure> {
+    driver.until("a member lacks the plan", |driver| {
+        let replica = driver.cluster.node(node).replica();
+        // The new nodes are added after the plan is committed.
+        replica.is_some_and(|raft| raft.shard_state().is_some() && raft.status().members.len() > 3)
+    })?;
+    let served = copies::recover(&driver.cluster, node).and_then(|database| {
+        let state = StateReader::open(&database, FIRST_SHARD)?
+            .view()
+            .shard_state()?;
+        database.close();
+        Ok(state.map(|state| state.served().slots()))
+    });
+    demand(
+        matches!(&served, Ok(Some(slots)) if slots.is_empty()),
+        || format!("a survivor from before `suspend` serves {served:?}"),
+    )
 }
 
 /// Reads a suspended slot through followers that learn of `suspend` only while the read waits.

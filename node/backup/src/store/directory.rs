@@ -70,7 +70,11 @@ impl Store for Directory {
         let folder = path.parent().unwrap_or(&self.path);
         if !self.vfs.exists(folder).map_err(at(folder))? {
             self.vfs.create_dir_all(folder).map_err(at(folder))?;
-            self.vfs.sync_dir(&self.path).map_err(at(&self.path))?;
+            let above = folder
+                .parent()
+                .filter(|_| folder != self.path)
+                .unwrap_or(&self.path);
+            self.vfs.sync_dir(above).map_err(at(above))?;
         }
         // Another backup may be writing the same table.
         let part = format!("{name}.{:016x}{PART_SUFFIX}", self.rng.next_u64());

@@ -8,7 +8,7 @@ use crate::segment::{self, SegmentName};
 use crate::{Generation, GenerationName, History, Target, parse_until};
 
 /// Returns the stored bytes. `KELP_UPDATE_GOLDEN` first stores `encoded`.
-fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
+pub(super) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("testdata/v1")
         .join(name);

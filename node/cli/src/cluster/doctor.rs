@@ -8,7 +8,7 @@ use kelp_seams::{Clock as _, SystemClock};
 use kelp_server::observe::cluster_view::{Answer, ClusterView};
 use kelp_server::observe::reports::ReportKind;
 
-use super::status::query_members_for;
+use super::shard::routing::{Queried, Routing};
 use crate::base::{ClientArgs, Context};
 
 const VERSION: &str = concat!("kelp ", env!("CARGO_PKG_VERSION"), "\n");
@@ -42,8 +42,8 @@ pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failur
         PathBuf::from(format!("kelp-doctor-{seconds}"))
     });
     let reports = [ReportKind::Status, ReportKind::Metrics];
-    let (first, answers) = block_on(query_members_for(&target, &reports))?;
-    let view = ClusterView::new(first.cluster_id, &answers);
+    let routing = block_on(Routing::find(&target))?;
+    let shards = block_on(routing.query_all(&reports))?;
     files::create_empty_directory(&out).map_err(|error| {
         Failure::file(Exit::Refused, &out, &error).hint("name a new or empty directory with --out")
     })?;
@@ -54,12 +54,25 @@ pub(crate) fn run(args: DoctorArgs, context: Context<'_>) -> Result<Exit, Failur
     };
     write("README.txt", ABOUT)?;
     write("version.txt", VERSION)?;
-    write("status.txt", &view.table())?;
-    write("status.json", &view.json())?;
-    for (name, content) in answers.iter().flat_map(of_node) {
-        write(&name, &content)?;
+    for Queried {
+        shard,
+        cluster_id,
+        answers,
+    } in shards
+    {
+        let view = ClusterView::new(cluster_id, &answers);
+        let stem = if shard == 0 {
+            "status".to_owned()
+        } else {
+            format!("status-shard{shard}")
+        };
+        write(&format!("{stem}.txt"), &view.table())?;
+        write(&format!("{stem}.json"), &view.json())?;
+        for (name, content) in answers.iter().flat_map(of_node) {
+            write(&name, &content)?;
+        }
+        terminal::data(view.table().as_bytes())?;
     }
-    terminal::data(view.table().as_bytes())?;
     terminal::message(format!(
         "wrote the diagnostic report to {}; there are no keys or values in it",
         out.display()

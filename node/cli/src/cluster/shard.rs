@@ -65,6 +65,14 @@ enum ShardCommand {
         #[command(flatten)]
         client: ClientArgs,
     },
+    /// Let a recovered shard 0 serve without the shards that do not answer
+    Resume {
+        /// Confirm that their nodes will never run again; otherwise two shards may serve one slot
+        #[arg(long, required = true)]
+        force: bool,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
 }
 
 pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure> {
@@ -86,6 +94,13 @@ pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure
                     "the split of shard {shard} is aborted; its new nodes stop by themselves, and \
                      their directories can be deleted\n"
                 )
+            });
+        }
+        ShardCommand::Resume { client, .. } => {
+            let target = client.resolve(context)?;
+            let report = block_on(request(&target, SplitRequest::Resume))?;
+            return print(target.output, &report, || {
+                "shard 0 serves again\n".to_owned()
             });
         }
         ShardCommand::Enable(client) => (client, ShardRequest::Enable),
@@ -114,9 +129,8 @@ pub(crate) fn require_preview(is_given: bool) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage(
-        "shards are a preview: a split cluster has no backups and no `kelp recover`, keys of other \
-         shards are reached only through the cluster-mode port, and a split cannot be undone; \
-         --preview accepts that",
+        "shards are a preview: keys of other shards are reached only through the cluster-mode port, \
+         and a split cannot be undone; --preview accepts that",
     ))
 }
 

@@ -7,7 +7,7 @@ use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
 use super::member::not_understood;
-use super::status::query_members_for;
+use super::shard::routing::Routing;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
 
@@ -27,9 +27,10 @@ pub(crate) struct SlowlogArgs {
 
 pub(crate) fn run(args: SlowlogArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let (_, answers) = block_on(query_members_for(&target, &[ReportKind::SlowLog]))?;
+    let routing = block_on(Routing::find(&target))?;
+    let shards = block_on(routing.query_all(&[ReportKind::SlowLog]))?;
     let mut requests = Vec::new();
-    for answer in &answers {
+    for answer in shards.iter().flat_map(|shard| &shard.answers) {
         let node = answer.member.id;
         match answer.reported(0) {
             Ok(log) => {

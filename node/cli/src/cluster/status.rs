@@ -55,7 +55,7 @@ pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failur
     let shard = routing.choose(args.choice, None)?;
     if !routing.shards().is_empty() {
         let members = async |target: &Target| routing.members(target, shard).await;
-        (view, _) = block_on(query_view(&routing.target(shard), members))?;
+        (view, _) = block_on(query_view(&routing.nodes_of(shard)?, members))?;
     }
     let width = if io::stdout().is_terminal() {
         terminal::columns()

@@ -20,7 +20,7 @@ use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::samples::{Samples, label};
-use super::status::query_members_for;
+use super::shard::routing::Routing;
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context, OutputFormat};
@@ -85,15 +85,16 @@ pub(crate) fn run(args: TopArgs, context: Context<'_>) -> Result<Exit, Failure> 
 }
 
 async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(), Failure> {
+    let routing = Routing::find(target).await?;
     let mut ticker = interval(every);
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticker.tick().await;
-    let mut before = query(target).await?;
+    let mut before = query(&routing).await?;
     let mut scraped = Instant::now();
     let mut shown = 0;
     while times.is_none_or(|times| shown < times) {
         ticker.tick().await;
-        let now = query(target).await?;
+        let now = query(&routing).await?;
         let passed = scraped.elapsed();
         scraped = Instant::now();
         let activities: Vec<Activity> = now
@@ -117,9 +118,10 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
 type Scraped = BTreeMap<u16, (Answer, Samples)>;
 
 /// Fetches the metrics of all nodes that answer.
-async fn query(target: &Target) -> Result<Scraped, Failure> {
-    let (_, answers) = query_members_for(target, &[ReportKind::Metrics]).await?;
-    let scraped = answers.into_iter().filter_map(|answer| {
+async fn query(routing: &Routing) -> Result<Scraped, Failure> {
+    let shards = routing.query_all(&[ReportKind::Metrics]).await?;
+    let answers = shards.into_iter().flat_map(|shard| shard.answers);
+    let scraped = answers.filter_map(|answer| {
         let samples = Samples::parse(answer.reported(0).ok()?);
         Some((answer.member.id, (answer, samples)))
     });

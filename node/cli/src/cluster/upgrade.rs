@@ -1,10 +1,11 @@
 //! `kelp upgrade`: ends the hold on the feature version.
 
 use clap::{Args, Subcommand};
-use kelp_command::{Exit, Failure};
+use kelp_command::{Exit, Failure, block_on};
 use kelp_server::ports::administration::AccessRequest;
 use serde_json::json;
 
+use super::shard::routing::Routing;
 use crate::access::request::send;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
@@ -31,7 +32,11 @@ enum UpgradeCommand {
 pub(crate) fn run(args: UpgradeArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let UpgradeCommand::Finish(client) = args.command;
     let target = client.resolve(context)?;
-    let version: u32 = send(&target, &AccessRequest::FinishUpgrade)?;
+    let (routing, mut version) = (block_on(Routing::find(&target))?, 0_u32);
+    // Shard 0 is last, because all must be able to read its tables.
+    for shard in routing.numbers().into_iter().rev() {
+        version = send(&routing.nodes_of(shard)?, &AccessRequest::FinishUpgrade)?;
+    }
     print(target.output, &json!({"feature_version": version}), || {
         format!("the upgrade is finished: the cluster uses feature version {version}\n")
     })

@@ -118,6 +118,7 @@ async fn run_in(
 pub(crate) async fn start_new(
     root: &Path,
     count: u16,
+    will_split: bool,
     signals: &mut Signals,
 ) -> Result<Supervisor, Failure> {
     let options = DevOptions {
@@ -136,7 +137,11 @@ pub(crate) async fn start_new(
             create(&layout, &options)?,
             &layout,
             false,
-            Topology::default(),
+            if will_split {
+                Topology::for_later_splits(count)
+            } else {
+                Topology::default()
+            },
         );
         let mut supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
         let failure = match supervisor.start_all(signals, READY_DEADLINE).await {

@@ -20,9 +20,11 @@ use super::ports::NodePorts;
 use super::shards::{DevShards, SHARDED_NODES_MAX};
 use super::{control, ports};
 use crate::base::ClientArgs;
+use crate::base::connection::Target;
 use crate::base::tls_files::tls_of_bundle;
 use crate::cluster::join::Join;
 use crate::cluster::shard::routing::ShardChoice;
+use crate::cluster::shard::split::Plan;
 
 /// A description is a few hundred bytes.
 const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
@@ -63,14 +65,52 @@ pub(crate) async fn prepare_node(
         let message = format!("the cluster has {nodes_max} nodes, the most on one machine");
         return Err(Failure::refused(message));
     }
+    let ports = next_ports(cluster).map_or_else(|| free_ports(1).map(|ports| ports[0]), Ok)?;
+    describe(
+        layout,
+        add_member(layout, cluster, choice, ports).await?,
+        ports,
+    )
+}
+
+/// Like [`prepare_node`], for the `count` new nodes of a split of `shard`.
+pub(crate) async fn prepare_split(
+    layout: &Layout,
+    target: &Target,
+    shard: u32,
+    count: usize,
+) -> Result<(Plan, Vec<ClusterNode>), Failure> {
+    let ports = free_ports(count.try_into().unwrap_or(NODES_MAX))?;
+    let members = ports.iter().copied().map(member_at).collect();
+    let plan = Plan::request(target, shard, None, members, None).await?;
+    let nodes = plan
+        .nodes
+        .iter()
+        .zip(ports)
+        .map(|(node, ports)| describe(layout, node.id, ports));
+    let nodes = nodes.collect::<Result<_, _>>()?;
+    Ok((plan, nodes))
+}
+
+fn free_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
     let rng = rng()?;
-    let planned = next_ports(cluster).ok_or(()).or_else(|()| {
-        let mut ports = ports::any_free(1, &rng)?;
-        ports::add_resp(&mut ports, 0, &rng).map(|()| ports[0])
-    });
-    let ports = planned.map_err(|error| Failure::unavailable(error.to_string()))?;
-    let id = add_member(layout, cluster, choice, ports).await?;
-    let request = NodeRequest::local(NodeId::new(id));
+    let found = ports::any_free(count, &rng)
+        .and_then(|mut ports| ports::add_resp(&mut ports, 0, &rng).map(|()| ports));
+    found.map_err(|error| Failure::unavailable(error.to_string()))
+}
+
+fn member_at(ports: NodePorts) -> RequestedMember {
+    RequestedMember {
+        name: String::new(),
+        peer: ports::address(ports.peer),
+        client: ports::address(ports.client),
+        http: ports::address(ports.http),
+    }
+}
+
+/// Writes the certificate and the description of a new node.
+fn describe(layout: &Layout, id: u16, ports: NodePorts) -> Result<ClusterNode, Failure> {
+    let (request, rng) = (NodeRequest::local(NodeId::new(id)), rng()?);
     Authority::open(&layout.authority())
         .and_then(|authority| authority.issue_node(&request, &SystemClock::new(), &rng))
         .and_then(|bundle| bundle.replace(&layout.node_certs(id)))
@@ -154,12 +194,7 @@ async fn add_member(
         expected: None,
         change: RequestedChange::Add {
             id: None,
-            member: RequestedMember {
-                name: String::new(),
-                peer: ports::address(ports.peer),
-                client: ports::address(ports.client),
-                http: ports::address(ports.http),
-            },
+            member: member_at(ports),
             stays_learner: false,
             join_within_ms: None,
         },

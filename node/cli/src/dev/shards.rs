@@ -98,8 +98,14 @@ impl DevShards {
             let at = SLOT_COUNT * usize::from(child) / usize::from(self.count);
             let members = nodes.iter().map(|node| parse_member(&node.peer));
             let members = members.collect::<Result<_, _>>()?;
-            let plan =
-                Plan::request(&target, (child - 1).into(), at.try_into().ok(), members).await?;
+            let plan = Plan::request(
+                &target,
+                (child - 1).into(),
+                at.try_into().ok(),
+                members,
+                None,
+            )
+            .await?;
             if !plan
                 .nodes
                 .iter()

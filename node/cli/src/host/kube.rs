@@ -2,6 +2,7 @@
 
 mod found;
 mod prepare;
+mod shards;
 mod volume;
 
 use std::path::PathBuf;
@@ -18,7 +19,8 @@ use super::start::{OptionArgs, settings};
 use crate::base::ClientArgs;
 use crate::base::connection::Target;
 use crate::cluster::member::request_change;
-use crate::cluster::status::query_members;
+use crate::cluster::shard::routing::Routing;
+use shards::IDS_PER_SHARD;
 
 /// The pause before the cluster is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -41,8 +43,10 @@ enum KubeCommand {
     Prepare(prepare::PrepareArgs),
     /// Let the nodes found a new cluster, once all of them wait on empty directories
     Found(NodeArgs),
-    /// Remove the members that --join does not list
+    /// Remove the members that --join does not list, and as many of each other shard
     Shrink(NodeArgs),
+    /// Enable the slot rule, and make the shards that do not exist yet
+    Split(shards::SplitArgs),
 }
 
 #[derive(Debug, Args)]
@@ -54,11 +58,12 @@ struct NodeArgs {
     options: OptionArgs,
 }
 
-/// The options of a node, and a connection to its cluster.
+/// The options of a node, and a connection to its shard.
 #[derive(Clone)]
 struct Pod {
     settings: StartSettings,
     target: Target,
+    shard: u32,
 }
 
 /// Prints why a command waits, once for each cause.
@@ -70,24 +75,45 @@ pub(crate) fn run(args: KubeArgs, environment: Environment<'_>) -> Result<Exit, 
         KubeCommand::Prepare(args) => prepare::run(&args, environment),
         KubeCommand::Found(args) => until_signal(found::run(&Pod::new(&args, environment)?)),
         KubeCommand::Shrink(args) => until_signal(shrink(&Pod::new(&args, environment)?)),
+        KubeCommand::Split(args) => until_signal(shards::split(
+            &Pod::new(&args.node, environment)?,
+            args.children,
+        )),
     }
 }
 
 impl Pod {
     fn new(args: &NodeArgs, environment: Environment<'_>) -> Result<Self, Failure> {
         let settings = settings(&args.options, environment)?;
-        let members = settings.node.members.iter();
-        let endpoints: Vec<_> = members.map(|member| member.client.as_str()).collect();
-        if endpoints.is_empty() {
-            return Err(Failure::usage("join: not set: list all nodes"));
-        }
+        let members = own_members(&settings);
+        let endpoints: Vec<_> = members
+            .iter()
+            .map(|member| member.client.as_str())
+            .collect();
+        let first = members
+            .first()
+            .ok_or_else(|| Failure::usage("join: not set: list all nodes"))?;
+        let shard = u32::from(first.id / IDS_PER_SHARD);
         let target = ClientArgs::resolve_bundle(endpoints.join(","), args.admin.clone())?;
-        Ok(Self { settings, target })
+        Ok(Self {
+            settings,
+            target,
+            shard,
+        })
     }
 
     fn members(&self) -> &[MemberSettings] {
-        &self.settings.node.members
+        own_members(&self.settings)
     }
+}
+
+/// The list of another shard than 0 begins with node 1. So its nodes find shard 0, and none of
+/// them has the lowest id, with which it would found a cluster.
+fn own_members(settings: &StartSettings) -> &[MemberSettings] {
+    let members = &settings.node.members;
+    let mut shards =
+        members.chunk_by(|one, other| one.id / IDS_PER_SHARD == other.id / IDS_PER_SHARD);
+    shards.next_back().unwrap_or_default()
 }
 
 impl Waiting {
@@ -113,16 +139,26 @@ fn until_signal(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exi
 
 /// Removes the highest ids first, as a `StatefulSet` removes its pods.
 async fn shrink(pod: &Pod) -> Result<Exit, Failure> {
-    let (mut members, pool) = (
-        query_members(&pod.target).await?.0.members,
-        BlockingPool::default(),
-    );
-    members.retain(|member| pod.members().iter().all(|listed| listed.id != member.id));
-    for member in members.iter().rev() {
-        let (target, id, force) = (pod.target.clone(), member.id, false);
-        let remove = move || request_change(&target, RequestedChange::Remove { id, force }, None);
-        pool.run(remove).await??;
-        terminal::message(format!("node {id} is removed"));
+    let (routing, pool) = (Routing::find(&pod.target).await?, BlockingPool::default());
+    for shard in routing.numbers() {
+        let target = routing.target(shard);
+        let (_, answers) = routing.members(&target, shard).await?;
+        let is_surplus = |id: &u16| {
+            u32::from(id / IDS_PER_SHARD) == shard
+                && usize::from(id % IDS_PER_SHARD) > pod.members().len()
+        };
+        for id in answers
+            .iter()
+            .rev()
+            .map(|answer| answer.member.id)
+            .filter(is_surplus)
+        {
+            let (target, force) = (target.clone(), false);
+            let remove =
+                move || request_change(&target, RequestedChange::Remove { id, force }, None);
+            pool.run(remove).await??;
+            terminal::message(format!("node {id} is removed"));
+        }
     }
     Ok(Exit::Done)
 }

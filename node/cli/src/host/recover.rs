@@ -12,6 +12,7 @@ use kelp_command::{Exit, Failure, terminal};
 Without a majority, a cluster accepts no writes. Use this command only if the missing nodes will
 never return: it continues from the data of one node, and acknowledged writes may be lost. Stop
 the node first. Without --unsafe, it only reports what the node has and what would be lost.
+With several shards it recovers that of the node, which serves again once it has reached the others.
 
 Examples:
   kelp recover --dir data            report only; run it on every surviving node

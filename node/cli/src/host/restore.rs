@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use clap::Args;
 use kelp_backup::{parse_until, time_text};
 use kelp_command::{Environment, Exit, Failure, terminal};
-use kelp_raft::Until;
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, RestoreAs, Revision, Until};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -20,6 +21,9 @@ applications keep their ca.crt.
 From generations it restores the newest, with all of the log archive. --until names an earlier
 moment: `kelp backup list` shows the revision of each generation, and `kelp audit` the revision
 before a FLUSHALL.
+
+With several shards, restore each onto a first node of its own, and start all of those before you
+add others. With --unsafe and a new node id, a lost shard returns to its running cluster.
 
 Examples:
   kelp certs init --ca-dir ca
@@ -48,6 +52,27 @@ pub(crate) struct RestoreArgs {
     /// Leave out the users; the new cluster is open until `kelp auth enable`
     #[arg(long)]
     pub(super) without_users: bool,
+    /// The shard to restore, if the cluster had several
+    #[arg(long, value_name = "SHARD")]
+    pub(super) shard: Option<u32>,
+    /// Restore that shard into the backup's own cluster; its old nodes must never run again
+    #[arg(long = "unsafe", requires = "shard", conflicts_with = "without_users")]
+    pub(super) is_lost: bool,
+    /// Continue above this revision, which an earlier restore or recovery of the shard has reached
+    #[arg(long, value_name = "REVISION", requires = "is_lost", value_parser = clap::value_parser!(u64).range(..1 << 55))]
+    pub(super) after_revision: Option<u64>,
+}
+
+impl RestoreArgs {
+    fn role(&self) -> RestoreAs {
+        match self.shard.map(GroupId::new) {
+            None => RestoreAs::Cluster,
+            Some(shard) if self.is_lost => {
+                RestoreAs::LostShard(shard, Revision::new(self.after_revision.unwrap_or(0)))
+            }
+            Some(shard) => RestoreAs::NewShard(shard),
+        }
+    }
 }
 
 pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
@@ -56,9 +81,21 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Ex
         let time = time_text(time_ms);
         terminal::message(format!("restored up to revision {revision} of {time}"));
     }
+    let (owner, join) = match args.role() {
+        RestoreAs::Cluster => ("the new cluster".to_owned(), ""),
+        RestoreAs::NewShard(FIRST_SHARD) => ("shard 0 of the new cluster".to_owned(), ""),
+        RestoreAs::NewShard(shard) => (
+            format!("shard {shard} of the new cluster"),
+            " --join PEER_OF_SHARD_0",
+        ),
+        RestoreAs::LostShard(shard, _) => (
+            format!("shard {shard} of cluster"),
+            " --join PEER_OF_ANOTHER_SHARD",
+        ),
+    };
     let text = format!(
-        "node {} of the new cluster {} goes on after revision {}; start it with `kelp start --dir {} \
-         --certs {}`; --client, --peer and --http say where others reach it\n",
+        "node {} of {owner} {} goes on after revision {}; start it with `kelp start --dir {} \
+         --certs {}{join}`; --client, --peer and --http say where others reach it\n",
         restored.node,
         restored.cluster,
         restored.revision,

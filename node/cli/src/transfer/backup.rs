@@ -1,26 +1,29 @@
 //! `kelp backup`: an online backup into a directory or a bucket.
 
 pub(crate) mod generations;
+pub(crate) mod place;
+mod shards;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use kelp_backup::Repository;
 use kelp_client::{Client, ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, block_on, refusal, terminal};
+use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_raft::ClusterId;
 use kelp_server::config::settings::parse_backup_keep;
-use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
-use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
+use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, Wanted, take_with};
+use kelp_storage::{Backup, BackupError, BackupFolder};
 use serde::Serialize;
 
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
+use crate::cluster::shard::routing::ShardChoice;
+use place::Place;
 
 #[derive(Debug, Args)]
 #[command(
@@ -31,7 +34,7 @@ Copies the data of one running node, including every write acknowledged before t
 started. A later backup to the same directory is incremental and replaces the previous one
 atomically. It copies the least if it uses the same node: select that node with --endpoints.
 A backup of another cluster, or of one that has lost its data, is refused with exit code 5.
-The user needs the role backup.
+The user needs the role backup. Each shard besides 0 gets a folder shard-N within the target.
 
 With --keep, and always in s3://BUCKET/PREFIX, each backup is a generation of its own, and
 unchanged files are stored once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and takes
@@ -58,6 +61,8 @@ pub(crate) struct BackupArgs {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -81,6 +86,8 @@ struct StoredArgs {
 /// The JSON of one backup.
 #[derive(Debug, Serialize)]
 struct BackupSummary {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u32>,
     cluster_id: String,
     taken_ms: u64,
     revision: u64,
@@ -95,34 +102,62 @@ pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failur
     match (args.command, args.directory) {
         (Some(BackupCommand::Verify(args)), _) => {
             let output = args.client.resolve(context)?.output;
-            let summary = BackupSummary::of(&verify(&args.directory, environment)?)?;
-            print(output, &summary, || summary.text())
+            let place = Place::open(&args.directory, false, environment)?;
+            shards::print_all(output, &shards::verify(&place)?)
         }
         (Some(BackupCommand::List(args)), _) => {
             let output = args.client.resolve(context)?.output;
-            let listed = list(&args.directory, environment)?;
+            let listed = shards::list(&Place::open(&args.directory, false, environment)?)?;
             print(output, &listed, || generations::list_text(&listed))
         }
         (None, Some(directory)) => {
             let target = args.client.resolve(context)?;
-            let summary = match generations::open(&directory, args.keep.is_some(), environment)? {
-                Some(_) if args.force => {
-                    let text = "--force is for a single backup; generations are never replaced";
-                    return Err(Failure::usage(text));
+            let place = Place::open(&directory, args.keep.is_some(), environment)?;
+            prepare(&place, args.force)?;
+            let take = |target: &Target, part: &Place, wanted| match part {
+                Place::Single(path) => replace(
+                    target,
+                    path,
+                    TakeOptions {
+                        wanted,
+                        replaces: args.force,
+                    },
+                ),
+                Place::Generations(repository) => {
+                    add_generation(target, repository, wanted, args.keep)
                 }
-                Some(repository) => add_generation(&target, &repository, args.keep)?,
-                None => replace(&target, &directory, args.force)?,
             };
-            print(target.output, &summary, || summary.text())
+            shards::print_all(
+                target.output,
+                &shards::take_each(&target, args.choice, &place, take)?,
+            )
         }
         (None, None) => Err(Failure::usage("say where the backup is to be")),
     }
 }
 
-fn replace(target: &Target, directory: &Path, replaces: bool) -> Result<BackupSummary, Failure> {
-    let folder = BackupFolder::new(Arc::new(RealFs), directory);
-    let stale = stale_step(target);
-    let options = TakeOptions { stale, replaces };
+/// Refuses a place that holds something else, before any shard is written into it.
+fn prepare(place: &Place, replaces: bool) -> Result<(), Failure> {
+    match place {
+        Place::Single(path) => place::folder(path)
+            .prepare()
+            .map(drop)
+            .map_err(|error| backup_failure(&error)),
+        Place::Generations(_) if replaces => Err(Failure::usage(
+            "--force is for a single backup; generations are never replaced",
+        )),
+        Place::Generations(repository) => repository
+            .prepare()
+            .map_err(|error| generations::failure(&error)),
+    }
+}
+
+fn replace(
+    target: &Target,
+    directory: &Path,
+    options: TakeOptions,
+) -> Result<BackupSummary, Failure> {
+    let folder = place::folder(directory);
     let take = async |client: &Client, progress: Progress| {
         let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
         take_with(client, &folder, options, show).await
@@ -142,12 +177,11 @@ fn replace(target: &Target, directory: &Path, replaces: bool) -> Result<BackupSu
 fn add_generation(
     target: &Target,
     repository: &Repository,
+    wanted: Wanted,
     keep: Option<NonZeroUsize>,
 ) -> Result<BackupSummary, Failure> {
-    let prepared = repository.prepare();
-    prepared.map_err(|error| generations::failure(&error))?;
     let add = async |client: &Client, progress| {
-        generations::add(client, repository, stale_step(target), progress).await
+        generations::add(client, repository, wanted, progress).await
     };
     let (generation, added) = block_on(take_from_any(target, add))?;
     keep.map_or(Ok(()), |keep| generations::prune(repository, keep))?;
@@ -155,38 +189,6 @@ fn add_generation(
         copied_bytes: Some(added.copied_bytes),
         ..BackupSummary::of(&generation.backup)?
     })
-}
-
-/// Returns the newest backup.
-fn verify(given: &Path, environment: Environment<'_>) -> Result<Backup, Failure> {
-    if let Some(repository) = generations::open(given, false, environment)? {
-        let progress = Progress::start("verifying", Measure::Bytes(None));
-        let newest = repository.verify(&|bytes| progress.advance(bytes));
-        return Ok(newest.map_err(|error| generations::failure(&error))?.backup);
-    }
-    let folder = BackupFolder::new(Arc::new(RealFs), given);
-    let backup = folder.read().map_err(|error| backup_failure(&error))?;
-    let verified = with_progress(folder, &backup, "verifying").verify();
-    verified.map_err(|error| backup_failure(&error))
-}
-
-fn list(given: &Path, environment: Environment<'_>) -> Result<Vec<generations::Listed>, Failure> {
-    let Some(repository) = generations::open(given, false, environment)? else {
-        let backup = BackupFolder::new(Arc::new(RealFs), given).read();
-        let backup = BackupSummary::of(&backup.map_err(|error| backup_failure(&error))?)?;
-        return Ok(vec![generations::Listed {
-            until_revision: backup.revision,
-            until_ms: backup.taken_ms,
-            gap: false,
-            backup,
-        }]);
-    };
-    let listed = generations::list(&repository)?;
-    if listed.is_empty() {
-        let text = format!("{} holds no finished backup", repository.target());
-        return Err(Failure::refused(text));
-    }
-    Ok(listed)
 }
 
 /// A node without a majority is soon older than the default age of a stale read, so only an age
@@ -267,6 +269,7 @@ impl BackupSummary {
     fn of(backup: &Backup) -> Result<Self, Failure> {
         let files = backup.files().map_err(Failure::refused)?;
         Ok(Self {
+            shard: None,
             cluster_id: ClusterId::new(backup.owner).to_string(),
             taken_ms: backup.taken.get(),
             revision: backup.revision,
@@ -282,8 +285,12 @@ impl BackupSummary {
             Some(bytes) => format!("{} copied", HumanBytes(bytes)),
             None => "all whole".to_owned(),
         };
+        let shard = self
+            .shard
+            .map(|shard| format!("shard {shard} of "))
+            .unwrap_or_default();
         format!(
-            "backup of cluster {} up to revision {}: {} files, {size}, {copied}\n",
+            "backup of {shard}cluster {} up to revision {}: {} files, {size}, {copied}\n",
             self.cluster_id, self.revision, self.files
         )
     }

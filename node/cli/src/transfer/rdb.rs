@@ -7,7 +7,7 @@ use indicatif::{HumanBytes, HumanCount};
 use kelp_client::Client;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::backup::{RdbDialect, RdbPiece, RemoteCopy, TakeError};
+use kelp_server::ports::backup::{RdbDialect, RdbPiece, RemoteCopy, TakeError, Wanted};
 use kelp_transfer::export::RawOutput;
 
 use super::backup::{stale_step, take_from_any};
@@ -44,7 +44,8 @@ pub(super) fn run(
     }
     // Another node would send another moment, so only a failure of the first request tries one.
     let export = async |client: &Client, progress: Progress| {
-        let copy = RemoteCopy::begin(client, stale_step(target)).await?;
+        let (stale, part) = (stale_step(target), None);
+        let copy = RemoteCopy::begin(client, Wanted { stale, part }).await?;
         let written = write(&copy, dialect, &output, &progress).await;
         let revision = copy.backup.revision;
         copy.end(false).await;

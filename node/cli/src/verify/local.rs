@@ -4,20 +4,64 @@ use std::io::{self, BufRead as _, BufReader};
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use kelp_command::{Exit, files};
+use kelp_command::{Exit, Failure, files};
 use kelp_history::{Anomaly, Finding};
-use kelp_verify::{Action, Nemesis};
+use kelp_verify::{Action, Nemesis, NewShard};
 
+use crate::base::ClientArgs;
+use crate::base::connection::Target;
 use crate::cluster::shard::routing::ShardChoice;
+use crate::cluster::shard::split::Plan;
 use crate::dev::control::Order;
-use crate::dev::growth::prepare_node;
+use crate::dev::growth::{prepare_node, prepare_split};
 use crate::dev::supervisor::{Supervisor, last_line};
 
-pub(super) struct Local<'a>(pub(super) &'a mut Supervisor);
+pub(super) struct Local<'a> {
+    supervisor: &'a mut Supervisor,
+    nodes_per_shard: usize,
+    /// The shard that has the keys.
+    shard: u32,
+    split: Option<Plan>,
+}
 
-impl Local<'_> {
+impl<'a> Local<'a> {
+    pub(super) fn new(supervisor: &'a mut Supervisor) -> Self {
+        Self {
+            nodes_per_shard: supervisor.cluster().nodes.len(),
+            supervisor,
+            shard: 0,
+            split: None,
+        }
+    }
+
+    /// The nodes of shard 0.
+    fn first_shard(&self) -> Result<Target, Failure> {
+        let bundle = self.supervisor.layout.node_certs(1);
+        let mut target = ClientArgs::resolve_bundle(self.supervisor.cluster().endpoints(), bundle)?;
+        target.endpoints.truncate(self.nodes_per_shard);
+        Ok(target)
+    }
+
+    async fn begin_split(&mut self) -> Result<NewShard, Failure> {
+        let (target, layout) = (self.first_shard()?, &self.supervisor.layout);
+        let (plan, nodes) =
+            prepare_split(layout, &target, self.shard, self.nodes_per_shard).await?;
+        self.split = Some(plan);
+        let mut new = NewShard::default();
+        for node in nodes {
+            self.supervisor
+                .order(Order::Adopt, node.id)
+                .await
+                .map_err(Failure::refused)?;
+            new.ids.push(node.id);
+            new.endpoints.push(node.client);
+            new.redis.extend(node.resp);
+        }
+        Ok(new)
+    }
+
     async fn execute(&mut self, action: Action) -> Result<(), String> {
-        let supervisor = &mut *self.0;
+        let supervisor = &mut *self.supervisor;
         match action {
             Action::Kill(node) => supervisor.order(Order::Kill, node).await,
             Action::Start(node) => supervisor.order(Order::Start, node).await,
@@ -37,7 +81,9 @@ impl Local<'_> {
                 let node = prepare_node(
                     &supervisor.layout,
                     supervisor.cluster(),
-                    ShardChoice::default(),
+                    ShardChoice {
+                        shard: Some(self.shard),
+                    },
                 )
                 .await;
                 let node = node.map_err(|failure| format!("cannot add a node: {failure}"))?;
@@ -48,7 +94,7 @@ impl Local<'_> {
 
     /// The first line about a panic in each log.
     fn panic_lines(&self) -> io::Result<Vec<String>> {
-        let (layout, mut found) = (&self.0.layout, Vec::new());
+        let (layout, mut found) = (&self.supervisor.layout, Vec::new());
         for id in layout.ids()? {
             for line in BufReader::new(files::open(&layout.log(id))?).split(b'\n') {
                 let line = String::from_utf8_lossy(&line?).into_owned();
@@ -67,8 +113,28 @@ impl Nemesis for Local<'_> {
         self.execute(action).boxed_local()
     }
 
+    fn split(&mut self) -> LocalBoxFuture<'_, Result<NewShard, String>> {
+        Box::pin(async {
+            self.begin_split()
+                .await
+                .map_err(|failure| format!("cannot split: {failure}"))
+        })
+    }
+
+    fn is_split_committed(&mut self) -> LocalBoxFuture<'_, Result<bool, String>> {
+        Box::pin(async {
+            let plan = self.split.take().ok_or("no split is planned")?;
+            match async { plan.wait(&self.first_shard()?).await }.await {
+                Ok(()) => self.shard = plan.child,
+                Err(failure) if failure.exit == Exit::Refused => return Ok(false),
+                Err(failure) => return Err(failure.message),
+            }
+            Ok(true)
+        })
+    }
+
     fn crashes(&mut self) -> Vec<Finding> {
-        let exits = match self.0.take_exits() {
+        let exits = match self.supervisor.take_exits() {
             Ok(exits) => exits,
             Err(error) => {
                 return vec![Finding::new(
@@ -85,7 +151,7 @@ impl Nemesis for Local<'_> {
             } else {
                 Anomaly::Crash
             };
-            let last = last_line(&self.0.layout.log(id)).unwrap_or_default();
+            let last = last_line(&self.supervisor.layout.log(id)).unwrap_or_default();
             Finding::new(
                 anomaly,
                 format!("n{id} ended by itself, {status}; its log ends with: {last}"),
@@ -108,7 +174,7 @@ impl Nemesis for Local<'_> {
     }
 
     fn down(&self) -> Vec<u16> {
-        let nodes = self.0.cluster().nodes.iter();
+        let nodes = self.supervisor.cluster().nodes.iter();
         nodes
             .filter(|node| node.pid.is_none())
             .map(|node| node.id)

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use kelp_command::{Exit, Failure, terminal};
 use kelp_history::History;
-use kelp_verify::{Conclusion, FaultKind, Nemesis, Plan, Servers, SurveyError, Verdict, select};
+use kelp_verify::{
+    Conclusion, FaultKind, NOT_THROUGH_SPLITS, Nemesis, Plan, Servers, SurveyError, Verdict, select,
+};
 use kelp_workloads::Target;
 use tokio::runtime::Builder;
 use tokio::sync::watch;
@@ -25,6 +27,7 @@ pub(super) struct Options {
     pub(super) name: String,
     /// Of its own cluster.
     pub(super) nodes: u16,
+    pub(super) shards: u32,
     pub(super) time: Duration,
     pub(super) rate: u32,
     pub(super) seed: u64,
@@ -105,7 +108,13 @@ impl Session<'_> {
     async fn on_own(&mut self) -> Result<History, Failure> {
         let count = self.options.nodes;
         self.fault_kinds(count.into())?;
-        let mut supervisor = start_new(&self.folder.cluster(), count, &mut self.signals).await?;
+        let mut supervisor = start_new(
+            &self.folder.cluster(),
+            count,
+            self.options.shards > 1,
+            &mut self.signals,
+        )
+        .await?;
         let endpoints: Vec<_> = supervisor
             .cluster()
             .nodes
@@ -123,7 +132,7 @@ impl Session<'_> {
                 ),
                 false,
             )?;
-            self.record(&plan, &servers, &mut Local(&mut supervisor))
+            self.record(&plan, &servers, &mut Local::new(&mut supervisor))
                 .await
         };
         let history = history.await;
@@ -211,7 +220,7 @@ impl Session<'_> {
         is_shared: bool,
     ) -> Result<Plan, Failure> {
         let options = self.options;
-        let workloads = select(&options.workloads, &servers.target).map_err(|name| {
+        let mut workloads = select(&options.workloads, &servers.target).map_err(|name| {
             let needed = if servers.target.client_port.is_some() {
                 "Redis ports: name them with --redis"
             } else {
@@ -219,6 +228,18 @@ impl Session<'_> {
             };
             Failure::usage(format!("--workloads: {name} needs {needed}"))
         })?;
+        if options.shards > 1 {
+            if options
+                .workloads
+                .iter()
+                .any(|name| name == NOT_THROUGH_SPLITS)
+            {
+                return Err(Failure::usage(format!(
+                    "--workloads: {NOT_THROUGH_SPLITS} does not go with --shards"
+                )));
+            }
+            workloads.chosen.retain(|name| *name != NOT_THROUGH_SPLITS);
+        }
         if options.target.stale_reads.is_some() {
             target.push_str(", with stale reads checked as linearizable");
         }
@@ -232,6 +253,7 @@ impl Session<'_> {
             needs_all_faults: options.are_faults_named,
             needs_anomaly: options.is_self_test,
             is_shared,
+            shards: options.shards,
         })
     }
 

@@ -28,6 +28,8 @@ use crate::{ApiError, Query, json_response};
 #[derive(Serialize)]
 struct Cluster<'a> {
     node: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u32>,
     version: &'static str,
     now_ms: u64,
     next: u64,
@@ -57,7 +59,7 @@ struct ClusterQuery {
 }
 
 /// How the client has reached this node, from which follows how it reaches the others.
-struct ClientRoute<'a> {
+pub(super) struct ClientRoute<'a> {
     node: u16,
     /// The `Host` header.
     authority: &'a str,
@@ -73,16 +75,11 @@ pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
         renew(&call.api, &mut round.state).await;
         round.end();
     }
-    let host = call.request.head.headers.get(HOST);
-    let reached = ClientRoute {
-        node: call.node.node.get(),
-        authority: host.and_then(|host| host.to_str().ok()).unwrap_or_default(),
-        is_tls: call.is_tls,
-        is_insecure: !call.is_tls && !call.api.parts.address.ip().is_loopback(),
-    };
+    let reached = ClientRoute::of(&call);
     let caller = Caller::new(call.rights()?, call.has_session);
     let now_ms = call.node.clock.wall().get();
-    let answer = Cluster::new(&round.state, &wanted, &reached, caller, now_ms);
+    let mut answer = Cluster::new(&round.state, &wanted, &reached, caller, now_ms);
+    answer.shard = call.node.own_shard();
     Ok(json_response(&answer))
 }
 
@@ -171,6 +168,7 @@ impl<'a> Cluster<'a> {
         let events = collected.events.iter();
         Self {
             node: reached.node,
+            shard: None,
             version: env!("CARGO_PKG_VERSION"),
             now_ms,
             next: collected.next(),
@@ -208,17 +206,31 @@ impl ClusterQuery {
     }
 }
 
-impl ClientRoute<'_> {
-    /// The URL of a member's console, unless it is on a loopback address of another machine.
+impl<'a> ClientRoute<'a> {
+    pub(super) fn of(call: &'a Call) -> Self {
+        let host = call.request.head.headers.get(HOST);
+        Self {
+            node: call.node.node.get(),
+            authority: host.and_then(|host| host.to_str().ok()).unwrap_or_default(),
+            is_tls: call.is_tls,
+            is_insecure: !call.is_tls && !call.api.parts.address.ip().is_loopback(),
+        }
+    }
+
     fn console_of(&self, member: &ReportedMember) -> Option<String> {
+        self.console_at(member.id, &member.http, &member.peer)
+    }
+
+    /// The URL of a node's console, unless it is on a loopback address of another machine.
+    pub(super) fn console_at(&self, node: u16, http: &str, peer: &str) -> Option<String> {
         let is_local = |address: &str| host_of(address).is_some_and(is_loopback);
-        let (authority, is_tls) = if member.id == self.node {
+        let (authority, is_tls) = if node == self.node {
             (self.authority, self.is_tls)
-        } else if is_loopback(host_of(&member.http)?) {
-            let is_here = is_local(self.authority) && is_local(&member.peer);
-            is_here.then_some((&*member.http, self.is_tls))?
+        } else if is_loopback(host_of(http)?) {
+            let is_here = is_local(self.authority) && is_local(peer);
+            is_here.then_some((http, self.is_tls))?
         } else {
-            (&*member.http, !self.is_insecure)
+            (http, !self.is_insecure)
         };
         let scheme = if is_tls { "https" } else { "http" };
         Some(format!("{scheme}://{authority}/"))

@@ -124,13 +124,16 @@ impl ClusterView for NodeView {
         let behind = behind.filter(|behind| *behind != Behind::Joining);
         let raft = &self.replica.raft;
         let offered = self.replica.hold.offered(raft).newest;
+        let rejoining = self.replica.shards.rejoin_progress();
+        let rejoining =
+            rejoining.map(|cause| format!("serves no slot until its shard has rejoined: {cause}"));
         FullStatus {
             held_at: (offered < raft.known_features().newest).then_some(offered),
             report,
             access,
             certificate_lifetime_s: Some(lifetime.as_secs()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
-            behind: behind.map(|behind| behind.to_string()),
+            behind: rejoining.or(behind.map(|behind| behind.to_string())),
             redis_port: self.redis_port,
             backups: self.backups.report(self.clock.wall()),
         }

@@ -20,7 +20,7 @@ use crate::replica::certificates::{self, Certificates};
 use crate::replica::features::UpgradeHold;
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
-use crate::replica::shard::SHARDS;
+use crate::replica::shard::{SHARDS, is_for_any_group};
 use crate::replica::{discovery, disk_space, features, integrity, rollback};
 
 pub(super) use group::GroupService;
@@ -95,10 +95,12 @@ impl PeerHandler for PeerService {
             kind if self.certificates.refuses(from, kind < NODE_KIND_FIRST) => {
                 Ok(group.refuse_removed(kind))
             }
+            SHARDS if decoded.group == group.id || is_for_any_group(&decoded.body) => {
+                Arc::clone(&group.members.shards).answer_peer(&decoded.body)
+            }
             kind if decoded.group != group.id && !IGNORE_GROUPS.contains(&kind) => {
                 Ok(group.refuse_foreign(decoded.group, kind))
             }
-            SHARDS => Arc::clone(&group.members.shards).answer_peer(&decoded.body),
             features::FEATURES => Ok(ready(self.known_features(&decoded))),
             certificates::CERTIFICATES => {
                 let answer = Arc::clone(&self.certificates).answer_peer(from, decoded.body);

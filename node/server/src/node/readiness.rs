@@ -69,13 +69,17 @@ impl ReadinessSource for Readiness {
             running(self.stopping.load(Ordering::Relaxed)),
         ];
         let state = self.replica.raft.shard_state();
-        if state.is_some_and(|state| state.is_undecided() || state.is_new_node(status.node)) {
-            checks.push(ReadinessCheck {
-                name: "shard",
-                ready: false,
-                detail: "this is a new node of a split that is not committed".to_owned(),
-            });
-        }
+        let is_new =
+            state.is_some_and(|state| state.is_undecided() || state.is_new_node(status.node));
+        let rejoining = self.replica.shards.rejoin_progress();
+        let cause = rejoining
+            .map(|progress| format!("this shard has not rejoined its cluster: {progress}"))
+            .or(is_new.then(|| "this is a new node of a split that is not committed".to_owned()));
+        checks.extend(cause.map(|detail| ReadinessCheck {
+            name: "shard",
+            ready: false,
+            detail,
+        }));
         checks
     }
 }

@@ -22,10 +22,8 @@ mod certificates;
 mod data;
 mod heartbeats;
 mod replication;
+mod shards;
 mod storage;
-
-/// The only Raft group. It is a label so that dashboards keep working with more groups.
-const GROUP: &str = "0";
 
 const ROLES: [(Role, &str); 5] = [
     (Role::Leader, "leader"),
@@ -194,10 +192,13 @@ impl Collector for NodeCollector {
         samples.extend(storage::samples(&engine, disk_free));
         let held = inner.connections.held_bytes().load(Ordering::Relaxed);
         samples.extend(inner.sources.memory_use().samples(held, &engine));
-        samples.extend(raft(&status));
-        samples.push(replication::lags(&status, &*inner.sources));
-        samples.extend(snapshots(&status.snapshots));
-        samples.extend(applier(&*inner.sources));
+        let (group, state) = inner.sources.shard();
+        let group = &group.to_string();
+        samples.extend(shards::samples(group, state.as_deref(), &status));
+        samples.extend(raft(group, &status));
+        samples.push(replication::lags(group, &status, &*inner.sources));
+        samples.extend(snapshots(group, &status.snapshots));
+        samples.extend(applier(group, &*inner.sources));
         // A removed node may keep dialling this one for a while.
         let mut known = inner.sources.peers();
         known.retain(|peer| status.members.contains_key(&peer.node));
@@ -213,65 +214,77 @@ impl Collector for NodeCollector {
 }
 
 /// A family with the group as its only label, and one value or none.
-fn of_group(family: Family, value: impl Into<Option<f64>>) -> Samples {
-    Samples::labelled(family, value.into().map(|value| (GROUP, value)))
+fn of_group(group: &str, family: Family, value: impl Into<Option<f64>>) -> Samples {
+    Samples::labelled(family, value.into().map(|value| (group, value)))
 }
 
 fn index(index: Option<LogIndex>) -> Option<f64> {
     index.map(|index| number(index.get()))
 }
 
-fn applier(sources: &dyn Sources) -> [Samples; 4] {
+fn applier(group: &str, sources: &dyn Sources) -> [Samples; 4] {
     let compared = sources.compared();
     [
-        of_group(metrics::RAFT_DIFFERING, number(compared.differing)),
-        of_group(metrics::RAFT_AGREEMENTS, number(compared.agreed)),
-        of_group(metrics::RAFT_FEATURES, sources.features().map(f64::from)),
-        of_group(metrics::RAFT_SLOW_APPLIES, number(sources.slow_applies())),
+        of_group(group, metrics::RAFT_DIFFERING, number(compared.differing)),
+        of_group(group, metrics::RAFT_AGREEMENTS, number(compared.agreed)),
+        of_group(
+            group,
+            metrics::RAFT_FEATURES,
+            sources.features().map(f64::from),
+        ),
+        of_group(
+            group,
+            metrics::RAFT_SLOW_APPLIES,
+            number(sources.slow_applies()),
+        ),
     ]
 }
 
-fn raft(status: &RaftStatus) -> Vec<Samples> {
+fn raft(group: &str, status: &RaftStatus) -> Vec<Samples> {
     let leader = status.leader.map_or(0, NodeId::get);
     let apply_lag = number(entries_between(status.applied, status.committed));
     let contact = status.leader_contact.map(|age| age.as_secs_f64());
     let mut roles = Samples::new(metrics::RAFT_ROLE);
     for (role, name) in ROLES {
-        roles.add(&[GROUP, name], flag(status.role == role));
+        roles.add(&[group, name], flag(status.role == role));
     }
     let voters = status.members.values().filter(|member| member.voter);
     let voters = voters.count();
     let mut members = Samples::new(metrics::RAFT_MEMBERS);
-    members.add(&[GROUP, "voter"], count(voters));
-    members.add(&[GROUP, "learner"], count(status.members.len() - voters));
+    members.add(&[group, "voter"], count(voters));
+    members.add(&[group, "learner"], count(status.members.len() - voters));
     vec![
-        of_group(metrics::RAFT_TERM, number(status.term.get())),
-        of_group(metrics::RAFT_LEADER, f64::from(leader)),
+        of_group(group, metrics::RAFT_TERM, number(status.term.get())),
+        of_group(group, metrics::RAFT_LEADER, f64::from(leader)),
         roles,
-        of_group(metrics::RAFT_LAST_LOG, index(status.last_log)),
-        of_group(metrics::RAFT_COMMITTED, index(status.committed)),
-        of_group(metrics::RAFT_APPLIED, index(status.applied)),
-        of_group(metrics::RAFT_APPLY_LAG, apply_lag),
-        of_group(metrics::RAFT_LEADER_CONTACT, contact),
+        of_group(group, metrics::RAFT_LAST_LOG, index(status.last_log)),
+        of_group(group, metrics::RAFT_COMMITTED, index(status.committed)),
+        of_group(group, metrics::RAFT_APPLIED, index(status.applied)),
+        of_group(group, metrics::RAFT_APPLY_LAG, apply_lag),
+        of_group(group, metrics::RAFT_LEADER_CONTACT, contact),
         members,
     ]
 }
 
-fn snapshots(status: &SnapshotStatus) -> Vec<Samples> {
+fn snapshots(group: &str, status: &SnapshotStatus) -> Vec<Samples> {
     let mut sending = Samples::new(metrics::RAFT_SENDING);
     for transfer in status.sending.iter().take(metrics::PEERS_MAX) {
         let done = number(transfer.sent_bytes) / number(transfer.bytes.max(1));
-        sending.add(&[GROUP, &transfer.to.to_string()], done);
+        sending.add(&[group, &transfer.to.to_string()], done);
     }
     let mut bytes = Samples::new(metrics::RAFT_SNAPSHOT_BYTES);
-    bytes.add(&[GROUP, "sent"], number(status.sent_bytes));
-    bytes.add(&[GROUP, "received"], number(status.received_bytes));
+    bytes.add(&[group, "sent"], number(status.sent_bytes));
+    bytes.add(&[group, "received"], number(status.received_bytes));
     vec![
-        of_group(metrics::RAFT_SNAPSHOT, index(status.snapshot)),
-        of_group(metrics::RAFT_PURGED, index(status.purged)),
-        of_group(metrics::RAFT_LOG_BYTES, number(status.log_bytes)),
-        of_group(metrics::RAFT_SNAPSHOTS_SENT, number(status.sent)),
-        of_group(metrics::RAFT_SNAPSHOTS_INSTALLED, number(status.installed)),
+        of_group(group, metrics::RAFT_SNAPSHOT, index(status.snapshot)),
+        of_group(group, metrics::RAFT_PURGED, index(status.purged)),
+        of_group(group, metrics::RAFT_LOG_BYTES, number(status.log_bytes)),
+        of_group(group, metrics::RAFT_SNAPSHOTS_SENT, number(status.sent)),
+        of_group(
+            group,
+            metrics::RAFT_SNAPSHOTS_INSTALLED,
+            number(status.installed),
+        ),
         bytes,
         sending,
     ]

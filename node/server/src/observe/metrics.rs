@@ -311,6 +311,11 @@ families! {
         "Unix time up to which the log archive has all writes.";
     BACKUP_BREAKS = Counter "kelp_backup_archive_breaks_total" []
         "Times that the log archive broke off while this node led. Each leaves a gap until the next generation.";
+
+    SHARD_NODES = Gauge "kelp_shard_nodes" ["group", "role"]
+        "Nodes of each shard in this node's map: its members (member), and those of its pending split (new).";
+    SHARD_SLOTS = Gauge "kelp_shard_slots" ["group", "state"]
+        "Slots of this node's shard: served, or suspended by a split or a recovery.";
     NODE_UPTIME = Gauge "kelp_node_uptime_seconds" []
         "Time since the node started.";
     NODE_CPU = Counter "kelp_node_cpu_seconds_total" []

@@ -230,6 +230,7 @@ fn names_follow_the_rules() {
         "memory",
         "node",
         "backup",
+        "shard",
     ];
     let units = [
         "seconds", "bytes", "entries", "index", "total", "id", "info", "ratio",
@@ -247,6 +248,8 @@ fn names_follow_the_rules() {
         "tables",
         "keyspaces",
         "keys",
+        "nodes",
+        "slots",
     ];
     let flags = [
         "disk_full",
@@ -309,9 +312,9 @@ fn series_are_bounded_however_many_peers_there_are() {
     let of_operations = of_operations + of_kinds + RespMetrics::CAUSES.len();
     // Two series for the only database, three totals, hits and misses, and two directions.
     let of_data = 2 + 3 + 2 + 2;
-    let of_backups = 3;
+    let (of_backups, of_shards) = (3, 2 + 2);
     assert!(
-        series < 1_375 + of_operations + of_data + of_backups + command_names().len(),
+        series < 1_375 + of_operations + of_data + of_backups + of_shards + command_names().len(),
         "{series} series"
     );
     assert!(

@@ -28,8 +28,12 @@ use tokio::time::sleep;
 
 use crate::base::lock::lock;
 use crate::base::task;
+use crate::ports::shard;
+use crate::replica::shard::Shards;
 use rdb::RdbFile;
 
+#[doc(hidden)]
+pub use crate::ports::shard::ExpectedShard;
 #[doc(hidden)]
 pub use rdb::{RdbDialect, RdbPiece};
 #[doc(hidden)]
@@ -72,13 +76,6 @@ pub enum BackupStep {
     },
 }
 
-impl BackupStep {
-    /// Whether this JSON asks for a new copy.
-    pub(crate) fn is_begin(json: &[u8]) -> bool {
-        matches!(serde_json::from_slice(json), Ok(Self::Begin))
-    }
-}
-
 /// The step that begins a copy of what the node has applied, even without a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -90,19 +87,42 @@ pub enum StaleStep {
     },
 }
 
-impl StaleStep {
+/// What a new copy is of.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct Wanted {
+    /// Given if it may lack acknowledged writes.
+    pub stale: Option<StaleStep>,
+    /// Given if it is of one shard of several.
+    pub part: Option<ExpectedShard>,
+}
+
+impl Wanted {
+    /// `None` unless this JSON asks for a new copy.
     pub(crate) fn decode(json: &[u8]) -> Option<Self> {
-        serde_json::from_slice(json).ok()
+        if let Ok(CopyStep::BeginShard(wanted)) = serde_json::from_slice(json) {
+            return Some(wanted);
+        }
+        let stale: Option<StaleStep> = serde_json::from_slice(json).ok();
+        let begins =
+            stale.is_some() || matches!(serde_json::from_slice(json), Ok(BackupStep::Begin));
+        begins.then_some(Self { stale, part: None })
     }
 }
 
-/// The steps that read a copy in another form than its files. Older nodes refuse them.
+/// The steps for shards, and those that read a copy in another form than its files. Older nodes
+/// refuse them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[doc(hidden)]
 pub enum CopyStep {
+    /// The map, as JSON. The role `backup` cannot ask for it otherwise.
+    Shards,
+    BeginShard(Wanted),
     /// The directories of the first nodes, as JSON.
-    History { copy: u64 },
+    History {
+        copy: u64,
+    },
     /// A piece of an RDB file. They are numbered from 0, and are read in order.
     Rdb {
         copy: u64,
@@ -117,6 +137,7 @@ pub(crate) type Answer = Result<Bytes, (Status, String)>;
 pub(crate) struct BackupParts {
     pub(crate) cluster: ClusterId,
     pub(crate) raft: Raft,
+    pub(crate) shards: Arc<Shards>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) executor: Arc<dyn Executor>,
@@ -148,24 +169,27 @@ impl BackupService {
 
     /// Executes one step and returns the reply.
     pub(crate) async fn serve(self: &Arc<Self>, step: Bytes, deadline: Duration) -> Answer {
-        if let Some(StaleStep::BeginStale { max_age_ms }) = StaleStep::decode(&step) {
-            let max_age = max_age_ms.map(Duration::from_millis);
-            return self.begin_stale(max_age, deadline).await;
+        if let Some(wanted) = Wanted::decode(&step) {
+            return self.begin(wanted, deadline).await;
         }
         match serde_json::from_slice(&step) {
+            Ok(CopyStep::Shards) => {
+                let json = serde_json::to_vec(&shard::map_of(&self.parts.shards));
+                return Ok(json.expect("texts and numbers are JSON").into());
+            }
             Ok(CopyStep::History { copy }) => return self.history(copy).await,
             Ok(CopyStep::Rdb {
                 copy,
                 dialect,
                 piece,
             }) => return Ok(self.read_rdb(copy, dialect, piece).await?.encode()),
-            Err(_) => {}
+            Ok(CopyStep::BeginShard(_)) | Err(_) => {}
         }
         let is_complete = is_complete(&step);
         let step = serde_json::from_slice(&step);
         let step = step.map_err(|error| (Status::BadRequest, error.to_string()))?;
         match step {
-            BackupStep::Begin => self.begin(deadline).await,
+            BackupStep::Begin => self.begin(Wanted::default(), deadline).await,
             BackupStep::Read { copy, file, offset } => self.read(copy, file, offset).await,
             BackupStep::End { copy } => {
                 let ended = lock(&self.copies).remove(&copy);
@@ -179,18 +203,29 @@ impl BackupService {
         }
     }
 
-    pub(crate) async fn begin(self: &Arc<Self>, deadline: Duration) -> Answer {
+    pub(crate) async fn begin(self: &Arc<Self>, wanted: Wanted, deadline: Duration) -> Answer {
         check_capacity(&lock(&self.copies))?;
-        let state = self.parts.raft.pin_state(deadline).await;
-        self.offer(state.map_err(|error| refusal(&error))?, true)
+        let raft = &self.parts.raft;
+        let (state, is_current) = match wanted.stale {
+            None => (raft.pin_state(deadline).await, true),
+            Some(StaleStep::BeginStale { max_age_ms }) => {
+                let is_current = self
+                    .catch_up(max_age_ms.map(Duration::from_millis), deadline)
+                    .await?;
+                (raft.pin_applied_state(deadline / 2).await, is_current)
+            }
+        };
+        let state = state.map_err(|error| refusal(&error))?;
+        shard::check_pinned(raft.shard_state().as_deref(), wanted.part)?;
+        self.offer(state, is_current)
     }
 
-    async fn begin_stale(
-        self: &Arc<Self>,
+    /// Returns whether this node has all acknowledged writes now. Fails if its state is too old.
+    async fn catch_up(
+        &self,
         max_age: Option<Duration>,
         deadline: Duration,
-    ) -> Answer {
-        check_capacity(&lock(&self.copies))?;
+    ) -> Result<bool, (Status, String)> {
         let (raft, brief) = (&self.parts.raft, CATCH_UP_TIME_MAX.min(deadline / 4));
         let is_current = match raft.read_index(brief).await {
             Ok(point) => raft.wait_applied(point.index, brief).await.is_ok(),
@@ -199,8 +234,7 @@ impl BackupService {
         if !is_current {
             self.check_age(max_age)?;
         }
-        let state = raft.pin_applied_state(deadline / 2).await;
-        self.offer(state.map_err(|error| refusal(&error))?, is_current)
+        Ok(is_current)
     }
 
     /// The state is at most as old as its last entry, or as the last contact with a leader whose
@@ -344,7 +378,6 @@ fn check_capacity(copies: &BTreeMap<u64, Copying>) -> Result<(), (Status, String
 fn refusal(error: &PinError) -> (Status, String) {
     let status = match error {
         PinError::Read(ReadError::NoLeader { .. } | ReadError::NoQuorum) => Status::NoLeader,
-        PinError::Sharded => Status::Refused,
         _ => Status::Unavailable,
     };
     (status, error.to_string())

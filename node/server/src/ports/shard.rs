@@ -3,6 +3,7 @@
 
 mod admission;
 mod arrival;
+mod backup;
 mod operator;
 mod placement;
 mod report;
@@ -11,12 +12,14 @@ mod split_request;
 
 pub(crate) use admission::change_members;
 pub(crate) use arrival::{check_binary, check_redis, refusal};
+pub use backup::ExpectedShard;
+pub(crate) use backup::check_pinned;
 pub(crate) use operator::execute;
 pub use operator::{CHECK_TIME_MAX, ShardRequest};
 pub(crate) use placement::{Placement, SHARED_ALONE, check_read, decided, unserved};
 pub(crate) use report::answer_peer;
 pub use report::{NodeFindings, ReportedFinding, SlotRuleReport};
-pub(crate) use split::execute as execute_split;
+pub(crate) use split::{execute as execute_split, map_of};
 pub use split_request::{
     ReportedShard, ReportedSplit, ShardLoad, ShardNode, ShardsReport, SplitRequest,
 };

@@ -12,6 +12,7 @@
 mod calls;
 mod copy;
 mod message;
+mod rejoin;
 mod report;
 mod tables;
 mod upkeep;
@@ -19,14 +20,14 @@ mod upkeep;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use kelp_raft::shard::Members;
+use kelp_raft::shard::{FIRST_SHARD, Members};
 use kelp_raft::{NodeId, PeerBus, Raft, Role};
 use kelp_storage::Seams;
 
 use super::proposer::Proposer;
 
 pub(crate) use calls::ShardError;
-pub(crate) use message::{SHARDS, decode_all};
+pub(crate) use message::{SHARDS, decode_all, is_for_any_group};
 pub(crate) use report::{Host, ShardReport};
 pub(crate) use tables::{TableChange, UNCONFIRMED};
 
@@ -37,8 +38,9 @@ pub(crate) struct Shards {
     proposer: Arc<Proposer>,
     seams: Seams,
     host: Host,
-    /// What the leader of a parent waits for.
+    /// What the leader of a parent, or of a shard that rejoins, waits for.
     progress: Mutex<String>,
+    contacts: Mutex<rejoin::Contacts>,
 }
 
 impl Shards {
@@ -57,12 +59,14 @@ impl Shards {
             seams,
             host,
             progress,
+            contacts: Mutex::default(),
         })
     }
 
     /// Runs until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         drop(self.raft.shard_watch().wait_for(Option::is_some).await);
+        self.rejoin().await;
         tokio::join!(
             self.drive_splits(),
             self.follow_members(),
@@ -85,4 +89,22 @@ pub(crate) fn all_nodes(raft: &Raft) -> Members {
     }
     nodes.extend(raft.status().members);
     nodes
+}
+
+/// The members of shard 0, without the new nodes of a split.
+pub(crate) fn first_shard_nodes(raft: &Raft) -> Vec<NodeId> {
+    let members = raft.status().members.into_keys();
+    match raft.shard_state() {
+        None => members.collect(),
+        Some(state) if state.own == FIRST_SHARD => {
+            members.filter(|node| !state.is_new_node(*node)).collect()
+        }
+        Some(state) => {
+            let first = state
+                .map
+                .nodes()
+                .filter(|(shard, ..)| *shard == FIRST_SHARD);
+            first.map(|(_, node, _)| node).collect()
+        }
+    }
 }

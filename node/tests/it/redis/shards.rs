@@ -32,6 +32,7 @@ fn plan(cluster: &mut TestCluster) {
         SplitRequest::Split {
             shard: 0,
             at: None,
+            numbers: None,
             members,
         },
     );
@@ -115,7 +116,7 @@ fn each_port_serves_its_own_slots_and_names_the_shard_of_the_others() {
     let kelp = cluster.kelp().with_long_timeout();
     for (line, cause) in [
         ("shard disable", "cannot be disabled"),
-        ("backup copy", "several shards"),
+        ("export dump.rdb", "several shards"),
     ] {
         assert_has(&kelp.run(line).errors, cause);
     }
@@ -169,6 +170,19 @@ fn users_settings_functions_and_messages_reach_every_shard() {
     subscriber.expect("[pmessage __keyevent* __keyevent@0__:set a]");
     parent.check("SET b 1", "OK");
     subscriber.expect("[pmessage __keyevent* __keyevent@0__:set b]");
+}
+
+#[test]
+fn sentinel_names_a_node_of_shard_0_through_any_shard() {
+    let (mut cluster, _) = undivided();
+    suspend(&mut cluster);
+    commit(&mut cluster);
+    let first = format!("[\"{}\"]", cluster.nodes[0].resp.replace(':', "\" \""));
+    for at in [1, 0] {
+        cluster
+            .wire(at)
+            .until("SENTINEL GET-MASTER-ADDR-BY-NAME orders", &first);
+    }
 }
 
 #[test]

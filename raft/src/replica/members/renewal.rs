@@ -28,7 +28,10 @@ impl Raft {
         let known = known.map_err(|error| MemberError::Invalid(error.to_string()))?;
         // A node that was removed before it announced a directory has none to compare.
         let newest = self.state().view().newest_node();
-        let is_given = node <= newest.map_err(|error| MemberError::Invalid(error.to_string()))?;
+        let is_given = node <= newest.map_err(|error| MemberError::Invalid(error.to_string()))?
+            || self
+                .shard_state()
+                .is_some_and(|state| node <= state.map.newest_node);
         let has_none = known.is_none() && is_given && !self.status().members.contains_key(&node);
         if known != Some(directory) && !has_none {
             return Err(MemberError::OtherDirectory(node));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kelp_seams::mutant;
 use kelp_state::internal::MembershipPayload;
 use kelp_state::shard::Split;
-use kelp_state::{Member, MembershipRecord, MetaKey, NodeId, StateError, StateView};
+use kelp_state::{GroupId, Member, MembershipRecord, MetaKey, NodeId, StateError, StateView};
 use kelp_storage::{Keyspace, Log, WriteBatch};
 use tokio::sync::Notify;
 
@@ -29,14 +29,8 @@ pub(in crate::replica) async fn convert(
     node: NodeId,
 ) -> Result<(), StartError> {
     let view = StateView::new(keyspace.view());
-    let read = || {
-        Ok((
-            view.shard_state()?,
-            view.applied_position()?,
-            view.membership()?,
-        ))
-    };
-    let (Some(state), Some(suspend), Some(parent)) = read().map_err(state_error)? else {
+    let read = || Ok((view.shard_state()?, view.applied_position()?));
+    let (Some(state), Some(suspend)) = read().map_err(state_error)? else {
         return Err(corrupt("the state lacks a record"));
     };
     let split = state.conversion(node, suspend.index);
@@ -64,24 +58,44 @@ pub(in crate::replica) async fn convert(
     log.discard_prefix(suspend)?;
     note("emptied");
 
-    let parent = MembershipPayload::decode(&parent.payload).map_err(corrupt)?;
-    let membership = MembershipRecord {
-        position: suspend,
-        payload: child_membership(parent, split).encode(),
-    };
-    let mut batch = WriteBatch::new();
-    batch.put(MetaKey::Membership.to_bytes(), membership.encode());
-    batch.put(
-        MetaKey::ShardState.to_bytes(),
-        state.encode_for_child(split.child),
-    );
-    keyspace.write(batch)?;
+    let batch = child_records(&view, split.child).map_err(state_error)?;
+    keyspace.write(batch.ok_or_else(|| corrupt("the state lacks a record"))?)?;
     note("written");
 
     // A flush waits for the WAL, and so for the changes of the log above.
     flush(keyspace).await.map_err(state_error)?;
     note("converted");
     Ok(())
+}
+
+/// What makes a parent's state that of `child`; `None` unless it ends with that suspension.
+pub(in crate::replica) fn child_records(
+    view: &StateView,
+    child: GroupId,
+) -> Result<Option<WriteBatch>, StateError> {
+    let records = (
+        view.shard_state()?,
+        view.applied_position()?,
+        view.membership()?,
+    );
+    let (Some(state), Some(suspend), Some(parent)) = records else {
+        return Ok(None);
+    };
+    let split = state
+        .split()
+        .filter(|split| split.child == child && state.suspension.is_some());
+    let Some((split, parent)) = split.zip(MembershipPayload::decode(&parent.payload).ok()) else {
+        return Ok(None);
+    };
+    let membership = MembershipRecord {
+        position: suspend,
+        payload: child_membership(parent, split).encode(),
+    };
+    let state = state.for_child(child, view.revision()?, view.time()?.unix_millis());
+    let mut batch = WriteBatch::new();
+    batch.put(MetaKey::Membership.to_bytes(), membership.encode());
+    batch.put(MetaKey::ShardState.to_bytes(), state.record());
+    Ok(Some(batch))
 }
 
 /// Apply has checked that the parent has all new nodes.

@@ -1,13 +1,14 @@
 //! The encodings of the record and the commands of shards (`docs/formats/shards.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_redis::shard::SharedTable;
 
 use super::command::ShardCommand;
 use super::map::{MapChange, SLOT_END, Shard, ShardMap, Split};
-use super::state::{ShardState, Suspension};
+use super::state::{Origin, ShardState, Suspension};
 use crate::model::{DecodeError, GroupId, LogIndex, Member, NodeId, Revision, SliceReader};
 
 const VERSION: u8 = 1;
@@ -47,6 +48,21 @@ macro_rules! take {
     };
 }
 
+/// Implements integers as big endian.
+macro_rules! integers {
+    ($($name:ident),+) => {$(
+        impl Codec for $name {
+            fn put(&self, out: &mut BytesMut) {
+                out.put_slice(&self.to_be_bytes());
+            }
+
+            fn take(input: &mut SliceReader<'_>) -> Decoded<Self> {
+                input.$name()
+            }
+        }
+    )+};
+}
+
 /// Implements a number by the integer within it.
 macro_rules! numbers {
     ($($name:ty: $integer:ident),+) => {$(
@@ -77,8 +93,15 @@ macro_rules! record {
     };
 }
 
+integers!(u8, u16, u64);
 numbers!(NodeId: u16, GroupId: u32, LogIndex: u64, Revision: u64);
 record!(Suspension { child, index });
+record!(Range<u16> { start, end });
+record!(Origin {
+    parent,
+    revision,
+    time_ms
+});
 record!(Split {
     child,
     first_slot,
@@ -96,13 +119,26 @@ record!(ShardState {
     tables,
     suspension,
     leaving,
-    cleanup
+    cleanup,
+    origin,
+    is_rejoining
 });
 
 impl ShardMap {
     /// The map in the reply to a change.
     pub fn of_reply(value: &[u8]) -> Decoded<Self> {
         Self::decode(value)
+    }
+}
+
+impl ShardCommand {
+    /// Its encoding, also for a peer message.
+    pub fn body(&self) -> Bytes {
+        self.encode()
+    }
+
+    pub fn of_body(body: &[u8]) -> Decoded<Self> {
+        Self::decode(body)
     }
 }
 
@@ -123,6 +159,7 @@ impl Codec for ShardCommand {
                 rows,
                 next,
             } => put!(out: &5_u8, slot_end, from, rows, next),
+            Self::Resume => put!(out: &6_u8),
         }
     }
 
@@ -146,6 +183,7 @@ impl Codec for ShardCommand {
             }
             4 => take!(input: Self::Suspend { child }),
             5 => take!(input: Self::Cleanup { slot_end, from, rows, next }),
+            6 => Self::Resume,
             _ => return Err(input.malformed()),
         })
     }
@@ -158,7 +196,8 @@ impl Codec for MapChange {
                 parent,
                 first_slot,
                 members,
-            } => put!(out: &1_u8, parent, first_slot, members),
+                numbers,
+            } => put!(out: &1_u8, parent, first_slot, members, numbers),
             Self::Commit { child } => put!(out: &2_u8, child),
             Self::Abort { child, cause } => put!(out: &3_u8, child, cause),
             Self::Admit {
@@ -172,16 +211,22 @@ impl Codec for MapChange {
                 newest_node,
                 members,
             } => put!(out: &5_u8, shard, since, newest_node, members),
+            Self::Rejoin {
+                shard,
+                slots,
+                members,
+            } => put!(out: &6_u8, shard, slots, members),
         }
     }
 
     fn take(input: &mut SliceReader<'_>) -> Decoded<Self> {
         Ok(match input.u8()? {
-            1 => take!(input: Self::Plan { parent, first_slot, members }),
+            1 => take!(input: Self::Plan { parent, first_slot, members, numbers }),
             2 => take!(input: Self::Commit { child }),
             3 => take!(input: Self::Abort { child, cause }),
             4 => take!(input: Self::Admit { shard, node, member }),
             5 => take!(input: Self::Report { shard, since, newest_node, members }),
+            6 => take!(input: Self::Rejoin { shard, slots, members }),
             _ => return Err(input.malformed()),
         })
     }
@@ -228,23 +273,16 @@ impl Codec for Member {
     }
 }
 
-impl Codec for u8 {
+impl Codec for bool {
     fn put(&self, out: &mut BytesMut) {
-        out.put_u8(*self);
+        out.put_u8((*self).into());
     }
 
     fn take(input: &mut SliceReader<'_>) -> Decoded<Self> {
-        input.u8()
-    }
-}
-
-impl Codec for u16 {
-    fn put(&self, out: &mut BytesMut) {
-        out.put_u16(*self);
-    }
-
-    fn take(input: &mut SliceReader<'_>) -> Decoded<Self> {
-        input.u16()
+        match input.u8()? {
+            flag @ (0 | 1) => Ok(flag == 1),
+            _ => Err(input.malformed()),
+        }
     }
 }
 

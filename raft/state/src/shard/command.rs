@@ -40,6 +40,8 @@ pub enum ShardCommand {
         rows: Vec<Bytes>,
         next: Option<Bytes>,
     },
+    /// Ends the rejoining of another shard than 0.
+    Resume,
 }
 
 impl ShardCommand {

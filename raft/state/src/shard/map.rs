@@ -70,6 +70,8 @@ pub enum MapChange {
         parent: GroupId,
         first_slot: Option<u16>,
         members: Vec<Member>,
+        /// The number and the first id, if they are not to be the next ones.
+        numbers: Option<(GroupId, NodeId)>,
     },
     Commit {
         child: GroupId,
@@ -89,6 +91,12 @@ pub enum MapChange {
         shard: GroupId,
         since: LogIndex,
         newest_node: NodeId,
+        members: Members,
+    },
+    /// Accepts a recovered or restored shard that has the keys of `slots`, and aborts its split.
+    Rejoin {
+        shard: GroupId,
+        slots: Range<u16>,
         members: Members,
     },
 }
@@ -143,6 +151,12 @@ impl ShardMap {
             && self.parent_of(child).is_none()
     }
 
+    /// A shard of a restored cluster whose first node has not rejoined yet. Its id is not known.
+    pub fn vacant_shard(&self) -> Option<GroupId> {
+        let mut shards = self.shards.iter();
+        shards.find_map(|(number, shard)| shard.members.is_empty().then_some(*number))
+    }
+
     /// All nodes with their shards. A new node counts towards its child.
     pub fn nodes(&self) -> impl Iterator<Item = (GroupId, NodeId, &Member)> {
         let shards = self
@@ -172,7 +186,11 @@ impl ShardMap {
                 parent,
                 first_slot,
                 members,
-            } => self.plan(parent, first_slot, &members)?,
+                numbers,
+            } => {
+                numbers.map_or(Ok(()), |(child, node)| self.skip_to(child, node))?;
+                self.plan(parent, first_slot, &members)?;
+            }
             MapChange::Commit { child } => {
                 let (parent, split) = self.take_split(child)?;
                 let end = std::mem::replace(&mut parent.slots.end, split.first_slot);
@@ -210,6 +228,11 @@ impl ShardMap {
                 shard.members.retain(|node, _| *node > newest_node);
                 shard.members.extend(members);
             }
+            MapChange::Rejoin {
+                shard,
+                slots,
+                members,
+            } => self.rejoin(shard, &slots, members)?,
         }
         if self
             .shards
@@ -219,6 +242,19 @@ impl ShardMap {
             return Err(format!("a shard has at most {MEMBER_COUNT_MAX} members"));
         }
         Ok(self)
+    }
+
+    /// Makes these the next shard number and node id.
+    fn skip_to(&mut self, child: GroupId, node: NodeId) -> Result<(), String> {
+        if child <= self.newest_shard || node <= self.newest_node {
+            return Err(format!(
+                "shard number {child} or node id {node} was used before; the highest are {} and {}",
+                self.newest_shard, self.newest_node
+            ));
+        }
+        self.newest_shard = GroupId::new(child.get() - 1);
+        self.newest_node = NodeId::new(node.get() - 1);
+        Ok(())
     }
 
     fn plan(
@@ -262,6 +298,41 @@ impl ShardMap {
         Ok(())
     }
 
+    fn rejoin(
+        &mut self,
+        number: GroupId,
+        held: &Range<u16>,
+        members: Members,
+    ) -> Result<(), String> {
+        let cause = format!("shard {number} was recovered or restored");
+        if let Ok((parent, _)) = self.take_split(number) {
+            parent.aborted = cause;
+            return Ok(());
+        }
+        let is_vacant = self.shard_mut(number)?.members.is_empty();
+        for node in members.keys().copied() {
+            let is_free = is_vacant || node > self.newest_node;
+            if !self.shard_of(node).map_or(is_free, |shard| shard == number) {
+                return Err(format!(
+                    "node id {node} was used before: restore again with one above {}",
+                    self.newest_node
+                ));
+            }
+        }
+        self.newest_node = members.keys().copied().fold(self.newest_node, NodeId::max);
+        let shard = self.shard_mut(number)?;
+        if shard.slots.start < held.start || held.end < shard.slots.end {
+            return Err(format!(
+                "shard {number} is from after a split that shard 0 lacks: restore all shards to an earlier or a later time"
+            ));
+        }
+        if shard.split.take().is_some() {
+            shard.aborted = cause;
+        }
+        (shard.members, shard.members_since) = (members, LogIndex::new(0));
+        Ok(())
+    }
+
     fn assign(
         &mut self,
         wanted: Option<NodeId>,
@@ -273,6 +344,11 @@ impl ShardMap {
             {
                 return Err(format!("node {node} has the address {address}"));
             }
+        }
+        if let Some(shard) = self.vacant_shard().filter(|_| wanted.is_none()) {
+            return Err(format!(
+                "shard {shard} is not restored yet, and its node may have the next id: start that first"
+            ));
         }
         let next = self.newest_node.get().checked_add(1).map(NodeId::new);
         let next = next.ok_or("all 65,535 node ids are used")?;

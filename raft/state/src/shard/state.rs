@@ -32,6 +32,20 @@ pub struct ShardState {
     pub leaving: BTreeSet<NodeId>,
     /// The key of the state from which foreign rows may be left.
     pub cleanup: Option<Bytes>,
+    /// `None` in shard 0, and after a restore.
+    pub origin: Option<Origin>,
+    /// The group was recovered or restored, and may lack a split. It serves no slot meanwhile.
+    pub is_rejoining: bool,
+}
+
+/// The state of its parent with which a child began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Origin {
+    pub parent: GroupId,
+    /// The last revision of the entry `suspend`.
+    pub revision: Revision,
+    /// The Unix time of that entry, in milliseconds.
+    pub time_ms: u64,
 }
 
 /// The first entry that has suspended the slots of a child.
@@ -51,6 +65,8 @@ impl ShardState {
             suspension: None,
             leaving: BTreeSet::new(),
             cleanup: None,
+            origin: None,
+            is_rejoining: false,
         }
     }
 
@@ -64,9 +80,11 @@ impl ShardState {
         let split = shard.split.as_ref().filter(|_| is_suspended);
         let end = split.map_or(shard.slots.end, |split| split.first_slot);
         let gives_up_early = parent.is_none() && mutant!("cleanup_before_commit");
+        let first = parent.map_or(shard.slots.start, |_| end);
+        let waits = self.is_rejoining && !mutant!("recover_without_map");
         Served {
-            first: parent.map_or(shard.slots.start, |_| end),
-            end,
+            first,
+            end: if waits { first } else { end },
             paused_end: if gives_up_early { end } else { shard.slots.end },
             has_databases: self.own == FIRST_SHARD,
         }
@@ -74,7 +92,8 @@ impl ShardState {
 
     /// What requests must be checked against; `None` if this group has everything.
     pub fn served_part(&self) -> Option<Served> {
-        (self.map.is_divided() || self.own != FIRST_SHARD).then(|| self.served())
+        (self.map.is_divided() || self.own != FIRST_SHARD || self.is_rejoining)
+            .then(|| self.served())
     }
 
     /// Whether this state has every write that the cluster has made up to it.
@@ -106,15 +125,26 @@ impl ShardState {
             .filter(|split| is_last && split.members.contains_key(&node))
     }
 
-    /// The record with which a child begins.
-    pub fn encode_for_child(&self, child: GroupId) -> Bytes {
-        let state = Self {
+    /// The state with which a child begins, after the entry with this last revision and time.
+    #[must_use]
+    pub fn for_child(&self, child: GroupId, revision: Revision, time_ms: u64) -> Self {
+        let parent = self.own;
+        Self {
             own: child,
             leaving: BTreeSet::new(),
             cleanup: None,
+            origin: Some(Origin {
+                parent,
+                revision,
+                time_ms,
+            }),
             ..self.clone()
-        };
-        state.encode()
+        }
+    }
+
+    /// The value of its record.
+    pub fn record(&self) -> Bytes {
+        self.encode()
     }
 
     /// Whether a key of the engine belongs to a key of another shard.

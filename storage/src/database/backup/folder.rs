@@ -35,6 +35,7 @@ pub struct BackupFolder {
     pub(super) vfs: Arc<dyn Vfs>,
     pub(super) path: PathBuf,
     on_read: Option<OnRead>,
+    is_ignored: fn(&str) -> bool,
 }
 
 /// Receives the size of each read of a file.
@@ -49,7 +50,15 @@ impl BackupFolder {
             vfs,
             path,
             on_read: None,
+            is_ignored: |_| false,
         }
+    }
+
+    /// Lets the directory also hold the names for which `is_ignored` is true, such as the folders of
+    /// other backups.
+    #[must_use]
+    pub fn ignoring(self, is_ignored: fn(&str) -> bool) -> Self {
+        Self { is_ignored, ..self }
     }
 
     /// Calls `on_read` with the size of each piece that is read from a table, to show progress.
@@ -69,7 +78,8 @@ impl BackupFolder {
         let made = create_dir_synced(&*self.vfs, &self.path);
         made.map_err(at(&self.path))?;
         let names = self.vfs.list(&self.path).map_err(at(&self.path))?;
-        if !names.iter().all(|name| is_own(name)) {
+        let is_expected = |name: &String| is_own(name) || (self.is_ignored)(name);
+        if !names.iter().all(is_expected) {
             return Err(BackupError::Foreign(self.path.clone()));
         }
         let path = self.path.join(LOCK_NAME);

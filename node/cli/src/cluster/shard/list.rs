@@ -29,8 +29,10 @@ pub(super) fn step(split: &ReportedSplit) -> &str {
 fn row(shard: &ReportedShard) -> [String; 7] {
     let load = shard.load.as_ref();
     let state = match load {
+        None if shard.nodes.is_empty() => "not restored",
         None => "no answer",
         Some(load) if load.leader.is_none() => "no leader",
+        Some(load) if load.rejoining.is_some() => "rejoining",
         Some(_) if shard.split.is_some() => "splitting",
         Some(load) if load.is_cleaning => "cleaning up",
         Some(_) => "serving",
@@ -49,6 +51,11 @@ fn row(shard: &ReportedShard) -> [String; 7] {
 
 fn note(shard: &ReportedShard) -> Option<String> {
     let number = shard.shard;
+    if let Some(cause) = shard.load.as_ref().and_then(|load| load.rejoining.as_ref()) {
+        return Some(format!(
+            "shard {number} serves no slot until it has rejoined: {cause}"
+        ));
+    }
     let Some(split) = &shard.split else {
         let cause = shard.aborted.as_ref()?;
         return Some(format!(

@@ -5,9 +5,11 @@
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kelp_command::Failure;
+use kelp_command::{Failure, terminal};
 use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::reports::ReportKind;
 use kelp_server::observe::status_report::StatusReport;
 use kelp_server::ports::administration::{
     AccessRequest, ReportedShard, ShardNode, ShardsReport, SplitRequest,
@@ -16,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::access::request::call_if_served;
 use crate::base::connection::Target;
-use crate::cluster::status::query_members;
+use crate::cluster::status::{query_members, query_members_for};
 
 /// The wait for other endpoints after the first reply; they may have a newer map.
 const OTHERS_TIME_MAX: Duration = Duration::from_millis(200);
@@ -41,6 +43,13 @@ pub(crate) struct Routing {
     endpoints: Vec<(String, u32)>,
 }
 
+/// The answers of the members of one shard.
+pub(crate) struct Queried {
+    pub(crate) shard: u32,
+    pub(crate) cluster_id: String,
+    pub(crate) answers: Vec<Answer>,
+}
+
 impl Routing {
     /// Asks all endpoints for the map.
     ///
@@ -48,8 +57,22 @@ impl Routing {
     /// `Unavailable` if none is reached within the timeout.
     pub(crate) async fn find(target: &Target) -> Result<Self, Failure> {
         let request = &AccessRequest::Shards(SplitRequest::Map);
+        Self::find_by(target, &|endpoint| {
+            call_if_served(target, endpoint, request)
+        })
+        .await
+    }
+
+    /// Like [`Routing::find`], where `ask` gets the map of one endpoint.
+    pub(crate) async fn find_by<'a, F>(
+        target: &'a Target,
+        ask: &impl Fn(&'a str) -> F,
+    ) -> Result<Self, Failure>
+    where
+        F: Future<Output = Result<Option<ShardsReport>, Failure>>,
+    {
         let queries = target.endpoints.iter().map(|endpoint| async move {
-            let map = call_if_served::<ShardsReport>(target, endpoint, request).await?;
+            let map = ask(endpoint).await?;
             Ok::<_, Failure>(map.map(|map| (endpoint.clone(), map)))
         });
         let mut queries: FuturesUnordered<_> = queries.collect();
@@ -63,6 +86,11 @@ impl Routing {
         while let Ok(Some(answer)) = timeout(OTHERS_TIME_MAX, queries.next()).await {
             maps.extend(answer.ok().flatten());
         }
+        Ok(Self::of(target, maps))
+    }
+
+    /// From the maps that these endpoints have given.
+    fn of(target: &Target, mut maps: Vec<(String, ShardsReport)>) -> Self {
         // A node without data has version 0 too, and does not know its shard.
         maps.retain(|(_, map)| map.version > 0);
         let newest = maps
@@ -72,11 +100,47 @@ impl Routing {
         let shards = newest.map(|map| map.shards.clone());
         let is_split = |shard: &ReportedShard| shard.shard > 0 || shard.split.is_some();
         let shards = shards.filter(|shards| shards.iter().any(is_split));
-        Ok(Self {
+        Self {
             given: target.clone(),
             shards: shards.unwrap_or_default(),
             endpoints: maps.into_iter().map(|(at, map)| (at, map.own)).collect(),
-        })
+        }
+    }
+
+    /// The numbers of all shards, in order.
+    pub(crate) fn numbers(&self) -> Vec<u32> {
+        let others = self.shards.iter().skip(1).map(|shard| shard.shard);
+        [0].into_iter().chain(others).collect()
+    }
+
+    /// Asks the members of all shards for `reports`. Fails only if no shard answers.
+    pub(crate) async fn query_all(&self, reports: &[ReportKind]) -> Result<Vec<Queried>, Failure> {
+        let query = async |number| {
+            let queried = query_members_for(&self.nodes_of(number)?, reports).await;
+            queried.map(|(report, mut answers)| {
+                let others = self.shards.iter().filter(|shard| shard.shard != number);
+                answers.retain(|own| {
+                    others
+                        .clone()
+                        .all(|shard| shard.nodes.iter().all(|node| node.id != own.member.id))
+                });
+                Queried {
+                    shard: number,
+                    cluster_id: report.cluster_id,
+                    answers,
+                }
+            })
+        };
+        let all = join_all(self.numbers().into_iter().map(query)).await;
+        if all.iter().all(Result::is_err) {
+            return all.into_iter().collect();
+        }
+        for (number, queried) in self.numbers().into_iter().zip(&all) {
+            if let Err(failure) = queried {
+                terminal::message(format!("shard {number} unavailable: {}", failure.message));
+            }
+        }
+        Ok(all.into_iter().flatten().collect())
     }
 
     /// The shards; none unless the cluster is split or being split.
@@ -131,6 +195,12 @@ impl Routing {
         target
     }
 
+    /// Like [`Routing::target`], and refuses a shard without nodes.
+    pub(crate) fn nodes_of(&self, number: u32) -> Result<Target, Failure> {
+        let target = Some(self.target(number)).filter(|own| !own.endpoints.is_empty());
+        target.ok_or_else(|| Failure::unavailable(format!("shard {number} is not restored yet")))
+    }
+
     /// Queries the members of a shard at its `target`. The new nodes of a split are left out: they
     /// stay its learners for a while after they have elected their own leader.
     pub(crate) async fn members(
@@ -160,7 +230,7 @@ impl ShardChoice {
     /// The target for a change of this shard, or else of the shard of `node`.
     pub(crate) async fn target(self, given: &Target, node: Option<u16>) -> Result<Target, Failure> {
         let routing = Routing::find(given).await?;
-        Ok(routing.target(routing.choose(self, node)?))
+        routing.nodes_of(routing.choose(self, node)?)
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) struct SplitArgs {
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Plan {
     shard: u32,
-    child: u32,
+    pub(crate) child: u32,
     first_slot: u16,
     last_slot: u16,
     pub(crate) nodes: Vec<ShardNode>,
@@ -69,7 +69,7 @@ pub(super) fn run(args: SplitArgs, context: Context<'_>) -> Result<Exit, Failure
     let members = members.collect::<Result<_, _>>()?;
     let target = args.client.resolve(context)?;
     block_on(async {
-        let mut plan = Plan::request(&target, args.shard, args.at, members).await?;
+        let mut plan = Plan::request(&target, args.shard, args.at, members, None).await?;
         // The split is planned, so its next steps are printed also without an estimate.
         if let Ok(report) = request(&target, SplitRequest::List).await {
             plan.estimate(&report);
@@ -91,8 +91,18 @@ impl Plan {
         shard: u32,
         at: Option<u16>,
         members: Vec<RequestedMember>,
+        numbers: Option<(u32, u16)>,
     ) -> Result<Self, Failure> {
-        let report = request(target, SplitRequest::Split { shard, at, members }).await?;
+        let report = request(
+            target,
+            SplitRequest::Split {
+                shard,
+                at,
+                members,
+                numbers,
+            },
+        )
+        .await?;
         let parent =
             find(&report, shard).ok_or_else(|| not_understood("a map without the shard"))?;
         let split = parent.split.clone().ok_or_else(|| aborted(parent))?;
@@ -192,7 +202,7 @@ impl Plan {
             )
         }));
         parts.push(format!(
-            "give each node --resp-cluster too: only that port redirects clients between shards\n\
+            "give each node the other options of the shard too, such as --resp-cluster and --backup-to\n\
              `kelp shard list` shows the progress, and `kelp shard cancel {shard}` aborts the split\n"
         ));
         parts.concat()

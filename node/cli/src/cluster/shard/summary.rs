@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::routing::Routing;
 use crate::base::connection::Target;
-use crate::base::output::table;
+use crate::base::output::{printable, table};
 use crate::cluster::status::query_view;
 
 /// The JSON of `kelp status` with several shards.
@@ -24,7 +24,7 @@ struct ShardStatus {
     shard: u32,
     health: Health,
     can_lose: usize,
-    /// Why it is not healthy.
+    /// Why it is not healthy, or why its backups fail.
     problem: Option<String>,
     /// What `kelp status --shard` prints; null if no node answers.
     status: Option<ClusterView>,
@@ -50,7 +50,7 @@ impl Summary {
             .shards
             .iter()
             .filter(|shard| shard.health == self.health);
-        let worst = worst.min_by_key(|shard| shard.can_lose);
+        let worst = worst.min_by_key(|shard| (shard.problem.is_none(), shard.can_lose));
         let headline = worst.and_then(ShardStatus::headline);
         let headline =
             headline.unwrap_or_else(|| format!("healthy, each can lose {} more", self.can_lose));
@@ -74,6 +74,9 @@ impl ShardStatus {
             Ok(queried) => queried,
             Err(failure) => {
                 let problem = match failure.exit {
+                    _ if routing.target(shard).endpoints.is_empty() => {
+                        "it is not restored yet".to_owned()
+                    }
                     Exit::Unavailable => "none of its nodes answers".to_owned(),
                     _ => failure.message,
                 };
@@ -89,21 +92,28 @@ impl ShardStatus {
         let nodes = answers.iter().zip(states(&answers));
         let mut problems: Vec<_> = nodes
             .filter(|(_, state)| *state != "up")
-            .map(|(answer, state)| format!("node {} is {state}", answer.member.id))
+            .map(|(answer, state)| match &answer.behind {
+                Some(cause) => format!("node {} {}", answer.member.id, printable(cause)),
+                None => format!("node {} is {state}", answer.member.id),
+            })
             .collect();
-        if problems.is_empty() {
+        if problems.is_empty() && view.health() != Health::Healthy {
             problems.push(format!("see `kelp status --shard {shard}`"));
         }
+        let backups = answers
+            .iter()
+            .find_map(|answer| answer.backups.as_ref()?.problem());
+        problems.extend(backups.map(|cause| format!("backups fail: {}", printable(cause))));
         Self {
             shard,
             health: view.health(),
             can_lose: view.can_lose(),
-            problem: (view.health() != Health::Healthy).then(|| problems.join(", ")),
+            problem: (!problems.is_empty()).then(|| problems.join(", ")),
             status: Some(view),
         }
     }
 
-    /// `None` if it is healthy.
+    /// `None` if it has no problem.
     fn headline(&self) -> Option<String> {
         let (shard, problem) = (self.shard, self.problem.as_ref()?);
         Some(if self.health == Health::NoQuorum {

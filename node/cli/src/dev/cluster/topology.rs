@@ -100,6 +100,20 @@ impl TopologyOptions {
 }
 
 impl Topology {
+    /// One shard under the slot rule, without cluster-mode ports.
+    pub(super) fn for_later_splits(nodes_per_shard: u16) -> Self {
+        let shards = DevShards {
+            count: 1,
+            nodes_per_shard,
+            cluster_port: CLUSTER_PORT,
+            is_founded: false,
+        };
+        Self {
+            shards: Some(shards),
+            cluster_port: None,
+        }
+    }
+
     /// The address of a node's cluster-mode port, if it has one.
     pub(super) fn cluster_address(self, node: &ClusterNode) -> Option<String> {
         // The node refuses a number that is too large for a port.

@@ -1,7 +1,7 @@
 //! `kelp kube prepare`: ends when the node can be started on its data directory.
 //!
 //! A directory with the data of a member is left as it is. With an empty one the node waits, for whichever comes
-//! first: the signal to found a cluster, or a cluster that takes it in.
+//! first: the signal to found a cluster, or a cluster that takes it in. A node of another shard than 0 waits for the map.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -17,6 +17,7 @@ use kelp_server::ports::members::{RequestedChange, RequestedMember};
 use kelp_server::process::founding::{FoundingSignal, PORT_DISTANCE};
 use kelp_server::process::{origin, removal};
 
+use super::shards::Stage;
 use super::volume::{self, Identity};
 use super::{NodeArgs, Pod, RETRY_PAUSE, Waiting, until_signal};
 use crate::access::request::send;
@@ -37,6 +38,9 @@ pub(super) struct PrepareArgs {
     /// The last change of the backup to keep
     #[arg(long, value_name = "TIME|REVISION", value_parser = parse_until, requires = "restore_from")]
     until: Option<Until>,
+    /// The cluster of the backup may have had several shards
+    #[arg(long, requires = "restore_from")]
+    sharded: bool,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -65,7 +69,14 @@ pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Ex
         name: Some(own.name.clone()),
         until: args.until,
         without_users: false,
+        shard: (args.sharded || pod.shard > 0).then_some(pod.shard),
+        is_lost: false,
+        after_revision: None,
     });
+    if pod.shard > 0 {
+        let restore = restore.filter(|_| pod.members().first() == Some(own));
+        return until_signal(enter_shard(&pod, own, restore));
+    }
     // The others join a restored node, which is the only member.
     let awaits_signal = restore.is_none() || pod.members().first() == Some(own);
     let peer = pod.settings.node.peer;
@@ -92,6 +103,33 @@ pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Ex
         let restore = move || restore::run(&restore, &crate::process_environment);
         pool.run(restore).await?
     })
+}
+
+async fn enter_shard(
+    pod: &Pod,
+    own: &MemberSettings,
+    mut restore: Option<RestoreArgs>,
+) -> Result<Exit, Failure> {
+    let (mut waiting, pool) = (Waiting::default(), BlockingPool::default());
+    loop {
+        let cause = match Stage::find(pod).await {
+            Ok(Stage::Planned) => return Ok(Exit::Done),
+            Ok(Stage::Formed) => return join(pod, own, &pool).await,
+            Ok(Stage::Vacant) => match restore.take() {
+                Some(restore) => {
+                    return pool
+                        .run(move || restore::run(&restore, &crate::process_environment))
+                        .await?;
+                }
+                None => "its first node has not restored it yet",
+            },
+            Ok(Stage::Absent) => {
+                "its split is not planned; the log of the job that splits says why"
+            }
+            Err(_) => "no node answers",
+        };
+        waiting.pause(format!("shard {}: {cause}", pod.shard)).await;
+    }
 }
 
 /// A pod may have gone before its node learned of the removal. The answer is not waited for long,

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use kelp_backup::Plan;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Environment, Exit, Failure, files};
-use kelp_raft::{ClusterId, Member, NewCluster, NodeId, RestoreError, Revision};
+use kelp_raft::{
+    ClusterId, Member, NewCluster, NodeId, Restoration, RestoreAs, RestoreError, Revision,
+};
 use kelp_seams::{Clock, SystemClock};
 use kelp_server::node::GROUP;
 use kelp_server::process::{IDENTITY_FILE, identity, seams};
@@ -15,6 +17,7 @@ use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
 use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
 
 use super::RestoreArgs;
+use crate::transfer::backup::place::{self, Place};
 use crate::transfer::backup::{backup_failure, generations, with_progress};
 
 /// The staging folder. It is inside the data directory because a mount point cannot be renamed.
@@ -32,7 +35,7 @@ pub(crate) struct Restored {
 /// What is restored.
 enum Origin {
     Single(BackupFolder, Backup),
-    Generations(Plan),
+    Generations(Box<Plan>),
 }
 
 /// Creates the data directory, which becomes usable only once it is complete.
@@ -46,9 +49,14 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Re
     check_empty(&*vfs, directory)?;
     // Read the backup before writing anything: a wrong path is the most common mistake.
     let origin = Origin::find(args, environment)?;
-    if origin.backup().owner == cluster.get() {
-        return Err(failure(&RestoreError::SameCluster(cluster)));
-    }
+    Restoration::check(origin.backup(), cluster, args.role()).map_err(|error| match error {
+        RestoreError::SameCluster(_) if args.shard.is_some() => {
+            Failure::caused(Exit::Refused, &error).hint(
+                "--unsafe restores a lost shard into it; a new cluster needs `kelp certs init`",
+            )
+        }
+        error => failure(&error),
+    })?;
     let unfinished = directory.join(UNFINISHED);
     let new = NewCluster {
         cluster,
@@ -62,7 +70,7 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Re
     let options = readable_by_all(&DatabaseOptions::default());
     let database = Database::open(&unfinished, options, seams(clock)?);
     let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let restored = origin.restore(&database, &new, !args.without_users);
+    let restored = origin.restore(&database, &new, args.role(), !args.without_users);
     database.close();
     drop(database);
     let restored = restored
@@ -74,13 +82,23 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Re
 
 impl Origin {
     fn find(args: &RestoreArgs, environment: Environment<'_>) -> Result<Self, Failure> {
-        if let Some(repository) = generations::open(&args.backup, false, environment)? {
-            let plan = repository.plan(args.until);
-            return plan
-                .map(Self::Generations)
-                .map_err(|error| generations::failure(&error));
+        let place = Place::open(&args.backup, false, environment)?;
+        // Before a split, the cluster of an earlier time had one shard.
+        if args.shard.is_none() && args.until.is_none() {
+            let shards = place.shards()?;
+            if shards.len() > 1 {
+                return Err(failure(&RestoreError::Sharded(shards)));
+            }
         }
-        let folder = BackupFolder::new(Arc::new(RealFs), &args.backup);
+        let folder = match place.of_shard(args.role().shard()) {
+            Place::Single(path) => place::folder(&path),
+            Place::Generations(repository) => {
+                let plan = repository
+                    .plan(args.until)
+                    .map_err(|error| generations::failure(&error))?;
+                return Ok(Self::Generations(Box::new(plan)));
+            }
+        };
         let backup = folder.read().map_err(|error| backup_failure(&error))?;
         let own = kelp_raft::Until::Revision(Revision::new(backup.revision));
         if args.until.is_some_and(|until| until != own) {
@@ -104,16 +122,14 @@ impl Origin {
         self,
         database: &Database,
         new: &NewCluster,
+        role: RestoreAs,
         keeps_users: bool,
     ) -> Result<Restored, Failure> {
         let (revision, reached) = match self {
             Self::Single(folder, backup) => {
                 let folder = with_progress(folder, &backup, "restoring");
-                let restored = if keeps_users {
-                    kelp_raft::restore(database, &folder, new)
-                } else {
-                    kelp_raft::restore_without_users(database, &folder, new)
-                };
+                let restored = Restoration::begin(database, &backup, new, role)
+                    .and_then(|begun| begun.finish_from(&folder, &backup, keeps_users));
                 (restored.map_err(|error| failure(&error))?, None)
             }
             Self::Generations(plan) => {
@@ -121,7 +137,8 @@ impl Origin {
                 let total = files.map(|files| files.iter().map(|file| file.bytes).sum());
                 let progress = Progress::start("restoring", Measure::Bytes(total));
                 let on_read = |bytes| progress.advance(bytes);
-                let restored = plan.restore(database, new, KNOWN_FEATURES, keeps_users, &on_read);
+                let restored =
+                    plan.restore(database, new, role, KNOWN_FEATURES, keeps_users, &on_read);
                 let restored = restored.map_err(|error| generations::failure(&error))?;
                 (
                     restored.revision,

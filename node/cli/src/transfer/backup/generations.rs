@@ -14,7 +14,7 @@ use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Environment, Exit, Failure, terminal};
 use kelp_raft::ClusterId;
 use kelp_seams::SystemClock;
-use kelp_server::ports::backup::{RemoteCopy, StaleStep, TakeError};
+use kelp_server::ports::backup::{RemoteCopy, TakeError, Wanted};
 use kelp_server::process::{backups, seams};
 use serde::Serialize;
 
@@ -58,21 +58,25 @@ pub(crate) fn open(
     Ok(is_used.then_some(repository))
 }
 
-/// Adds the state of the single node of `client` to a prepared repository.
+/// Adds the state of the single node of `client` to a repository, whose shard 0 is prepared.
 pub(super) async fn add(
     client: &Client,
     repository: &Repository,
-    stale: Option<StaleStep>,
+    wanted: Wanted,
     progress: Progress,
 ) -> Result<(Generation, Added), TakeError> {
     // Before the state is pinned, so that a concurrent backup cannot be the newer one.
     let newest = repository.newest()?;
-    let copy = RemoteCopy::begin(client, stale).await?;
+    let copy = RemoteCopy::begin(client, wanted).await?;
     let added = async {
         let (backup, history) = (copy.backup.clone(), copy.history().await?);
         let generation = Generation { backup, history };
+        let cluster = ClusterId::new(generation.backup.owner);
+        if wanted.part.is_some() {
+            repository.check_cluster(cluster)?;
+            repository.prepare()?;
+        }
         if let Some(newest) = newest {
-            let cluster = ClusterId::new(generation.backup.owner);
             newest.check_next(cluster, generation.name().revision, &generation.history)?;
         }
         let added = copy_tables(&copy, repository.clone(), generation.clone(), progress).await?;
@@ -110,7 +114,17 @@ pub(super) fn list(repository: &Repository) -> Result<Vec<Listed>, Failure> {
     Ok(listed)
 }
 
+/// A table for each shard.
 pub(super) fn list_text(listed: &[Listed]) -> String {
+    let shards = listed.chunk_by(|one, other| one.backup.shard == other.backup.shard);
+    let texts = shards.flat_map(|own| {
+        let heading = own[0].backup.shard.map(|shard| format!("shard {shard}\n"));
+        heading.into_iter().chain([table_of(own)])
+    });
+    texts.collect()
+}
+
+fn table_of(listed: &[Listed]) -> String {
     let heads = ["REVISION", "TAKEN", "SIZE", "LOG UNTIL"].map(str::to_owned);
     let has_log = |row: &Listed| row.until_revision > row.backup.revision;
     let rows = listed.iter().map(|row| {

@@ -80,6 +80,7 @@ impl Core {
             backups: BackupService::new(BackupParts {
                 cluster: options.cluster,
                 raft: self.replica.raft.clone(),
+                shards: Arc::clone(&self.replica.shards),
                 clock: Arc::clone(&seams.clock),
                 rng: Arc::clone(&seams.rng),
                 executor: Arc::clone(&seams.executor),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{
     GroupId, HandleError, NODE_KIND_FIRST, NodeId, PeerHandler, PeerRequest, Raft, Role, SendPermit,
 };
@@ -77,7 +78,13 @@ impl GroupService {
         if let Some(address) = address {
             self.addresses.suggest(from, &address);
         }
-        let (addresses, group) = (self.addresses.known(), request.group);
+        let (mut addresses, group) = (self.addresses.known(), request.group);
+        if let Some(state) = self.raft.shard_state().filter(|_| group != self.id) {
+            // A restored node must find shard 0, and the members that it is about to replace.
+            let is_asked = |shard| shard != self.id && [FIRST_SHARD, group].contains(&shard);
+            let listed = state.map.nodes().filter(|(shard, ..)| is_asked(*shard));
+            addresses.extend(listed.map(|(_, node, member)| (node, member.peer.clone())));
+        }
         let (raft, clock) = (self.raft.clone(), Arc::clone(&self.clock));
         let answer = async move {
             let has_log = raft.status().last_log.is_some();

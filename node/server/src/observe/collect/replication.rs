@@ -2,16 +2,16 @@
 
 use kelp_raft::{LogIndex, NodeId, RaftStatus};
 
-use super::{GROUP, entries_between};
+use super::entries_between;
 use crate::observe::samples::{Samples, number};
 use crate::observe::{Sources, metrics};
 
-pub(super) fn lags(status: &RaftStatus, sources: &dyn Sources) -> Samples {
+pub(super) fn lags(group: &str, status: &RaftStatus, sources: &dyn Sources) -> Samples {
     let mut lags = Samples::new(metrics::RAFT_REPLICATION_LAG);
     for (peer, matched) in status.replication.iter().take(metrics::PEERS_MAX) {
         let last = matched.or_else(|| estimated_last(*peer, sources));
         let lag = entries_between(last, status.last_log);
-        lags.add(&[GROUP, &peer.to_string()], number(lag));
+        lags.add(&[group, &peer.to_string()], number(lag));
     }
     lags
 }

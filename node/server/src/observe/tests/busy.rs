@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{AppliedTotals, Estimate, LogIndex, NodeId, RaftStatus};
+use kelp_raft::shard::ShardState;
+use kelp_raft::{AppliedTotals, Estimate, GroupId, LogIndex, NodeId, RaftStatus};
 use kelp_seams::{Monotonic, WallMillis};
 use kelp_storage::StorageMetrics;
 
@@ -174,6 +175,10 @@ impl Sources for Busy {
             ..ReportedBackups::default()
         };
         Some((report, 1))
+    }
+
+    fn shard(&self) -> (GroupId, Option<Arc<ShardState>>) {
+        (GroupId::new(0), None)
     }
 
     fn now(&self) -> Monotonic {

@@ -45,7 +45,8 @@ pub(super) async fn standing(access: &Access, id: u16) -> Result<NodeStanding, A
     let (status, view) = (raft.status(), raft.state().view());
     let leader = status.leader.ok_or_else(no_leader)?.get();
     let read = || {
-        let members = status.members.keys().copied();
+        let assigned = raft.shard_state().map(|state| state.map.newest_node);
+        let members = status.members.keys().copied().chain(assigned);
         Ok::<_, StateError>(NodeStanding {
             is_member,
             newest: members.fold(view.newest_node()?, NodeId::max).get(),

@@ -7,7 +7,8 @@ use kelp_storage::Backup;
 use serde::Serialize;
 use serde_json::json;
 
-use super::{BackupStep, CopyStep, RdbDialect, RdbPiece, StaleStep, TakeError};
+use super::{BackupStep, CopyStep, RdbDialect, RdbPiece, TakeError, Wanted};
+use crate::ports::shard::ShardsReport;
 
 /// A copy that has begun. It expires after a minute without a request.
 pub struct RemoteCopy<'a> {
@@ -18,9 +19,19 @@ pub struct RemoteCopy<'a> {
 }
 
 impl<'a> RemoteCopy<'a> {
+    /// The map of the node of `client`; `None` if it is too old to have one.
+    pub async fn shards(client: &Client) -> Result<Option<ShardsReport>, TakeError> {
+        let json = if_known(request(client, CopyStep::Shards).await)?;
+        let decoded = json.map(|json| serde_json::from_slice(&json)).transpose();
+        decoded.map_err(|_| TakeError::NotUnderstood("the map of the shards"))
+    }
+
     /// Pins the state of the single node of `client`.
-    pub async fn begin(client: &'a Client, stale: Option<StaleStep>) -> Result<Self, TakeError> {
-        let answer = match stale {
+    pub async fn begin(client: &'a Client, wanted: Wanted) -> Result<Self, TakeError> {
+        let answer = match wanted.stale {
+            _ if wanted.part.is_some() => {
+                Some(request(client, CopyStep::BeginShard(wanted)).await?)
+            }
             Some(step) => if_known(request(client, step).await)?,
             None => None,
         };

@@ -79,7 +79,9 @@ impl Contents {
                 return Ok(Some(OTHER_HISTORY));
             }
         }
-        let is_emptied = self.has_keys && !has_keys(new)?;
+        // All keys of one shard may have gone to its child.
+        let is_whole = new.shard_state()?.is_none_or(|state| state.is_whole());
+        let is_emptied = is_whole && self.has_keys && !has_keys(new)?;
         Ok(is_emptied.then_some("it has keys, and the cluster has none"))
     }
 }

@@ -3,7 +3,7 @@
 use kelp_client::{Client, ClientError};
 use kelp_storage::{Backup, BackupError, BackupFile, BackupFolder};
 
-use super::{RemoteCopy, StaleStep, succession};
+use super::{RemoteCopy, Wanted, succession};
 
 /// The result of a backup.
 #[derive(Clone, Debug)]
@@ -43,8 +43,7 @@ pub enum TakeError {
 /// How a backup is taken.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TakeOptions {
-    /// The first step, if the backup may lack acknowledged writes.
-    pub stale: Option<StaleStep>,
+    pub wanted: Wanted,
     /// Whether any earlier backup may be replaced.
     pub replaces: bool,
 }
@@ -86,7 +85,7 @@ pub async fn take_with(
         }
         Err(error) => return Err(error.into()),
     };
-    let copy = RemoteCopy::begin(client, options.stale).await?;
+    let copy = RemoteCopy::begin(client, options.wanted).await?;
     let received = receive(&copy, folder, earlier.as_ref(), show).await;
     copy.end(received.is_ok()).await;
     received

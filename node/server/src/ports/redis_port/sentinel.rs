@@ -3,6 +3,8 @@
 //! Every node takes writes, so the "master" is only a recommendation, and no read or write depends
 //! on it. The nodes exchange reports about themselves, and `choice` picks one node from them.
 //! Nothing is sent before a client's first SENTINEL command to some node.
+//!
+//! With shards, all nodes name one of shard 0, which has the databases besides 0.
 
 mod choice;
 mod commands;
@@ -23,6 +25,7 @@ use super::subscriptions::Message;
 use super::{Endpoint, RedisContext};
 use crate::base::lock::lock;
 use crate::replica::leadership::Route;
+use crate::replica::shard::first_shard_nodes;
 use choice::{Health, Report, View};
 
 pub(crate) use commands::check_master_name;
@@ -97,8 +100,8 @@ pub(super) async fn run(
         };
         let is_stopping = *stop.borrow();
         if monitor.check(is_stopping) || is_round {
-            for node in context.other_members() {
-                if called.insert(node) {
+            for node in first_shard_nodes(&context.replica().raft) {
+                if node != context.node() && called.insert(node) {
                     calls.spawn(call(Arc::clone(&context), node));
                 }
             }
@@ -138,7 +141,11 @@ impl Monitor<'_> {
         let context = self.context;
         let (sentinel, now) = (&context.registry().sentinel, context.port.clock.monotonic());
         let members = context.replica().raft.status().members;
-        let own = self.endpoint.clone();
+        let candidates = first_shard_nodes(&context.replica().raft);
+        let own = self
+            .endpoint
+            .clone()
+            .filter(|_| candidates.contains(&context.node()));
         let own = own.map(|own| own.reaching(members.get(&context.node())));
         let is_isolated = context.replica().leadership.leaderless_for() > GRACE;
         let health = self.health(is_stopping || is_isolated, now);
@@ -152,7 +159,7 @@ impl Monitor<'_> {
             });
         let mut view = lock(&sentinel.view);
         let before = view.report();
-        view.update(own, health, &members.into_keys().collect::<Vec<_>>());
+        view.update(own, health, &candidates);
         view.decide(leader, now);
         let (after, named) = (view.report(), view.named(now));
         drop(view);

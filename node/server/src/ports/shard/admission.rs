@@ -36,6 +36,9 @@ pub(crate) async fn change_members(
                 .await
                 .map_err(|error| match error {
                     ShardError::Refused(text) => MemberError::Invalid(text),
+                    ShardError::Unavailable(text) if shards.is_rejoining() => {
+                        MemberError::Invalid(text)
+                    }
                     _ => MemberError::Invalid(
                         "shard 0 assigns all node ids, and does not answer".to_owned(),
                     ),
@@ -49,7 +52,12 @@ pub(crate) async fn change_members(
         MemberChange::Remove { node, .. } => listed = Some(*node),
         _ => {}
     }
+    let renews = matches!(change, MemberChange::Renew { .. });
     let changed = raft.change_members(change, expected, deadline).await;
+    if renews && raft.shard_state().is_some() {
+        // The node starts now, and shard 0 would take it for a removed one.
+        shards.report_members().await;
+    }
     // After other errors, the next try gets the same id.
     let is_final = matches!(
         changed,

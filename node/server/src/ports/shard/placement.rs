@@ -43,7 +43,9 @@ impl Placement {
         let subject = target.subject();
         let text = match self {
             Self::Here | Self::Paused => {
-                let text = format!("TRYAGAIN a split has suspended {subject}; not executed");
+                let is_rejoining = raft.shard_state().is_some_and(|state| state.is_rejoining);
+                let cause = if is_rejoining { "recovery" } else { "split" };
+                let text = format!("TRYAGAIN a {cause} has suspended {subject}; not executed");
                 return (Status::Unavailable, text);
             }
             Self::Nowhere => "database 0 is divided into shards: use a prefix with a {tag}, or the cluster-mode port of each node".to_owned(),
@@ -54,6 +56,10 @@ impl Placement {
                     .filter(|(own, ..)| *own == shard)
                     .map(|(_, node, member)| format!("node {node} ({})", member.client))
                     .collect();
+                if nodes.is_empty() {
+                    let text = format!("CLUSTERDOWN shard {shard} has {subject}, and is not restored yet; not executed");
+                    return (Status::Unavailable, text);
+                }
                 format!("shard {shard} has {subject}: use the cluster-mode port, or {}", nodes.join(", "))
             }
         };

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use kelp_raft::shard::{MapChange, Members, ShardMap, SharedTable};
+use futures_util::future::BoxFuture;
+use kelp_raft::shard::{FIRST_SHARD, MapChange, Members, ShardMap, SharedTable};
 use kelp_raft::{GroupId, Member, NodeId, SHARD_FEATURES, SyncMode};
 use kelp_redis::acl::{Action, Rights};
 use tokio::time::{Instant, sleep};
@@ -26,7 +27,7 @@ impl SplitRequest {
     pub(crate) fn action(&self) -> Action {
         match self {
             Self::Map | Self::List => Action::Status,
-            Self::Split { .. } | Self::Cancel { .. } => Action::Members,
+            Self::Split { .. } | Self::Cancel { .. } | Self::Resume => Action::Members,
         }
     }
 }
@@ -40,9 +41,14 @@ pub(crate) async fn execute(
     let check = |rights: &Rights| rights.check(action);
     let (change, description) = match request {
         // As `status`, these are checked on arrival, and need no majority.
-        SplitRequest::Map => return Ok(listed(shards, &shards.state().map)),
-        SplitRequest::List => return Ok(with_loads(shards, &shards.state().map).await),
-        SplitRequest::Split { shard, at, members } => {
+        SplitRequest::Map => return Ok(map_of(shards)),
+        SplitRequest::List => return Ok(port.list_shards().await),
+        SplitRequest::Split {
+            shard,
+            at,
+            members,
+            numbers,
+        } => {
             access.authorize(actor, check).await?;
             access.wait_for_features(SHARD_FEATURES).await?;
             let members: Vec<Member> = members.into_iter().map(Member::from).collect();
@@ -54,10 +60,22 @@ pub(crate) async fn execute(
                 MapChange::Plan {
                     parent,
                     first_slot: at,
+                    numbers: numbers.map(|(child, node)| (GroupId::new(child), NodeId::new(node))),
                     members,
                 },
                 description,
             )
+        }
+        SplitRequest::Resume => {
+            access.authorize(actor, check).await?;
+            if !shards.is_rejoining() || shards.raft.group() != FIRST_SHARD {
+                let text =
+                    "this is not the node of a shard 0 that waits after a recovery or a restore";
+                return Err(AccessError::Invalid(text.to_owned()));
+            }
+            access.record(actor, check, "shard resume --force").await?;
+            shards.try_rejoin(true).await?;
+            return Ok(map_of(shards));
         }
         SplitRequest::Cancel { shard } => {
             access.authorize(actor, check).await?;
@@ -76,18 +94,29 @@ pub(crate) async fn execute(
             )
         }
     };
-    let state = shards.state();
-    // `kelp recover` takes any plan in the log of an undivided cluster for a valid one.
-    if !state.map.is_divided() {
-        let mut map = state.map.clone();
-        map.newest_node = map
-            .nodes()
-            .map(|(_, node, _)| node)
-            .fold(map.newest_node, NodeId::max);
-        map.changed(change.clone()).map_err(AccessError::Invalid)?;
-    }
     access.record(actor, check, &description).await?;
     Ok(with_loads(shards, &shards.change_map(change).await?).await)
+}
+
+impl PortContext {
+    /// The shard of this node, if there are several or a split is pending.
+    #[doc(hidden)]
+    pub fn own_shard(&self) -> Option<u32> {
+        let raft = &self.replica.raft;
+        raft.slot_guard().served().map(|_| raft.group().get())
+    }
+
+    /// Asks all shards for what `kelp shard list` shows.
+    #[doc(hidden)]
+    pub fn list_shards(&self) -> BoxFuture<'_, ShardsReport> {
+        let shards = &self.replica.shards;
+        Box::pin(async move { with_loads(shards, &shards.state().map).await })
+    }
+}
+
+/// The map as this node has it.
+pub(crate) fn map_of(shards: &Shards) -> ShardsReport {
+    listed(shards, &shards.state().map)
 }
 
 /// The checks that apply cannot make.
@@ -107,7 +136,6 @@ async fn check_plan(shards: &Shards, parent: GroupId, new: &[Member]) -> Result<
     let leader = shards.find(parent, &leads).await;
     let leader = leader
         .ok_or_else(|| AccessError::Unavailable(format!("no leader of shard {parent} answers")))?;
-    leader.check_backups().map_err(AccessError::Invalid)?;
     let (needed, given) = (leader.voter_count, new.len());
     if given != needed {
         return refused(&format!(
@@ -211,7 +239,14 @@ async fn add_load(shards: &Shards, shard: &mut ReportedShard) -> Option<()> {
     let millis = u64::try_from(started.elapsed().as_millis()).ok()?;
     // A shard that has not learned of its commit has all of its cleanup before it.
     let is_behind = shard.split.is_none() && last.end < last.paused_end;
+    let spare = if leads(&last) {
+        last.voter_count.saturating_sub(1) / 2
+    } else {
+        0
+    };
     shard.load = Some(ShardLoad {
+        can_lose: spare.saturating_sub(last.silent.len()),
+        silent: last.silent,
         leader: last.leader,
         bytes: last.bytes,
         writes_per_second: last
@@ -221,6 +256,7 @@ async fn add_load(shards: &Shards, shard: &mut ReportedShard) -> Option<()> {
             / millis,
         snapshot_rate: last.snapshot_rate,
         is_cleaning: last.is_cleaning || is_behind,
+        rejoining: last.rejoining,
     });
     let split = shard.split.as_mut()?;
     (split.is_suspended, split.progress) = (last.end < last.paused_end, last.progress);

@@ -22,12 +22,16 @@ pub enum SplitRequest {
         at: Option<u16>,
         /// The new nodes: as many as the parent has voters. An empty name becomes `nID`.
         members: Vec<RequestedMember>,
+        /// The number of the child and the id of its first node; by default the next ones.
+        numbers: Option<(u32, u16)>,
     },
     /// Aborts a split, unless it is committed.
     Cancel {
         /// The parent.
         shard: u32,
     },
+    /// Lets a recovered shard 0 serve without the shards that do not answer. Only its node takes it.
+    Resume,
 }
 
 /// The shards of a cluster. One that was never split has shard 0 with all slots.
@@ -80,6 +84,10 @@ pub struct ShardNode {
 pub struct ShardLoad {
     /// Its leader, if it has one.
     pub leader: Option<u16>,
+    /// The voters that do not answer the leader.
+    pub silent: Vec<u16>,
+    /// How many more voters may fail.
+    pub can_lose: usize,
     /// The bytes of one replica's tables.
     pub bytes: u64,
     /// The changes of keys per second, measured during the request.
@@ -88,6 +96,8 @@ pub struct ShardLoad {
     pub snapshot_rate: u64,
     /// Whether it still works on a split that is decided: it drops learners or foreign keys.
     pub is_cleaning: bool,
+    /// What it waits for after a recovery or a restore. It serves no slot meanwhile.
+    pub rejoining: Option<String>,
 }
 
 /// A split that is not decided.

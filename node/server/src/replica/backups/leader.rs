@@ -4,7 +4,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use kelp_backup::{Generation, GenerationName, History, Repository, RepositoryError};
-use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, PinError, Raft, Revision};
+use kelp_raft::shard::{FIRST_SHARD, ShardState};
+use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, Raft, Revision};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -26,6 +27,8 @@ pub(super) type Failure = String;
 pub(super) struct Leader<'a> {
     pub(super) task: &'a BackupTask,
     pub(super) schedule: &'a BackupSchedule,
+    /// That of this shard.
+    repository: Repository,
     /// Why the archive continues no generation, until one has been added.
     pub(super) gap: Mutex<Option<Failure>>,
     /// The newest generation that the target is known to have.
@@ -39,6 +42,7 @@ impl<'a> Leader<'a> {
         Self {
             task,
             schedule,
+            repository: schedule.repository.of_shard(task.replica.raft.group()),
             gap: Mutex::default(),
             newest: Mutex::default(),
             pinned: Notify::new(),
@@ -49,7 +53,7 @@ impl<'a> Leader<'a> {
     pub(super) async fn run(self) {
         let (backups, node) = (&self.task.backups, self.task.replica.raft.status().node);
         backups.update(|progress| {
-            progress.target = self.schedule.repository.target().to_string();
+            progress.target = self.repository.target().to_string();
             (progress.node, progress.is_running) = (Some(node.get()), false);
         });
         loop {
@@ -70,7 +74,7 @@ impl<'a> Leader<'a> {
         &self,
         work: impl FnOnce(&Repository, &Raft) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Failure> {
-        let repository = self.schedule.repository.clone();
+        let repository = self.repository.clone();
         let raft = self.task.replica.raft.clone();
         let work = move || work(&repository, &raft).map_err(|error| error.to_string());
         let done = kelp_seams::blocking(&*self.schedule.executor, work).await;
@@ -90,7 +94,17 @@ impl<'a> Leader<'a> {
     /// Checks that the target holds the past of this cluster, and finds the end of its archive.
     async fn survey(&self) -> Result<(), Failure> {
         self.wait_until_announced().await?;
-        let found = self.blocking(|repository, _| {
+        let (cluster, mut states) = (self.task.cluster, self.task.replica.raft.shard_watch());
+        let serves = |own: &ShardState| !own.is_undecided() && !own.is_rejoining;
+        drop(
+            states
+                .wait_for(|own| own.as_deref().is_none_or(serves))
+                .await,
+        );
+        let found = self.blocking(move |repository, raft| {
+            if raft.group() != FIRST_SHARD {
+                repository.check_cluster(cluster)?;
+            }
             repository.prepare()?;
             let Some(newest) = repository.newest()? else {
                 return Ok(None);
@@ -106,15 +120,12 @@ impl<'a> Leader<'a> {
         let found = found.await?;
         // After the listing, so that the state has all that an earlier leader has archived.
         self.wait_until_current().await?;
-        if !self.task.replica.shards.state().is_whole() {
-            return Err(PinError::Sharded.to_string());
-        }
-        let (cluster, name) = (self.task.cluster, found.as_ref().map(|(own, _)| own.name()));
-        let end = self.blocking(move |_, raft| {
-            let checked = found.map(|(newest, end)| own_end(raft, cluster, &newest, end));
-            checked.transpose()
+        let name = found.as_ref().map(|(own, _)| own.name());
+        let end = self.blocking(move |repository, raft| match found {
+            Some((newest, end)) => own_end(raft, cluster, &newest, end),
+            None => end_after_origin(repository, raft),
         });
-        let archived = end.await?.flatten().map(Revision::get);
+        let archived = end.await?.map(Revision::get);
         let known = std::mem::replace(&mut *lock(&self.newest), name);
         *lock(&self.gap) = None;
         if let Some(lost) = name.or(known).filter(|_| archived.is_none()) {
@@ -170,6 +181,24 @@ fn own_end(
         Some((None, _)) => Some(newest.name().revision),
         None => None,
     })
+}
+
+/// Like `own_end` for a shard without a generation. A child that still has its log since the split
+/// continues the archive of its parent.
+fn end_after_origin(
+    repository: &Repository,
+    raft: &Raft,
+) -> Result<Option<Revision>, Box<dyn std::error::Error>> {
+    let Some(origin) = raft.shard_state().and_then(|state| state.origin) else {
+        return Ok(None);
+    };
+    let (last, _) = repository.archive_end(origin.into())?;
+    let end = last.map_or(origin.revision, |last| last.through());
+    if raft.entries_after(end, 0).is_err() {
+        return Ok(None);
+    }
+    repository.continue_parent(origin)?;
+    Ok(Some(end))
 }
 
 /// Whether the log has another entry in the place of the last archived one. A node with a relaxed

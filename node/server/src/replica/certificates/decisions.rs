@@ -94,9 +94,13 @@ impl Certificates {
             return Ok(None);
         }
         let (newest, state) = (view.newest_node()?, self.raft.shard_state());
-        let last = state
-            .as_ref()
-            .map_or(newest, |state| state.map.newest_node.max(newest));
+        let last = match &state {
+            None => newest,
+            // The operator chooses the ids of restored nodes, in any order.
+            Some(state) if state.map.vacant_shard().is_some() => NodeId::new(0),
+            Some(state) if state.is_rejoining => state.map.newest_node,
+            Some(state) => state.map.newest_node.max(newest),
+        };
         let mut given: BTreeSet<_> = (1..=last.get()).map(NodeId::new).collect();
         for (shard, node, _) in state.iter().flat_map(|state| state.map.nodes()) {
             if shard != self.raft.group() || node > newest {

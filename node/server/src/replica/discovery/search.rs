@@ -15,6 +15,7 @@ use crate::base::task;
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
+use crate::replica::shard::all_nodes;
 use crate::security::tls::ForeignNode;
 
 /// Interval between discovery rounds. A normal election is shorter.
@@ -68,7 +69,10 @@ pub(crate) async fn search(parts: SearchParts) {
             Some(Route::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
             route => route.is_some(),
         };
-        if reaches_leader && parts.deciding_nodes().is_empty() {
+        if reaches_leader
+            && parts.deciding_nodes().is_empty()
+            && !parts.replica.shards.is_rejoining()
+        {
             continue;
         }
         let has_log = parts.replica.raft.status().last_log.is_some();
@@ -119,8 +123,17 @@ impl SearchParts {
             }
         }
         peers.extend(self.deciding_nodes());
+        if self.replica.shards.is_rejoining() {
+            peers.extend(all_nodes(&self.replica.raft).into_keys());
+        }
         peers.remove(&own);
-        let answers = task::join_few(peers.into_iter().map(|peer| self.query_peer(peer))).await;
+        let answers =
+            task::join_few(peers.clone().into_iter().map(|peer| self.query_peer(peer))).await;
+        let answering = peers
+            .into_iter()
+            .zip(&answers)
+            .filter(|(_, reply)| reply.is_some());
+        let answering = answering.map(|(peer, _)| peer).collect();
         let answers: Vec<DiscoveryReply> = answers.into_iter().flatten().collect();
         let is_not_member = |found: &DiscoveryReply| found.member_status == MemberStatus::NotMember;
         if answers.iter().any(is_not_member) {
@@ -136,6 +149,7 @@ impl SearchParts {
         for (node, address) in answers.iter().flat_map(|found| &found.addresses) {
             self.links.suggest_address(*node, address);
         }
+        self.replica.shards.note_discovered(answering);
         Ok(answers)
     }
 

@@ -1,5 +1,6 @@
 //! Asks the nodes of any shard, and has one of them propose a command.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -13,6 +14,7 @@ use tokio::time::timeout;
 
 use super::message::{self, Request};
 use super::{ShardReport, Shards};
+use crate::base::lock::lock;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 use crate::replica::proposer::own_write::QueuedWrite;
 
@@ -34,6 +36,9 @@ pub(crate) enum ShardError {
 impl Shards {
     /// Has shard 0 change the map. Then waits a moment for this node to have the result.
     pub(crate) async fn change_map(&self, change: MapChange) -> Result<ShardMap, ShardError> {
+        if !matches!(change, MapChange::Rejoin { .. }) {
+            self.check_rejoined()?;
+        }
         let value = self
             .log_in(FIRST_SHARD, &ShardCommand::ChangeMap(change))
             .await?;
@@ -126,10 +131,9 @@ impl Shards {
         shard: GroupId,
         accepts: &(dyn Fn(&ShardReport) -> bool + Sync),
     ) -> Option<ShardReport> {
-        let state = self.state();
         let mut reports = FuturesUnordered::new();
-        for node in state.map.shards.get(&shard)?.members.keys() {
-            reports.push(self.report_of(shard, *node));
+        for node in self.candidates(shard) {
+            reports.push(self.report_of(shard, node));
         }
         while let Some(report) = reports.next().await {
             if report.as_ref().is_some_and(accepts) {
@@ -137,6 +141,19 @@ impl Shards {
             }
         }
         None
+    }
+
+    /// The nodes that may be members of `shard`.
+    fn candidates(&self, shard: GroupId) -> BTreeSet<NodeId> {
+        let state = self.state();
+        match (state.is_rejoining, shard == state.own) {
+            (true, true) => [self.raft.status().node].into(),
+            (true, false) => lock(&self.contacts).known.clone(),
+            (false, _) => {
+                let listed = state.map.shards.get(&shard).into_iter();
+                listed.flat_map(|own| own.members.keys().copied()).collect()
+            }
+        }
     }
 
     /// `None` if the node does not answer, or is not in `group`.

@@ -67,7 +67,7 @@ impl Copying {
         };
         let reports = ask_all(&Request::Report).await;
         for report in reports.iter().flatten() {
-            self.check_host(report, shards.raft.state().keyspace().disk_bytes())?;
+            self.check_host(report, shards)?;
         }
         for (node, report) in nodes.iter().zip(&reports) {
             let lag = lag_of(*node, report.as_ref(), &status, required);
@@ -86,7 +86,8 @@ impl Copying {
         Err(Obstacle::Wait("the new nodes flush".to_owned()))
     }
 
-    fn check_host(&mut self, report: &ShardReport, bytes: u64) -> Result<(), Obstacle> {
+    fn check_host(&mut self, report: &ShardReport, shards: &Shards) -> Result<(), Obstacle> {
+        let bytes = shards.raft.state().keyspace().disk_bytes();
         let node = NodeId::new(report.node);
         // Later, its own compactions and log take space that this does not count.
         if let Some(capacity) = report.capacity
@@ -98,7 +99,12 @@ impl Copying {
                 "the disk of node {node} is too small: it has {capacity} MiB above disk_free, and the copy needs {bytes} MiB"
             )));
         }
-        report.check_backups().map_err(Obstacle::Abort)
+        if shards.host.takes_backups && !report.takes_backups {
+            return Err(Obstacle::Wait(format!(
+                "node {node} lacks the option backup_to, which the shard has: restart it with that"
+            )));
+        }
+        Ok(())
     }
 
     /// No member of the parent or of shard 0 may take the cluster for undivided, and every shard
@@ -122,26 +128,12 @@ impl Copying {
                 }
                 for node in shard.members.keys() {
                     let report = shards.report_of(*number, *node).await.filter(has_plan);
-                    let report = report.ok_or_else(|| waits(format!("node {node}")))?;
-                    report.check_backups().map_err(Obstacle::Abort)?;
+                    report.ok_or_else(|| waits(format!("node {node}")))?;
                 }
                 Ok(())
             });
         }
         task::join_few(checks).await.into_iter().collect()
-    }
-}
-
-impl ShardReport {
-    /// Refuses a node whose backups a split would end.
-    pub(crate) fn check_backups(&self) -> Result<(), String> {
-        if self.takes_backups {
-            return Err(format!(
-                "node {} has the option backup_to, and a cluster with several shards cannot be backed up yet",
-                self.node
-            ));
-        }
-        Ok(())
     }
 }
 

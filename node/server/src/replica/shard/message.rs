@@ -2,8 +2,10 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::access::Credential;
+use kelp_raft::shard::{ShardCommand, SharedTable};
 use kelp_raft::{
-    Command, CommandRef, GroupId, LogIndex, NODE_KIND_FIRST, decode_replies, encode_replies,
+    Command, CommandRef, GroupId, LogIndex, NODE_KIND_FIRST, Revision, decode_replies,
+    encode_replies,
 };
 use kelp_seams::WallMillis;
 
@@ -19,6 +21,7 @@ const ENVELOPE: Envelope = Envelope::new(SHARDS, "message about shards");
 const REPORT: u8 = 1;
 const FLUSH: u8 = 2;
 const EXECUTE: u8 = 3;
+const NEWER: u8 = 4;
 
 const NOT_EXECUTED: u8 = 0;
 const UNKNOWN: u8 = 1;
@@ -31,6 +34,23 @@ pub(super) enum Request {
     Flush,
     /// Proposes a command in the receiver's group.
     Execute(Credential, Command),
+    /// Asks for the map or a table that is newer than the sender's.
+    Newer(Versions),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Versions {
+    pub(super) map: Revision,
+    pub(super) tables: [Revision; SharedTable::ALL.len()],
+}
+
+/// The answer to [`Request::Newer`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Newer {
+    Nothing,
+    /// The same from a shard that rejoins too, and so may lack a split.
+    Unsure,
+    Copy(ShardCommand),
 }
 
 impl Request {
@@ -44,6 +64,12 @@ impl Request {
                 body.put_u8(EXECUTE);
                 command.encode_into(&mut body);
                 credential.attach(&mut body, 1);
+            }
+            Self::Newer(Versions { map, tables }) => {
+                body.put_u8(NEWER);
+                for version in [map].into_iter().chain(tables) {
+                    body.put_u64(version.get());
+                }
             }
         }
         ENVELOPE.request(group, body.freeze())
@@ -63,9 +89,22 @@ impl Request {
                     Command::new(bare.head, body.slice_ref(bare.body)),
                 ))
             }
+            [NEWER, ref rest @ ..] => {
+                let revision = |bytes| Revision::new(u64::from_be_bytes(bytes));
+                let (&[map, access, settings, functions], []) = rest.as_chunks() else {
+                    return Err(ENVELOPE.malformed());
+                };
+                let (map, tables) = (revision(map), [access, settings, functions].map(revision));
+                Ok(Self::Newer(Versions { map, tables }))
+            }
             _ => Err(ENVELOPE.malformed()),
         }
     }
+}
+
+/// Whether a node answers this request whatever group it names. An old map lacks the newer shards.
+pub(crate) fn is_for_any_group(body: &[u8]) -> bool {
+    body.first() == Some(&NEWER)
 }
 
 pub(super) fn encode_report(wall: WallMillis, report: &ShardReport) -> Bytes {
@@ -104,15 +143,34 @@ pub(super) fn decode_outcome(reply: Bytes) -> Option<WriteOutcome> {
     }
 }
 
+pub(super) fn encode_newer(wall: WallMillis, newer: Option<&Newer>) -> Bytes {
+    let body = match newer {
+        None => vec![NOT_EXECUTED],
+        Some(Newer::Nothing) => vec![DONE],
+        Some(Newer::Unsure) => vec![UNKNOWN],
+        Some(Newer::Copy(command)) => [&[DONE], &command.body()[..]].concat(),
+    };
+    ENVELOPE.reply(wall, body.into())
+}
+
+pub(super) fn decode_newer(reply: Bytes) -> Option<Newer> {
+    match &ENVELOPE.reply_body(reply).ok()?[..] {
+        [DONE] => Some(Newer::Nothing),
+        [UNKNOWN] => Some(Newer::Unsure),
+        [DONE, command @ ..] => ShardCommand::of_body(command).ok().map(Newer::Copy),
+        _ => None,
+    }
+}
+
 /// The fuzzing entry point for the decoders, which must not panic.
 pub(crate) fn decode_all(bytes: &Bytes) {
-    drop(Request::decode(bytes));
+    drop((Request::decode(bytes), decode_newer(bytes.clone())));
     drop((decode_report(bytes.clone()), decode_outcome(bytes.clone())));
 }
 
 #[cfg(test)]
 mod tests {
-    use kelp_raft::{CommandReply, Operation, PeerRequest, Revision};
+    use kelp_raft::{CommandReply, Operation, PeerRequest};
 
     use super::*;
     use crate::golden;
@@ -125,6 +183,10 @@ mod tests {
             Request::Report,
             Request::Flush,
             Request::Execute(Credential::Node, command),
+            Request::Newer(Versions {
+                map: Revision::new(1),
+                tables: [2, 3, 4].map(Revision::new),
+            }),
         ] {
             all.push(request.encode(GroupId::new(2)));
             let body = PeerRequest::decode(request.encode(GroupId::new(2)))
@@ -146,6 +208,15 @@ mod tests {
             Some(&report)
         );
         all.extend([encode_outcome(wall, &done), encode_report(wall, &report)]);
+        for newer in [
+            None,
+            Some(Newer::Nothing),
+            Some(Newer::Unsure),
+            Some(Newer::Copy(ShardCommand::Resume)),
+        ] {
+            all.push(encode_newer(wall, newer.as_ref()));
+            assert_eq!(decode_newer(encode_newer(wall, newer.as_ref())), newer);
+        }
         golden::check("shards.bin", &all.concat());
     }
 }

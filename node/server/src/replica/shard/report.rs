@@ -15,6 +15,7 @@ use super::Shards;
 use super::calls::COMMAND_TIME_MAX;
 use super::message::{self, Request};
 use crate::base::lock::lock;
+use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 /// A leader that was silent for longer does not count: a few elections.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
@@ -46,6 +47,8 @@ pub(crate) struct ShardReport {
     pub(crate) end: u16,
     pub(crate) paused_end: u16,
     pub(crate) voter_count: usize,
+    /// On the leader, the voters that do not answer it.
+    pub(crate) silent: Vec<u16>,
     /// Whether the log has its directory and its machine's clock.
     pub(crate) is_announced: bool,
     pub(crate) is_flushing: bool,
@@ -59,6 +62,8 @@ pub(crate) struct ShardReport {
     pub(crate) changes: u64,
     pub(crate) snapshot_rate: u64,
     pub(crate) progress: String,
+    /// What it waits for after a recovery or a restore.
+    pub(crate) rejoining: Option<String>,
 }
 
 impl Shards {
@@ -71,6 +76,15 @@ impl Shards {
         let answer = async move {
             let clock = &self.seams.clock;
             match request {
+                // A newer table of another shard would replace the change.
+                Request::Execute(..) if self.is_rejoining() => {
+                    let refusal = WriteOutcome::NotExecuted(WriteRefusal::NoLeader);
+                    return Ok(message::encode_outcome(clock.wall(), &refusal));
+                }
+                Request::Newer(known) => {
+                    let newer = self.newer_than(known).await;
+                    return Ok(message::encode_newer(clock.wall(), newer.as_ref()));
+                }
                 Request::Execute(credential, command) => {
                     let outcome = self
                         .execute_here(credential, &command, COMMAND_TIME_MAX)
@@ -104,7 +118,11 @@ impl Shards {
             .leaving
             .iter()
             .any(|node| status.members.contains_key(node));
+        let voters = status.members.iter().filter(|(_, member)| member.voter);
+        let answering = self.leads().then(|| raft.answering());
+        let is_silent = |node| answering.as_ref().is_some_and(|all| !all.contains(node));
         ShardReport {
+            rejoining: self.rejoin_progress(),
             node: status.node.get(),
             leader: status.leader.filter(|_| is_heard).map(NodeId::get),
             features: raft.features(),
@@ -114,11 +132,11 @@ impl Shards {
             first: served.first,
             end: served.end,
             paused_end: served.paused_end,
-            voter_count: status
-                .members
-                .values()
-                .filter(|member| member.voter)
-                .count(),
+            voter_count: voters.clone().count(),
+            silent: voters
+                .filter(|(node, _)| is_silent(node))
+                .map(|(node, _)| node.get())
+                .collect(),
             is_announced: matches!(reader.view().directory_of(status.node), Ok(Some(_)))
                 && raft.known_stamp().is_some()
                 && raft.clock_notes().is_ok_and(|notes| notes.is_empty()),

@@ -48,6 +48,7 @@ impl Shards {
             command,
             adds,
         } = change;
+        self.check_rejoined()?;
         if adds && self.is_divided() {
             self.check_size(table, command.body.len()).await?;
         }
@@ -204,25 +205,29 @@ impl Shards {
                 .ok()?;
         }
         for table in SharedTable::ALL {
-            let wanted = state.tables[table as usize];
-            if report.tables[table as usize] >= wanted.get() {
-                continue;
+            if report.tables[table as usize] < state.tables[table as usize].get() {
+                self.log_in(shard, &self.copy_of(table, state).await?)
+                    .await
+                    .ok()?;
             }
-            let view = self.raft.state().view();
-            let read = move || Ok((view.shard_state()?, view.shared_rows(table)?));
-            let (visible, rows) = maintenance::read(&*self.seams.executor, read).await?;
-            let version = Some(visible?.tables[table as usize]).filter(|own| *own >= wanted)?;
-            self.log_in(
-                shard,
-                &ShardCommand::CopyTable {
-                    table,
-                    version,
-                    rows,
-                },
-            )
-            .await
-            .ok()?;
         }
         Some(())
+    }
+
+    /// The command that copies `table` in the version of `state` or a later one.
+    pub(super) async fn copy_of(
+        &self,
+        table: SharedTable,
+        state: &ShardState,
+    ) -> Option<ShardCommand> {
+        let view = self.raft.state().view();
+        let read = move || Ok((view.shard_state()?, view.shared_rows(table)?));
+        let (visible, rows) = maintenance::read(&*self.seams.executor, read).await?;
+        let version = visible?.tables[table as usize];
+        (version >= state.tables[table as usize]).then_some(ShardCommand::CopyTable {
+            table,
+            version,
+            rows,
+        })
     }
 }

@@ -44,7 +44,8 @@ impl Execution<'_> {
             None => ShardState::undivided(&members),
         };
         let is_first = state.own == FIRST_SHARD;
-        let is_newer = |version, own| !is_first && (version > own || mutant!("copy_older_table"));
+        let copies = !is_first || state.is_rejoining;
+        let is_newer = |version, own| copies && (version > own || mutant!("copy_older_table"));
         let verdict = match command {
             ShardCommand::ChangeMap(change) if is_first => {
                 self.change_map(&mut state, change, &members)?
@@ -75,6 +76,10 @@ impl Execution<'_> {
                 state.cleanup = next;
                 Ok(Bytes::new())
             }
+            ShardCommand::Resume if !is_first && !state.is_undecided() => {
+                state.is_rejoining = false;
+                Ok(Bytes::new())
+            }
             _ => Err(OUTDATED.to_owned()),
         };
         Ok(match verdict {
@@ -89,9 +94,11 @@ impl Execution<'_> {
         })
     }
 
-    /// Gives a table the revision of the current command as its version.
+    /// Gives a table the revision of the current command as its version. While shard 0 rejoins, a
+    /// newer table of another shard must still win.
     pub(super) fn note_shared_change(&mut self, table: SharedTable) {
-        if let Some(mut state) = self.shards.as_deref().cloned() {
+        let state = self.shards.as_deref().filter(|state| !state.is_rejoining);
+        if let Some(mut state) = state.cloned() {
             state.tables[table as usize] = self.revision;
             self.store_shards(state);
         }
@@ -114,13 +121,31 @@ impl Execution<'_> {
                 "a split needs the slot rule: run `kelp shard enable` first".to_owned(),
             ));
         }
-        if !state.map.is_divided() {
-            // Every shard inherits the tables as they are now.
+        let was_rejoining = std::mem::take(&mut state.is_rejoining);
+        let is_own_rejoin =
+            matches!(change, MapChange::Rejoin { shard, .. } if shard == FIRST_SHARD);
+        if was_rejoining != is_own_rejoin {
+            return Ok(Err(OUTDATED.to_owned()));
+        }
+        let newest = state
+            .tables
+            .into_iter()
+            .fold(state.map.version, Revision::max);
+        if was_rejoining && newest >= self.revision {
+            // The other shards would take its changes for old ones.
+            return Ok(Err(format!(
+                "shard 0 was recovered or restored since this backup: restore it again with --after-revision {newest}"
+            )));
+        }
+        if !state.map.is_divided() || was_rejoining {
+            // Every shard gets the tables as they are now.
             state.tables.fill(self.revision);
         }
         let mut map = state.map.clone();
-        // Before the first plan, the group assigns ids without the map.
-        map.newest_node = map.newest_node.max(self.newest_node()?);
+        if !was_rejoining {
+            // Before the first plan, the group assigns ids without the map.
+            map.newest_node = map.newest_node.max(self.newest_node()?);
+        }
         map.version = self.revision;
         Ok(map.changed(change).map(|map| {
             state.take_map(map, members);

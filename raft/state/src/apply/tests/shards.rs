@@ -1,5 +1,7 @@
 //! A split in the logs of its parent and its child. The key `a` goes to the child, and `b` stays.
 
+mod rejoin;
+
 use super::*;
 use crate::features::SHARD_FEATURES;
 use crate::model::{CommandIdentity, GroupId, SessionId};
@@ -36,6 +38,7 @@ fn plan(first_slot: Option<u16>, id: u16) -> ShardCommand {
         parent,
         first_slot,
         members,
+        numbers: None,
     })
 }
 
@@ -73,11 +76,12 @@ impl Replica {
             batch.put(key, value);
         }
         child.keyspace.write(batch).unwrap();
-        child.write(
-            &StateKey::Meta(MetaKey::ShardState),
-            self.shards().encode_for_child(CHILD),
-        );
+        child.put_shards(&self.shards().for_child(CHILD, Revision::new(7), NOW));
         child
+    }
+
+    fn put_shards(&mut self, state: &ShardState) {
+        self.write(&StateKey::Meta(MetaKey::ShardState), state.record());
     }
 
     fn commit(&mut self, child: &mut Self) {
@@ -298,6 +302,29 @@ fn the_cleanup_leaves_each_row_in_one_shard() {
 }
 
 #[test]
+fn a_plan_can_choose_numbers_that_were_never_used() {
+    let mut parent = Replica::planned();
+    parent.log(&abort());
+    let plan = |child, node| {
+        let numbers = Some((GroupId::new(child), NodeId::new(node)));
+        ShardCommand::ChangeMap(MapChange::Plan {
+            parent: FIRST_SHARD,
+            first_slot: None,
+            members: vec![member(7)],
+            numbers,
+        })
+    };
+    parent.refuses(&plan(1, 11), "the highest are 1 and 2");
+    parent.refuses(&plan(2, 2), "was used before");
+    parent.refuses(&plan(256, 11), "shard numbers are used");
+    parent.log(&plan(4, 41));
+    assert_eq!(
+        parent.shards().map.shard_of(NodeId::new(41)),
+        Some(GroupId::new(4))
+    );
+}
+
+#[test]
 fn only_a_newer_table_is_copied() {
     let mut parent = Replica::planned();
     let (mut child, table) = (parent.fork(), SharedTable::Settings);
@@ -325,7 +352,11 @@ fn the_record_and_the_commands_keep_their_bytes() {
     let mut parent = Replica::planned();
     parent.log(&SUSPEND);
     let (state, node, shard) = (parent.shards(), NodeId::new(9), CHILD);
-    golden::check("shard_state.bin", &state.encode());
+    golden::check(
+        "shard_state.bin",
+        &state.for_child(CHILD, Revision::new(7), 8).encode(),
+    );
+    let rejoin = state.rejoin(&[(node, member(9))].into());
     let (since, members) = (LogIndex::new(5), [(node, member(9))].into());
     let (table, version) = (SharedTable::Functions, Revision::new(7));
     let all = [
@@ -356,6 +387,8 @@ fn the_record_and_the_commands_keep_their_bytes() {
             rows: vec!["r".into()],
             next: None,
         },
+        ShardCommand::ChangeMap(rejoin),
+        ShardCommand::Resume,
     ];
     let payload = entry_of(1, NOW, &all.each_ref().map(ShardCommand::operation));
     golden::check("entry_shard.bin", &payload);

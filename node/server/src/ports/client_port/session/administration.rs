@@ -15,7 +15,7 @@ use crate::base::task;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::observe::reports::ReportRequest;
 use crate::ports::administration::{self, AccessRequest, answer_of};
-use crate::ports::backup::{BackupStep, PIECE_BYTES_MAX, StaleStep};
+use crate::ports::backup::{PIECE_BYTES_MAX, Wanted};
 use crate::ports::client_port::answer;
 use crate::ports::client_port::needs::check_backup;
 use crate::ports::connections::PortContext;
@@ -81,11 +81,12 @@ impl Session {
         let (port, actor) = (Arc::clone(&self.port), self.gate.actor());
         let (step, caller) = (Bytes::copy_from_slice(step), self.caller.clone());
         self.spawn(mark, async move {
-            if BackupStep::is_begin(&step) {
+            let wanted = Wanted::decode(&step);
+            if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
                 tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
                 let recorded = port.access.record(actor, check_backup, "backup").await;
                 recorded.map_err(|error| unrecorded(&port, actor, error))?;
-            } else if StaleStep::decode(&step).is_some() {
+            } else if wanted.is_some() {
                 // Without a majority the record is never committed, so only this line remains.
                 tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a stale backup");
                 port.access.note(actor, "backup --consistency stale");

@@ -11,7 +11,7 @@ use kelp_redis::arguments::{is, shown};
 use kelp_redis::{Error, Reply, Result};
 
 use super::{Mark, Session};
-use crate::ports::backup::{BackupService, RdbDialect, RdbPiece};
+use crate::ports::backup::{BackupService, RdbDialect, RdbPiece, Wanted};
 use crate::ports::redis_port::timeouts::DEADLINE;
 
 const NO_REPLICAS: &str = "ERR SYNC only serves `redis-cli --rdb` of Redis 6.2 or later; a Redis replica cannot follow Kelp";
@@ -66,7 +66,7 @@ impl Session {
         let begun = async move {
             context.record_backup(actor, "sync").await?;
             let backups = Arc::clone(&context.port.backups);
-            let begun = backups.begin(DEADLINE).await;
+            let begun = backups.begin(Wanted::default(), DEADLINE).await;
             let mut begun = begun.map_err(|(_, text)| Error::new(format!("TRYAGAIN {text}")))?;
             Ok(PinnedCopy(backups, begun.get_u64()))
         };

@@ -1,0 +1,112 @@
+//! A backup of either kind, and its part for each shard.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kelp_backup::{Repository, is_shard_folder, shard_path};
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Environment, Failure};
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, StateError, StateView};
+use kelp_storage::{Backup, BackupFolder, RealFs};
+
+use super::generations::{self, Listed};
+use super::{BackupSummary, backup_failure, with_progress};
+
+pub(crate) enum Place {
+    Single(PathBuf),
+    Generations(Repository),
+}
+
+/// The single backup in a directory, which may have those of other shards within it.
+pub(crate) fn folder(path: &Path) -> BackupFolder {
+    BackupFolder::new(Arc::new(RealFs), path).ignoring(is_shard_folder)
+}
+
+impl Place {
+    /// With `has_generations`, a new directory gets those.
+    pub(crate) fn open(
+        given: &Path,
+        has_generations: bool,
+        environment: Environment<'_>,
+    ) -> Result<Self, Failure> {
+        let repository = generations::open(given, has_generations, environment)?;
+        Ok(repository.map_or_else(|| Self::Single(given.to_owned()), Self::Generations))
+    }
+
+    pub(crate) fn of_shard(&self, shard: GroupId) -> Self {
+        match self {
+            Self::Single(path) => Self::Single(shard_path(path, shard)),
+            Self::Generations(repository) => Self::Generations(repository.of_shard(shard)),
+        }
+    }
+
+    /// The shards that a restore of the newest state needs, in order.
+    pub(crate) fn shards(&self) -> Result<Vec<GroupId>, Failure> {
+        let folder = match self {
+            Self::Single(path) => folder(path),
+            Self::Generations(repository) => {
+                return repository
+                    .shards()
+                    .map_err(|error| generations::failure(&error));
+            }
+        };
+        let backup = folder.read().map_err(|error| backup_failure(&error))?;
+        let state = folder.view(&backup).map_err(StateError::from);
+        match state.and_then(|view| StateView::new(view).shard_state()) {
+            Ok(Some(state)) if state.own == FIRST_SHARD => {
+                Ok(state.map.shards.into_keys().collect())
+            }
+            Ok(_) => Ok(vec![FIRST_SHARD]),
+            // A file is damaged, or the backup is of an embedded database.
+            Err(_) => self.verify().map(|_| vec![FIRST_SHARD]),
+        }
+    }
+
+    /// Whether it has a finished backup.
+    pub(super) fn is_used(&self) -> bool {
+        match self {
+            Self::Single(path) => folder(path).read().is_ok(),
+            Self::Generations(repository) => {
+                repository.generations().is_ok_and(|all| !all.is_empty())
+            }
+        }
+    }
+
+    /// Reads all of one shard's files. Returns its newest backup.
+    pub(super) fn verify(&self) -> Result<Backup, Failure> {
+        match self {
+            Self::Single(path) => {
+                let backup = folder(path)
+                    .read()
+                    .map_err(|error| backup_failure(&error))?;
+                let verified = with_progress(folder(path), &backup, "verifying").verify();
+                verified.map_err(|error| backup_failure(&error))
+            }
+            Self::Generations(repository) => {
+                let progress = Progress::start("verifying", Measure::Bytes(None));
+                let newest = repository.verify(&|bytes| progress.advance(bytes));
+                Ok(newest.map_err(|error| generations::failure(&error))?.backup)
+            }
+        }
+    }
+
+    /// The backups of one shard.
+    pub(super) fn list(&self) -> Result<Vec<Listed>, Failure> {
+        match self {
+            Self::Single(path) => {
+                let backup = folder(path)
+                    .read()
+                    .map_err(|error| backup_failure(&error))?;
+                let backup = BackupSummary::of(&backup)?;
+                Ok(vec![Listed {
+                    until_revision: backup.revision,
+                    until_ms: backup.taken_ms,
+                    gap: false,
+                    backup,
+                }])
+            }
+            Self::Generations(repository) => generations::list(repository),
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! `GET /api/v1/shards`: what `kelp shard list` shows, and the consoles of all nodes.
+
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use kelp_server::ports::administration::ShardsReport;
+use serde::Serialize;
+
+use super::Call;
+use super::cluster::ClientRoute;
+use crate::{ApiError, json_response};
+
+/// The answer.
+#[derive(Serialize)]
+struct Shards<'a> {
+    #[serde(flatten)]
+    report: &'a ShardsReport,
+    /// By node id.
+    consoles: BTreeMap<u16, String>,
+}
+
+pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
+    call.request.query()?.finish()?;
+    let (mut round, is_due) = call.api.shards.join().await;
+    if is_due {
+        round.state = call.node.list_shards().await;
+        round.end();
+    }
+    let (report, reached) = (&round.state, ClientRoute::of(&call));
+    let nodes = report.shards.iter().flat_map(|shard| &shard.nodes);
+    let consoles = nodes.filter_map(|node| {
+        Some((
+            node.id,
+            reached.console_at(node.id, &node.http, &node.peer)?,
+        ))
+    });
+    let consoles = consoles.collect();
+    Ok(json_response(&Shards { report, consoles }))
+}

@@ -1,0 +1,22 @@
+// The table of shards, on a cluster of its own.
+"use strict";
+
+const { Cluster } = require("../cluster");
+
+exports["the table of shards shows each, and leads to its nodes"] = async ({ program }, browser) => {
+  const cluster = new Cluster(program);
+  try {
+    await cluster.start("--shards", "2", "--preview");
+    const child = await browser.open(`http://${cluster.nodes[3].http}/`);
+    await child.sees("#health", "Shard 1: Healthy");
+    const tab = await browser.open(await child.role("link", "n1").getAttribute("href"));
+    await tab.sees("#health", "Shard 0: Healthy");
+    await tab.sees("#shards tr", /1Serving8192–16383n4, n5, n61/);
+    await cluster.control("kill", 5);
+    await tab.sees("#shards tr", /No answer from node 58192–16383n4, n5, n60/);
+    await tab.audit("shards");
+    await browser.closeTabs();
+  } finally {
+    await cluster.stop();
+  }
+};
