@@ -1,7 +1,12 @@
 # docs/operations/kubernetes.md explains these values.
 
-# The nodes, from 1 to 9. Change it with `helm upgrade`, never with `kubectl scale`.
+# The nodes of each shard, from 1 to 9. Change it with `helm upgrade`, never with `kubectl scale`.
 replicas: 3
+
+# Each further shard by its number, with the shard that it is split from: {1: 0, 2: 0, 3: 1}. It cannot be undone.
+shards: {}
+# Accepts that shards are a preview.
+shardsPreview: false
 
 image:
   repository: kelp
@@ -36,6 +41,8 @@ certificates:
   issuerRef: {}
   # Further names by which clients reach the nodes.
   dnsNames: []
+  # With the source `helm`: the highest shard number that gets certificates. It counts only at the installation.
+  shardMax: 7
 
 # Each user has `roles`, and may have `prefixes`, `rules`, `certificates`, and `passwordSecret` with `name` and `key`.
 # Without the last two, its password is generated into the secret RELEASE-users.
@@ -56,6 +63,8 @@ restore:
   from: ""
   # A revision or a time, in quotes.
   until: ""
+  # Another one for some shards, by their numbers. Empty for all that the shard has archived.
+  shardUntil: {}
 
 # A word that differs from the last one founds the cluster again, if all volumes are empty. `never` founds none.
 found: ""

@@ -13,27 +13,49 @@ app.kubernetes.io/name: kelp
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{- define "kelp.nodeLabels" -}}
-{{ include "kelp.labels" . }}
-app.kubernetes.io/component: node
+{{/* The numbers of all shards, as a JSON list. A template gets the root with `shard` for one besides 0. */}}
+{{- define "kelp.shards" -}}
+{{- prepend (keys .Values.shards | sortAlpha) "0" | toJson }}
 {{- end }}
 
-{{/* Takes the root and the ordinal of a pod. Its node id is one higher. */}}
+{{/* The name of a shard's StatefulSet. */}}
+{{- define "kelp.set" -}}
+{{ include "kelp.name" . }}{{ with .shard }}-s{{ . }}{{ end }}
+{{- end }}
+
+{{- define "kelp.nodeLabels" -}}
+{{ include "kelp.labels" . }}
+app.kubernetes.io/component: node{{ with .shard }}-s{{ . }}{{ end }}
+{{- end }}
+
+{{/* These two take the root and the ordinal of a pod. */}}
+{{- define "kelp.id" -}}
+{{ add (mul 10 (int (first .).shard)) (last .) 1 }}
+{{- end }}
+
 {{- define "kelp.host" -}}
-{{- $root := first . }}{{ $name := include "kelp.name" $root -}}
+{{- $root := first . }}{{ $name := include "kelp.set" $root -}}
 {{ $name }}-{{ last . }}.{{ $name }}-nodes.{{ $root.Release.Namespace }}.svc.{{ $root.Values.clusterDomain }}
 {{- end }}
 
 {{- define "kelp.join" -}}
 {{- range until (int .Values.replicas) -}}
-{{ if . }},{{ end }}{{ include "kelp.name" $ }}-{{ . }}={{ include "kelp.host" (list $ .) }}:4801
+{{ if . }},{{ end }}{{ include "kelp.set" $ }}-{{ . }}={{ include "kelp.host" (list $ .) }}:4801
+{{- end }}
+{{- end }}
+
+{{/* The option `member` of a shard besides 0: node 1, through which it finds shard 0, and its own nodes. */}}
+{{- define "kelp.members" -}}
+id=1,peer={{ include "kelp.host" (list (omit . "shard") 0) }}:4801
+{{- range until (int .Values.replicas) -}}
+;id={{ include "kelp.id" (list $ .) }},name={{ include "kelp.set" $ }}-{{ . }},peer={{ include "kelp.host" (list $ .) }}:4801
 {{- end }}
 {{- end }}
 
 {{/* The names in a node's certificate, as a JSON list. Takes the root, the ordinal and the cluster id. */}}
 {{- define "kelp.dnsNames" -}}
-{{- $root := first . }}{{ $ordinal := index . 1 }}
-{{- $names := list (printf "n%d.%s.kelp.internal" (add1 $ordinal) (last .)) (include "kelp.host" (list $root $ordinal)) "localhost" }}
+{{- $root := first . }}{{ $pod := initial . }}
+{{- $names := list (printf "n%s.%s.kelp.internal" (include "kelp.id" $pod) (last .)) (include "kelp.host" $pod) "localhost" }}
 {{- $name := include "kelp.name" $root }}
 {{- range $service := list $name (printf "%s-nodes" $name) }}
 {{- $short := printf "%s.%s" $service $root.Release.Namespace }}
@@ -61,7 +83,7 @@ app.kubernetes.io/component: node
 {{- $name := include "kelp.name" . }}
 {{- $bundles := list (list "admin" "admin" "client") }}
 {{- range until 9 }}
-{{- $bundles = append $bundles (list (printf "n%d" (add1 .)) (printf "%s-%d" $name .) "node") }}
+{{- $bundles = append $bundles (list (printf "n%s" (include "kelp.id" (list $ .))) (printf "%s-%d" (include "kelp.set" $) .) "node") }}
 {{- end -}}
 - name: certificates
   projected:

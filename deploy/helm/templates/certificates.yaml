@@ -16,6 +16,11 @@
 {{- else if and $kept (ne $further (dig "metadata" "annotations" "kelp/dns-names" "" $kept)) }}
 {{- fail "certificates.dnsNames cannot change: the key of the CA was not kept" }}
 {{- end }}
+{{- range keys .Values.shards }}
+{{- if not (ternary (le (int .) (int $certificates.shardMax)) (hasKey (dig "data" dict $kept) (printf "n%s1.crt" .)) (empty $kept)) }}
+{{- fail (printf "shard %s has no certificates: certificates.shardMax must cover it at the installation" .) }}
+{{- end }}
+{{- end }}
 # The certificates name the cluster, so they stay with its volumes. The key of the CA is not kept.
 apiVersion: v1
 kind: Secret
@@ -32,8 +37,10 @@ data:
   {{- $cluster := randBytes 32 | sha256sum | trunc 32 }}
   {{- $ca := genCAWithKey (printf "kelp %s" $cluster) 3660 (genPrivateKey "ecdsa") }}
   {{- $holders := dict "admin" (list (printf "u.admin.%s.kelp.internal" $cluster)) }}
+  {{- range until (add1 $certificates.shardMax | int) }}{{ $shard := set (omit $ "shard") "shard" (int .) }}
   {{- range until 9 }}
-  {{- $_ := set $holders (printf "n%d" (add1 .)) (include "kelp.dnsNames" (list $ . $cluster) | fromJsonArray) }}
+  {{- $_ := set $holders (printf "n%s" (include "kelp.id" (list $shard .))) (include "kelp.dnsNames" (list $shard . $cluster) | fromJsonArray) }}
+  {{- end }}
   {{- end }}
   ca.crt: {{ $ca.Cert | b64enc }}
   {{- range $holder, $names := $holders }}
@@ -77,8 +84,10 @@ spec:
   ca: { secretName: {{ $name }}-ca }
 {{- end }}
 {{- $holders := dict "admin" (list (printf "u.admin.%s.kelp.internal" $cluster)) }}
-{{- range until (int .Values.replicas) }}
-{{- $_ := set $holders (printf "n%d" (add1 .)) (include "kelp.dnsNames" (list $ . $cluster) | fromJsonArray) }}
+{{- range include "kelp.shards" . | fromJsonArray }}{{ $shard := set (omit $ "shard") "shard" (int .) }}
+{{- range until (int $.Values.replicas) }}
+{{- $_ := set $holders (printf "n%s" (include "kelp.id" (list $shard .))) (include "kelp.dnsNames" (list $shard . $cluster) | fromJsonArray) }}
+{{- end }}
 {{- end }}
 {{- range $holder, $names := $holders }}
 ---

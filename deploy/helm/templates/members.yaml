@@ -1,8 +1,8 @@
 {{- $name := include "kelp.name" . }}
 
-{{/* Takes the root, the command of `kelp kube`, and how often it may fail. */}}
+{{/* Takes the root, the command of `kelp kube` with its arguments, and how often it may fail. */}}
 {{- define "kelp.membersJob" -}}
-{{- $root := first . }}{{ $command := index . 1 -}}
+{{- $root := first . }}{{ $words := index . 1 | splitList " " -}}
 backoffLimit: {{ last . }}
 template:
   metadata:
@@ -11,8 +11,8 @@ template:
     {{- include "kelp.pod" $root | nindent 4 }}
     restartPolicy: OnFailure
     containers:
-      - name: {{ $command }}
-        args: [kube, {{ $command }}, --admin=/etc/kelp/certs/admin]
+      - name: {{ first $words }}
+        args: {{ concat (list "kube") $words (list "--admin=/etc/kelp/certs/admin") | toJson }}
         {{- include "kelp.container" $root | nindent 8 }}
         env:
           - { name: KELP_DIR, value: /var/lib/kelp }

@@ -1,20 +1,15 @@
-{{- $name := include "kelp.name" . }}
 {{- range $option := list "dir" "certs" "name" "join" "member" "client" "peer" "http" "health" "resp" "backup_to" "backup_every" "backup_keep" }}
 {{- if hasKey $.Values.config $option }}{{ fail (printf "config.%s is set by the chart" $option) }}{{ end }}
 {{- end }}
-{{- if and .Values.restore.until (not .Values.restore.from) }}{{ fail "restore.until needs restore.from" }}{{ end }}
+{{- if and (or .Values.restore.until .Values.restore.shardUntil) (not .Values.restore.from) }}{{ fail "restore.until needs restore.from" }}{{ end }}
 {{- if and .Values.restore.from (eq .Values.restore.from .Values.backups.to) }}
 {{- fail "backups.to must differ from restore.from: the restored cluster is another one" }}
-{{- end }}
-{{- $storage := printf "%s %s" .Values.storage.size .Values.storage.className | trim }}
-{{- if ne $storage (dig "metadata" "annotations" "kelp/storage" $storage (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
-{{- fail (printf "the storage of a StatefulSet cannot change: enlarge its claims, and run `kubectl delete statefulset %s --cascade=orphan` before the upgrade" $name) }}
 {{- end }}
 
 {{- define "kelp.node" -}}
 {{ include "kelp.container" . }}
 envFrom:
-  - configMapRef: { name: {{ include "kelp.name" . }}-nodes }
+  - configMapRef: { name: {{ include "kelp.set" . }}-nodes }
   {{- with .Values.backups.secretName }}
   - secretRef: { name: {{ . | quote }} }
   {{- end }}
@@ -28,6 +23,7 @@ env:
   - { name: KELP_{{ $option }}, value: "0.0.0.0:{{ $port }}" }
   {{- end }}
   {{- $options := deepCopy .Values.config }}
+  {{- if .Values.shards }}{{ $_ := set $options "resp_cluster" "0.0.0.0:7000" }}{{ end }}
   {{- with .Values.backups }}{{ if .to }}
   {{- $options = merge $options (dict "backup_to" .to "backup_every" .every "backup_keep" .keep) }}
   {{- end }}{{ end }}
@@ -47,6 +43,19 @@ volumeMounts:
   - {{ toJson . }}
   {{- end }}
 {{- end }}
+
+{{- range include "kelp.shards" . | fromJsonArray }}
+---
+{{ include "kelp.nodes" (set (omit $ "shard") "shard" (int .)) }}
+{{- end }}
+
+{{/* The objects of one shard. */}}
+{{- define "kelp.nodes" -}}
+{{- $name := include "kelp.set" . }}
+{{- $storage := printf "%s %s" .Values.storage.size .Values.storage.className | trim }}
+{{- if ne $storage (dig "metadata" "annotations" "kelp/storage" $storage (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- fail (printf "the storage of a StatefulSet cannot change: enlarge its claims, and run `kubectl delete statefulset %s --cascade=orphan` before the upgrade" $name) }}
+{{- end -}}
 # The list is not in the pods' template, so that other replicas restart none of them.
 apiVersion: v1
 kind: ConfigMap
@@ -54,7 +63,11 @@ metadata:
   name: {{ $name }}-nodes
   labels: {{- include "kelp.labels" . | nindent 4 }}
 data:
+  {{- if .shard }}
+  KELP_MEMBER: {{ include "kelp.members" . | quote }}
+  {{- else }}
   KELP_JOIN: {{ include "kelp.join" . | quote }}
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -98,8 +111,11 @@ spec:
             {{- end }}
             {{- with .Values.restore.from }}
             - {{ include "kelp.text" (printf "--restore-from=%s" .) }}
+            {{- if $.Values.shards }}
+            - --sharded
             {{- end }}
-            {{- with .Values.restore.until }}
+            {{- end }}
+            {{- with dig (toString .shard) .Values.restore.until .Values.restore.shardUntil }}
             - {{ include "kelp.text" (printf "--until=%s" .) }}
             {{- end }}
           {{- include "kelp.node" . | nindent 10 }}
@@ -114,6 +130,9 @@ spec:
             - { name: heartbeat, containerPort: 4801, protocol: UDP }
             - { name: https, containerPort: 4802 }
             - { name: redis, containerPort: 6379 }
+            {{- if .Values.shards }}
+            - { name: redis-cluster, containerPort: 7000 }
+            {{- end }}
           readinessProbe:
             httpGet: { port: health, path: /readyz }
             periodSeconds: 2
@@ -149,3 +168,4 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "kelp.nodeLabels" . | nindent 6 }}
+{{- end }}

@@ -1,5 +1,5 @@
 {{- $name := include "kelp.name" . -}}
-# For applications: the nodes that are ready.
+# For applications: the nodes of shard 0 that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,13 +12,18 @@ spec:
   ports:
     - { name: client, port: 4800 }
     - { name: redis, port: 6379 }
+    {{- if .Values.shards }}
+    - { name: redis-cluster, port: 7000 }
+    {{- end }}
+{{- range include "kelp.shards" . | fromJsonArray }}{{ with (set (omit $ "shard") "shard" (int .)) }}
 ---
 # A name for each node, which the others need before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-nodes
-  labels: {{- include "kelp.nodeLabels" . | nindent 4 }}
+  name: {{ include "kelp.set" . }}-nodes
+  # The same for all shards, for the ServiceMonitor.
+  labels: {{- include "kelp.nodeLabels" $ | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -28,3 +33,4 @@ spec:
     - { name: peer, port: 4801 }
     - { name: https, port: 4802 }
     - { name: redis, port: 6379 }
+{{- end }}{{ end }}

@@ -5,7 +5,9 @@
 # says where people read the pages of this repository.
 #
 # A node that was removed from its cluster may stay among the targets of Prometheus for a while. What is down is a
-# member only if fewer targets answer than there are members.
+# member only if fewer targets answer than there are members. Nodes before 0.3.0 lack kelp_shard_nodes.
+#
+# A product with `kelp_raft_term ^ 0`, which is 1, gives a series the label `group`: the shard of its node.
 
 groups:
   - name: kelp-cluster
@@ -14,7 +16,10 @@ groups:
         expr: |
           up{job=~"kelp.*"} == 0
           unless on (job) (
-            sum by (job) (up{job=~"kelp.*"}) >= max by (job) (sum by (job, instance) (kelp_raft_members))
+            sum by (job) (up{job=~"kelp.*"}) >= (
+              max by (job) (sum by (job, instance) (kelp_shard_nodes))
+              or max by (job) (sum by (job, instance) (kelp_raft_members))
+            )
           )
         for: 30s
         labels: { severity: warning }
@@ -25,14 +30,31 @@ groups:
 
       - alert: KelpMajorityDown
         expr: |
-          sum by (job) (up{job=~"kelp.*"})
-          <= (max by (job) (sum by (job, instance) (kelp_raft_members)) or count by (job) (up{job=~"kelp.*"})) / 2
+          sum by (job) (up{job=~"kelp.*"}) <= (
+            max by (job) (sum by (job, instance) (kelp_shard_nodes{role="member"}))
+            or max by (job) (sum by (job, instance) (kelp_raft_members))
+            or count by (job) (up{job=~"kelp.*"})
+          ) / 2
         for: 15s
         labels: { severity: critical }
         annotations:
           summary: "Most nodes of {{ $labels.job }} do not answer"
           description: "Only {{ $value }} nodes answer Prometheus. Without a majority writes and linearizable reads are refused."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpmajoritydown"
+
+      # The other shards know of one that has no node left.
+      - alert: KelpShardDown
+        expr: |
+          (count by (job, group) (kelp_raft_term) or 0 * max by (job, group) (kelp_shard_nodes))
+          <= max by (job, group) (kelp_shard_nodes{role="member"}) / 2
+          and on (job) count by (job) (max by (job, group) (kelp_shard_nodes)) > 1
+          or min by (job, group) (kelp_shard_slots{state="suspended"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Shard {{ $labels.group }} of {{ $labels.job }} does not serve all its slots"
+          description: "Half of its nodes do not answer, or a split or a recovery has suspended slots. `kelp shard list` shows which."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpsharddown"
 
       - alert: KelpNoLeader
         expr: max by (job, group) (kelp_raft_role{role="leader"}) == 0
@@ -107,7 +129,10 @@ groups:
           kelp_peer_connected == 0
           and on (job, instance) (kelp_raft_role{role="leader"} == 1)
           unless on (job) (
-            sum by (job) (up{job=~"kelp.*"}) < max by (job) (sum by (job, instance) (kelp_raft_members))
+            sum by (job) (up{job=~"kelp.*"}) < (
+              max by (job) (sum by (job, instance) (kelp_shard_nodes))
+              or max by (job) (sum by (job, instance) (kelp_raft_members))
+            )
           )
         for: 1m
         labels: { severity: warning }
@@ -189,7 +214,7 @@ groups:
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelploggrows"
 
       - alert: KelpSnapshotsRepeat
-        expr: sum by (job) (increase(kelp_raft_snapshots_sent_total[30m])) > 5
+        expr: max by (job) (sum by (job, group) (increase(kelp_raft_snapshots_sent_total[30m]))) > 5
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} sends snapshot after snapshot"
@@ -447,6 +472,9 @@ groups:
         expr: |
           max by (job) (kelp_backup_failing) == 1
           or time() - max by (job) (kelp_backup_archive_timestamp_seconds) > 300
+          or time() - min by (job) (max by (job, group) (
+            kelp_backup_archive_timestamp_seconds * on (job, instance) group_left (group) (kelp_raft_term ^ 0)
+          )) > 300
           or sum by (job) (increase(kelp_backup_archive_breaks_total[15m])) > 0
         for: 2m
         labels: { severity: warning }
@@ -459,6 +487,9 @@ groups:
       - alert: KelpBackupOld
         expr: |
           time() - max by (job) (last_over_time(kelp_node_last_backup_timestamp_seconds[7d])) > 2 * 86400
+          or time() - min by (job) (max by (job, group) (
+            last_over_time(kelp_node_last_backup_timestamp_seconds[7d]) * on (job, instance) group_left (group) (kelp_raft_term ^ 0)
+          )) > 2 * 86400
         labels: { severity: warning }
         annotations:
           summary: "The last backup of {{ $labels.job }} is old"

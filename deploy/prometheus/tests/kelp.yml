@@ -75,6 +75,99 @@ tests:
               description: "Only 1 nodes answer Prometheus. Without a majority writes and linearizable reads are refused."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpmajoritydown
 
+  - name: the only node of one of two shards goes down
+    interval: 15s
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'up{job="kelp", instance="n1"}'
+        values: '1x12'
+      - series: 'up{job="kelp", instance="n2"}'
+        values: '1x4 0x8'
+      - series: 'kelp_raft_members{job="kelp", instance="n1", group="0", role="voter"}'
+        values: '1x12'
+      - series: 'kelp_raft_term{job="kelp", instance="n1", group="0"}'
+        values: '1x12'
+      - series: 'kelp_raft_term{job="kelp", instance="n2", group="1"}'
+        values: '1x4 stale'
+      - series: 'kelp_shard_nodes{job="kelp", instance="n1", group="0", role="member"}'
+        values: '1x12'
+      - series: 'kelp_shard_nodes{job="kelp", instance="n1", group="1", role="member"}'
+        values: '1x12'
+    alert_rule_test:
+      - eval_time: 60s
+        alertname: KelpShardDown
+        exp_alerts: []
+      - eval_time: 150s
+        alertname: KelpShardDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kelp, group: "1" }
+            exp_annotations:
+              summary: "Shard 1 of kelp does not serve all its slots"
+              description: "Half of its nodes do not answer, or a split or a recovery has suspended slots. `kelp shard list` shows which."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpsharddown
+      - eval_time: 150s
+        alertname: KelpNodeDown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, instance: n2 }
+            exp_annotations:
+              summary: "Node n2 of kelp does not answer"
+              description: "Prometheus has not reached it for 30 seconds. The others go on while a majority is up."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpnodedown
+
+  - name: the new node of a split is not started, and later the split is not decided
+    interval: 15s
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'up{job="kelp", instance="n1"}'
+        values: '1x12'
+      - series: 'kelp_raft_members{job="kelp", instance="n1", group="0", role="voter"}'
+        values: '1x12'
+      - series: 'kelp_raft_members{job="kelp", instance="n1", group="0", role="learner"}'
+        values: '1x12'
+      - series: 'kelp_shard_nodes{job="kelp", instance="n1", group="0", role="member"}'
+        values: '1x12'
+      - series: 'kelp_shard_nodes{job="kelp", instance="n1", group="0", role="new"}'
+        values: '1x12'
+      - series: 'kelp_shard_slots{job="kelp", instance="n1", group="0", state="suspended"}'
+        values: '0x4 8192x8'
+    alert_rule_test:
+      - eval_time: 60s
+        alertname: KelpMajorityDown
+        exp_alerts: []
+      - eval_time: 90s
+        alertname: KelpShardDown
+        exp_alerts: []
+      - eval_time: 150s
+        alertname: KelpShardDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kelp, group: "0" }
+            exp_annotations:
+              summary: "Shard 0 of kelp does not serve all its slots"
+              description: "Half of its nodes do not answer, or a split or a recovery has suspended slots. `kelp shard list` shows which."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpsharddown
+
+  - name: the archive of one of two shards hangs
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_raft_term{job="kelp", instance="n1", group="0"}'
+        values: '1x10'
+      - series: 'kelp_raft_term{job="kelp", instance="n2", group="1"}'
+        values: '1x10'
+      - series: 'kelp_backup_archive_timestamp_seconds{job="kelp", instance="n1"}'
+        values: '0+60x10'
+      - series: 'kelp_backup_archive_timestamp_seconds{job="kelp", instance="n2"}'
+        values: '0x10'
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: KelpBackupFails
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp }
+            exp_annotations:
+              summary: "The backups of kelp fail"
+              description: "Recent writes cannot be restored. `kelp status` shows the cause."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpbackupfails
+
   - name: a node closes a client for lack of memory
     interval: 1m
     external_labels: { kelp_docs: https://pages.example/kelp }
