@@ -40,7 +40,7 @@ stage() {
     elif grep -qxF "$stage_name" "$logs/skipped"; then
         result=skipped
     fi
-    echo "== $stage_name $result in $((SECONDS - start)) s; $(df -h --output=avail . | tail -n 1 | xargs) of disk free"
+    echo "== $stage_name $result in $((SECONDS - start)) s, at $SECONDS s; $(df -h --output=avail . | tail -n 1 | xargs) of disk free"
     if ((status != 0)) && [[ -z ${keep_going:-} ]]; then
         exit "$status"
     fi

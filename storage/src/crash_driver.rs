@@ -13,11 +13,11 @@ use crate::base::durability::Durability;
 use crate::disk::vfs::{EveryCrash, MemFs};
 use crate::log::Durable;
 
-/// The variable with the count of seeds. CI and the checks of a release ask for more.
+/// The variable with the count of seeds. The checks of a release ask for more.
 const SEEDS_VARIABLE: &str = "KELP_CRASH_SEEDS";
 const SEEDS_USUAL: u64 = 10;
 /// The count that `.ci/run` asks for.
-const SEEDS_IN_CI: u64 = 40;
+const FULL_SEEDS: u64 = 40;
 
 /// The crashes that are tried at each sync.
 #[derive(Clone, Copy, Debug)]
@@ -228,9 +228,9 @@ pub(crate) fn seed_count() -> u64 {
     asked.map_or(SEEDS_USUAL, |count| count.parse().expect("a count"))
 }
 
-/// How many of its `count_in_ci` seeds or cases a slow test tries: all in CI, otherwise a quarter.
-pub(crate) fn scaled_count(count_in_ci: u64) -> u64 {
-    (count_in_ci * seed_count().min(SEEDS_IN_CI)).div_ceil(SEEDS_IN_CI)
+/// How many of its `full_count` seeds or cases a slow test tries: all before a release, otherwise a quarter.
+pub(crate) fn scaled_count(full_count: u64) -> u64 {
+    (full_count * seed_count().min(FULL_SEEDS)).div_ceil(FULL_SEEDS)
 }
 
 /// Calls `run`, and names `seed` if it fails.

@@ -63,7 +63,7 @@ impl SteppedDatabase {
     }
 }
 
-/// How many seeds a slow test tries: `all` in CI, which sets `KELP_FULL_TESTS`, and else a third.
+/// How many seeds a slow test tries: `all` with `KELP_FULL_TESTS`, and else a third.
 #[expect(clippy::disallowed_methods, reason = "a setting of the tests")]
 pub fn seed_count(all: u32) -> u32 {
     let wants_all = std::env::var_os("KELP_FULL_TESTS").is_some();
