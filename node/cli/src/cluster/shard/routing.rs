@@ -190,7 +190,8 @@ impl Routing {
             });
             let listed = shard.nodes.iter().map(|node| &node.client);
             let endpoints = given.map(|(endpoint, _)| endpoint).chain(listed);
-            target.endpoints = endpoints.cloned().collect();
+            // A restored node has no address until it has recorded one.
+            target.endpoints = endpoints.filter(|own| !own.is_empty()).cloned().collect();
         }
         target
     }

@@ -84,15 +84,18 @@ impl Shards {
 
     /// With `skips_silent`, shard 0 does without the shards that do not answer.
     pub(crate) async fn try_rejoin(&self, skips_silent: bool) -> Result<(), ShardError> {
-        let own = self.raft.group();
-        if own == FIRST_SHARD {
+        let (own, members) = (self.raft.group(), self.raft.status().members);
+        // A restored node records its addresses only after its start, and the map must have them.
+        if members.values().any(|member| member.peer.is_empty()) {
+            let text = "this node has recorded no address: --peer must be one of its host";
+            return Err(ShardError::Unavailable(text.to_owned()));
+        } else if own == FIRST_SHARD {
             self.take_from_all(skips_silent).await?;
         } else if self.find(FIRST_SHARD, &|_| true).await.is_none() {
             let text = "no node of shard 0 answers: check --join, and that no higher node id has joined first";
             return Err(ShardError::Unavailable(text.to_owned()));
         }
-        self.change_map(self.state().rejoin(&self.raft.status().members))
-            .await?;
+        self.change_map(self.state().rejoin(&members)).await?;
         if own != FIRST_SHARD {
             self.take_from(FIRST_SHARD).await?;
             self.log_in(own, &ShardCommand::Resume).await?;
