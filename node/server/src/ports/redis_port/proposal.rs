@@ -61,10 +61,14 @@ impl RedisContext {
         }
         let (request, time_max) = call.encode(&replica.raft)?;
         let command = Operation::Redis { request }.command(call.database);
-        if replica.raft.slot_guard().is_active()
-            && let Some(table) = SharedTable::changed_in(&call.request)
-        {
-            return Box::pin(self.change_table(table, call, &command, time_max)).await;
+        if let Some(table) = SharedTable::changed_in(&call.request) {
+            if replica.raft.slot_guard().served().is_none() {
+                // A node that has just joined may not have applied the first split yet.
+                Box::pin(self.view()).await?;
+            }
+            if replica.raft.slot_guard().is_active() {
+                return Box::pin(self.change_table(table, call, &command, time_max)).await;
+            }
         }
         let since = replica.clock.monotonic();
         loop {

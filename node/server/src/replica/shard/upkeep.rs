@@ -105,7 +105,10 @@ impl Shards {
     async fn commit_if_complete(&self, suspend: LogIndex) {
         let (status, child) = (self.raft.status(), self.raft.group());
         let has_entry = |node: &NodeId| {
-            *node == status.node || status.replication.get(node).copied().flatten() > Some(suspend)
+            // Its followers can commit an entry before the leader's own disk has it.
+            let own = || self.raft.inspect().durable.map(|last| last.index);
+            let matched = status.replication.get(node).copied().flatten();
+            (if *node == status.node { own() } else { matched }) > Some(suspend)
         };
         let have_all = status.members.keys().all(has_entry) || mutant!("commit_without_all");
         if status.role != Role::Leader || status.committed <= Some(suspend) || !have_all {

@@ -372,7 +372,14 @@ impl Session {
                 let changed = async move { change_libraries(&context, &call).await };
                 self.reply_alone(mark, changed, Self::executed);
             }
-            DirectCommand::ChangeLibraries => self.propose(mark, self.single_call(arguments)),
+            DirectCommand::ChangeLibraries => {
+                let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
+                self.reply_alone(
+                    mark,
+                    async move { context.propose(&call).await },
+                    Self::executed,
+                );
+            }
             DirectCommand::DatabaseSize if self.is_cluster => {
                 let size = self.node_call(command, arguments).own_size();
                 self.reply_alone(mark, encoded(size, self.version), Self::answer_encoded);
