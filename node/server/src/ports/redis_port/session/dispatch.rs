@@ -38,7 +38,6 @@ use crate::ports::connections::connection::Flow;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::node_call::encoded;
 use crate::ports::redis_port::read::Read;
-use crate::ports::shard;
 
 impl Session {
     /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
@@ -132,19 +131,6 @@ impl Session {
         mark.is_major = false;
         self.reject(mark, error);
         Flow::Continue
-    }
-
-    /// EXEC checks the data commands of a transaction together.
-    #[inline]
-    fn slot_refusal(&self, command: &Command, arguments: RespArguments<'_>) -> Option<String> {
-        if self.transaction.is_open() && !matches!(command.route, Route::Node(_)) {
-            return None;
-        }
-        shard::refusal(&self.context.port, &self.login.caller, || {
-            shard::check_redis(self.database, command, self.is_cluster, || {
-                copied(arguments)
-            })
-        })
     }
 
     pub(super) fn call_of(&self, mut request: Request) -> Arc<Call> {
@@ -372,14 +358,7 @@ impl Session {
                 let changed = async move { change_libraries(&context, &call).await };
                 self.reply_alone(mark, changed, Self::executed);
             }
-            DirectCommand::ChangeLibraries => {
-                let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
-                self.reply_alone(
-                    mark,
-                    async move { context.propose(&call).await },
-                    Self::executed,
-                );
-            }
+            DirectCommand::ChangeLibraries => self.propose_alone(mark, self.single_call(arguments)),
             DirectCommand::DatabaseSize if self.is_cluster => {
                 let size = self.node_call(command, arguments).own_size();
                 self.reply_alone(mark, encoded(size, self.version), Self::answer_encoded);

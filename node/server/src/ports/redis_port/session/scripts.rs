@@ -63,9 +63,7 @@ impl Session {
                 if outcome.has_changed_data {
                     self.context.writing_scripts.add(&call);
                 }
-                let context = Arc::clone(&self.context);
-                let proposed = async move { context.propose(&call).await };
-                self.reply_alone(mark, proposed, Self::executed);
+                self.propose_alone(mark, call);
             }
             Some(outcome) if self.has_memory_for(&outcome.reply) => {
                 self.recorder.activity.lookups += self.cached_reads.lookups;

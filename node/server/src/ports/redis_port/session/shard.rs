@@ -18,9 +18,26 @@ use super::audit::audit_deletion;
 use super::dispatch::copied;
 use super::{Mark, Session};
 use crate::ports::redis_port::read::Read;
-use crate::ports::shard::{Placement, SHARED_ALONE, check_read};
+use crate::ports::shard::{self, Placement, SHARED_ALONE, check_read};
 
 impl Session {
+    /// EXEC checks the data commands of a transaction together.
+    #[inline]
+    pub(super) fn slot_refusal(
+        &self,
+        command: &Command,
+        arguments: RespArguments<'_>,
+    ) -> Option<String> {
+        if self.transaction.is_open() && !matches!(command.route, Route::Node(_)) {
+            return None;
+        }
+        shard::refusal(&self.context.port, &self.login.caller, || {
+            shard::check_redis(self.database, command, self.is_cluster, || {
+                copied(arguments)
+            })
+        })
+    }
+
     /// Takes over a command that has passed the check of rights, unless it can run as usual.
     #[inline(never)]
     pub(super) fn divert(
@@ -97,12 +114,7 @@ impl Session {
         if finds_keys(command) {
             self.try_on_view(mark, self.single_call(arguments));
         } else if is_shared(command, &arguments) && !waits_anyway {
-            let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
-            self.reply_alone(
-                mark,
-                async move { context.propose(&call).await },
-                Self::executed,
-            );
+            self.propose_alone(mark, self.single_call(arguments));
         } else {
             return Some(arguments);
         }

@@ -28,9 +28,7 @@ impl Session {
             let arguments = call.request.commands.iter().flatten();
             if needs_large_sizes(arguments.map(|argument| &argument[..])) {
                 // A trial would refuse it. The proposal waits for the first raise of a new cluster.
-                let context = Arc::clone(&self.context);
-                let work = async move { context.propose(&call).await };
-                return self.reply_alone(mark, work, Self::executed);
+                return self.propose_alone(mark, call);
             }
             return self.try_on_view(mark, call);
         }
@@ -43,6 +41,13 @@ impl Session {
             self.pops.supplies.forget(footprint);
             self.replies.keep_for_repeat(call);
         }
+    }
+
+    /// Like `propose`, but later commands wait for the reply.
+    pub(super) fn propose_alone(&mut self, mark: Mark, call: Arc<Call>) {
+        let context = Arc::clone(&self.context);
+        let work = async move { context.propose(&call).await };
+        self.reply_alone(mark, work, Self::executed);
     }
 
     pub(super) fn try_on_view(&mut self, mark: Mark, call: Arc<Call>) {
