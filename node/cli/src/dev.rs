@@ -51,7 +51,7 @@ pub(super) struct DevArgs {
     /// Divide a new cluster into N equal shards; needs --preview
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     shards: Option<u16>,
-    /// Accept that shards have no backups and no `kelp recover`, and need cluster clients
+    /// Accept that only cluster clients reach the keys of all shards
     #[arg(long, requires = "shards")]
     preview: bool,
     /// Cluster directory; an existing cluster is resumed [default: a temporary directory, removed

@@ -38,7 +38,7 @@ pub(super) struct SplitArgs {
     /// Wait until the split is committed; exit with 5 if it is aborted
     #[arg(long)]
     wait: bool,
-    /// Accept that a split cluster has no backups and no `kelp recover`, and needs cluster clients
+    /// Accept that a split cannot be undone, and that only cluster clients reach all keys
     #[arg(long)]
     preview: bool,
     #[command(flatten)]
