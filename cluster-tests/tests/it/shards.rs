@@ -44,9 +44,14 @@ fn follow_steps(kelp: &Kelp, printed: &str, id: u16, cluster_port: u16) -> Proce
     ))
 }
 
+#[expect(clippy::print_stderr, reason = "only a failed test shows it")]
 async fn wait_for_output(kelp: &Kelp, line: &str, code: i32, part: &str) {
+    let mut last = String::new();
     wait_until(async || {
         let run = kelp.run(line);
+        if std::mem::replace(&mut last, run.text()) != last {
+            eprintln!("kelp {line}: {:?} {last}", run.code);
+        }
         run.code == Some(code) && run.text().contains(part)
     })
     .await;

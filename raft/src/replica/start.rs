@@ -252,6 +252,9 @@ async fn open_raft(
         ElectionHold::doubtful_vote(&store.log, options.node).is_none();
     let opened = OpenRaft::new(node, config, network, store.clone(), machine).await;
     let raft = opened.map_err(|error| StartError::Raft(error.to_string()))?;
+    // Its metrics have no members and no log until its task has begun to answer.
+    let answered = raft.is_initialized().await;
+    answered.map_err(|error| StartError::Raft(error.to_string()))?;
     let hold = ElectionHold::start(options.node, &raft, &store.log).await?;
     Ok((raft, hold))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use kelp_test_kit::{Kelp, Process, Signal, free_ports, output, wait_until};
@@ -74,10 +75,23 @@ impl Hosts {
     fn start(&mut self, id: u16, join: &[u16]) {
         let [client, peer, http] = [3, 2, 1].map(|below| address(self.port + 3 * id - below));
         let (files, join) = (self.files(id), self.peers(join));
-        let line = format!(
-            "start {files} --client {client} --peer {peer} --http {http} --join {join} --log error"
+        let line =
+            format!("start {files} --client {client} --peer {peer} --http {http} --join {join}");
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.log(id));
+        let started = Process::start(
+            self.kelp
+                .command(&line)
+                .stderr(log.expect("the folder is ours")),
         );
-        self.running.insert(id, self.kelp.spawn(&line));
+        self.running
+            .insert(id, started.expect("the program starts"));
+    }
+
+    fn log(&self, id: u16) -> PathBuf {
+        self.kelp.path(&format!("{}/{id}.log", self.name))
     }
 
     async fn start_in_vain(&mut self, id: u16, join: u16) {
@@ -130,6 +144,16 @@ impl Hosts {
         self.kelp
             .succeeds(&format!("recover --dir old/d{id} --unsafe"));
         self.start(id, &[1]);
+    }
+}
+
+impl Drop for Hosts {
+    #[expect(clippy::print_stderr, reason = "only a failed test shows it")]
+    fn drop(&mut self) {
+        for id in self.running.keys().filter(|_| std::thread::panicking()) {
+            let log = fs::read_to_string(self.log(*id));
+            eprintln!("node {id}:\n{}", log.unwrap_or_default());
+        }
     }
 }
 

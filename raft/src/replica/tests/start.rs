@@ -46,6 +46,15 @@ async fn start_empty() -> (Raft, Arc<SteppedExecutor>) {
     (raft, executor)
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_status_has_the_members_and_the_log_as_soon_as_a_replica_has_started() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
+    let (_, follower) = cluster.leader_and_follower().await;
+    cluster.power_cycle(follower).await;
+    let status = cluster.status(follower);
+    assert_eq!((status.members.len(), status.last_log.is_some()), (3, true));
+}
+
 #[tokio::test]
 async fn data_of_another_node_or_cluster_is_refused() {
     let (parts, executor) = empty_parts();
