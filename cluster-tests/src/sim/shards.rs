@@ -5,7 +5,7 @@
 //! script -> operator: split, cancel, add, remove, through the client port
 //!        -> Driver: each tick -> Faults: aimed at the steps that nodes log
 //!                             -> Groups: the newest state of each shard, and its invariants
-//!                             <- Board <- clients, which follow MOVED
+//!                             <- Board <- clients, which follow MOVED or use the relay
 //!        -> end: calm, power cut of all nodes, last reads, history
 //! ```
 
@@ -15,8 +15,10 @@ mod driver;
 mod end;
 mod faults;
 mod groups;
+mod listings;
 pub(super) mod mutants;
 mod operator;
+mod repeats;
 mod router;
 mod scripts;
 mod suspension;

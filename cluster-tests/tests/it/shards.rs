@@ -110,7 +110,7 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
     .await;
     let list: Value = serde_json::from_str(&kelp.succeeds("shard list -o json")).unwrap();
     assert_eq!(list["shards"][0]["last_slot"], 11_999, "{list}");
-    kelp.check("get foo", 5, "WRONGSHARD");
+    kelp.check("get foo", 0, &count.to_string());
     kelp.check("shard cancel 0", 5, "");
 }
 

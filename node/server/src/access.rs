@@ -240,7 +240,8 @@ impl Access {
         self.tables.borrow().revision() == 0 && self.has_confirmed()
     }
 
-    fn has_confirmed(&self) -> bool {
+    /// Whether the node has caught up with a leader since its start.
+    pub(crate) fn has_confirmed(&self) -> bool {
         self.has_confirmed.load(Ordering::Acquire)
     }
 

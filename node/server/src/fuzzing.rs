@@ -10,6 +10,7 @@ use kelp_seams::ManualClock;
 use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::administration::AccessRequest;
 use crate::ports::redis_port::Registry;
+use crate::ports::relay;
 use crate::replica::{certificates, rollback, shard};
 
 /// Decodes a slot of the PEERS file, both unchanged and with a corrected checksum.
@@ -26,6 +27,7 @@ pub fn positions(bytes: &Bytes) {
 pub fn certificates(bytes: &Bytes) {
     certificates::read_any(bytes);
     shard::decode_all(bytes);
+    relay::decode_all(bytes);
 }
 
 /// Parses the words of `bytes` as the rules of a user, and as a message about users.

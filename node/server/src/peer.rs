@@ -85,7 +85,7 @@ pub struct PeerLimits {
     pub strangers: usize,
     /// The same limit per host. Allows several nodes per host, each with four classes.
     pub strangers_per_source: usize,
-    /// Maximum accepted peer connections: four classes for each of 128 peers.
+    /// Maximum accepted peer connections: four classes for each node of 64 shards of nine.
     pub connections: usize,
 }
 
@@ -102,7 +102,7 @@ impl Default for PeerLimits {
             queue_bytes: 64 * 1024 * 1024,
             strangers: 128,
             strangers_per_source: 32,
-            connections: 512,
+            connections: 2_304,
         }
     }
 }

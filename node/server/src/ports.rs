@@ -7,4 +7,5 @@ pub mod connections;
 pub mod http;
 pub mod members;
 pub(crate) mod redis_port;
+pub(crate) mod relay;
 mod shard;

@@ -14,13 +14,12 @@ use crate::tls_transport::TlsTransport;
 pub type Addresses = Arc<dyn Fn(NodeId) -> String + Send + Sync>;
 
 /// The starts of Kelp's errors that faults cause, and that mean "not executed".
-const KELP_REFUSALS: [&str; 6] = [
+const KELP_REFUSALS: [&str; 5] = [
     "CLUSTERDOWN ",
     "ERR this node cannot read its storage",
     "EXECABORT ",
     "OOM ",
     "TRYAGAIN ",
-    "WRONGSHARD ",
 ];
 
 /// The further ones of Redis. Its scripts are lost in a restart.

@@ -84,7 +84,7 @@ pub use overlay::{Overlay, Write};
 pub use reply::Reply;
 pub use request::{Request, Watch};
 pub use scan_cache::ScanCache;
-pub use script::{declares_no_writes, reply_if_in_effect};
+pub use script::{declares_no_writes, reply_if_in_effect, script_name};
 pub use settings::Settings;
 pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
 pub use types::hyperloglog::hyperloglog_registers;

@@ -93,6 +93,11 @@ pub fn declares_no_writes(store: &dyn Store, command: &[Bytes]) -> bool {
     declares.is_some_and(|declares| declares(&context, command))
 }
 
+/// The name by which EVALSHA calls a script.
+pub fn script_name(source: &[u8]) -> String {
+    Digest::of(source).to_string()
+}
+
 fn source_forbids_writes(_: &Context<'_>, arguments: &[Bytes]) -> bool {
     let flags = || header::script_flags(arguments.get(1)?).ok()?;
     flags().is_some_and(Flags::forbids_writes)

@@ -8,6 +8,7 @@
 
 mod commands;
 mod execution;
+mod joined;
 mod served;
 mod tables;
 mod violation;
@@ -18,6 +19,7 @@ use crate::cluster::tagged_prefix;
 
 pub use commands::{Sent, check_command, check_request, check_transaction, has_only_one_key};
 pub use execution::SlotCheck;
+pub use joined::{Joined, needs_map};
 pub use served::{Coverage, Served, Target};
 pub use tables::SharedTable;
 pub use violation::{Cause, ShownKey, Violation};

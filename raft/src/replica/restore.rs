@@ -220,7 +220,18 @@ impl<'a> Restoration<'a> {
             .chain([(map.start, map.end)])
             .chain(is_new.then(trust_range));
         let dropped = of_old_cluster.chain((!keeps_users).then(users_range));
-        delete_ranges(keyspace, &self.reader.view(), dropped)?;
+        let before = self.reader.view();
+        delete_ranges(keyspace, &before, dropped)?;
+        if matches!(self.role, RestoreAs::LostShard(..)) {
+            // The clients of the other shards may still repeat a write.
+            let mut batch = WriteBatch::new();
+            for (key, bound) in before.bounds_of_all_sessions()? {
+                batch.put(key, bound);
+            }
+            if !batch.is_empty() {
+                keyspace.write(batch)?;
+            }
+        }
         let first_member = FirstMember {
             node: new.node,
             member: new.member.clone(),

@@ -387,7 +387,16 @@ impl EntryApplier {
             }
             Admission::Stored => {
                 execution.skip(sub_batch);
-                SubBatchOutcome::ExecutedEarlier(execution.stored_replies(id)?)
+                let mut replies = execution.stored_replies(id)?;
+                if mutant!("moved_before_duplicates")
+                    && let Some(own) = execution
+                        .slots
+                        .served
+                        .filter(|own| own.end < own.paused_end)
+                {
+                    replies.fill(crate::shard::moved(crate::shard::Target::Slot(own.end)));
+                }
+                SubBatchOutcome::ExecutedEarlier(replies)
             }
             Admission::Refuse(outcome) => {
                 execution.skip(sub_batch);

@@ -23,5 +23,5 @@ pub use map::{FIRST_SHARD, MapChange, Members, SHARD_COUNT_MAX, SLOT_END, Shard,
 pub(crate) use operations::{AppliedRule, moved};
 pub use operations::{add_operation, check_served};
 pub use rule::{RuleChange, SlotRule};
-pub use state::{Origin, ShardState, Suspension};
-pub(crate) use state::{is_foreign_row, members_of};
+pub use state::{Origin, ShardState, Suspension, origin_of};
+pub(crate) use state::{is_foreign_row, members_of, session_of};

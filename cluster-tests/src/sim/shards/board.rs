@@ -1,6 +1,6 @@
 //! What the clients and the driver of a run share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kelp_client::{Client, Transport};
@@ -35,6 +35,8 @@ pub(super) struct Notes {
     pub(super) is_stopped: bool,
     /// What the driver has not checked yet.
     pub(super) observations: Vec<Observation>,
+    /// The keys with an acknowledged append, which exist from then on.
+    pub(super) appended: BTreeSet<String>,
     /// For the report.
     pub(super) counters: BTreeMap<String, u64>,
     process_count: u32,
@@ -104,8 +106,16 @@ impl Board {
 
     /// A client of the client port of `node`. It writes in a session.
     pub(super) fn client(&self, node: NodeId, rng: &SimRng) -> Client {
+        self.client_of(&[node], rng)
+    }
+
+    pub(super) fn client_of(&self, nodes: &[NodeId], rng: &SimRng) -> Client {
         Client::builder()
-            .endpoints([address(node, CLIENT_PORT).to_string()])
+            .endpoints(
+                nodes
+                    .iter()
+                    .map(|node| address(*node, CLIENT_PORT).to_string()),
+            )
             .exactly_once(true)
             .transport(Arc::clone(&self.transport))
             .rng(Arc::new(rng.clone()))

@@ -6,6 +6,13 @@ use crate::sim::mutants::Needs::Shards;
 
 pub(in crate::sim) const MUTANTS: &[Mutant] = &[
     Mutant {
+        name: "adopt_any_session",
+        place: "raft/state/src/apply/execute/adoption.rs",
+        bug: "A shard takes a session that it or its parent has forgotten, and repeats its write.",
+        needs: Shards(Suspension),
+        finder: "a late duplicate in the child",
+    },
+    Mutant {
         name: "apply_past_suspend",
         place: "raft/src/applier/job.rs raft/state/src/shard/state.rs",
         bug: "A new node applies entries after `suspend`, and converts from wherever it stops.",
@@ -69,11 +76,32 @@ pub(in crate::sim) const MUTANTS: &[Mutant] = &[
         finder: "a node lists only what its shard has",
     },
     Mutant {
+        name: "moved_before_duplicates",
+        place: "raft/state/src/apply.rs",
+        bug: "A duplicate of an executed sub-batch is told that its slot has moved.",
+        needs: Shards(Suspension),
+        finder: "a late duplicate during the suspension",
+    },
+    Mutant {
         name: "recover_without_map",
         place: "raft/state/src/shard/state.rs",
         bug: "A recovered parent serves at once, also the slots of a child that it has not heard of.",
         needs: Shards(Suspension),
         finder: "a survivor from before `suspend` serves no slot",
+    },
+    Mutant {
+        name: "repeat_moved_out_of_order",
+        place: "node/server/src/ports/redis_port/session/relay.rs",
+        bug: "A pipeline goes on while one of its commands follows its slot.",
+        needs: Shards(Suspension),
+        finder: "a pipeline during the suspension",
+    },
+    Mutant {
+        name: "resend_broken_relay",
+        place: "node/server/src/ports/relay/exchange.rs",
+        bug: "A write whose relay breaks counts as not executed, and is sent again.",
+        needs: Shards(Suspension),
+        finder: "an increment for a shard that pauses",
     },
     Mutant {
         name: "script_leaves_slot",

@@ -1,4 +1,4 @@
-//! A client of the cluster-mode port. It follows MOVED, and repeats nothing else.
+//! A Redis client. On the cluster-mode port it follows MOVED; it repeats nothing else.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use kelp_workloads::{RedisConnection, RespValue, Target};
 use tokio::time::{Instant, timeout_at};
 
 use super::board::{Board, Observation, slot};
-use crate::sim::setup::{CLUSTER_PORT, address};
+use crate::sim::setup::{CLUSTER_PORT, RESP_PORT, address};
 use crate::sim::{Host, SimRng};
 
 /// Parent and child name each other until both know the decision.
@@ -26,7 +26,7 @@ pub(super) struct Router {
     pub(super) time_limit: Duration,
     /// The node that last served each slot.
     routes: BTreeMap<u16, NodeId>,
-    connections: BTreeMap<NodeId, RedisConnection>,
+    connections: BTreeMap<SocketAddr, RedisConnection>,
 }
 
 /// Why a command has no reply of its own.
@@ -88,6 +88,28 @@ impl Router {
         Err(Unserved::Refused("too many redirections".to_owned()))
     }
 
+    /// Like `call`, or through the ordinary port of any node.
+    pub(super) async fn call_or_relay(
+        &mut self,
+        key: &str,
+        command: &[&str],
+    ) -> Result<RespValue, Unserved> {
+        if self.rng.chance(500) {
+            return self.call(key, command).await;
+        }
+        self.relay(self.any_node(), &[command]).await
+    }
+
+    /// Sends a pipeline to the ordinary port of `node`, and returns its last reply.
+    pub(super) async fn relay(
+        &mut self,
+        node: NodeId,
+        commands: &[&[&str]],
+    ) -> Result<RespValue, Unserved> {
+        let reply = self.call_port(address(node, RESP_PORT), commands).await;
+        reply.inspect(|_| self.board.count("replies of the ordinary port"))
+    }
+
     /// Sends a command about `key` to one node. The driver checks that the node may execute it.
     pub(super) async fn call_about(
         &mut self,
@@ -115,21 +137,38 @@ impl Router {
         node: NodeId,
         command: &[&str],
     ) -> Result<RespValue, Unserved> {
+        self.call_port(address(node, CLUSTER_PORT), &[command])
+            .await
+    }
+
+    async fn call_port(
+        &mut self,
+        node: SocketAddr,
+        commands: &[&[&str]],
+    ) -> Result<RespValue, Unserved> {
         let deadline = Instant::now() + self.time_limit;
         let mut connection = if let Some(connection) = self.connections.remove(&node) {
             connection
         } else {
-            let (endpoint, target) = (address(node, CLUSTER_PORT).to_string(), Target::default());
+            let (endpoint, target) = (node.to_string(), Target::default());
             let dial = RedisConnection::dial(&*self.board.transport, &endpoint, &target, deadline);
             dial.await.map_err(|error| Unserved::Refused(error.text))?
         };
-        let Ok(Ok(())) = timeout_at(deadline, connection.send(&[command])).await else {
-            return Err(Unserved::Refused(format!("not sent to node {node}")));
+        let Ok(Ok(())) = timeout_at(deadline, connection.send(commands)).await else {
+            return Err(Unserved::Refused(format!("not sent to {node}")));
         };
-        let Ok(Ok(reply)) = timeout_at(deadline, connection.reply()).await else {
-            return Err(Unserved::Unknown(format!("no reply from node {node}")));
-        };
-        self.connections.insert(node, connection);
+        let mut reply = RespValue::Null;
+        for _ in commands {
+            let received = timeout_at(deadline, connection.reply())
+                .await
+                .ok()
+                .and_then(Result::ok);
+            reply = received.ok_or_else(|| Unserved::Unknown(format!("no reply from {node}")))?;
+        }
+        // The node closes after a relayed write in doubt.
+        if !matches!(&reply, RespValue::Error(text) if text.starts_with("INDOUBT ")) {
+            self.connections.insert(node, connection);
+        }
         match reply {
             RespValue::Error(text) if text.starts_with("INDOUBT ") => Err(Unserved::Unknown(text)),
             RespValue::Error(text) if REFUSALS.iter().any(|start| text.starts_with(start)) => {

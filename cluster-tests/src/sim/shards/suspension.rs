@@ -1,14 +1,11 @@
 //! A scripted split, for the situations that random faults rarely reach.
 
-use std::sync::Arc;
-
 use kelp_raft::shard::{FIRST_SHARD, ShardCommand, SharedTable};
-use kelp_raft::{
-    BatchNumber, Boot, EntryBuilder, NodeId, Revision, StateReader, SubBatchBuilder, SubBatchId,
-};
+use kelp_raft::{NodeId, Revision, StateReader};
 
 use super::driver::Driver;
 use super::faults;
+use super::repeats::{self, EarlyWrite};
 use super::router::Unserved;
 use super::scripts::{SECOND, await_suspension, prepare, start_clients};
 use super::traffic::list;
@@ -16,14 +13,13 @@ use crate::sim::plan::FaultKind;
 use crate::sim::scenario::{copies, demand};
 use crate::sim::{Cut, Failure};
 
-const LATE_COPIES: &str = "late copies of a table";
-
 /// The new hosts' clocks are an hour ahead, and one of them pauses at `suspend`. The parent must
 /// serve its own half and refuse a flush. Then the split is cancelled, times out or commits.
 pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
     prepare(driver)?;
     start_clients(driver)?;
     let old = driver.cluster.ids();
+    let early = EarlyWrite::make(driver, &old)?;
     driver.split(FIRST_SHARD, None)?;
     let new = driver.cluster.ids().split_off(old.len());
     for node in &new {
@@ -33,6 +29,8 @@ pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
     await_suspension(driver, FIRST_SHARD)?;
     driver.cluster.freeze(new[0], true);
     read_from_lagging(driver, &old)?;
+    early.repeat_in_parent(driver, &old)?;
+    repeats::check_order(driver, old[0])?;
     ask_while_suspended(driver, old[0])?;
     let ending = driver.rng.below(4);
     match ending {
@@ -45,6 +43,8 @@ pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
     driver.await_decisions()?;
     if driver.shards().len() > 1 {
         copy_older_table(driver, &new)?;
+        early.repeat_in_child(driver, &new)?;
+        repeats::check_broken_relay(driver, old[0], &new)?;
     }
     driver.finish()?;
     let (found, expected) = (driver.shards().len(), if ending < 2 { 1 } else { 2 });
@@ -125,49 +125,11 @@ fn keep_listing(driver: &Driver, node: NodeId) {
 
 /// Logs the first version of each table in the child, as a former leader of shard 0 might.
 fn copy_older_table(driver: &mut Driver, child: &[NodeId]) -> Result<(), Failure> {
-    driver.wait(|driver| {
-        for node in child {
-            let board = Arc::clone(&driver.board);
-            driver
-                .cluster
-                .node(*node)
-                .spawn_inside(|inside| async move {
-                    inside.raft.clock_known().await;
-                    if let Ok(proposal) = inside.raft.propose_built(empty_tables()).await
-                        && proposal.await.is_ok()
-                    {
-                        board.count(LATE_COPIES);
-                    }
-                });
-        }
-        driver.pass(SECOND / 4)?;
-        let is_logged = driver.board.notes().counters.contains_key(LATE_COPIES);
-        Ok(is_logged
-            .then_some(())
-            .ok_or("the child logs no late copy".to_owned()))
-    })
-}
-
-fn empty_tables() -> EntryBuilder {
-    let (mut commands, mut entry) = (SubBatchBuilder::new(), EntryBuilder::new());
-    for table in SharedTable::ALL {
-        let copy = ShardCommand::CopyTable {
-            table,
-            version: Revision::ABSENT,
-            rows: Vec::new(),
-        };
-        commands
-            .append(&copy.operation().command(0))
-            .expect("the command is small");
-    }
-    // No node has this id, so the sub-batch is no duplicate.
-    let id = SubBatchId {
-        node: NodeId::new(u16::MAX),
-        boot: Boot::new(1),
-        batch: BatchNumber::FIRST,
+    let copy = |table| ShardCommand::CopyTable {
+        table,
+        version: Revision::ABSENT,
+        rows: Vec::new(),
     };
-    entry
-        .push(commands.take(id, id.batch))
-        .expect("the entry is empty");
-    entry
+    let copies = SharedTable::ALL.map(|table| copy(table).operation().command(0));
+    repeats::log(driver, child, 0, &copies).map(drop)
 }

@@ -12,6 +12,7 @@ use kelp_workloads::RespValue;
 use tokio::time::sleep;
 
 use super::board::{Observation, slot};
+use super::listings;
 use super::router::{Router, Unserved};
 use crate::history::{CallId, Operation, ProcessId, Reply, Seen};
 
@@ -67,6 +68,7 @@ impl Traffic {
                     let node = self.router.any_node();
                     list(&mut self.router, node, &tag).await;
                 }
+                11 => listings::check(&mut self.router).await,
                 _ => _ = self.read(&format!("{}{tag}", rng.pick(&PREFIXES))).await,
             }
             sleep(rng.duration(Duration::ZERO, PAUSE_MAX)).await;
@@ -78,12 +80,22 @@ impl Traffic {
         let call = self.begin(Operation::Read {
             key: key.to_owned().into(),
         });
+        let (is_spread, absent) = (
+            self.router.rng.chance(200),
+            format!("absent{}", self.router.any_tag()),
+        );
         let command: &[&str] = if key.starts_with(LIST) {
             &["LRANGE", key, "0", "-1"]
+        } else if is_spread {
+            &["MGET", &absent, key]
         } else {
             &["GET", key]
         };
-        let reply = self.router.call(key, command).await;
+        let reply = if is_spread {
+            self.router.relay(self.router.any_node(), &[command]).await
+        } else {
+            self.router.call_or_relay(key, command).await
+        };
         // A read has no effect, whatever became of it.
         let reply = reply
             .map_err(|(Unserved::Refused(text) | Unserved::Unknown(text))| Unserved::Refused(text));
@@ -114,7 +126,10 @@ impl Traffic {
             1 => &["EVAL", APPEND_SCRIPT, "1", tag, &key, &element],
             _ => &["EVAL", APPEND_SCRIPT, "0", &key, &element],
         };
-        let reply = self.router.call(&key, command).await;
+        let reply = self.router.call_or_relay(&key, command).await;
+        if reply.is_ok() {
+            self.router.board.notes().appended.insert(key);
+        }
         self.end(call, reply, |reply| number_times(reply, unit));
     }
 
@@ -124,9 +139,11 @@ impl Traffic {
             key: key.to_owned().into(),
             delta,
         });
-        let reply = if self.router.rng.chance(500) {
+        let reply = if self.router.rng.chance(200) {
+            self.increment_watched(key, delta).await
+        } else if self.router.rng.chance(400) {
             self.router
-                .call(key, &["INCRBY", key, &delta.to_string()])
+                .call_or_relay(key, &["INCRBY", key, &delta.to_string()])
                 .await
         } else {
             self.increment_in_session(key, delta).await
@@ -134,13 +151,45 @@ impl Traffic {
         self.end(call, reply, |reply| number_times(reply, 1));
     }
 
+    /// Reads the counter and sets it, which loses an increment unless WATCH sees each change.
+    async fn increment_watched(&mut self, key: &str, delta: i64) -> Result<RespValue, Unserved> {
+        let (node, refused) = (self.router.any_node(), |cause| {
+            Unserved::Refused(format!("{cause:?}"))
+        });
+        let read = self
+            .router
+            .relay(node, &[&["UNWATCH"], &["WATCH", key], &["GET", key]])
+            .await
+            .map_err(refused)?;
+        let Some(digits) = strings(&read) else {
+            return Ok(read);
+        };
+        let sum = digits.concat().parse().unwrap_or(0) + delta;
+        sleep(self.router.rng.duration(Duration::ZERO, PAUSE_MAX)).await;
+        match self
+            .router
+            .relay(
+                node,
+                &[&["MULTI"], &["SET", key, &sum.to_string()], &["EXEC"]],
+            )
+            .await?
+        {
+            RespValue::Null => Err(Unserved::Refused("the key has changed".to_owned())),
+            RespValue::Error(text) if text.starts_with("EXECABORT") => Err(Unserved::Refused(text)),
+            RespValue::Array(_) => Ok(RespValue::Integer(sum)),
+            other => Ok(other),
+        }
+    }
+
     /// Uses the client port, whose client sends a write again if its reply is lost.
     async fn increment_in_session(&mut self, key: &str, delta: i64) -> Result<RespValue, Unserved> {
-        let (router, node) = (&self.router, self.router.node_of(key));
-        let client = self
-            .sessions
-            .entry(node)
-            .or_insert_with(|| router.board.client(node, &router.rng));
+        let (router, node) = (&self.router, self.router.any_node());
+        // After a failure it continues its session on the second node, which may be of another shard.
+        let client = self.sessions.entry(node).or_insert_with(|| {
+            router
+                .board
+                .client_of(&[node, router.any_node()], &router.rng)
+        });
         let options = RequestOptions {
             timeout: Some(router.time_limit),
             ..RequestOptions::default()
@@ -165,7 +214,7 @@ impl Traffic {
         }
         match self
             .router
-            .call(tag, &["EVAL", APPEND_SCRIPT, "1", tag, &other, "crossed;"])
+            .call_or_relay(tag, &["EVAL", APPEND_SCRIPT, "1", tag, &other, "crossed;"])
             .await
         {
             Ok(RespValue::Error(text)) if text.contains("CROSSSLOT") => {}
@@ -180,7 +229,7 @@ impl Traffic {
     /// Sets a key with a TTL, or reads the last one, which must last for half of that at least.
     async fn use_ttl(&mut self, tag: &str) {
         if let Some((key, sent)) = self.expiring.take() {
-            let reply = self.router.call(&key, &["GET", &key]).await;
+            let reply = self.router.call_or_relay(&key, &["GET", &key]).await;
             if matches!(reply, Ok(RespValue::Null)) && self.router.board.now() < sent + TTL / 2 {
                 self.router
                     .board
@@ -193,7 +242,7 @@ impl Traffic {
             self.router.board.now(),
         );
         let command = ["SET", &key, "v", "EX", &TTL.as_secs().to_string()];
-        if self.router.call(&key, &command).await.is_ok() {
+        if self.router.call_or_relay(&key, &command).await.is_ok() {
             self.expiring = Some((key, sent));
         }
     }
@@ -259,7 +308,7 @@ pub(super) async fn list(router: &mut Router, node: NodeId, tag: &str) {
 }
 
 /// The strings of a reply, in order; `None` if it has anything else.
-fn strings(reply: &RespValue) -> Option<Vec<String>> {
+pub(super) fn strings(reply: &RespValue) -> Option<Vec<String>> {
     match reply {
         RespValue::Null => Some(Vec::new()),
         RespValue::Bulk(bytes) => Some(vec![String::from_utf8(bytes.to_vec()).ok()?]),

@@ -56,7 +56,7 @@ impl Hosts {
         for id in new {
             self.start(*id, &[1]);
         }
-        wait_for_output(&self.at(1), "get foo", 5, "WRONGSHARD").await;
+        wait_for_output(&self.at(1), "status", 0, "2 shards").await;
         self.at(new[0]).succeeds("put foo moved");
     }
 
@@ -115,14 +115,13 @@ impl Hosts {
         self.kelp.with_endpoints(&address(self.port + 3 * id - 3))
     }
 
-    /// Waits until the nodes of shard 0 and of shard 1 each serve their key, and only that.
+    /// Waits until two nodes of different shards have both keys. A parent's own `foo` is outdated.
     async fn serve(&self, first: u16, second: u16) {
-        for (id, own, value, other) in [
-            (first, "bar", "kept", "foo"),
-            (second, "foo", "moved", "bar"),
-        ] {
-            wait_for_output(&self.at(id), &format!("get {own}"), 0, value).await;
-            wait_for_output(&self.at(id), &format!("get {other}"), 5, "WRONGSHARD").await;
+        for id in [first, second] {
+            for (line, value) in [("get bar", "kept"), ("get foo", "moved")] {
+                wait_for_output(&self.at(id), line, 0, "").await;
+                self.at(id).check(line, 0, value);
+            }
         }
     }
 
@@ -174,7 +173,7 @@ async fn one_backup_has_all_shards_and_becomes_a_new_cluster() {
             "backup of shard 1 of cluster",
         );
     }
-    old.at(1).check("export dump.rdb", 5, "several shards");
+    old.at(1).check("export dump.rdb", 0, "2 shards: 2 keys");
     kelp.check("backup verify single", 0, "shard 1");
     kelp.check("backup list generations", 0, "shard 1");
 
@@ -325,7 +324,7 @@ async fn shards_from_an_old_backup_learn_of_a_later_split_from_its_child() {
         .at(1)
         .succeeds(&format!("shard split 0 {} --preview", hosts.peers(&[3])));
     hosts.start(3, &[1]);
-    wait_for_output(&hosts.at(1), "get bar", 5, "shard 2 has").await;
+    wait_for_output(&hosts.at(1), "status", 0, "3 shards").await;
     wait_for_output(&hosts.at(3), "get bar", 0, "kept").await;
     kelp.succeeds(&format!(
         "restore single --shard 1 --unsafe {}",
@@ -345,5 +344,6 @@ async fn shards_from_an_old_backup_learn_of_a_later_split_from_its_child() {
     hosts.kill(4);
     hosts.start(4, &[3]);
     hosts.serve(3, 5).await;
-    hosts.at(4).check("get bar", 5, "shard 2 has");
+    hosts.at(3).succeeds("put bar newer");
+    hosts.at(4).check("get bar", 0, "newer");
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod generations;
 pub(crate) mod place;
-mod shards;
+pub(super) mod shards;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};

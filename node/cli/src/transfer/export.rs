@@ -47,7 +47,7 @@ which replaces FILE when complete; --resume continues it. Pipes and devices are 
 Only jsonl holds Redis collections: tsv names those that it omits, and the exit code is 1.
 
 An RDB file is a snapshot: it has all databases, expiry times and functions of one moment, and
-Redis and Valkey load it. The user needs the role backup for it.
+Redis and Valkey load it. Each shard has its own moment. The user needs the role backup for it.
 
 Examples:
   kelp export dump.rdb

@@ -1,16 +1,19 @@
 //! `kelp export FILE.rdb`: all databases of one moment, as a file that Redis loads.
 
 use std::path::Path;
+use std::sync::Mutex;
 
 use clap::ValueEnum;
 use indicatif::{HumanBytes, HumanCount};
 use kelp_client::Client;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_server::ports::backup::{RdbDialect, RdbPiece, RemoteCopy, TakeError, Wanted};
+use kelp_redis::rdb::{JoinedFile, RdbTotals};
+use kelp_server::base::lock::lock;
+use kelp_server::ports::backup::{ExpectedShard, RdbDialect, RemoteCopy, TakeError, Wanted};
 use kelp_transfer::export::RawOutput;
 
-use super::backup::{stale_step, take_from_any};
+use super::backup::{shards, stale_step, take_from_any};
 use crate::base::connection::Target;
 
 /// The oldest server that is to load the file.
@@ -28,6 +31,21 @@ pub(super) enum RdbReader {
     Valkey,
 }
 
+/// The file that is being written.
+struct File {
+    output: RawOutput,
+    dialect: RdbDialect,
+    joined: Mutex<JoinedFile>,
+}
+
+#[derive(Default)]
+struct Written {
+    totals: RdbTotals,
+    bytes: u64,
+    /// The revision, or the number of shards.
+    source: String,
+}
+
 pub(super) fn run(
     target: &Target,
     file: Option<&Path>,
@@ -42,27 +60,25 @@ pub(super) fn run(
     if output.is_terminal() {
         return Err(Failure::usage("an RDB file is binary: name a file"));
     }
-    // Another node would send another moment, so only a failure of the first request tries one.
-    let export = async |client: &Client, progress: Progress| {
-        let (stale, part) = (stale_step(target), None);
-        let copy = RemoteCopy::begin(client, Wanted { stale, part }).await?;
-        let written = write(&copy, dialect, &output, &progress).await;
-        let revision = copy.backup.revision;
-        copy.end(false).await;
-        Ok(written.map(|(last, bytes)| (last.totals, bytes, revision)))
+    let file = File {
+        output,
+        dialect,
+        joined: Mutex::default(),
     };
-    let (totals, bytes, revision) = match block_on(take_from_any(target, export)).flatten() {
+    let Written {
+        totals,
+        bytes,
+        source,
+    } = match block_on(file.write_all(target)) {
         Ok(written) => written,
         Err(failure) => {
-            output.abandon();
+            file.output.abandon();
             return Err(failure);
         }
     };
-    output.complete()?;
+    file.output.complete()?;
     let (keys, bytes) = (HumanCount(totals.keys), HumanBytes(bytes));
-    terminal::message(format!(
-        "exported revision {revision}: {keys} keys, {bytes}"
-    ));
+    terminal::message(format!("exported {source}: {keys} keys, {bytes}"));
     if totals.lost_field_ttls == 0 {
         return Ok(Exit::Done);
     }
@@ -71,27 +87,74 @@ pub(super) fn run(
     Err(Failure::new(Exit::Negative, text).hint("--rdb-for redis-7.4 or valkey-9 keeps it"))
 }
 
-/// Returns the last piece, and the bytes of all.
-async fn write(
-    copy: &RemoteCopy<'_>,
-    dialect: RdbDialect,
-    output: &RawOutput,
-    progress: &Progress,
-) -> Result<(RdbPiece, u64), Failure> {
-    let (mut number, mut bytes) = (0, 0);
-    loop {
-        let piece = copy.read_rdb(dialect, number).await;
-        let piece = piece.map_err(|error| match error {
-            TakeError::Client(error) => Failure::from(&error),
-            error => Failure::caused(Exit::Refused, &error),
-        })?;
-        let too_old = || Failure::refused("the node runs a release without RDB files: upgrade it");
-        let piece = piece.ok_or_else(too_old)?;
-        output.write(&piece.bytes)?;
-        (number, bytes) = (number + 1, bytes + piece.bytes.len() as u64);
-        progress.stage("exporting", Measure::Bytes(None), bytes);
-        if piece.is_last {
-            return Ok((piece, bytes));
+impl File {
+    /// Writes each shard in turn. A cluster that was never split has one.
+    async fn write_all(&self, target: &Target) -> Result<Written, Failure> {
+        let (routing, stale) = (shards::find(target).await?, stale_step(target));
+        let (shard_count, mut all) = (routing.numbers().len(), Written::default());
+        if shard_count == 1 {
+            all = self
+                .write_part(target, Wanted { stale, part: None })
+                .await?;
+        } else if stale.is_some() {
+            return Err(Failure::usage(
+                "an RDB file of several shards cannot be stale: two could have the same key",
+            ));
+        } else {
+            for shard in routing.numbers() {
+                let part = Some(ExpectedShard { shard, shard_count });
+                let own = self
+                    .write_part(&routing.nodes_of(shard)?, Wanted { stale, part })
+                    .await?;
+                all.totals.keys += own.totals.keys;
+                all.totals.lost_field_ttls += own.totals.lost_field_ttls;
+                all.bytes += own.bytes;
+            }
+            all.source = format!("{shard_count} shards");
+        }
+        self.output
+            .write(&std::mem::take(&mut *lock(&self.joined)).finish())?;
+        Ok(all)
+    }
+
+    async fn write_part(&self, nodes: &Target, wanted: Wanted) -> Result<Written, Failure> {
+        // Another node would send another moment, so only a failure of the first request tries one.
+        let export = async |client: &Client, progress: Progress| {
+            let copy = RemoteCopy::begin(client, wanted).await?;
+            let written = self.write_copy(&copy, &progress).await;
+            copy.end(false).await;
+            Ok(written)
+        };
+        take_from_any(nodes, export).await.flatten()
+    }
+
+    async fn write_copy(
+        &self,
+        copy: &RemoteCopy<'_>,
+        progress: &Progress,
+    ) -> Result<Written, Failure> {
+        let (mut number, mut bytes) = (0, 0);
+        loop {
+            let piece = copy.read_rdb(self.dialect, number).await;
+            let piece = piece.map_err(|error| match error {
+                TakeError::Client(error) => Failure::from(&error),
+                error => Failure::caused(Exit::Refused, &error),
+            })?;
+            let too_old =
+                || Failure::refused("the node runs a release without RDB files: upgrade it");
+            let piece = piece.ok_or_else(too_old)?;
+            self.output
+                .write(&lock(&self.joined).add(&piece.bytes, piece.is_last))?;
+            (number, bytes) = (number + 1, bytes + piece.bytes.len() as u64);
+            progress.stage("exporting", Measure::Bytes(None), bytes);
+            if piece.is_last {
+                let source = format!("revision {}", copy.backup.revision);
+                return Ok(Written {
+                    totals: piece.totals,
+                    bytes,
+                    source,
+                });
+            }
         }
     }
 }

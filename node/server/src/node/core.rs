@@ -35,6 +35,7 @@ use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Outage, RedisListener, Registry};
+use crate::ports::relay::Inbound;
 use crate::replica::Replica;
 use crate::replica::backups::{BackupTask, Backups};
 use crate::replica::certificates::Certificates;
@@ -69,6 +70,7 @@ pub(super) struct Core {
     pub(super) http: Box<dyn Listener>,
     pub(super) resp: Option<Box<dyn Listener>>,
     pub(super) redis: Arc<Registry>,
+    relay: Arc<Inbound>,
     pub(super) members: MemberService,
     pub(super) disk: DiskWatch,
     pub(super) comparison: Arc<Comparison>,
@@ -144,12 +146,14 @@ impl Core {
             group,
             hold,
             redis: Arc::clone(&redis),
+            relay: Arc::default(),
             alarms: Arc::clone(&alarms),
             certificates: Arc::clone(&certificates),
             backups: Arc::clone(&backups),
             boot,
             clock: Arc::clone(&clock),
         };
+        let relay = Arc::clone(&service.relay);
         let service = Arc::new(service) as Arc<dyn PeerHandler>;
         if let Some(mesh) = mesh {
             mesh.serve(Arc::clone(&service));
@@ -177,6 +181,7 @@ impl Core {
             http,
             resp,
             redis,
+            relay,
             members,
             disk,
             comparison: Arc::default(),

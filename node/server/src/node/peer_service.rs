@@ -15,6 +15,7 @@ use kelp_seams::Clock;
 use crate::access;
 use crate::ports::members;
 use crate::ports::redis_port::{self, Registry};
+use crate::ports::relay::{Inbound, RELAY};
 use crate::replica::backups::{BACKUPS, Backups};
 use crate::replica::certificates::{self, Certificates};
 use crate::replica::features::UpgradeHold;
@@ -29,7 +30,8 @@ pub(super) use group::GroupService;
 type PendingReply = BoxFuture<'static, Result<Bytes, HandleError>>;
 
 /// The messages that a node also takes from other shards, beside discovery.
-const IGNORE_GROUPS: [u8; 3] = [
+const IGNORE_GROUPS: [u8; 4] = [
+    redis_port::CURSOR,
     rollback::POSITIONS,
     redis_port::REDIS,
     certificates::CERTIFICATES,
@@ -39,6 +41,7 @@ const IGNORE_GROUPS: [u8; 3] = [
 pub(super) struct PeerService {
     pub(super) group: GroupService,
     pub(super) redis: Arc<Registry>,
+    pub(super) relay: Arc<Inbound>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) certificates: Arc<Certificates>,
     pub(super) backups: Arc<Backups>,
@@ -116,6 +119,9 @@ impl PeerHandler for PeerService {
             }
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
             redis_port::REDIS => self.redis.answer_peer(from, decoded.body).map(ready),
+            RELAY => {
+                Arc::clone(&self.relay).answer_peer(from, &decoded.body, Arc::clone(&self.clock))
+            }
             quarantine::QUARANTINED => self.quarantined(from, &decoded).map(ready),
             disk_space::DISK_SPACE => group.disk_space(from, &decoded).map(ready),
             members::MEMBERS => Ok(group.change_members(&decoded)),

@@ -30,6 +30,7 @@ pub(crate) use needs::check_backup;
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
+use super::relay::{self, Service};
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::task;
@@ -102,6 +103,15 @@ pub(crate) async fn run(
     while let Some(ended) = connections.join_next().await {
         log_panic(ended);
     }
+}
+
+/// Serves the requests that other nodes relay, until `stop` is set.
+pub(crate) async fn serve_relayed(port: Arc<PortContext>, stop: watch::Receiver<bool>) {
+    let serve = |accepted: relay::Accepted| {
+        let (port, origin) = (Arc::clone(&accepted.port), accepted.origin);
+        task::boxed(accepted.serve(move |gate, slot| Session::relayed(port, origin, gate, slot)))
+    };
+    relay::accept(port, Service::Client, stop, Arc::new(serve)).await;
 }
 
 /// The next connection, with a slot if one is free. Cancel-safe.

@@ -29,6 +29,7 @@ mod long_trial;
 mod node_call;
 mod outage;
 mod parameters;
+mod part;
 mod peers;
 mod pops;
 mod proposal;
@@ -36,6 +37,7 @@ mod publish;
 mod range;
 mod read;
 mod registry;
+mod relay;
 mod samples;
 mod saves;
 mod sentinel;
@@ -56,6 +58,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join;
 use kelp_client::BoxStream;
 use kelp_raft::{GroupId, NodeId, RELEASE_0_3_FEATURES};
 use kelp_seams::Monotonic;
@@ -86,6 +89,7 @@ pub use endpoint::Endpoint;
 pub use listener::RedisListener;
 pub(crate) use outage::Outage;
 pub use outage::RespOutage;
+pub(crate) use part::serve_parts;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
 pub(crate) use sentinel::check_master_name;
@@ -270,12 +274,24 @@ pub(crate) async fn run(
     tokio::select! {
         biased;
         Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
-        _ = task::join_few(ports) => {}
+        _ = join(task::join_few(ports), serve_relayed(Arc::clone(&context), stop.clone())) => {}
     }
     context.put_backs.finish().await;
     if let Some(logged) = context.subscriptions_logged() {
         let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
     }
+}
+
+/// Serves the commands that other nodes relay.
+async fn serve_relayed(context: Arc<RedisContext>, stop: watch::Receiver<bool>) {
+    let port = Arc::clone(&context.port);
+    let serve = move |accepted: super::relay::Accepted| {
+        let (context, origin) = (Arc::clone(&context), accepted.origin);
+        task::boxed(
+            accepted.serve(move |gate, slot| Session::of_relay(context, origin, gate, slot)),
+        )
+    };
+    super::relay::accept(port, super::relay::Service::Redis, stop, Arc::new(serve)).await;
 }
 
 async fn accept(

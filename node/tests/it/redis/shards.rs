@@ -2,7 +2,9 @@
 //!
 //! A test node does not restart by itself, so each test decides how long the suspension lasts.
 
-use kelp_client::{ScanOptions, Status};
+mod relay;
+
+use kelp_client::Status;
 use kelp_raft::{KnownFeatures, SLOT_RULE_FEATURES};
 use kelp_server::ports::administration::{AccessRequest, SplitRequest};
 
@@ -60,7 +62,7 @@ fn cluster_mode(cluster: &TestCluster, at: usize) -> Wire {
 }
 
 #[test]
-fn each_port_serves_its_own_slots_and_names_the_shard_of_the_others() {
+fn the_cluster_mode_port_serves_its_own_slots_and_redirects_the_others() {
     let (mut cluster, mut plain) = undivided();
     plain.check(
         "MSET a 1 b 2; SELECT 1; SET a 3; SELECT 0",
@@ -83,7 +85,6 @@ fn each_port_serves_its_own_slots_and_names_the_shard_of_the_others() {
         "KELP.CHANGES {a}",
     ] {
         parent.check(line, &moved);
-        plain.check_start(line, "-WRONGSHARD shard 1 has slot 15495");
     }
     // The redirected WATCH has left nothing behind.
     parent.check("MULTI; GET b; EXEC", "OK; QUEUED; [2]");
@@ -93,33 +94,12 @@ fn each_port_serves_its_own_slots_and_names_the_shard_of_the_others() {
     parent.check(listings, "[b]; :1; b; [0 [b]]");
     child.check(listings, "[a]; :1; a; [0 [a]]");
     child.check_part("CLUSTER NODES", "connected 0-8191");
-    for line in [
-        "KEYS *", "DBSIZE", "FLUSHALL", "SYNC", "MGET b a", "DEL b a",
-    ] {
-        plain.check_start(line, "-WRONGSHARD ");
-    }
     child.check("INCR a; FLUSHDB; DBSIZE", ":2; OK; :0");
     plain.check("GET b; SELECT 1; GET a", "2; OK; 3");
-    let mut other = cluster.wire(1);
-    other.check("SELECT 1", "OK");
-    other.check_start("GET a", "-WRONGSHARD shard 0 has the other databases");
-
-    let (client, address) = (cluster.client(0), &cluster.nodes[1].member.client);
-    block_on(async {
-        assert_refused(client.get("a").await, Status::Refused, address);
-        assert_refused(client.put("a", "1").await, Status::Refused, address);
-        let page = client.scan(ScanOptions::default()).next_page().await;
-        assert_refused(page, Status::Refused, "divided into shards");
-    });
-    cluster.put(1, "a");
-    assert!(cluster.has(1, "a"));
-    let kelp = cluster.kelp().with_long_timeout();
-    for (line, cause) in [
-        ("shard disable", "cannot be disabled"),
-        ("export dump.rdb", "several shards"),
-    ] {
-        assert_has(&kelp.run(line).errors, cause);
-    }
+    cluster
+        .kelp()
+        .with_long_timeout()
+        .check("shard disable", 5, "cannot be disabled");
 }
 
 #[test]

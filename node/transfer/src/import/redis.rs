@@ -9,6 +9,7 @@
 //! and handles signals.
 
 mod address;
+mod by_slot;
 mod compare;
 mod connection;
 mod expiry;
@@ -110,23 +111,33 @@ impl Server for Cluster {
 
 async fn forward(mut requests: mpsc::Receiver<Request>, client: &Client) {
     while let Some((database, commands, sender)) = requests.recv().await {
-        let reply = match client.redis(database, &commands).await {
-            Ok(mut bytes) => Reply::decode(&mut bytes)
-                .ok_or_else(|| Failure::new(Exit::Unknown, "the cluster sent a malformed reply")),
-            // Nothing was executed, and a part of the commands may succeed.
-            Err(ClientError::Refused {
-                status: Status::BadRequest | Status::TooLarge,
-                message,
-            }) => Ok(Reply::Error(
-                format!("ERR {}", message.trim_start_matches("ERR ")).into(),
-            )),
-            // An older node takes no large values.
-            Err(ClientError::Invalid(error)) => Ok(Reply::Error(format!("ERR {error}").into())),
-            // Short commands, such as LPOP, can have replies that are too large to keep or to send.
-            Err(ClientError::AnswerLost { .. }) => Ok(Reply::Array(vec![LOST; commands.len()])),
-            Err(error) => Err(Failure::from(&error)),
+        let reply = match send(client, database, &commands).await {
+            Ok(reply) if database == 0 && commands.len() > 1 && by_slot::is_refusal(&reply) => {
+                by_slot::execute(client, database, &commands).await
+            }
+            reply => reply,
         };
         drop(sender.send(reply));
+    }
+}
+
+/// Like `Server::execute`.
+async fn send(client: &Client, database: u8, commands: &[Command]) -> Result<Reply> {
+    match client.redis(database, commands).await {
+        Ok(mut bytes) => Reply::decode(&mut bytes)
+            .ok_or_else(|| Failure::new(Exit::Unknown, "the cluster sent a malformed reply")),
+        // Nothing was executed, and a part of the commands may succeed.
+        Err(ClientError::Refused {
+            status: Status::BadRequest | Status::TooLarge,
+            message,
+        }) => Ok(Reply::Error(
+            format!("ERR {}", message.trim_start_matches("ERR ")).into(),
+        )),
+        // An older node takes no large values.
+        Err(ClientError::Invalid(error)) => Ok(Reply::Error(format!("ERR {error}").into())),
+        // Short commands, such as LPOP, can have replies that are too large to keep or to send.
+        Err(ClientError::AnswerLost { .. }) => Ok(Reply::Array(vec![LOST; commands.len()])),
+        Err(error) => Err(Failure::from(&error)),
     }
 }
 

@@ -12,6 +12,7 @@ use super::file::{OPCODE_DATABASE, OPCODE_END, OPCODE_EXPIRY_MILLIS, OPCODE_PROP
 use super::parts::{PIECE_BYTES, Parts};
 use super::{put_length, put_string};
 use crate::layout::{join, prefix_span, record_key};
+use crate::shard::Served;
 use crate::stored::Stored;
 use crate::{
     Context, DATABASE_COUNT, Direction, Environment, Error, Overlay, Result, Span, Store, script,
@@ -53,6 +54,8 @@ pub struct RdbWriter {
     /// Records of one database that were read and are not begun.
     records: VecDeque<(Bytes, Stored)>,
     value: Option<Parts>,
+    /// Set for the part of one shard.
+    served: Option<Served>,
 }
 
 enum Stage {
@@ -74,7 +77,13 @@ impl RdbWriter {
             selected: None,
             records: VecDeque::new(),
             value: None,
+            served: None,
         }
+    }
+
+    /// Writes only the keys of one shard, and the header only for shard 0. See [`super::JoinedFile`].
+    pub fn keep_to(&mut self, served: Option<Served>) {
+        self.served = served;
     }
 
     /// What was written so far.
@@ -139,7 +148,9 @@ impl RdbWriter {
         let all_of = |database| Stage::Keys(database, prefix_span(record_key(database, &[])));
         let (database, unread) = match &mut self.stage {
             Stage::Header => {
-                self.write_header(context, out)?;
+                if self.served.is_none_or(|own| own.has_databases) {
+                    self.write_header(context, out)?;
+                }
                 self.stage = all_of(0);
                 return Ok(false);
             }
@@ -151,7 +162,10 @@ impl RdbWriter {
             let (key, record) = row?;
             (visited, bytes) = (visited + 1, bytes + key.len() + record.len());
             let stored = Stored::decode(record)?;
-            if !context.has_expired(stored.deadline) {
+            let is_foreign = self
+                .served
+                .is_some_and(|own| own.is_foreign(database, &key[2..]));
+            if !is_foreign && !context.has_expired(stored.deadline) {
                 self.records.push_back((key.slice(2..), stored));
             }
             unread.start = join(&[&key, &[0]]);

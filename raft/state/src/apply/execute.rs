@@ -5,6 +5,7 @@
 //! counts towards the entry's work limit.
 
 pub(super) mod access;
+mod adoption;
 mod change;
 mod expiry;
 mod live_keys;
@@ -222,9 +223,11 @@ impl Execution<'_> {
             OperationRef::Transaction(transaction) => self.transaction(node, database, transaction),
             OperationRef::HashAt { bytes_max, from } => Ok(self.hash_at(bytes_max, from)),
             OperationRef::RaiseFeatures { version } => Ok(self.raise_features(version)),
-            OperationRef::OpenSession => Ok(self.open_session()),
+            OperationRef::OpenSession => self.open_session(),
             OperationRef::CloseSession { session }
-                if self.owns(session) && self.close_session(session) =>
+                if self.owns(session)
+                    && !self.is_foreign(session)
+                    && self.close_session(session) =>
             {
                 Ok(CommandReply::done(self.revision))
             }

@@ -61,6 +61,10 @@ impl Sessions {
         owner.map_or(user.is_built_in(), |owner| *owner == user)
     }
 
+    pub(super) fn owner(&self, session: SessionId) -> UserId {
+        self.owners.get(&session).copied().unwrap_or_default()
+    }
+
     pub(super) fn set_owner(&mut self, session: SessionId, owner: UserId) {
         if owner != UserId::DEFAULT {
             self.owners.insert(session, owner);
@@ -95,8 +99,7 @@ impl Sessions {
     pub(super) fn store(&mut self, batch: &mut IndexedBatch) {
         for session in std::mem::take(&mut self.changed) {
             if let Some(record) = self.records.get(&session) {
-                let owner = self.owners.get(&session).copied().unwrap_or_default();
-                batch.put(key_of(session), record.encode_owned(owner));
+                batch.put(key_of(session), record.encode_owned(self.owner(session)));
             }
         }
     }

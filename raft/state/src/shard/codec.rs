@@ -9,7 +9,9 @@ use kelp_redis::shard::SharedTable;
 use super::command::ShardCommand;
 use super::map::{MapChange, SLOT_END, Shard, ShardMap, Split};
 use super::state::{Origin, ShardState, Suspension};
-use crate::model::{DecodeError, GroupId, LogIndex, Member, NodeId, Revision, SliceReader};
+use crate::model::{
+    DecodeError, GroupId, LogIndex, Member, NodeId, Revision, SessionId, SliceReader,
+};
 
 const VERSION: u8 = 1;
 
@@ -94,7 +96,7 @@ macro_rules! record {
 }
 
 integers!(u8, u16, u64);
-numbers!(NodeId: u16, GroupId: u32, LogIndex: u64, Revision: u64);
+numbers!(NodeId: u16, GroupId: u32, LogIndex: u64, Revision: u64, SessionId: u64);
 record!(Suspension { child, index });
 record!(Range<u16> { start, end });
 record!(Origin {
@@ -121,7 +123,8 @@ record!(ShardState {
     leaving,
     cleanup,
     origin,
-    is_rejoining
+    is_rejoining,
+    inherited
 });
 
 impl ShardMap {

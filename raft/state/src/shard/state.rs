@@ -14,7 +14,7 @@ use kelp_seams::mutant;
 
 use super::codec::Codec;
 use super::map::{FIRST_SHARD, MapChange, Members, SLOT_END, ShardMap, Split, listed};
-use crate::model::{DecodeError, GroupId, LogIndex, NodeId, Revision};
+use crate::model::{DecodeError, GroupId, LogIndex, NodeId, Revision, SessionId};
 use crate::payload::MembershipPayload;
 use crate::state::{MembershipRecord, MetaKey, StateError, StateKey, StateView};
 
@@ -36,6 +36,8 @@ pub struct ShardState {
     pub origin: Option<Origin>,
     /// The group was recovered or restored, and may lack a split. It serves no slot meanwhile.
     pub is_rejoining: bool,
+    /// For each ancestor, the id up to which this group began with all its open sessions.
+    pub inherited: Vec<SessionId>,
 }
 
 /// The state of its parent with which a child began.
@@ -67,6 +69,7 @@ impl ShardState {
             cleanup: None,
             origin: None,
             is_rejoining: false,
+            inherited: Vec::new(),
         }
     }
 
@@ -131,6 +134,7 @@ impl ShardState {
         let parent = self.own;
         Self {
             own: child,
+            inherited: [&self.inherited[..], &[session_of(parent, revision)]].concat(),
             leaving: BTreeSet::new(),
             cleanup: None,
             origin: Some(Origin {
@@ -172,6 +176,16 @@ impl ShardState {
             .take_if(|suspension| map.parent_of(suspension.child).is_none());
         self.map = map;
     }
+}
+
+/// The id of a session that `shard` opens at `revision`. Parent and child have the same revisions.
+pub(crate) fn session_of(shard: GroupId, revision: Revision) -> SessionId {
+    SessionId::new(revision.get() | (u64::from(shard.get()) << 56))
+}
+
+/// The shard that has opened a session.
+pub fn origin_of(session: SessionId) -> GroupId {
+    GroupId::new(session.get().to_be_bytes()[0].into())
 }
 
 pub(crate) fn is_foreign_row(served: Served, row: &[u8]) -> bool {

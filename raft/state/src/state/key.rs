@@ -7,9 +7,9 @@ use std::borrow::Cow;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::access::ACCESS;
+use crate::access::{ACCESS, UserId};
 use crate::model::{
-    BatchNumber, Boot, Deadline, DecodeError, NodeId, Revision, SessionId, SliceReader,
+    BatchNumber, Boot, Deadline, DecodeError, GroupId, NodeId, Revision, SessionId, SliceReader,
     StampMillis, SubBatchId,
 };
 
@@ -23,6 +23,7 @@ pub(crate) const EXPIRY: u8 = 0x02;
 const EXECUTED: u8 = 0x03;
 const EXECUTED_SUB_BATCHES: u8 = 0x01;
 const EXECUTED_SESSIONS: u8 = 0x02;
+const EXECUTED_FORGOTTEN: u8 = 0x03;
 const HISTORY: u8 = 0x04;
 const ELEMENT: u8 = 0x05;
 pub(crate) const EXPIRY_DATE: u8 = 0x06;
@@ -182,6 +183,13 @@ pub enum StateKey {
         /// The bytes after the prefix.
         rest: Bytes,
     },
+    /// The highest session of another shard that was evicted.
+    ForgottenSessions {
+        /// The shard that has opened it.
+        origin: GroupId,
+        /// Its user.
+        user: UserId,
+    },
 }
 
 impl StateKey {
@@ -212,6 +220,11 @@ impl StateKey {
             Self::SessionReply { session, sequence } => {
                 put_session(*session, &mut out);
                 out.put_u64(*sequence);
+            }
+            Self::ForgottenSessions { origin, user } => {
+                out.put_slice(&[EXECUTED, EXECUTED_FORGOTTEN]);
+                out.put_u32(origin.get());
+                out.put_u32(user.0);
             }
             Self::History { revision } => {
                 out.put_u8(HISTORY);
@@ -268,6 +281,10 @@ impl StateKey {
             EXECUTED => match reader.u8()? {
                 EXECUTED_SUB_BATCHES => decode_sub_batch(&mut reader)?,
                 EXECUTED_SESSIONS => decode_session(&mut reader)?,
+                EXECUTED_FORGOTTEN => Self::ForgottenSessions {
+                    origin: GroupId::new(reader.u32()?),
+                    user: UserId(reader.u32()?),
+                },
                 _ => return Err(reader.malformed()),
             },
             HISTORY => Self::History {

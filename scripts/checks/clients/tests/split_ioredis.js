@@ -1,12 +1,13 @@
 // Counts with ioredis and runs BullMQ jobs, with their default options, until SIGTERM. Any error ends it.
-// Usage: HOST PORT
+// Usage: HOST PORT resp|resp-cluster
 const assert = require("node:assert/strict");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
-const { Cluster } = require("ioredis");
+const { Cluster, Redis } = require("ioredis");
 
+const [HOST, PORT, KIND] = process.argv.slice(2);
 // Slot 12182 moves in the first split, and slot 5061 stays.
-const TAGS = ["{foo}", "{bar}"];
+const TAGS = [`{foo}${KIND}`, `{bar}${KIND}`];
 const PAUSE_MS = 50;
 
 let isStopping = false;
@@ -18,7 +19,9 @@ function fail(error) {
 }
 
 function connect() {
-  return new Cluster([{ host: process.argv[2], port: Number(process.argv[3]) }]).on("error", fail);
+  const node = { host: HOST, port: Number(PORT) };
+  // A worker of BullMQ demands this option of a plain client.
+  return (KIND === "resp" ? new Redis({ ...node, maxRetriesPerRequest: null }) : new Cluster([node])).on("error", fail);
 }
 
 // Returns the number of steps. The last one begins after SIGTERM.
@@ -60,6 +63,6 @@ async function total(work) {
 }
 
 Promise.all([total(increment), total(runJobs)]).then(([increments, jobs]) => {
-  console.log(`ioredis: ${2 * increments} increments, no error\nBullMQ: ${jobs} jobs, each run once, no error`);
+  console.log(`ioredis, ${KIND}: ${2 * increments} increments, no error\nBullMQ, ${KIND}: ${jobs} jobs, each run once, no error`);
   process.exit(0);
 }, fail);

@@ -1,4 +1,4 @@
-"""Writes to the cluster-mode port, and checks them. A client library would repeat writes whose outcome is unknown."""
+"""Writes to the Redis ports, and checks them. A client library would repeat writes whose outcome is unknown."""
 
 import binascii
 import contextlib
@@ -143,11 +143,11 @@ class Ledger(threading.Thread):
     def longest_pause(self) -> float:
         return max(later - earlier for earlier, later in itertools.pairwise(self.times))
 
-    def check(self) -> None:
-        """Stops, and compares the list with the outcomes."""
+    def check(self, seed: str) -> None:
+        """Stops, and compares the list with the outcomes. `seed` is a cluster-mode port."""
         self.stop.set()
         self.join()
-        with Connection(owners(next(self.seeds))[self.slot]) as connection:
+        with Connection(owners(seed)[self.slot]) as connection:
             stored = [int(number) for number in connection.call(b"LRANGE", self.key, b"0", b"-1")]
         lost = [number for number, length in self.acknowledged.items() if stored[length - 1 : length] != [number]]
         refused = set(stored) - self.acknowledged.keys() - self.unknown

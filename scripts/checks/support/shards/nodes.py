@@ -15,7 +15,7 @@ from support.programs import output, require, run, wait_for
 
 # Below the ephemeral range. Each node has ten ports.
 BASE_PORT = 22400
-PORTS = ["client", "peer", "http", "resp-cluster"]
+PORTS = ["client", "peer", "http", "resp-cluster", "resp"]
 
 
 def address(node: int, kind: str) -> str:

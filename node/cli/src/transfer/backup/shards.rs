@@ -67,7 +67,7 @@ pub(super) fn take_each(
     Ok(summaries)
 }
 
-async fn find(target: &Target) -> Result<Routing, Failure> {
+pub(in crate::transfer) async fn find(target: &Target) -> Result<Routing, Failure> {
     let ask = |endpoint| async move {
         let asked = RemoteCopy::shards(&target.client_of(endpoint)?).await;
         match asked {

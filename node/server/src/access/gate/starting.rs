@@ -74,6 +74,20 @@ impl AccessGate {
         Some(verdict)
     }
 
+    /// Lets an allowed request wait until the node has caught up, if it `needs_map`. A new member
+    /// would take the cluster for undivided.
+    #[inline]
+    pub(crate) fn with_map(
+        &mut self,
+        verdict: Verdict,
+        needs_map: impl FnOnce() -> bool,
+    ) -> Verdict {
+        if self.is_starting && verdict == Verdict::Allowed && needs_map() {
+            return self.allow_once_confirmed();
+        }
+        verdict
+    }
+
     fn start_lookup(&mut self, had_leader: bool) -> Verdict {
         let (access, credential) = (Arc::clone(&self.access), self.credential);
         self.wait(async move {

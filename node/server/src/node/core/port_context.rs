@@ -21,6 +21,7 @@ use crate::ports::connections::scan::ScanSnapshots;
 use crate::ports::connections::{
     Budget, ClusterView, ConnectionSlots, NodeReports, PortContext, SlowLog,
 };
+use crate::ports::relay::Outbound;
 
 impl Core {
     pub(super) fn port_context(
@@ -100,6 +101,12 @@ impl Core {
             budget,
             scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
             slow_log,
+            relay: Outbound::new(
+                options.node,
+                Arc::clone(&self.replica.shards),
+                Arc::clone(&self.relay),
+                Arc::clone(&seams.rng),
+            ),
             frame_time_max: FRAME_TIME_MAX,
         }
     }

@@ -96,6 +96,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
         clock: clock.clone(),
     };
     PeerService {
+        relay: Arc::default(),
         group,
         redis,
         alarms: Arc::new(Alarms::new(node)),

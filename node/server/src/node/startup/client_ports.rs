@@ -35,7 +35,16 @@ impl ClientPorts {
         vitals: &VitalTasks,
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
-        let mut ports = Vec::new();
+        let queries = redis_port::serve_parts(
+            Arc::clone(&self.context),
+            Arc::clone(&self.redis),
+            stop.clone(),
+        );
+        let relayed = client_port::serve_relayed(Arc::clone(&self.context), stop.clone());
+        let mut ports = vec![
+            vitals.spawn("parts", queries),
+            vitals.spawn("relayed clients", relayed),
+        ];
         let listeners = self.resp;
         if let Some(address) = listeners.first().map(|first| first.mode.address) {
             let peers = RedisPeers {

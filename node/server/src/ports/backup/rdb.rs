@@ -6,6 +6,7 @@ use kelp_redis::rdb::{Dialect, RdbTotals, RdbWriter};
 use serde::{Deserialize, Serialize};
 
 use super::PIECE_BYTES_MAX;
+use crate::ports::shard::rdb_part;
 
 /// The version of an RDB file, as a request names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +58,10 @@ impl RdbFile {
                 return Err(format!("piece {number} of the RDB file is not the next"));
             }
             _ => {}
+        }
+        if number == 0 {
+            let served = rdb_part(&self.state)?;
+            self.writer.keep_to(served);
         }
         let mut is_last = false;
         if self.rest.is_empty() {

@@ -5,6 +5,8 @@
 use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
 use kelp_redis::acl::{Action, Denial, KeyAccess, MissingRight, Rights};
+use kelp_redis::command::Command;
+use kelp_redis::shard::needs_map;
 use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
 
 use super::session::translate;
@@ -40,6 +42,13 @@ pub(super) fn check(
             check_plain(rights, &plain)
         }),
     }
+}
+
+/// Whether a node that has not applied the map of shards would execute it wrongly.
+pub(super) fn map(request: &ExtendedRequest<'_>) -> bool {
+    let is_such =
+        |words: &Vec<_>| Command::resolve(words).is_ok_and(|own| needs_map(own.innermost(words).0));
+    matches!(request, ExtendedRequest::Redis { commands, .. } if commands.to_vec().iter().any(is_such))
 }
 
 #[inline]

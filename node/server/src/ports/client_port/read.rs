@@ -12,7 +12,9 @@ use kelp_raft::{
     CachedRecord, OperationRef, Record, ReplyStatus, StateError, StateView, Transaction,
 };
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
-use kelp_wire::{Response, ResponseFields, Revision, SessionToken, Status, encode_response};
+use kelp_wire::{
+    Response, ResponseFields, Revision, ScanEntry, SessionToken, Status, Typed, encode_response,
+};
 
 use super::answer;
 use super::session::RequestMark;
@@ -283,11 +285,7 @@ fn scan(
     };
     let (start, mut frame) = (out.len(), BytesMut::new());
     let end = job.page(view, reader, &mut |entry, collection| {
-        if !frame.is_empty() && frame.len() + entry.encoded_bytes() > FRAME_BYTES_TARGET {
-            put_frame(out, mark, &frame, None);
-            frame.clear();
-        }
-        entry.encode_typed(collection, &mut frame);
+        add_entry(out, mark, &mut frame, (entry, collection));
     });
     if let Ok(PageEnd::Complete { cursor, revision }) = &end {
         put_frame(out, mark, &frame, Some((cursor, *revision)));
@@ -298,6 +296,20 @@ fn scan(
         answer::plain_refusal(out, mark, Status::Overloaded, TOO_MANY_SNAPSHOTS);
         Status::Overloaded
     }))
+}
+
+/// Adds an entry to the open `frame` of a page, after appending that if it is full.
+pub(super) fn add_entry(
+    out: &mut BytesMut,
+    mark: RequestMark,
+    frame: &mut BytesMut,
+    (entry, collection): Typed<ScanEntry<'_>>,
+) {
+    if !frame.is_empty() && frame.len() + entry.encoded_bytes() > FRAME_BYTES_TARGET {
+        put_frame(out, mark, frame, None);
+        frame.clear();
+    }
+    entry.encode_typed(collection, frame);
 }
 
 /// Appends one frame of a page of entries or changes. The last one has a cursor, which is empty if

@@ -10,13 +10,14 @@ mod administration;
 mod deletions;
 mod hello;
 mod redis;
+mod relay;
 mod request;
+mod spread;
 pub(super) mod translate;
 
 use std::error::Error;
 use std::sync::Arc;
 
-use kelp_raft::shard::{Coverage, Target};
 use kelp_raft::{GroupId, LogIndex, ReadError, ReplyStatus, StateError, StateView, copy_step};
 use kelp_seams::Monotonic;
 use kelp_wire::{
@@ -43,7 +44,7 @@ use crate::ports::connections::mailbox::{Mailbox, ServedRead};
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{Answered, KeyStart};
-use crate::ports::shard::{self, Placement};
+use crate::ports::shard;
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
@@ -114,6 +115,7 @@ pub(crate) struct Session {
     takes_large: bool,
     /// What is still to come of a frame that was refused for its length.
     skipped_bytes: u64,
+    relay: relay::Relay,
 }
 
 impl ProtocolSession for Session {
@@ -152,7 +154,14 @@ impl ProtocolSession for Session {
     }
 
     fn accepts_input(&self) -> bool {
-        self.memory_use.accepts_input(self.lane.in_flight_count())
+        let count = self.lane.in_flight_count() + self.relay.in_flight_count;
+        self.memory_use.accepts_input(count) && !self.relay.is_held
+    }
+
+    fn input_ends(&mut self, is_stopping: bool) {
+        if is_stopping {
+            self.end_relayed_watches();
+        }
     }
 
     fn drained(&mut self) {
@@ -161,8 +170,12 @@ impl ProtocolSession for Session {
         }
     }
 
+    fn is_killed(&self) -> bool {
+        self.closes_in_doubt()
+    }
+
     fn is_idle(&self) -> bool {
-        self.lane.in_flight_count() == 0
+        self.lane.in_flight_count() + self.relay.in_flight_count == 0
     }
 
     fn is_timed(&self) -> bool {
@@ -207,7 +220,9 @@ impl ProtocolSession for Session {
                 request,
             }) => {
                 let request = decode_extended(request, &input[..consumed], &limits);
-                let flow = copy_step(consumed, || self.request(id, opcode, consumed, request));
+                let flow = copy_step(consumed, || {
+                    self.request(id, opcode, &input[..consumed], request)
+                });
                 flow.map_or(Frame::Later, |flow| Frame::Taken {
                     bytes: consumed,
                     flow,
@@ -272,6 +287,9 @@ impl ProtocolSession for Session {
         }
         self.lane.release();
         self.reply_finished();
+        if self.relay.has_work() {
+            self.continue_relay();
+        }
         self.has_user_changed = self.has_user_changed && !self.is_idle();
     }
 
@@ -311,6 +329,7 @@ impl Session {
             wants_stop_notice: false,
             takes_large: false,
             skipped_bytes: 0,
+            relay: relay::Relay::default(),
         }
     }
 
@@ -386,6 +405,14 @@ impl Session {
     fn served(&mut self, mark: RequestMark, result: Result<ServedRead, StateError>) {
         match result {
             Ok(served) => {
+                if self
+                    .relay
+                    .spreading
+                    .take_if(|id| *id == mark.id && !mark.waits)
+                    .is_some()
+                {
+                    self.relay.note(served.status);
+                }
                 if let Some(shortage) = Shortage::of(&served) {
                     return self.refuse(mark, served.status, shortage.text());
                 }
@@ -410,12 +437,6 @@ impl Session {
         let error: &(dyn Error + 'static) = error;
         tracing::error!(error, "a read failed in the storage engine");
         self.refuse(mark, Status::Unavailable, BROKEN_READ);
-    }
-
-    fn refuse_unserved(&mut self, mark: RequestMark, target: Target) {
-        let raft = &self.port.replica.raft;
-        let (status, text) = Placement::of(raft, target, Coverage::Cluster).refusal(raft, target);
-        self.refuse(mark, status, &text);
     }
 
     fn reply_write(&mut self, mark: RequestMark, outcome: &WriteOutcome) {

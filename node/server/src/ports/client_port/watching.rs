@@ -130,9 +130,13 @@ impl WatchJob {
             }
             Err(WatchFailure::Read(ChangeFailure::Unserved(target))) => {
                 let raft = &self.port.replica.raft;
-                let (status, text) =
-                    Placement::of(raft, target, Coverage::Cluster).refusal(raft, target);
-                Answer::new(status, text)
+                match Placement::of(raft, target, Coverage::Cluster) {
+                    Placement::Shard(_) if self.after.is_some() => Answer::new(
+                        Status::RevisionGone,
+                        "a split has moved the keys: read everything again, and watch from there",
+                    ),
+                    placement => Answer::new(Status::Unavailable, placement.refusal(raft, target)),
+                }
             }
             Err(WatchFailure::NoMajority(error)) => {
                 let text = format!("no majority confirms that nothing has changed: {error}");

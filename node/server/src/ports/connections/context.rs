@@ -16,6 +16,7 @@ use crate::observe::{Observer, RequestMetrics};
 use crate::ports::backup::BackupService;
 use crate::ports::connections::scan::ScanSnapshots;
 use crate::ports::members::MemberService;
+use crate::ports::relay::Outbound;
 use crate::replica::Replica;
 use crate::replica::backups::Backups;
 use crate::replica::disk_space::DiskSpace;
@@ -80,6 +81,7 @@ pub struct PortContext {
     pub(crate) disk_reads: Arc<DiskReads>,
     pub(crate) scan_snapshots: Arc<ScanSnapshots>,
     pub(crate) slow_log: Arc<SlowLog>,
+    pub(crate) relay: Arc<Outbound>,
     /// The time in which a client must complete a frame, or its login.
     pub(crate) frame_time_max: Duration,
 }

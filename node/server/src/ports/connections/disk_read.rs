@@ -26,7 +26,7 @@ use super::Budget;
 use super::budget::{SMALL_REPLY_BYTES, Share};
 use super::disk_read_queue::{DiskReadQueue, LastRead};
 use super::lane::PendingRequest;
-use super::mailbox::ServedRead;
+use super::mailbox::{self, Mailbox, ServedRead};
 use crate::base::lock::lock;
 use crate::base::read_threads::ReadThreads;
 use crate::base::task;
@@ -226,6 +226,22 @@ impl DiskReads {
         first_tries.free_count -= 1;
         drop(first_tries);
         Arc::clone(self).submit(job);
+    }
+
+    /// Like `start`, for a task that is no connection.
+    pub(crate) async fn read(
+        self: &Arc<Self>,
+        class: ReadClass,
+        serve: Box<Serve>,
+    ) -> Result<ServedRead, StateError> {
+        let (mailbox, mut completions) = (Arc::<Mailbox>::default(), Vec::new());
+        self.start(PendingRequest::new(0, Arc::clone(&mailbox)), class, serve);
+        std::future::poll_fn(|context| mailbox.poll_arrived(context)).await;
+        mailbox.take(&mut completions);
+        match completions.pop() {
+            Some(mailbox::Completion::Served { result, .. }) => result,
+            _ => unreachable!("only the read has the mailbox"),
+        }
     }
 
     fn submit(self: Arc<Self>, job: Job) {

@@ -2,9 +2,9 @@
 //!
 //! The connection's task is the only reader. Its limit on requests in flight bounds the queue.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
 
 use bytes::BytesMut;
 use kelp_raft::{StateError, StateView};
@@ -58,6 +58,12 @@ struct State {
     reserved: Vec<Share>,
     is_closed: bool,
     last_read: LastRead,
+}
+
+impl Wake for Mailbox {
+    fn wake(self: Arc<Self>) {
+        self.post(Completion::Wake);
+    }
 }
 
 impl Mailbox {

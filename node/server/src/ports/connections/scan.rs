@@ -4,17 +4,19 @@ mod bounds;
 pub(crate) mod cursor;
 mod snapshots;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::{NodeId, Record, Revision, ScanRange, ScanStep, ScanSteps, StateError, StateView};
+use kelp_redis::cluster::slot_of;
 use kelp_seams::Monotonic;
 use kelp_wire::{CollectionType, Scan, ScanEntry};
 
 use super::PortContext;
 use bounds::Bounds;
 pub(crate) use bounds::half_open;
-pub(crate) use bounds::{check_range, check_scan, snapshot_range};
+pub(crate) use bounds::{check_range, check_scan, range_of, snapshot_range};
 use cursor::Cursor;
 pub(crate) use snapshots::ScanSnapshots;
 use snapshots::TooMany;
@@ -32,6 +34,9 @@ pub(crate) const SKIPPED_STEP: usize = 64;
 /// A value that is left out for its length counts as this many deleted keys: it takes as long to read.
 const SKIPPED_PER_LONG_VALUE: usize = SKIPPED_MAX / 8;
 
+/// Of a value of another shard, this many bytes count as one deleted key.
+const BYTES_PER_SKIPPED: usize = 1 << 10;
+
 pub(crate) const TOO_MANY_SNAPSHOTS: &str =
     "this node has reached its limit of open snapshot scans; try again later";
 
@@ -44,6 +49,8 @@ pub(crate) struct ScanJob {
     /// The length of the common prefix of the range.
     pub(crate) prefix_bytes: u16,
     pub(crate) snapshot: Option<Snapshot>,
+    /// The only hash slots whose keys are returned.
+    pub(crate) slots: Option<Range<usize>>,
 }
 
 /// The state of a snapshot scan.
@@ -115,6 +122,7 @@ impl ScanJob {
         };
         Ok(Self {
             snapshot,
+            slots: None,
             range: ScanRange {
                 database: scan.database,
                 start,
@@ -153,6 +161,14 @@ impl ScanJob {
             let found = match found? {
                 ScanStep::Record(key, record) if self.omits(&record, reader) => {
                     ScanStep::Passed(SKIPPED_PER_LONG_VALUE, key)
+                }
+                ScanStep::Record(key, record)
+                    if self
+                        .slots
+                        .as_ref()
+                        .is_some_and(|own| !own.contains(&slot_of(&key))) =>
+                {
+                    ScanStep::Passed(1 + record.value.len() / BYTES_PER_SKIPPED, key)
                 }
                 found => found,
             };

@@ -65,13 +65,7 @@ impl NodeCall {
         let UserView { view, rights } = self.view().await?;
         let pattern = Glob::new(&self.arguments[1]);
         let slots = self.context.own_slots();
-        let filter = move |limit| {
-            let mut reply = keys(&view, &rights, 0, &pattern, limit)?;
-            if let Some(Reply::Array(keys)) = &mut reply {
-                keys.retain(|key| matches!(key, Reply::Bulk(key) if slots.contains(&slot_of(key))));
-            }
-            Ok(reply)
-        };
+        let filter = move |limit| keys(&view, &rights, (0, Some(&slots)), &pattern, limit);
         let _permit = self.context.walk_permit().await?;
         self.context
             .within_memory(|reply: &Reply| reply, filter)
@@ -82,7 +76,8 @@ impl NodeCall {
     pub(super) async fn own_size(self) -> Result<Reply> {
         let UserView { view, rights } = self.view().await?;
         let context = &self.context;
-        let count = KeyCount::new(context, view, rights, 0).within_slots(context.own_slots());
+        let count = KeyCount::new(&context.replica().raft, view, rights, 0)
+            .within_slots(context.own_slots());
         context.on_disk(move || count.run()).await.map(Reply::count)
     }
 

@@ -3,10 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use kelp_raft::{KeyScope, StateCounts, StateError, StateView};
+use kelp_raft::{KeyScope, Raft, StateCounts, StateError, StateView};
 use kelp_redis::acl::{KeyAccess, Rights};
-
-use super::RedisContext;
+use kelp_redis::cluster::SLOT_COUNT;
 
 /// The most keys that a client waits for, so that its reply is in time. A larger database is counted
 /// in the background.
@@ -24,19 +23,17 @@ pub(super) struct KeyCount {
 }
 
 impl KeyCount {
-    pub(super) fn new(
-        context: &RedisContext,
-        view: StateView,
-        rights: Arc<Rights>,
-        database: u8,
-    ) -> Self {
+    pub(super) fn new(raft: &Raft, view: StateView, rights: Arc<Rights>, database: u8) -> Self {
         Self {
-            counts: Arc::clone(context.replica().raft.counts()),
+            counts: Arc::clone(raft.counts()),
             view,
             rights,
             database,
             slots: None,
-            stored_slot_count: context.served_slots().len().max(1),
+            stored_slot_count: raft
+                .slot_guard()
+                .served()
+                .map_or(SLOT_COUNT, |own| own.slots().len().max(1)),
         }
     }
 

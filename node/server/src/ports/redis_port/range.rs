@@ -1,29 +1,71 @@
 //! KELP.RANGE: a page of a scan of the client port. Its cursor is in Base64, so that it is text.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use kelp_raft::{StateError, StateView};
+use kelp_raft::shard::Target;
+use kelp_raft::{Revision, StateError, StateView};
 use kelp_redis::own::range::RangeQuery;
 use kelp_redis::own::{KeyState, revision_reply};
-use kelp_redis::{Error, Kind, Reply, Result};
-use kelp_wire::{LARGE_VALUE_BYTES_MAX, Scan, ScanBound};
+use kelp_redis::{Error, Kind, Reply, Request, Result};
+use kelp_wire::{CollectionType, LARGE_VALUE_BYTES_MAX, RespVersion, Scan, ScanBound, ScanEntry};
 
+use super::execute::Call;
 use super::node_call::NodeCall;
+use super::relay::Relayed;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::disk_read::ReadLimit;
 use crate::ports::connections::scan::{
     PageEnd, PageReader, Place, ScanFault, ScanJob, TOO_MANY_SNAPSHOTS,
 };
+use crate::ports::relay::Origin;
+use crate::ports::shard::check_read;
 
 const BAD_CURSOR: &str = "ERR invalid cursor; send it with the arguments of the first page";
 
 impl NodeCall {
-    pub(super) async fn range(self, database: u8) -> Result<Reply> {
+    pub(super) async fn range(self, database: u8, origin: Origin) -> Result<Reply> {
         let (context, query) = (&self.context, RangeQuery::parse(&self.arguments)?);
-        let job = job_of(&query, database, &context.port)?;
+        let (start, end) = &query.range;
+        let target = match check_read(&context.replica().raft, |served| {
+            served.check_range(database, start, end.as_deref())
+        }) {
+            Ok(()) => match self.own_range(database, &query).await {
+                Err(Error::Reply(text)) if let Some(target) = Target::of_error(&text) => target,
+                result => return result,
+            },
+            Err(target) => target,
+        };
+        if target == Target::AllSlots {
+            let (job, spread) = (
+                job_of(&query, database, &context.port)?,
+                context.spread(origin, database),
+            );
+            let (page, cursor) = spread.page(&job, true, &self.arguments).await?;
+            let entries = page
+                .entries()
+                .map(|(entry, collection)| entry_reply(&job, entry, collection));
+            return Ok(page_reply(&cursor, page.revision, entries.collect()));
+        }
+        let request = Request::command(self.arguments, RespVersion::V3);
+        let call = Arc::new(Call {
+            database,
+            request,
+            credential: origin.credential,
+        });
+        let mut reply = Relayed::new(context, origin, target, call)
+            .next()
+            .await?
+            .reply;
+        Reply::decode(&mut reply).ok_or(Error::Corrupt("relayed reply"))
+    }
+
+    async fn own_range(&self, database: u8, query: &RangeQuery) -> Result<Reply> {
+        let context = &self.context;
+        let job = job_of(query, database, &context.port)?;
         let checked = context.view_for(
             self.actor.credential,
             database,
@@ -93,29 +135,34 @@ fn page(
 ) -> std::result::Result<Option<Reply>, StateError> {
     let mut entries = Vec::new();
     let end = job.page(view, reader, &mut |entry, collection| {
-        let has_value = !job.keys_only && collection.is_none();
-        let state = KeyState {
-            value: has_value.then(|| Bytes::copy_from_slice(entry.value)),
-            revision: entry.revision.get(),
-            kind: collection.map_or(Some(Kind::String), |kind| Kind::from_number(kind as u8)),
-        };
-        entries.push(state.entry(Bytes::copy_from_slice(entry.key)));
+        entries.push(entry_reply(job, entry, collection));
     })?;
     Ok(match end {
-        PageEnd::Complete { cursor, revision } => {
-            let cursor = (!cursor.is_empty()).then(|| URL_SAFE_NO_PAD.encode(cursor).into());
-            let revision = revision_reply(revision.get());
-            Some(Reply::Array(vec![
-                Reply::optional(cursor),
-                revision,
-                Reply::Array(entries),
-            ]))
-        }
+        PageEnd::Complete { cursor, revision } => Some(page_reply(&cursor, revision, entries)),
         PageEnd::OverLimit => None,
         PageEnd::TooManySnapshots => {
             Some(Error::new(format!("TRYAGAIN {TOO_MANY_SNAPSHOTS}")).into())
         }
     })
+}
+
+fn entry_reply(job: &ScanJob, entry: ScanEntry<'_>, collection: Option<CollectionType>) -> Reply {
+    let has_value = !job.keys_only && collection.is_none();
+    let state = KeyState {
+        value: has_value.then(|| Bytes::copy_from_slice(entry.value)),
+        revision: entry.revision.get(),
+        kind: collection.map_or(Some(Kind::String), |kind| Kind::from_number(kind as u8)),
+    };
+    state.entry(Bytes::copy_from_slice(entry.key))
+}
+
+fn page_reply(cursor: &[u8], revision: Revision, entries: Vec<Reply>) -> Reply {
+    let cursor = (!cursor.is_empty()).then(|| URL_SAFE_NO_PAD.encode(cursor).into());
+    Reply::Array(vec![
+        Reply::optional(cursor),
+        revision_reply(revision.get()),
+        Reply::Array(entries),
+    ])
 }
 
 fn error_of(fault: ScanFault) -> Error {

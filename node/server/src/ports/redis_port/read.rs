@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_raft::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateView};
 use kelp_redis::acl::Rights;
-use kelp_redis::arguments::is;
+use kelp_redis::arguments::{integer, is, keyword};
 use kelp_redis::cluster::slot_of;
 use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
 use kelp_wire::{RespEncoder, Status, key_after_prefix};
@@ -18,6 +18,13 @@ use super::cursors::{Form, Position};
 use super::execute::Call;
 use super::subscriptions::MATCH_STEPS_MAX;
 use crate::ports::connections::disk_read::ReadLimit;
+
+/// The default COUNT.
+const PAGE_KEYS: usize = 10;
+/// The maximum COUNT, because a page is served in one step.
+const PAGE_KEYS_MAX: usize = 10_000;
+/// The longest pattern, which bounds the matching time per key.
+const PATTERN_BYTES_MAX: usize = 1_024;
 
 /// Maximum key bytes that a scan page examines, regardless of COUNT.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -49,6 +56,14 @@ pub(super) enum Read {
 pub(super) struct ScanJob {
     pub(super) registry: Arc<Registry>,
     pub(super) cursor_form: Form,
+    pub(super) filter: KeyFilter,
+}
+
+/// The last key that a page has passed, unless it is the last page, and its keys.
+pub(super) type KeyPage = (Option<Bytes>, Vec<Bytes>);
+
+/// Which keys a page has.
+pub(super) struct KeyFilter {
     /// The last key of the page before.
     pub(super) after: Option<Bytes>,
     pub(super) pattern: Option<Glob>,
@@ -94,6 +109,67 @@ impl ScanJob {
         access: Access,
         encoder: &mut RespEncoder<'_>,
     ) -> Result<Option<Status>, StateError> {
+        let page = self.filter.page(database, view, rights, access)?;
+        Ok(page
+            .map(|page| self.put_reply(database, page, encoder))
+            .map(|()| Status::Ok))
+    }
+
+    pub(super) fn put_reply(
+        &self,
+        database: u8,
+        (reached, keys): KeyPage,
+        encoder: &mut RespEncoder<'_>,
+    ) {
+        let cursor = reached.map(|key| self.registry.cursors.keep(Position { database, key }));
+        let cursor = cursor.map_or(0, |cursor| cursor.number(self.cursor_form));
+        encoder.array(2);
+        encoder.bulk(cursor.to_string().as_bytes());
+        encoder.array(keys.len());
+        for key in &keys {
+            encoder.bulk(key);
+        }
+    }
+}
+
+impl KeyFilter {
+    /// [MATCH pattern] [COUNT count] [TYPE type].
+    pub(super) fn parse(options: &[Bytes]) -> kelp_redis::Result<Self> {
+        let mut filter = Self {
+            after: None,
+            pattern: None,
+            count: PAGE_KEYS,
+            kind: None,
+            slots: None,
+        };
+        for option in options.chunks(2) {
+            let value = option.get(1).ok_or_else(Error::syntax)?;
+            match &keyword(&option[0])[..] {
+                b"match" if value.len() > PATTERN_BYTES_MAX => {
+                    return Err(Error::new(format!(
+                        "ERR a pattern has at most {PATTERN_BYTES_MAX} bytes"
+                    )));
+                }
+                b"match" => filter.pattern = Some(Glob::new(value)),
+                b"type" => filter.kind = Some(value.clone()),
+                b"count" => match usize::try_from(integer(value)?) {
+                    Ok(count @ 1..) => filter.count = count.min(PAGE_KEYS_MAX),
+                    _ => return Err(Error::syntax()),
+                },
+                _ => return Err(Error::syntax()),
+            }
+        }
+        Ok(filter)
+    }
+
+    /// `None` if it needs more than `access`.
+    pub(super) fn page(
+        &self,
+        database: u8,
+        view: &StateView,
+        rights: &Rights,
+        access: Access,
+    ) -> Result<Option<KeyPage>, StateError> {
         // Many keys take long even in memory.
         let is_short = self.count <= QUICK_PAGE_KEYS && view.is_in_memory();
         if access == Access::Memory && !is_short {
@@ -102,13 +178,7 @@ impl ScanJob {
         let mut keys = Vec::new();
         let (mut count, mut bytes, mut passed) = (0, 0, 0);
         let mut last = None;
-        let mut cursor = 0;
-        let cursors = &self.registry.cursors;
-        let cursor_after = |key| {
-            cursors
-                .keep(Position { database, key })
-                .number(self.cursor_form)
-        };
+        let mut reached = None;
         let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
         let ranges = readable(rights, database, prefix, self.after.as_deref());
         let steps = ranges.flat_map(|range| {
@@ -129,7 +199,7 @@ impl ScanJob {
                         return Ok(None);
                     }
                     if passed >= SKIPPED_MAX || is_full {
-                        cursor = cursor_after(key);
+                        reached = Some(key);
                         break;
                     }
                     continue;
@@ -138,7 +208,7 @@ impl ScanJob {
             if (count >= self.count || bytes >= PAGE_BYTES_MAX)
                 && let Some(key) = last.take()
             {
-                cursor = cursor_after(key);
+                reached = Some(key);
                 break;
             }
             count += 1;
@@ -152,22 +222,18 @@ impl ScanJob {
         if let Some(slots) = &self.slots {
             keys.retain(|key| slots.contains(&slot_of(key)));
         }
-        encoder.array(2);
-        encoder.bulk(cursor.to_string().as_bytes());
-        encoder.array(keys.len());
-        for key in &keys {
-            encoder.bulk(key);
-        }
-        Ok(Some(Status::Ok))
+        Ok(Some((reached, keys)))
     }
 }
 
-/// KEYS. Unlike in a script, its work is not limited: it delays no write. Returns `None` if its
+/// KEYS, in a database or in some of its slots.
+///
+/// Unlike in a script, its work is not limited: it delays no write. Returns `None` if its
 /// memory or the keys that it passes exceed `limit`.
 pub(super) fn keys(
     view: &StateView,
     rights: &Rights,
-    database: u8,
+    (database, slots): (u8, Option<&Range<usize>>),
     pattern: &Glob,
     limit: ReadLimit,
 ) -> Result<Option<Reply>, StateError> {
@@ -184,7 +250,10 @@ pub(super) fn keys(
             return Ok(None);
         };
         keys_left = left;
-        let Some(key) = key else { continue };
+        let Some(key) = key.filter(|key| slots.is_none_or(|own| own.contains(&slot_of(key))))
+        else {
+            continue;
+        };
         steps += 64 * key.len() as u64;
         match pattern.matches_within(&key, &mut steps) {
             None => {

@@ -21,6 +21,7 @@ mod greetings;
 mod guard;
 mod keys;
 mod login;
+mod mark;
 mod messages;
 mod pass;
 mod password;
@@ -31,6 +32,7 @@ mod rdb;
 mod reads;
 mod recipient;
 mod recorder;
+mod relay;
 mod replies;
 mod requests;
 mod rights;
@@ -53,19 +55,16 @@ mod writes;
 use std::sync::Arc;
 
 use kelp_raft::{ReadError, StateView, copy_step};
-use kelp_redis::command::Command;
 use kelp_seams::Monotonic;
 use kelp_wire::{RespError, RespLimits, RespParser, RespStep, RespVersion};
 
 use super::RedisContext;
-use super::answer::Answer;
 use super::clients::{Addresses, Client};
 use super::listener::PortMode;
 use super::read::Read;
 use super::state::{ChunkedDelete, Pipeline, ReplyClock, ReplyOrder, Transaction};
 use crate::access::AccessGate;
-use crate::observe::{ReadAhead, RequestKind};
-use crate::ports::connections::KeyStart;
+use crate::observe::ReadAhead;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
@@ -76,6 +75,7 @@ use crate::ports::connections::output::Output;
 
 use cached_reads::CachedReads;
 use login::Login;
+use mark::{Mark, Wait};
 use pass::Pass;
 use recipient::Recipient;
 use recorder::Recorder;
@@ -91,21 +91,6 @@ const STATE_BYTES_FREE: usize = 64 << 10;
 /// login with the commands that clients send along.
 const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
 
-/// The result that a command waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wait {
-    Write(Answer),
-    Read,
-    /// A read that is repeated after the replicated clock was advanced.
-    SecondRead,
-    /// A Redis request in the log.
-    Request,
-    /// A Redis request that waits for its outcome once it was sent.
-    Pop,
-    /// One chunk of a flush or of a large delete.
-    Chunk,
-}
-
 /// Whether more commands can come, and why not.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Input {
@@ -113,23 +98,6 @@ enum Input {
     NodeStops,
     /// The client may still read.
     ClosedByClient,
-}
-
-/// The metadata of a command, for its reply and the metrics.
-#[derive(Clone, Copy, Debug)]
-struct Mark {
-    slot: u64,
-    command: Option<&'static Command>,
-    kind: RequestKind,
-    version: RespVersion,
-    wait: Wait,
-    started: Monotonic,
-    bytes: usize,
-    /// The memory of the command while it is in flight.
-    held_bytes: usize,
-    key: KeyStart,
-    /// Whether it is a bulk delete.
-    is_major: bool,
 }
 
 pub(super) struct Session {
@@ -154,6 +122,7 @@ pub(super) struct Session {
     pops: pops::Pops,
     pipeline: Pipeline,
     rdb: rdb::Rdb,
+    relay: relay::Relay,
     requests: requests::Requests,
     stores: stores::Stores,
     tasks: tasks::Tasks,
@@ -230,6 +199,7 @@ impl ProtocolSession for Session {
         self.delete.is_none()
             && !self.has_used_turn()
             && !self.tasks.pause_input()
+            && self.relay.held_until <= self.replies.next_reply()
             && !self.client.is_quitting()
             && !self.pops.tries.pause_input(self.replies.next_reply())
             && !self.holds_invalidations()
@@ -380,6 +350,9 @@ impl ProtocolSession for Session {
         self.lane.release();
         self.reply_finished();
         self.start_deferred();
+        if self.relay.has_work() {
+            self.continue_relay();
+        }
         self.continue_rdb();
         self.lane.submit_group();
         self.send_messages();
@@ -457,6 +430,7 @@ impl Session {
             pops: pops::Pops::default(),
             pipeline: Pipeline::default(),
             rdb: rdb::Rdb::default(),
+            relay: relay::Relay::default(),
             requests: requests::Requests::default(),
             stores: stores::Stores::default(),
             tasks: tasks::Tasks::new(),

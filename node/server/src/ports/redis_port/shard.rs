@@ -39,6 +39,20 @@ impl RedisContext {
         decided.await.unwrap_or(Placement::Paused)
     }
 
+    /// Like `placement`, for a command that this shard may have refused.
+    pub(super) async fn settled_placement(
+        &self,
+        target: Target,
+        coverage: Coverage,
+        since: Monotonic,
+    ) -> Placement {
+        // The leader reports an outcome before this node has applied the suspension.
+        if Placement::of(&self.replica().raft, target, coverage) == Placement::Here {
+            let _applied_or_late = self.view().await;
+        }
+        self.placement(target, coverage, since).await
+    }
+
     /// The error for a command that was not executed.
     pub(super) async fn redirection(
         &self,
@@ -46,11 +60,10 @@ impl RedisContext {
         coverage: Coverage,
         since: Monotonic,
     ) -> Error {
-        // The leader reports an outcome before this node has applied the suspension.
-        if Placement::of(&self.replica().raft, target, coverage) == Placement::Here {
-            let _applied_or_late = self.view().await;
-        }
-        match (self.placement(target, coverage, since).await, target) {
+        match (
+            self.settled_placement(target, coverage, since).await,
+            target,
+        ) {
             (Placement::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
                 Error::new(match self.address_of(slot.into()).await {
                     Some(address) => format!("MOVED {slot} {address}"),
@@ -59,7 +72,10 @@ impl RedisContext {
                     ),
                 })
             }
-            (placement, _) => Error::new(placement.refusal(&self.replica().raft, target).1),
+            (Placement::Shard(_), _) if coverage == Coverage::OwnShard => {
+                Error::of("ERR the other databases need the ordinary Redis port")
+            }
+            (placement, _) => Error::new(placement.refusal(&self.replica().raft, target)),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use kelp_raft::shard::add_operation;
+use kelp_redis::arguments::is;
 use kelp_redis::command::Command;
 use kelp_redis::shard::{
     Cause, Scope, Sent, Violation, check_command, check_transaction, has_only_one_key,
@@ -51,6 +52,10 @@ pub(crate) fn check_binary(request: &ExtendedRequest<'_>) -> Result<Scope, Viola
     } = request
     {
         return match &commands.to_vec()[..] {
+            // The cursors of a SCAN over shards are kept by a Redis port.
+            [only] if only.first().is_some_and(|name| is(name, "scan")) => {
+                check_command(*database, only, Sent::Nested)
+            }
             [only] => check_command(*database, only, Sent::Alone),
             all => check_transaction(*database, &[], all.iter().map(Vec::as_slice)),
         };

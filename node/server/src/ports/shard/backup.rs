@@ -1,6 +1,7 @@
 //! Whether a node's state is the part of the cluster that a backup expects.
 
-use kelp_raft::shard::ShardState;
+use kelp_raft::StateView;
+use kelp_raft::shard::{Served, ShardState};
 use kelp_wire::Status;
 use serde::{Deserialize, Serialize};
 
@@ -30,9 +31,9 @@ pub(crate) fn check_pinned(
         }
         None if state.is_none_or(ShardState::is_whole) => Ok(()),
         None if count == 1 => unavailable("a split is about to be decided"),
-        None => refused(
-            "the cluster has several shards now, which only `kelp backup` of this release copies",
-        ),
+        None => {
+            refused("the cluster has several shards now, which only `kelp` of this release copies")
+        }
         Some(expected) if own != Some(expected.shard) => {
             unavailable("this node does not serve that shard")
         }
@@ -40,6 +41,20 @@ pub(crate) fn check_pinned(
             refused("a shard was split during the backup: run it again")
         }
         Some(_) => Ok(()),
+    }
+}
+
+/// What a pinned state adds to an RDB file; `None` if it has all keys.
+pub(crate) fn rdb_part(pinned: &StateView) -> Result<Option<Served>, String> {
+    match pinned
+        .shard_state()
+        .map_err(|error| format!("the data cannot be read: {error}"))?
+    {
+        // Its child may write the same keys.
+        Some(state) if state.suspension.is_some() => {
+            Err("a split is about to be decided: try again".to_owned())
+        }
+        state => Ok(state.and_then(|state| state.served_part())),
     }
 }
 

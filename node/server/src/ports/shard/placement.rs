@@ -3,13 +3,12 @@
 use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_raft::{GroupId, Raft, ReplyStatus};
 use kelp_seams::mutant;
-use kelp_wire::Status;
 
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// Only then does the node wait for all shards to have the change.
 pub(crate) const SHARED_ALONE: &str =
-    "with several shards, functions are changed only on a Redis port and outside of transactions";
+    "with several shards, functions are changed only outside of transactions";
 
 /// The place of a [`Target`], by this node's copy of the map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,32 +37,15 @@ impl Placement {
         }
     }
 
-    /// The refusal on a port that does not redirect. It begins with a code of Redis errors.
-    pub(crate) fn refusal(self, raft: &Raft, target: Target) -> (Status, String) {
-        let subject = target.subject();
-        let text = match self {
-            Self::Here | Self::Paused => {
-                let is_rejoining = raft.shard_state().is_some_and(|state| state.is_rejoining);
-                let cause = if is_rejoining { "recovery" } else { "split" };
-                let text = format!("TRYAGAIN a {cause} has suspended {subject}; not executed");
-                return (Status::Unavailable, text);
-            }
-            Self::Nowhere => "database 0 is divided into shards: use a prefix with a {tag}, or the cluster-mode port of each node".to_owned(),
-            Self::Shard(shard) => {
-                let state = raft.shard_state();
-                let nodes = state.iter().flat_map(|state| state.map.nodes());
-                let nodes: Vec<_> = nodes
-                    .filter(|(own, ..)| *own == shard)
-                    .map(|(_, node, member)| format!("node {node} ({})", member.client))
-                    .collect();
-                if nodes.is_empty() {
-                    let text = format!("CLUSTERDOWN shard {shard} has {subject}, and is not restored yet; not executed");
-                    return (Status::Unavailable, text);
-                }
-                format!("shard {shard} has {subject}: use the cluster-mode port, or {}", nodes.join(", "))
-            }
+    /// The error for a request that a split has overtaken. It can be sent again.
+    pub(crate) fn refusal(self, raft: &Raft, target: Target) -> String {
+        let is_rejoining = raft.shard_state().is_some_and(|state| state.is_rejoining);
+        let cause = match self {
+            Self::Shard(_) => "a split has just moved",
+            _ if is_rejoining => "a recovery has suspended",
+            _ => "a split has suspended",
         };
-        (Status::Refused, format!("WRONGSHARD {text}; not executed"))
+        format!("TRYAGAIN {cause} {}; not executed", target.subject())
     }
 }
 

@@ -16,7 +16,7 @@ use kelp_seams::mutant;
 use super::Execution;
 use crate::access::UserId;
 use crate::model::{
-    CommandIdentity, CommandRef, CommandReply, DecodeError, NodeId, ReplyStatus,
+    CommandIdentity, CommandRef, CommandReply, DecodeError, NodeId, ReplyStatus, Revision,
     SESSION_LONG_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSION_WINDOW, SessionId, decode_replies,
     encode_replies,
 };
@@ -39,7 +39,11 @@ impl Execution<'_> {
         let CommandIdentity {
             session, sequence, ..
         } = identity;
-        let Some(mut record) = self.sessions.get(session).filter(|_| self.owns(session)) else {
+        let known = match self.sessions.get(session) {
+            None => self.adopt(session)?,
+            known => known.filter(|_| self.owns(session)),
+        };
+        let Some(mut record) = known else {
             return Ok(CommandReply::of(ReplyStatus::SessionExpired));
         };
         if sequence < record.floor {
@@ -69,20 +73,26 @@ impl Execution<'_> {
         Ok(reply)
     }
 
-    /// Opens a session with `revision` as its id. At the limit, evicts the least recently used.
-    pub(super) fn open_session(&mut self) -> CommandReply {
+    /// Opens a session, and replies with its id as the revision.
+    pub(super) fn open_session(&mut self) -> Result<CommandReply, StateError> {
         if !self.try_charge(0) {
-            return CommandReply::of(ReplyStatus::TryAgain);
+            return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
+        let session = self.next_session();
+        self.add_session(session)?;
+        Ok(CommandReply::done(Revision::new(session.get())))
+    }
+
+    /// At the limit, it evicts the least recently used session.
+    pub(super) fn add_session(&mut self, session: SessionId) -> Result<SessionRecord, StateError> {
         while let Some(evicted) = self.sessions.next_eviction() {
+            self.note_forgotten(evicted)?;
             self.close_session(evicted);
         }
-        let revision = self.session_revision();
-        let session = SessionId::new(revision.get());
-        self.sessions
-            .put(session, SessionRecord::new(self.applied.position.index));
+        let record = SessionRecord::new(self.applied.position.index);
+        self.sessions.put(session, record);
         self.sessions.set_owner(session, self.user_id());
-        CommandReply::done(revision)
+        Ok(record)
     }
 
     /// Whether the session is of the current user. Any other could read its kept replies.

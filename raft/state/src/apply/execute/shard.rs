@@ -104,12 +104,6 @@ impl Execution<'_> {
         }
     }
 
-    /// The id of a session that is opened now. Parent and child continue with the same revisions.
-    pub(super) fn session_revision(&self) -> Revision {
-        let shard = self.shards.as_ref().map_or(0, |state| state.own.get());
-        Revision::new(self.revision.get() | (u64::from(shard) << 56))
-    }
-
     fn change_map(
         &self,
         state: &mut ShardState,

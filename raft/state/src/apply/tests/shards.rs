@@ -1,5 +1,6 @@
 //! A split in the logs of its parent and its child. The key `a` goes to the child, and `b` stays.
 
+mod adoption;
 mod rejoin;
 
 use super::*;
@@ -76,7 +77,11 @@ impl Replica {
             batch.put(key, value);
         }
         child.keyspace.write(batch).unwrap();
-        child.put_shards(&self.shards().for_child(CHILD, Revision::new(7), NOW));
+        child.put_shards(
+            &self
+                .shards()
+                .for_child(CHILD, self.view().revision().unwrap(), NOW),
+        );
         child
     }
 

@@ -52,6 +52,7 @@ fn state(removed: usize) -> StateView {
 
 fn job(start: Bound<Bytes>, entry_count_max: usize) -> Read {
     Read::Scan(ScanJob {
+        slots: None,
         range: ScanRange {
             start,
             ..ScanRange::all(0)

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::shard::{Coverage, SharedTable, Target};
 use kelp_raft::{
     CommandReply, LogIndex, OperationRef, REDIS_FEATURES, RELEASE_0_3_FEATURES, is_digest,
 };
@@ -19,7 +18,6 @@ use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
 use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::mailbox::ServedRead;
-use crate::ports::shard::SHARED_ALONE;
 
 impl Session {
     pub(super) fn redis(
@@ -46,17 +44,8 @@ impl Session {
             absent_through: 0,
             commands,
         };
-        if let Some(served) = self.port.replica.raft.slot_guard().served() {
-            if SharedTable::changed_in(&request).is_some() {
-                return self.refuse(mark, Status::Refused, SHARED_ALONE);
-            }
-            // Apply decides on keys, because a repeated write gets its kept reply there.
-            if served.check_request(database, &request, Coverage::Cluster) == Err(Target::AllSlots)
-            {
-                return self.refuse_unserved(mark, Target::AllSlots);
-            }
-        }
-        if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) {
+        // Only apply tells the slot of a kept script.
+        if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) && self.relay.kept.is_none() {
             let options = ReadOptions {
                 deadline: options.deadline,
                 ..ReadOptions::default()
@@ -125,7 +114,10 @@ impl Session {
 }
 
 /// The table row of each command, or the text of the refusal.
-fn resolve(database: u8, commands: &[Vec<Bytes>]) -> Result<Vec<&'static Command>, String> {
+pub(super) fn resolve(
+    database: u8,
+    commands: &[Vec<Bytes>],
+) -> Result<Vec<&'static Command>, String> {
     if database >= DATABASE_COUNT {
         return Err(format!(
             "Redis commands need a database below {DATABASE_COUNT}"

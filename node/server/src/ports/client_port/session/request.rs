@@ -14,6 +14,7 @@ use kelp_wire::{
     encode_error,
 };
 
+use super::relay::Course;
 use super::{RequestMark, Session, translate};
 use crate::access::Verdict;
 use crate::base::task;
@@ -41,12 +42,12 @@ const WATCH_BYTES: usize = 2 << 10;
 const USUAL_COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + 2 * KEY_BYTES_MAX;
 
 impl Session {
-    /// Takes one well-framed request of `bytes` length. `None`: it must be presented again.
+    /// Takes one well-framed request. `None`: it must be presented again.
     pub(super) fn request(
         &mut self,
         id: RequestId,
         opcode: u8,
-        bytes: usize,
+        frame: &[u8],
         request: Result<ExtendedRequest<'_>, RequestError>,
     ) -> Option<Flow> {
         let is_early = !self.is_greeted() && opcode != Opcode::Hello.to_byte();
@@ -62,7 +63,7 @@ impl Session {
                 return Some(Flow::Close);
             }
         };
-        let started = self.port.clock.monotonic();
+        let (started, bytes) = (self.port.clock.monotonic(), frame.len());
         let plain = request.plain();
         let mark = RequestMark {
             id,
@@ -82,9 +83,14 @@ impl Session {
             return self.hello(mark, &hello);
         }
         let verdict = self.gate.decide(|rights| needs::check(rights, &request));
+        let verdict = self.gate.with_map(verdict, || needs::map(&request));
         if verdict == Verdict::Later {
             return None;
         }
+        let course = match self.port.replica.raft.slot_guard().served() {
+            Some(served) if verdict == Verdict::Allowed => self.course_of(served, &request)?,
+            _ => Course::Here,
+        };
         self.memory_use.in_flight_bytes += bytes;
         if let Verdict::Refused(refusal) = verdict {
             self.deny(mark, &refusal);
@@ -97,6 +103,7 @@ impl Session {
             return Some(Flow::Continue);
         }
         match (plain, request) {
+            _ if course != Course::Here && self.divert(course, mark, &request, frame) => {}
             (Some(plain), _) => self.dispatch(mark, plain),
             (
                 None,
@@ -273,8 +280,14 @@ impl Session {
                 self.lane.serve(mark, deadline, Read::Scan(job), view);
             }
             Ok(_) => {}
-            Err(ScanFault::Bad(text)) => self.refuse(mark, Status::BadRequest, text),
-            Err(ScanFault::Gone) => {
+            Err(fault) => self.refuse_scan(mark, fault),
+        }
+    }
+
+    pub(super) fn refuse_scan(&mut self, mark: RequestMark, fault: ScanFault) {
+        match fault {
+            ScanFault::Bad(text) => self.refuse(mark, Status::BadRequest, text),
+            ScanFault::Gone => {
                 let text = "the node that the scan began on holds on to its moment for 60 s, and this is \
                             another one or later; scan again";
                 self.refuse(mark, Status::RevisionGone, text);

@@ -86,6 +86,13 @@ pub(crate) fn check_range(
     rights.check_range(Action::Scan, (&start, end.as_deref()), KeyAccess::Read)
 }
 
+/// The range of the page of a valid scan.
+pub(crate) fn range_of(scan: &Scan<'_>) -> Option<(Vec<u8>, Option<Vec<u8>>)> {
+    Bounds::of(scan)
+        .ok()
+        .map(|own| half_open(&own.start, &own.end))
+}
+
 /// The range of a valid scan that begins a snapshot.
 pub(crate) fn snapshot_range(scan: &Scan<'_>) -> Option<(Vec<u8>, Option<Vec<u8>>)> {
     let bounds = scan.snapshot.then(|| Bounds::of(scan))?.ok()?;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! command    finds the row, and checks the rights and the slot rule
-//!   |-> it is for another shard, or waits for a split (shard)
+//!   |-> it is for another shard, or waits for a split (shard, relay)
 //!   |-> on a plain connection, a read from memory may be answered here (cached_reads)
 //!   |-> on a plain connection, `Route::Opcode` starts here without a copy of its arguments (keys)
 //!   |-> so does a small write with `Route::Log` (requests)
@@ -56,6 +56,9 @@ impl Session {
             return Some(Flow::Close);
         }
         let mut found = Command::find(name).filter(|command| !command.has(Flag::Internal));
+        if found.is_none() && self.take_preamble(name, arguments).is_some() {
+            return Some(Flow::Continue);
+        }
         // This precedes the check of rights, which may wait or log in.
         if self.pipeline.has_failed() {
             let mark = self.open(found, arguments, bytes);
@@ -87,8 +90,8 @@ impl Session {
             return Some(self.reject_unopened(found, arguments, bytes, Error::new(text)));
         }
         self.pass.served = self.context.replica().raft.slot_guard().served();
-        if let Some(served) = self.pass.served
-            && self.divert(served, command, arguments, bytes).is_some()
+        if (self.pass.served.is_some() || self.relay.has_batch())
+            && self.divert(command, arguments, bytes)?
         {
             return Some(Flow::Continue);
         }
@@ -120,7 +123,7 @@ impl Session {
     }
 
     /// Refuses a command that has no reply slot yet.
-    fn reject_unopened(
+    pub(super) fn reject_unopened(
         &mut self,
         command: Option<&'static Command>,
         arguments: RespArguments<'_>,
@@ -214,6 +217,7 @@ impl Session {
         }
         if command.has(Flag::DenyOom)
             && let Some(reason) = self.context.port.disk_space.refusal()
+            && self.is_for_own_shard(command, &arguments)
         {
             return self.reject(mark, Error::new(format!("OOM {reason}")));
         }
@@ -221,7 +225,7 @@ impl Session {
             return self.reject(mark, error);
         }
         // The pause comes last: a command that is refused anyway does not wait for it.
-        if self.is_paused(command) {
+        if self.is_paused(command) && !self.relay.has_batch() {
             return self.wait_for_pause(mark, command, arguments);
         }
         self.queue_or_run(mark, command, arguments);
@@ -256,7 +260,9 @@ impl Session {
         let (context, caller, database) = (&self.context, &self.login.caller, self.database);
         self.recorder
             .observe(context, caller, database, mark.slot, command, &arguments);
-        if touches(command, self.settings(), &self.client) {
+        if touches(command, self.settings(), &self.client)
+            && self.is_for_own_shard(command, &arguments)
+        {
             for key in command.keys_of(&arguments) {
                 self.context.registry().samples.add(self.database, key);
             }
@@ -264,9 +270,9 @@ impl Session {
         if self.transaction.is_open() && is_queued(command.route) {
             return self.queue(mark, command, arguments);
         }
-        // Keys are registered before they are read, or a write in between would not invalidate them.
-        self.recipient.track(command, &arguments);
         if let Some(arguments) = self.run_among_shards(mark, command, arguments) {
+            // Keys are registered before they are read, or a write in between would not invalidate them.
+            self.recipient.track(command, &arguments);
             self.run(mark, command, arguments);
         }
         // Only now: EXEC registers the keys of its commands while it runs.
@@ -467,7 +473,7 @@ fn has_store_option(arguments: &[Bytes]) -> bool {
 }
 
 /// A key may look like the option too. Without the option, the handler does not ask to wait.
-fn has_block_option(arguments: &[Bytes]) -> bool {
+pub(super) fn has_block_option(arguments: &[Bytes]) -> bool {
     arguments
         .iter()
         .any(|argument| arguments::is(argument, "block"))

@@ -24,6 +24,10 @@ impl Session {
             self.redirect(mark, target);
             return true;
         }
+        if self.relay.slots.contains(&mark.slot) && text.starts_with(b"INDOUBT ") {
+            // A later write could pass it through another node of that shard.
+            self.client.quit();
+        }
         if !self.context.outage.reconnects() {
             return false;
         }

@@ -165,7 +165,7 @@ impl Session {
         self.reply_alone(mark, work, Self::finish_pop);
     }
 
-    fn finish_pop(&mut self, mark: Mark, result: Result<(PutBack, Executed)>) {
+    pub(super) fn finish_pop(&mut self, mark: Mark, result: Result<(PutBack, Executed)>) {
         match result {
             Ok((mut guard, executed)) => {
                 if let Some((_, revision)) = executed.position {
@@ -180,7 +180,7 @@ impl Session {
 }
 
 /// Adds the guard that puts the elements back if the result never reaches the session.
-fn guarded(
+pub(super) fn guarded(
     context: Arc<RedisContext>,
     call: Arc<Call>,
     executed: Result<Executed>,

@@ -122,7 +122,7 @@ impl Session {
                 let rights = self.rights();
                 let class = ReadClass::Walk;
                 self.lane.read_from_disk_as(class, mark, move |out, limit| {
-                    let found = keys(&view, &rights, database, &pattern, limit)?;
+                    let found = keys(&view, &rights, (database, None), &pattern, limit)?;
                     Ok(found.map(|found| {
                         *out = found.encode(mark.version);
                         Status::Ok
@@ -131,7 +131,8 @@ impl Session {
             }
             Read::Size(database) => {
                 let view = StateView::clone(&view);
-                let count = KeyCount::new(&self.context, view, self.rights(), database);
+                let count =
+                    KeyCount::new(&self.context.replica().raft, view, self.rights(), database);
                 self.lane.read_from_disk(mark, move |out, _| {
                     RespEncoder::new(out, mark.version).count(count.run()?);
                     Ok(Some(Status::Ok))

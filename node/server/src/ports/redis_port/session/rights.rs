@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kelp_redis::acl::is_free;
 use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{ConnectionCommand, NodeCommand, Route};
+use kelp_redis::shard::needs_map;
 use kelp_redis::table::Flag;
 use kelp_redis::{Error, Result};
 
@@ -57,6 +58,9 @@ impl Session {
             }
             Ok(checked)
         });
+        let needs_map =
+            || Command::resolve(arguments).is_ok_and(|own| needs_map(own.innermost(arguments).0));
+        let verdict = self.login.gate.with_map(verdict, needs_map);
         let now = || self.pass.now(&self.context);
         if self.login.waits_for_rights(&verdict, &self.context, now) {
             self.client.wake();

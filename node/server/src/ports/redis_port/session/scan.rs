@@ -1,24 +1,19 @@
-//! The options and cursors of SCAN.
+//! Starts SCAN from its cursor.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kelp_raft::{PeerBus, PeerClass};
-use kelp_redis::arguments::{integer, keyword};
-use kelp_redis::{Error, Glob, Result};
+use kelp_redis::{Error, Result};
+use kelp_wire::RespEncoder;
 
 use super::{Mark, Session};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::cursors::{self, Cursor, Form};
-use crate::ports::redis_port::read::{Read, ScanJob};
+use crate::ports::redis_port::read::{KeyFilter, Read, ScanJob};
+use crate::ports::relay::Spread;
 
-/// The default COUNT.
-const PAGE_KEYS: usize = 10;
-/// The maximum COUNT, because a page is served in one step.
-const PAGE_KEYS_MAX: usize = 10_000;
-/// The longest pattern, which bounds the matching time per key.
-const PATTERN_BYTES_MAX: usize = 1_024;
 /// Timeout of a cursor lookup on another node. The scan then restarts.
 const CURSOR_DEADLINE: Duration = Duration::from_secs(1);
 
@@ -36,8 +31,34 @@ impl Session {
             Cursor::from_number(cursor, job.cursor_form),
         );
         self.alone(mark, last, move |session, last| {
-            job.after = last;
+            job.filter.after = last;
             session.read(mark, Read::Scan(session.database, job));
+        });
+    }
+
+    /// Like `scan`, with a page from each shard.
+    pub(super) fn scan_all_shards(
+        &mut self,
+        mark: Mark,
+        spread: Spread,
+        mut arguments: Vec<Bytes>,
+    ) {
+        let (context, options) = (Arc::clone(&self.context), self.scan_options(&arguments));
+        let work = async move {
+            let (cursor, job) = options?;
+            arguments[1] = match cursor {
+                0 => Bytes::new(),
+                _ => last_key(context, 0, Cursor::from_number(cursor, job.cursor_form))
+                    .await
+                    .unwrap_or_default(),
+            };
+            let (page, mut reply) = (spread.scan(&arguments).await?, BytesMut::new());
+            job.put_reply(0, page, &mut RespEncoder::new(&mut reply, mark.version));
+            Ok(reply)
+        };
+        self.alone(mark, work, move |session, result| match result {
+            Ok(reply) => session.answer_read(mark, reply),
+            Err(error) => session.refuse(mark, error),
         });
     }
 
@@ -47,32 +68,14 @@ impl Session {
             .and_then(|text| text.parse().ok())
             .ok_or(Error::of("ERR invalid cursor"))?;
         let registry = Arc::clone(&self.context.peers.registry);
-        let mut job = ScanJob {
+        let job = ScanJob {
             registry,
             cursor_form: Form::at_features(self.context.replica().raft.features()),
-            after: None,
-            pattern: None,
-            count: PAGE_KEYS,
-            kind: None,
-            slots: self.is_cluster.then(|| self.context.own_slots()),
+            filter: KeyFilter {
+                slots: self.is_cluster.then(|| self.context.own_slots()),
+                ..KeyFilter::parse(&arguments[2..])?
+            },
         };
-        for option in arguments[2..].chunks(2) {
-            let value = option.get(1).ok_or_else(Error::syntax)?;
-            match &keyword(&option[0])[..] {
-                b"match" if value.len() > PATTERN_BYTES_MAX => {
-                    return Err(Error::new(format!(
-                        "ERR a pattern has at most {PATTERN_BYTES_MAX} bytes"
-                    )));
-                }
-                b"match" => job.pattern = Some(Glob::new(value)),
-                b"type" => job.kind = Some(value.clone()),
-                b"count" => match usize::try_from(integer(value)?) {
-                    Ok(count @ 1..) => job.count = count.min(PAGE_KEYS_MAX),
-                    _ => return Err(Error::syntax()),
-                },
-                _ => return Err(Error::syntax()),
-            }
-        }
         Ok((cursor, Box::new(job)))
     }
 }

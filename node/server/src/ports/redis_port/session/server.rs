@@ -57,7 +57,7 @@ impl Session {
             }
             NodeCommand::Range => {
                 let call = self.node_call(command, arguments);
-                return encoded(call.range(self.database), version);
+                return encoded(call.range(self.database, self.origin()), version);
             }
             NodeCommand::Changes => unreachable!("it blocks, and no transaction queues it"),
             NodeCommand::Slow(slow) => {

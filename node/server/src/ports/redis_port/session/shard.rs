@@ -1,16 +1,18 @@
-//! Commands whose keys this shard does not serve: they wait for a split, or are redirected.
+//! Commands whose keys this shard does not serve. The cluster-mode port redirects them, and the
+//! ordinary port relays them (`relay`). Both first wait for the decision about a split.
 //!
 //! A command is checked when it arrives, and again on its view or in apply. One that fails there
-//! is not repeated, because later commands of its pipeline may have run.
+//! is repeated only if no later command of its pipeline can have run.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_raft::shard::{Coverage, Served, SharedTable, Target};
+use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_redis::Error;
-use kelp_redis::command::Command;
-use kelp_redis::route::{DirectCommand, Route};
+use kelp_redis::cluster::SLOT_COUNT;
+use kelp_redis::command::{Command, Group};
+use kelp_redis::route::{DirectCommand, NodeCommand, Route, ServerCommand};
 use kelp_redis::shard::has_only_one_key;
 use kelp_wire::RespArguments;
 
@@ -18,7 +20,7 @@ use super::audit::audit_deletion;
 use super::dispatch::copied;
 use super::{Mark, Session};
 use crate::ports::redis_port::read::Read;
-use crate::ports::shard::{self, Placement, SHARED_ALONE, check_read};
+use crate::ports::shard::{self, Placement, SHARED_ALONE, Way, check_read, is_shared};
 
 impl Session {
     /// EXEC checks the data commands of a transaction together.
@@ -38,65 +40,184 @@ impl Session {
         })
     }
 
-    /// Takes over a command that has passed the check of rights, unless it can run as usual.
+    /// Takes over a command that has passed the check of rights. Returns false if it can run as
+    /// usual, and `None` if it must be presented again.
     #[inline(never)]
     pub(super) fn divert(
         &mut self,
-        served: Served,
         command: &Command,
         arguments: RespArguments<'_>,
         bytes: usize,
-    ) -> Option<()> {
-        let (database, coverage) = (
-            self.transaction.selected().unwrap_or(self.database),
-            self.coverage(),
-        );
-        if has_only_one_key(command) && served.check_key(database, arguments.get(1)?).is_ok() {
+    ) -> Option<bool> {
+        let (raft, database) = (&self.context.replica().raft, self.next_database());
+        let is_usual = |key| match self.pass.served {
+            Some(served) if self.is_cluster => served.check_key(database, key).is_ok(),
+            _ => !self.relay.has_batch() && Way::of_key(raft, database, key) == Way::Here,
+        };
+        if has_only_one_key(command) && arguments.get(1).is_some_and(is_usual) {
+            return Some(false);
+        }
+        let mut words = copied(arguments);
+        let Ok(command) = Command::resolve(&words) else {
+            return Some(false);
+        };
+        let way = self.way_of(command, &words);
+        if self.waits_for_batch(command, way) {
             return None;
         }
-        let words = copied(arguments);
-        let command = Command::resolve(&words).ok()?;
-        let is_shared = is_shared(command, &words);
-        let checked = served.check_command(database, command, &words, coverage);
-        if checked.is_ok() && !is_shared && !finds_keys(command) {
-            return None;
+        if let Some(text) = self.refusal_among_shards(command, &words) {
+            self.reject_unopened(
+                Some(command),
+                arguments,
+                bytes,
+                Error::new(format!("ERR {text}")),
+            );
+            return Some(true);
         }
+        let unserved = self
+            .pass
+            .served
+            .filter(|_| self.is_cluster && !is_shared(command, &words));
+        let unserved = unserved.and_then(|served| {
+            Some((
+                served,
+                served
+                    .check_command(database, command, &words, Coverage::OwnShard)
+                    .err()?,
+            ))
+        });
+        // KELP.RANGE merges the shards on both ports.
+        let is_range = command.route == Route::Node(NodeCommand::Range);
+        if let Some((served, target)) =
+            unserved.filter(|(_, target)| !is_range || *target != Target::AllSlots)
+        {
+            let mark = self.open(Some(command), arguments, bytes);
+            self.wait_or_turn_away(mark, command, words, served, target);
+            return Some(true);
+        }
+        if way == Way::Here
+            && command.group != Group::Scripting
+            && !is_shared(command, &words)
+            && !finds_keys(command)
+        {
+            return Some(false);
+        }
+        let command = self.complete_script(command, &mut words, way);
         let mark = self.open(Some(command), arguments, bytes);
+        // The serving node records what is relayed to it.
+        self.admit_audited(
+            Mark {
+                is_major: mark.is_major && !matches!(way, Way::Elsewhere(_)),
+                ..mark
+            },
+            command,
+            words,
+        );
+        Some(true)
+    }
+
+    /// The way of a command of the ordinary port.
+    pub(super) fn way_of(&self, command: &'static Command, arguments: &[Bytes]) -> Way {
+        if self.pass.served.is_none() || self.is_cluster {
+            return Way::Here;
+        }
+        Way::of_command(
+            &self.context.replica().raft,
+            self.next_database(),
+            command,
+            arguments,
+        )
+    }
+
+    /// Whether the state of this shard, such as a full disk, concerns the command.
+    pub(super) fn is_for_own_shard(&self, command: &'static Command, arguments: &[Bytes]) -> bool {
+        matches!(self.way_of(command, arguments), Way::Here | Way::MayMove)
+    }
+
+    fn next_database(&self) -> u8 {
+        self.transaction.selected().unwrap_or(self.database)
+    }
+
+    fn refusal_among_shards(
+        &self,
+        command: &'static Command,
+        words: &[Bytes],
+    ) -> Option<&'static str> {
+        if command.route == Route::Node(NodeCommand::Server(ServerCommand::Sync)) {
+            return Some(
+                "no node of a cluster with several shards has all keys; `kelp export` writes an RDB file",
+            );
+        }
+        (self.transaction.is_open() && is_shared(command, words)).then_some(SHARED_ALONE)
+    }
+
+    /// Gives EVALSHA the source of its script, if its shard may lack that.
+    fn complete_script(
+        &mut self,
+        command: &'static Command,
+        words: &mut [Bytes],
+        way: Way,
+    ) -> &'static Command {
+        if self.is_cluster || command.group != Group::Scripting {
+            return command;
+        }
+        let placement = match way {
+            Way::Elsewhere(target) => self.placement_of(target),
+            _ => Placement::Here,
+        };
+        let is_changed = self.relay.scripts.complete(command, words, placement);
+        is_changed
+            .then(|| Command::find(&words[0]))
+            .flatten()
+            .unwrap_or(command)
+    }
+
+    fn admit_audited(&mut self, mark: Mark, command: &'static Command, words: Vec<Bytes>) {
+        if mark.is_major && !self.transaction.is_open() {
+            audit_deletion(
+                &self.context,
+                &self.login,
+                command,
+                words.len() - 1,
+                self.database,
+            );
+        }
+        self.stores
+            .note(command, mark.bytes, self.transaction.is_open());
+        self.admit(mark, command, words);
+    }
+
+    /// On the cluster-mode port, takes a command for a `target` that is not among those `served`.
+    fn wait_or_turn_away(
+        &mut self,
+        mark: Mark,
+        command: &'static Command,
+        words: Vec<Bytes>,
+        served: Served,
+        target: Target,
+    ) {
         let refused = Mark {
             is_major: false,
             ..mark
         };
-        match checked {
-            _ if is_shared && self.transaction.is_open() => {
-                self.reject(refused, Error::new(format!("ERR {SHARED_ALONE}")));
-            }
-            Err(target) if served.is_paused(target) => {
-                let context = Arc::clone(&self.context);
-                let decided =
-                    async move { context.placement(target, coverage, mark.started).await };
-                self.alone(mark, decided, move |session, placement| {
-                    // A flush or a listing was meant for the child's slots too.
-                    let has_shrunk = session.context.served_slots().end < served.paused_end.into();
-                    if placement != Placement::Here || (target == Target::AllSlots && has_shrunk) {
-                        return session.turn_away(refused, target);
-                    }
-                    if mark.is_major && !session.transaction.is_open() {
-                        audit_deletion(
-                            &session.context,
-                            &session.login,
-                            command,
-                            words.len() - 1,
-                            database,
-                        );
-                    }
-                    let started = session.now();
-                    session.admit(Mark { started, ..mark }, command, words);
-                });
-            }
-            Err(target) if !is_shared => self.turn_away(refused, target),
-            _ => self.admit(mark, command, words),
+        if !served.is_paused(target) {
+            return self.turn_away(refused, target);
         }
-        Some(())
+        let context = Arc::clone(&self.context);
+        let decided = async move {
+            context
+                .placement(target, Coverage::OwnShard, mark.started)
+                .await
+        };
+        self.alone(mark, decided, move |session, placement| {
+            // A flush or a listing was meant for the child's slots too.
+            let has_shrunk = session.context.served_slots().end < served.paused_end.into();
+            if placement != Placement::Here || (target == Target::AllSlots && has_shrunk) {
+                return session.turn_away(refused, target);
+            }
+            let started = session.now();
+            session.admit_audited(Mark { started, ..mark }, command, words);
+        });
     }
 
     /// Runs the commands that take another route among shards. Returns the arguments of all others.
@@ -109,6 +230,7 @@ impl Session {
         if self.pass.served.is_none() {
             return Some(arguments);
         }
+        let arguments = self.relay_command(mark, command, arguments)?;
         let waits_anyway =
             self.is_cluster && command.route == Route::Direct(DirectCommand::ChangeLibraries);
         if finds_keys(command) {
@@ -125,6 +247,8 @@ impl Session {
     #[inline]
     pub(super) fn check_served(&self, read: &mut Read) -> Result<(), Target> {
         check_read(&self.context.replica().raft, |served| match read {
+            // A listing may have arrived just before the first split was planned.
+            _ if served.slots().len() == SLOT_COUNT => Ok(()),
             Read::Get(database, key) => served.check_key(*database, key),
             Read::Request(call) => {
                 served.check_request(call.database, &call.request, Coverage::Cluster)
@@ -133,7 +257,7 @@ impl Session {
                 served.check_database(*database, Coverage::Cluster)
             }
             Read::Scan(database, job) => {
-                job.slots = self.is_cluster.then(|| self.context.own_slots());
+                job.filter.slots = self.is_cluster.then(|| self.context.own_slots());
                 served.check_database(*database, self.coverage())
             }
         })
@@ -141,10 +265,17 @@ impl Session {
 
     /// Replies with the place of `target`, once that is known.
     pub(super) fn redirect(&mut self, mark: Mark, target: Target) {
+        if self.follow_slot(mark, target).is_some() {
+            return;
+        }
         let (context, coverage) = (Arc::clone(&self.context), self.coverage());
         let error = async move { context.redirection(target, coverage, mark.started).await };
         self.spawn(error.boxed(), move |session, error| {
-            if let Some(watched) = session.transaction.watched_mut() {
+            if let Some(watched) = session
+                .transaction
+                .watched_mut()
+                .filter(|_| session.is_cluster)
+            {
                 watched.forget_redirected();
             }
             session.refuse(mark, error);
@@ -169,10 +300,6 @@ impl Session {
             Coverage::Cluster
         }
     }
-}
-
-fn is_shared(command: &'static Command, arguments: &[Bytes]) -> bool {
-    SharedTable::changed_by(command.innermost(arguments).0).is_some()
 }
 
 /// Only a trial hides foreign keys from a handler.

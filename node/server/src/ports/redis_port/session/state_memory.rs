@@ -9,7 +9,10 @@ const STATE_BYTES_MAX: usize = 96 << 20;
 impl Session {
     /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.
     pub(super) fn state_bytes(&self) -> usize {
-        self.transaction.bytes() + self.recipient.bytes() + self.tasks.blocking_bytes
+        self.transaction.bytes()
+            + self.recipient.bytes()
+            + self.tasks.blocking_bytes
+            + self.relay.scripts.bytes()
     }
 
     /// Refuses to grow that state by `more` bytes beyond the connection's limit or the node's budget.

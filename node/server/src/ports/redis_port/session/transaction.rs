@@ -11,7 +11,7 @@ use kelp_redis::command::Command;
 use kelp_redis::route::{ClientCommand, DirectCommand, NodeCommand, Route, TransactionCommand};
 use kelp_redis::shard::check_transaction;
 use kelp_redis::table::Flag;
-use kelp_redis::{Error, Reply, Request};
+use kelp_redis::{Error, Reply, Request, Result};
 use kelp_wire::RespEncoder;
 
 use super::audit::audit_deletion;
@@ -22,7 +22,7 @@ use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
 use crate::ports::shard;
 
-const WATCH: Route = Route::Node(NodeCommand::Transaction(TransactionCommand::Watch));
+pub(super) const WATCH: Route = Route::Node(NodeCommand::Transaction(TransactionCommand::Watch));
 
 impl Session {
     pub(super) fn control_transaction(
@@ -61,7 +61,10 @@ impl Session {
     }
 
     pub(super) fn queue(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
-        if command.has(Flag::DenyOom) && self.settings().is_some_and(|settings| settings.is_full) {
+        if command.has(Flag::DenyOom)
+            && self.settings().is_some_and(|settings| settings.is_full)
+            && self.is_for_own_shard(command, &arguments)
+        {
             return self.reject(mark, Error::out_of_memory());
         }
         let queued = Queued::new(command, arguments, mark.bytes);
@@ -92,6 +95,9 @@ impl Session {
             .iter()
             .filter_map(|key| watched.add((database, Bytes::copy_from_slice(key))))
             .collect();
+        if self.relay_watch(mark, command, &arguments) {
+            return;
+        }
         let read = async move {
             let checked = context.view_for(credential, database, command, &arguments);
             let view = checked.await?.view;
@@ -113,30 +119,26 @@ impl Session {
 
     fn exec(&mut self, mut mark: Mark) {
         let writes = self.transaction.may_write();
-        let (queue, watched) = match self.transaction.finish() {
+        let (queue, mut watched) = match self.transaction.finish() {
             Ok(finished) => finished,
             Err(error) => return self.answer(mark, Err(error)),
         };
         if let Some(text) = self.slot_refusal_of_queue(&queue, watched.as_ref()) {
             return self.refuse(mark, Error::new(text));
         }
-        self.audit_queue(&queue);
         self.hold_until_answered(&mut mark, &queue);
         let call = self.transaction_call(&queue, watched.as_ref());
+        if self.relay_transaction(mark, &call, &queue, watched.as_mut()) {
+            return;
+        }
+        self.audit_queue(&queue);
         let absent = watched.filter(WatchedKeys::has_absent);
-        // Later commands must wait for one that changes the connection.
-        let is_simple = !queue.iter().any(|queued| {
-            matches!(
-                queued.command.route,
-                Route::Node(_) | Route::Direct(DirectCommand::Select)
-            )
-        });
         // Only trials limit the number of scripts that run on a view.
         let needs_trial = !writes
             && queue
                 .iter()
                 .any(|queued| queued.command.has(Flag::MayWrite));
-        if is_simple && absent.is_none() && !needs_trial {
+        if is_simple(&queue) && absent.is_none() && !needs_trial {
             return if writes {
                 kelp_raft::copy_step(mark.held_bytes, || self.propose(mark, call));
             } else {
@@ -154,18 +156,31 @@ impl Session {
                 context.execute(&call).await
             }
         };
-        self.alone(mark, work, move |session, result| match result {
-            Ok(Executed { reply, .. })
-                if !is_simple && matches!(reply[..], [b'*', b'0'..=b'9', ..]) =>
-            {
-                session.finish_on_node(mark, queue, reply);
-            }
-            result => session.executed(mark, result),
+        self.alone(mark, work, move |session, result| {
+            session.finish_transaction(mark, queue, result, Self::executed);
         });
     }
 
+    /// Takes the result of the request of EXEC. `answer` replies if nothing else is left to do.
+    pub(super) fn finish_transaction(
+        &mut self,
+        mark: Mark,
+        queue: Vec<Queued>,
+        result: Result<Executed>,
+        answer: fn(&mut Self, Mark, Result<Executed>),
+    ) {
+        match result {
+            Ok(Executed { reply, .. })
+                if !is_simple(&queue) && matches!(reply[..], [b'*', b'0'..=b'9', ..]) =>
+            {
+                self.finish_on_node(mark, queue, reply);
+            }
+            result => answer(self, mark, result),
+        }
+    }
+
     /// After a refused WATCH, a pipelined EXEC must not succeed unwatched.
-    fn fail_watch(&mut self) {
+    pub(super) fn fail_watch(&mut self) {
         let watched = self.transaction.watch(&self.context);
         watched.add((self.database, Bytes::new()));
     }
@@ -259,4 +274,14 @@ impl Session {
         };
         self.reply_alone(mark, joined, Self::answer_encoded);
     }
+}
+
+/// Whether no command changes the connection. Later commands must wait for one that does.
+fn is_simple(queue: &[Queued]) -> bool {
+    !queue.iter().any(|queued| {
+        matches!(
+            queued.command.route,
+            Route::Node(_) | Route::Direct(DirectCommand::Select)
+        )
+    })
 }

@@ -16,6 +16,7 @@ use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::pops::PutBack;
 use crate::ports::redis_port::proposal::Purpose;
+use crate::ports::redis_port::relay::Relayed;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// The memory of one key of a blocked command.
@@ -105,6 +106,11 @@ impl Session {
 
     /// Runs a blocking command. All earlier commands are answered.
     pub(super) fn block(&mut self, mark: Mark, call: Arc<Call>) {
+        self.block_at(mark, call, None);
+    }
+
+    /// Like `block`, in another shard if it is `relayed`.
+    pub(super) fn block_at(&mut self, mark: Mark, call: Arc<Call>, relayed: Option<Box<Relayed>>) {
         if self.input != Input::Open || self.client.is_quitting() {
             return self.close_unanswered(mark);
         }
@@ -124,7 +130,9 @@ impl Session {
         let route = mark.command.map(|command| command.route);
         let is_watch = route == Some(Route::Node(NodeCommand::Changes));
         let work = async move {
-            let executed = if is_watch {
+            let executed = if let Some(relayed) = relayed {
+                Box::pin(relayed.block(&client, &call, interrupted)).await?
+            } else if is_watch {
                 context.changes(&client, &call, interrupted).await?
             } else {
                 context.block(&client, &call, interrupted).await?
@@ -137,7 +145,16 @@ impl Session {
             })
         };
         self.alone(mark, work, move |session, result: Result<PutBack>| {
-            (session.tasks.blocking_bytes, session.tasks.blocked) = (0, None);
+            session.tasks.blocking_bytes = 0;
+            if let Some(call) = session
+                .tasks
+                .blocked
+                .take()
+                .filter(|_| result.is_err() && !session.is_cluster)
+            {
+                // Its slot may have left while it waited.
+                session.keep(mark, call, Vec::new());
+            }
             let mut details = session.client.details();
             (details.is_blocked, details.interrupt) = (false, None);
             drop(details);

@@ -38,6 +38,7 @@ struct Open {
 }
 
 /// A command that has passed its checks and waits for EXEC.
+#[derive(Clone)]
 pub(in crate::ports::redis_port) struct Queued {
     pub(crate) command: &'static Command,
     /// The name comes first.

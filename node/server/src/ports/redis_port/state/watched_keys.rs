@@ -12,6 +12,7 @@ use crate::base::lock::lock;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::watches::Key;
+use crate::ports::relay::Exchange;
 
 /// The memory of a watched key, besides its name.
 const KEY_BYTES: usize = 160;
@@ -19,6 +20,9 @@ const KEY_BYTES: usize = 160;
 /// Apply asks for another check when an unrelated key of the same bucket was removed, which is rare.
 /// After this many, EXEC reports a conflict.
 const CHECKS_MAX: usize = 8;
+
+/// No key has this revision, so in this shard it counts as changed.
+const RELAYED: u64 = u64::MAX - 1;
 
 /// Invariants:
 /// - Each key is in the registry, from before its revision is read until this is dropped. So no
@@ -30,6 +34,8 @@ pub(in crate::ports::redis_port) struct WatchedKeys {
     bytes: usize,
     /// How often the registry had skipped changes when the first key was added.
     gaps: u64,
+    /// The session in another shard that watches the keys with the revision [`RELAYED`].
+    exchange: Option<Box<Exchange>>,
 }
 
 /// What WATCH has read of a key.
@@ -49,6 +55,7 @@ impl WatchedKeys {
             keys: BTreeMap::new(),
             bytes: 0,
             gaps,
+            exchange: None,
         }
     }
 
@@ -104,6 +111,28 @@ impl WatchedKeys {
     /// Takes the result of [`WatchedKeys::read`].
     pub(crate) fn note_read(&mut self, seen: Vec<(Key, Seen)>) {
         self.keys.extend(seen);
+    }
+
+    /// Notes that the session behind `exchange` has executed this WATCH.
+    pub(crate) fn note_relayed(&mut self, watch: &Call, exchange: Exchange) {
+        for key in &watch.request.commands[0][1..] {
+            let seen = self.keys.get_mut(&(watch.database, key.clone()));
+            // One that was read here stays so: the other shard has missed its changes since.
+            if let Some(seen) = seen.filter(|seen| seen.revision == u64::MAX && !key.is_empty()) {
+                seen.revision = RELAYED;
+            }
+        }
+        self.exchange = Some(Box::new(exchange));
+    }
+
+    pub(crate) fn take_exchange(&mut self) -> Option<Exchange> {
+        self.exchange.take().map(|exchange| *exchange)
+    }
+
+    /// That exchange, if it watches all keys.
+    pub(crate) fn take_complete_exchange(&mut self) -> Option<Exchange> {
+        self.take_exchange()
+            .filter(|_| self.keys.values().all(|seen| seen.revision == RELAYED))
     }
 
     /// The keys and revisions that apply compares.

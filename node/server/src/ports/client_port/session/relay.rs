@@ -1,0 +1,348 @@
+//! The requests of a connection that other shards execute. Their frames pass unchanged.
+//!
+//! The requests for one shard share an exchange, which keeps their order. Before a slot takes another
+//! way, and around a request for several shards, the input waits until the earlier ones are answered.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use bytes::{Bytes, BytesMut};
+use kelp_raft::shard::{Coverage, Served, SharedTable, Target, origin_of};
+use kelp_raft::{GroupId, Raft};
+use kelp_redis::command::Command;
+use kelp_wire::{
+    ExtendedRequest, Request, RequestId, RespVersion, ResponseHeader, SessionAction, Status,
+};
+
+use super::{RequestMark, Session};
+use crate::access::AccessGate;
+use crate::observe::RequestKind;
+use crate::ports::connections::PortContext;
+use crate::ports::connections::caller::Caller;
+use crate::ports::connections::connection_slots::ClientSlot;
+use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit};
+use crate::ports::shard::{Placement, Way, hides_keys};
+
+#[derive(Default)]
+pub(super) struct Relay {
+    /// How many relays the connection's own input has passed.
+    hops: u8,
+    routes: Vec<Route>,
+    /// The requests of all routes.
+    pub(super) in_flight_count: usize,
+    /// No request is parsed until all that keep an order are answered.
+    pub(super) is_held: bool,
+    /// A relayed write has an unknown outcome. A later one could pass it through another node of its
+    /// shard, so the input stays held and the connection closes.
+    is_in_doubt: bool,
+    /// The request for several shards that runs.
+    pub(super) spreading: Option<RequestId>,
+    /// The last request, if only its execution shows its slot.
+    pub(super) kept: Option<(RequestId, Bytes)>,
+}
+
+/// Invariant: it has a request.
+struct Route {
+    shard: GroupId,
+    /// That of the map by which it was chosen.
+    shard_count: usize,
+    /// Watches wait long and keep no order, so they have routes of their own.
+    is_for_watches: bool,
+    exchange: Exchange,
+    /// By id and position, because a client may use an id twice.
+    requests: BTreeMap<(u32, u64), (RequestMark, bool)>,
+}
+
+/// What becomes of a request among shards.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Course {
+    /// Also for a suspended slot, which is refused in the usual way.
+    Here,
+    Kept,
+    Shard(GroupId),
+    Spread,
+}
+
+impl Relay {
+    /// Takes the status of a request that another shard was sent.
+    pub(super) fn note(&mut self, status: Status) {
+        self.is_in_doubt |= status == Status::OutcomeUnknown;
+        self.is_held |= self.is_in_doubt;
+    }
+
+    #[inline]
+    pub(super) fn has_work(&self) -> bool {
+        self.is_held || self.in_flight_count > 0
+    }
+}
+
+impl Session {
+    /// The session for the requests that another node relays. It needs no hello.
+    pub(crate) fn relayed(
+        port: Arc<PortContext>,
+        origin: Origin,
+        gate: AccessGate,
+        slot: ClientSlot,
+    ) -> Self {
+        let mut session = Self::new(port, Caller::at(origin.address), gate);
+        (session.slot, session.takes_large) = (Some(slot), origin.takes_large);
+        session.relay.hops = origin.hops;
+        session
+    }
+
+    /// `None`: the request must be presented again.
+    #[inline(never)]
+    pub(super) fn course_of(
+        &mut self,
+        served: Served,
+        request: &ExtendedRequest<'_>,
+    ) -> Option<Course> {
+        let course = course(&self.port.replica.raft, served, request);
+        let may_start = match course {
+            Course::Here => true,
+            Course::Kept | Course::Spread => self.is_settled(),
+            Course::Shard(shard) => {
+                let count = self.shard_count();
+                let mut ordered = self
+                    .relay
+                    .routes
+                    .iter()
+                    .filter(|route| !route.is_for_watches);
+                ordered.all(|route| {
+                    route.shard_count == count && (route.shard != shard || self.may_use(route))
+                })
+            }
+        };
+        self.relay.is_held = !may_start;
+        may_start.then_some(course)
+    }
+
+    /// Starts a request whose course is not `Here`. Returns false if this shard tries it.
+    #[inline(never)]
+    pub(super) fn divert(
+        &mut self,
+        course: Course,
+        mut mark: RequestMark,
+        request: &ExtendedRequest<'_>,
+        frame: &[u8],
+    ) -> bool {
+        if !request.is_write() && mark.kind == RequestKind::Write {
+            mark.kind = RequestKind::Read;
+        }
+        match course {
+            Course::Here | Course::Kept => {
+                (self.relay.kept, self.relay.is_held) =
+                    (Some((mark.id, Bytes::copy_from_slice(frame))), true);
+                return false;
+            }
+            _ if !self.admits(mark) => {}
+            Course::Shard(shard) => self.send_to(shard, mark, frame, request.is_write()),
+            Course::Spread => self.spread(mark, request),
+        }
+        true
+    }
+
+    /// Refuses a request that this shard has not served, or sends a kept one to the owner of `target`.
+    pub(super) fn refuse_unserved(&mut self, mark: RequestMark, target: Target) {
+        let raft = &self.port.replica.raft;
+        let kept = self.relay.kept.take_if(|(id, _)| *id == mark.id);
+        match (Placement::of(raft, target, Coverage::Cluster), kept) {
+            (Placement::Shard(shard), Some((_, frame))) => self.send_to(shard, mark, &frame, true),
+            (placement, _) => {
+                self.refuse(mark, Status::Unavailable, &placement.refusal(raft, target));
+            }
+        }
+    }
+
+    /// Passes on the replies that have arrived, as fast as the client reads.
+    #[inline(never)]
+    pub(super) fn continue_relay(&mut self) {
+        let waker = Waker::from(Arc::clone(self.lane.mailbox()));
+        let mut routes = std::mem::take(&mut self.relay.routes);
+        for route in &mut routes {
+            while !route.requests.is_empty()
+                && self.memory_use.may_serve()
+                && let Poll::Ready(result) = route.exchange.poll_reply(&Context::from_waker(&waker))
+            {
+                match result {
+                    Ok(reply) => self.pass_on(route, reply),
+                    Err(broken) => self.fail_route(route, &broken),
+                }
+            }
+        }
+        routes.retain(|route| !route.requests.is_empty());
+        // So that a busy shard does not take all of a slow client's output.
+        let first = routes.len().min(1);
+        routes.rotate_left(first);
+        self.relay.routes = routes;
+        if self.relay.is_held && !self.relay.is_in_doubt && self.is_settled() {
+            (self.relay.is_held, self.relay.kept) = (false, None);
+            waker.wake();
+        }
+    }
+
+    /// Ends the relayed watches of a node that stops.
+    pub(super) fn end_relayed_watches(&mut self) {
+        let ended: Vec<_> = self
+            .relay
+            .routes
+            .extract_if(.., |route| route.is_for_watches)
+            .collect();
+        for (mark, _) in ended
+            .into_iter()
+            .flat_map(|route| route.requests.into_values())
+        {
+            self.relay.in_flight_count -= 1;
+            self.refuse(
+                mark,
+                Status::Unavailable,
+                "this node shuts down; try another node",
+            );
+        }
+    }
+
+    #[inline]
+    pub(super) fn closes_in_doubt(&self) -> bool {
+        self.relay.is_in_doubt && self.is_settled() && self.memory_use.output.is_empty()
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        Origin {
+            credential: self.gate.actor().credential,
+            address: self.caller.address(),
+            takes_large: self.takes_large,
+            hops: self.relay.hops,
+        }
+    }
+
+    fn send_to(&mut self, shard: GroupId, mark: RequestMark, frame: &[u8], is_write: bool) {
+        let mut routes = self.relay.routes.iter();
+        // `course_of` has checked the route that keeps the order.
+        let known = routes.position(|route| {
+            (route.shard, route.is_for_watches) == (shard, mark.waits)
+                && (!mark.waits || self.may_use(route))
+        });
+        let at = known.unwrap_or_else(|| {
+            let route = Route {
+                shard,
+                shard_count: self.shard_count(),
+                is_for_watches: mark.waits,
+                exchange: Exchange::open(
+                    &self.port,
+                    shard,
+                    Service::Client,
+                    self.origin(),
+                    SilenceLimit::Short,
+                ),
+                requests: BTreeMap::new(),
+            };
+            self.relay.routes.push(route);
+            self.relay.routes.len() - 1
+        });
+        let route = &mut self.relay.routes[at];
+        let position = route.exchange.send(frame.into());
+        route
+            .requests
+            .insert((mark.id.get(), position), (mark, is_write));
+        self.relay.in_flight_count += 1;
+    }
+
+    fn pass_on(&mut self, route: &mut Route, reply: BytesMut) {
+        let header = ResponseHeader::decode(reply.first_chunk().expect("a reply has a frame"));
+        let with_id = (header.id.get(), 0)..=(header.id.get(), u64::MAX);
+        // A reply to no request precedes the end of the stream.
+        if let Some((_, (mark, _))) = route.requests.extract_if(with_id, |_, _| true).next() {
+            self.relay.in_flight_count -= 1;
+            self.memory_use.output.append(reply);
+            let status = Status::from_byte(header.status).expect("the framing has decoded it");
+            self.relay.note(status);
+            self.finished(mark, status);
+        }
+    }
+
+    fn fail_route(&mut self, route: &mut Route, broken: &Broken) {
+        for ((_, position), (mark, is_write)) in std::mem::take(&mut route.requests) {
+            self.relay.in_flight_count -= 1;
+            if is_write && broken.may_have_executed(position) {
+                self.relay.note(Status::OutcomeUnknown);
+                self.refuse(mark, Status::OutcomeUnknown, &broken.doubt());
+            } else {
+                self.refuse(mark, Status::Unavailable, &broken.text);
+            }
+        }
+    }
+
+    fn may_use(&self, route: &Route) -> bool {
+        route.exchange.origin == self.origin() && !route.exchange.is_retired()
+    }
+
+    /// Whether no later request can pass an earlier one.
+    fn is_settled(&self) -> bool {
+        !(self.lane.is_writing() || self.lane.is_timed())
+            && self.relay.spreading.is_none()
+            && self.relay.routes.iter().all(|route| route.is_for_watches)
+    }
+
+    fn shard_count(&self) -> usize {
+        self.port.replica.shards.state().map.shards.len()
+    }
+}
+
+fn course(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> Course {
+    let way = match (request.plain(), request) {
+        (
+            Some(Request::Session {
+                action: SessionAction::Close(session),
+                ..
+            }),
+            _,
+        ) => {
+            let shard = origin_of(session);
+            let is_other = raft
+                .shard_state()
+                .is_some_and(|state| shard != state.own && state.map.shards.contains_key(&shard));
+            return if is_other {
+                Course::Shard(shard)
+            } else {
+                Course::Here
+            };
+        }
+        (Some(plain), _) => Way::of_request(served, &plain),
+        (
+            None,
+            ExtendedRequest::Redis {
+                database, commands, ..
+            },
+        ) => way_of_redis(raft, *database, commands.to_vec()),
+        (None, _) => Way::Here,
+    };
+    let placement = |target: Target| Placement::of(raft, target, Coverage::Cluster);
+    match way {
+        Way::Elsewhere(target) if let Placement::Shard(shard) = placement(target) => {
+            Course::Shard(shard)
+        }
+        Way::Here | Way::Elsewhere(_) => Course::Here,
+        Way::MayMove => Course::Kept,
+        Way::Spread => Course::Spread,
+    }
+}
+
+fn way_of_redis(raft: &Raft, database: u8, commands: Vec<Vec<Bytes>>) -> Way {
+    let request = kelp_redis::Request {
+        commands,
+        ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
+    };
+    let way = match &request.commands[..] {
+        _ if SharedTable::changed_in(&request).is_some() => Way::Spread,
+        [only] if let Ok(command) = Command::resolve(only) => {
+            Way::of_command(raft, database, command, only)
+        }
+        _ => Way::of_transaction(raft, database, &request),
+    };
+    if way == Way::MayMove && !hides_keys(&request) {
+        Way::Here
+    } else {
+        way
+    }
+}

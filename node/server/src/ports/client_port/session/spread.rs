@@ -1,0 +1,186 @@
+//! The requests of the client port that need several shards. Each runs alone, in a task.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use kelp_raft::shard::SharedTable;
+use kelp_raft::{Operation, ReplyStatus};
+use kelp_redis::command::Command;
+use kelp_redis::table::Flag;
+use kelp_redis::{Reply, Request};
+use kelp_wire::{ExtendedRequest, RespVersion, Scan, Status, WriteOptions};
+
+use super::request::deadline_of;
+use super::{RequestMark, Session, redis, translate};
+use crate::base::lock::lock;
+use crate::base::task;
+use crate::ports::client_port::answer;
+use crate::ports::client_port::read::{add_entry, put_frame};
+use crate::ports::connections::bulk_delete::deletes_much;
+use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::connections::scan::ScanJob;
+use crate::ports::relay::{PartError, Spread};
+use crate::ports::shard::SHARED_ALONE;
+use crate::replica::proposer::outbox::WriteOutcome;
+use crate::replica::shard::{ShardError, TableChange};
+
+/// The other requests of the connection wait meanwhile, and its client tries again by itself.
+const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
+
+type Served = Result<ServedRead, PartError>;
+
+impl Session {
+    pub(super) fn spread(&mut self, mark: RequestMark, request: &ExtendedRequest<'_>) {
+        match (request.plain(), request) {
+            (Some(kelp_wire::Request::Scan(scan)), _) => self.scan_all_shards(mark, &scan),
+            (
+                _,
+                ExtendedRequest::Redis {
+                    database,
+                    commands,
+                    options,
+                },
+            ) => self.redis_in_all_shards(mark, *database, commands.to_vec(), options),
+            _ => self.refuse(
+                mark,
+                Status::BadRequest,
+                "with several shards, it needs a prefix with a {tag}",
+            ),
+        }
+    }
+
+    fn scan_all_shards(&mut self, mark: RequestMark, scan: &Scan<'_>) {
+        let job = match ScanJob::new(scan, &self.port) {
+            Ok(job) => job,
+            Err(fault) => return self.refuse_scan(mark, fault),
+        };
+        let spread = self.spread_in(scan.database, scan.options.deadline);
+        self.run_alone(mark, async move {
+            let (page, cursor) = spread.page(&job, mark.is_redis, &[]).await?;
+            let (mut reply, mut frame) = (BytesMut::new(), BytesMut::new());
+            for (entry, collection) in page.entries() {
+                add_entry(&mut reply, mark, &mut frame, (entry, collection));
+            }
+            put_frame(&mut reply, mark, &frame, Some((&cursor, page.revision)));
+            Ok(ServedRead {
+                status: Status::Ok,
+                reply,
+            })
+        });
+    }
+
+    fn redis_in_all_shards(
+        &mut self,
+        mut mark: RequestMark,
+        database: u8,
+        mut commands: Vec<Vec<Bytes>>,
+        options: &WriteOptions,
+    ) {
+        let (command, words) = match redis::resolve(database, &commands).as_deref() {
+            Ok(&[only]) => (only, commands.remove(0)),
+            Ok(_) => return self.refuse(mark, Status::BadRequest, SHARED_ALONE),
+            Err(text) => return self.refuse(mark, Status::BadRequest, text),
+        };
+        if deletes_much(command, words.len() - 1) {
+            mark = self.note_bulk_delete(mark, &format!("{} in database {database}", command.name));
+        }
+        let spread = Spread {
+            identity: options
+                .session
+                .map(translate::identity)
+                .filter(|_| command.may_write()),
+            ..self.spread_in(database, options.deadline)
+        };
+        let time_max = deadline_of(options.deadline);
+        self.run_alone(mark, async move {
+            if let Some(table) = SharedTable::changed_by(command.innermost(&words).0) {
+                return change_table(&spread, mark, (table, command, words), time_max).await;
+            }
+            let own = match spread.command(command, &words).await {
+                Err(PartError {
+                    status: Status::BadRequest,
+                    text,
+                }) => Reply::Error(text.into()),
+                result => result?,
+            };
+            let (value, mut reply) = (
+                Reply::Array(vec![own]).encode(RespVersion::V2),
+                BytesMut::new(),
+            );
+            let status = answer::redis_read(&mut reply, mark, &value, *lock(&spread.token));
+            Ok(ServedRead { status, reply })
+        });
+    }
+
+    fn spread_in(&self, database: u8, deadline: Option<Duration>) -> Spread {
+        Spread {
+            port: Arc::clone(&self.port),
+            origin: self.origin(),
+            database,
+            identity: None,
+            token: Mutex::default(),
+            retry_time: RETRY_TIME_MAX.min(deadline_of(deadline) / 2),
+        }
+    }
+
+    fn run_alone(
+        &mut self,
+        mark: RequestMark,
+        work: impl Future<Output = Served> + Send + 'static,
+    ) {
+        let (pending, port) = (self.lane.pending_request(mark), Arc::clone(&self.port));
+        (self.relay.spreading, self.relay.is_held) = (Some(mark.id), true);
+        task::spawn(async move {
+            let served = work.await.unwrap_or_else(|PartError { status, text }| {
+                let mut reply = BytesMut::new();
+                answer::refusal(&mut reply, mark, status, &text, &port);
+                ServedRead { status, reply }
+            });
+            let mut share = port.budget.share();
+            share.set(served.reply.len());
+            pending.finish_reserved(served, Some(share));
+        });
+    }
+}
+
+/// Changes the functions in shard 0, and waits until all shards have them.
+async fn change_table(
+    spread: &Spread,
+    mark: RequestMark,
+    (table, spec, words): (SharedTable, &Command, Vec<Bytes>),
+    time_max: Duration,
+) -> Served {
+    let request = Request {
+        is_transaction: true,
+        ..Request::command(words, RespVersion::V2)
+    }
+    .encode();
+    let mut command = Operation::Redis { request }.command(spread.database);
+    command.identity = spread.identity;
+    let change = TableChange {
+        table,
+        credential: spread.origin.credential,
+        command: &command,
+        adds: spec.has(Flag::DenyOom),
+    };
+    let outcome = spread
+        .port
+        .replica
+        .shards
+        .change_table(change, time_max)
+        .await;
+    let outcome = outcome.map_err(|error| match error {
+        ShardError::Refused(text) => PartError::new(Status::TooLarge, text),
+        ShardError::Unavailable(text) => PartError::new(Status::Unavailable, text),
+        ShardError::Unknown(text) => PartError::new(Status::OutcomeUnknown, text),
+    })?;
+    let mut reply = BytesMut::new();
+    let status = match &outcome {
+        WriteOutcome::Done { reply: done, .. } if done.status == ReplyStatus::Ok => {
+            answer::redis_read(&mut reply, mark, &done.value, None)
+        }
+        _ => answer::write_outcome(&mut reply, mark, &outcome, &spread.port),
+    };
+    Ok(ServedRead { status, reply })
+}

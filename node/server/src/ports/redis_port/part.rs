@@ -1,0 +1,412 @@
+//! This shard's part of a request that needs several. A node without a Redis port serves them too.
+
+use std::ops::{Bound, Range};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use kelp_raft::shard::{Coverage, SLOT_END, Served};
+use kelp_raft::{Operation, ReplyStatus, Revision, ScanRange, StateView};
+use kelp_redis::acl::{MissingRight, Rights};
+use kelp_redis::command::{Command, Property};
+use kelp_redis::route::{DirectCommand, Route};
+use kelp_redis::{Error, Glob, Reply, Request};
+use kelp_wire::{LARGE_VALUE_BYTES_MAX, RespVersion, ScanEntry, Status, VALUE_BYTES_MAX};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::Registry;
+use super::answer::{BROKEN_READ, refusal_text};
+use super::execute::Call;
+use super::key_count::KeyCount;
+use super::read::{Access, KeyFilter, keys};
+use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
+use crate::ports::connections::PortContext;
+use crate::ports::connections::connection::start_round;
+use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage, Tried};
+use crate::ports::connections::lane::LaneRefusal;
+use crate::ports::connections::scan::cursor::Cursor;
+use crate::ports::connections::scan::{PageEnd, PageReader, Place, ScanJob, check_range};
+use crate::ports::relay::{self, Accepted, Origin, Page, PageQuery, PartError, Query, Service};
+use crate::replica::proposer::outbox::WriteOutcome;
+
+type Result<T> = std::result::Result<T, PartError>;
+
+struct Part<'a> {
+    port: &'a PortContext,
+    registry: &'a Registry,
+    origin: Origin,
+    query: Query,
+    /// The entry of its write.
+    index: &'a AtomicU64,
+}
+
+/// Serves parts until `stop` is set.
+pub(crate) async fn serve_parts(
+    port: Arc<PortContext>,
+    registry: Arc<Registry>,
+    stop: watch::Receiver<bool>,
+) {
+    let serve = move |mut accepted: Accepted| {
+        let registry = Arc::clone(&registry);
+        let served = async move {
+            let (query, origin) = (accepted.query().await, accepted.origin);
+            let (port, registry, index) = (&*accepted.port, &*registry, &AtomicU64::new(0));
+            let result = async {
+                Part {
+                    port,
+                    registry,
+                    origin,
+                    query: query?,
+                    index,
+                }
+                .run()
+                .await
+            }
+            .await;
+            accepted.answer(index.load(Ordering::Relaxed), result).await;
+        };
+        served.boxed()
+    };
+    relay::accept(port, Service::Part, stop, Arc::new(serve)).await;
+}
+
+impl Part<'_> {
+    async fn run(&self) -> Result<Bytes> {
+        let words = &self.query.words;
+        let command = (!words.is_empty())
+            .then(|| Command::resolve(words))
+            .transpose()?;
+        if let Some(page) = &self.query.page {
+            return self.page(command, page).await;
+        }
+        let command = command.ok_or_else(PartError::malformed)?;
+        let reply = match command.route {
+            Route::Direct(DirectCommand::Scan) => return self.scan(command).await,
+            Route::Direct(listing) => self.list(command, listing).await?,
+            // Apply checks the keys and the rights.
+            _ if command.is(Property::DeletesKeys) => self.write().await?,
+            _ if command.may_write() => self.write_to_all_slots(command).await?,
+            _ => self.read(command).await?,
+        };
+        match reply.strip_prefix(b"-") {
+            Some(text) => Err(Error::new(text.trim_ascii_end().to_vec()).into()),
+            None => Ok(reply),
+        }
+    }
+
+    async fn page(&self, command: Option<&Command>, query: &PageQuery) -> Result<Bytes> {
+        let (view, rights) = self.checked_view(command).await?;
+        let range = ScanRange {
+            database: self.query.database,
+            start: Bound::Included(query.start.clone()),
+            end: query.end.clone().map_or(Bound::Unbounded, Bound::Excluded),
+            reverse: query.is_reverse,
+        };
+        if command.is_none() {
+            let checked =
+                check_range(&rights, &range.start, &range.end).map_err(MissingRight::from);
+            let checked = checked.and_then(|()| rights.check_named_database(range.database));
+            checked.map_err(|missing| {
+                PartError::new(Status::Refused, missing.detailed_text(rights.user()))
+            })?;
+        }
+        let job = ScanJob {
+            range,
+            entry_count_max: query.entry_count_max,
+            bytes_max: query.bytes_max,
+            keys_only: query.keys_only,
+            prefix_bytes: 0,
+            snapshot: None,
+            slots: Some(self.slots()),
+        };
+        let reader = PageReader {
+            started: self.port.clock.monotonic(),
+            lists_collections: query.lists_collections,
+            value_bytes_max: if self.origin.takes_large {
+                LARGE_VALUE_BYTES_MAX
+            } else {
+                VALUE_BYTES_MAX
+            },
+            reply_bytes_max: usize::MAX,
+            place: Place::Thread,
+        };
+        let read = move |out: &mut BytesMut, _| {
+            let mut entries = BytesMut::new();
+            let end = job.page(&view, reader, &mut |entry, kind| {
+                entry.encode_typed(kind, &mut entries);
+            })?;
+            let PageEnd::Complete { cursor, revision } = end else {
+                return Ok(None);
+            };
+            let reached = Cursor::decode(&cursor).map(|own| cursor.slice_ref(own.last_key));
+            Page {
+                revision,
+                reached: reached.unwrap_or_default(),
+                entries: entries.freeze(),
+            }
+            .encode(out);
+            Ok(Some(Status::Ok))
+        };
+        self.on_disk(ReadClass::Unknown, read).await
+    }
+
+    async fn scan(&self, command: &Command) -> Result<Bytes> {
+        let (view, rights) = self.checked_view(Some(command)).await?;
+        let filter = KeyFilter {
+            after: Some(self.query.words[1].clone()).filter(|key| !key.is_empty()),
+            slots: Some(self.slots()),
+            ..KeyFilter::parse(&self.query.words[2..])?
+        };
+        let read = move |out: &mut BytesMut, _| {
+            Ok(filter
+                .page(0, &view, &rights, Access::Disk)?
+                .map(|(reached, keys)| {
+                    let (mut entries, revision) = (BytesMut::new(), Revision::ABSENT);
+                    for key in &keys {
+                        ScanEntry {
+                            key,
+                            value: &[],
+                            revision,
+                        }
+                        .encode(&mut entries);
+                    }
+                    Page {
+                        revision,
+                        reached: reached.unwrap_or_default(),
+                        entries: entries.freeze(),
+                    }
+                    .encode(out);
+                    Status::Ok
+                }))
+        };
+        self.on_disk(ReadClass::Unknown, read).await
+    }
+
+    /// DBSIZE and KEYS.
+    async fn list(&self, command: &Command, listing: DirectCommand) -> Result<Bytes> {
+        let ((view, rights), slots) = (self.checked_view(Some(command)).await?, self.slots());
+        if listing != DirectCommand::Keys {
+            let count = KeyCount::new(&self.port.replica.raft, view, rights, 0).within_slots(slots);
+            return self
+                .on_disk(ReadClass::Unknown, move |out, _| {
+                    Ok(put(Some(Reply::count(count.run()?)), out))
+                })
+                .await;
+        }
+        let pattern = Glob::new(&self.query.words[1]);
+        let read = move |out: &mut BytesMut, limit| {
+            Ok(put(
+                keys(&view, &rights, (0, Some(&slots)), &pattern, limit)?,
+                out,
+            ))
+        };
+        self.on_disk(ReadClass::Walk, read).await
+    }
+
+    async fn read(&self, command: &Command) -> Result<Bytes> {
+        let (view, rights) = self.checked_view(Some(command)).await?;
+        let (raft, call) = (&self.port.replica.raft, self.call());
+        let evicts = raft
+            .redis_settings()
+            .is_some_and(|own| own.eviction_order().is_some());
+        if evicts && !command.is(Property::NeverTouches) {
+            command
+                .keys_of(&self.query.words)
+                .into_iter()
+                .for_each(|key| self.registry.samples.add(0, key));
+        }
+        let (guard, seed) = (
+            Arc::clone(raft.slot_guard()),
+            self.port.clock.monotonic().as_nanos(),
+        );
+        let read = move |out: &mut BytesMut, limit: ReadLimit| {
+            let view = view
+                .redis(seed)?
+                .with_rights(&rights)
+                .with_slot_guard(&guard);
+            Ok(match limit.execute(view, call.database, &call.request)? {
+                Some(outcome) if outcome.saw_overdue || outcome.needs_log => Some(Status::NotFound),
+                outcome => put(outcome.map(|outcome| outcome.reply), out),
+            })
+        };
+        let reply = self.on_disk(ReadClass::Unknown, read).await?;
+        if !reply.is_empty() {
+            // RANDOMKEY hides the keys of slots that were suspended meanwhile.
+            return self.check_slots(Some(command)).map(|()| reply);
+        }
+        // Only an entry moves the clock by which keys expire.
+        self.write()
+            .await
+            .map_err(|error| PartError::new(Status::Unavailable, error.text))
+    }
+
+    /// Apply flushes the slots that the shard has by then. They only shrink, so those that it has
+    /// afterwards were among them.
+    async fn write_to_all_slots(&self, command: &Command) -> Result<Bytes> {
+        self.checked_view(Some(command)).await?;
+        let reply = self.write().await?;
+        let is_known = self.view().await.is_ok();
+        match self.served() {
+            served if is_known && served.paused_end >= self.query.slots.end => Ok(reply),
+            _ => Err(PartError::new(
+                Status::OutcomeUnknown,
+                "a split may have moved slots before it was executed",
+            )),
+        }
+    }
+
+    async fn write(&self) -> Result<Bytes> {
+        let (replica, call) = (&self.port.replica, self.call());
+        let (request, time_max) = call.encode(&replica.raft)?;
+        let mut command = Operation::Redis { request }.command(call.database);
+        command.identity = self.query.identity;
+        let error =
+            |status, what: &str| PartError::new(status, format!("shard {} {what}", replica.group));
+        let (reply, index) = match replica
+            .execute_as(call.credential, &command, time_max)
+            .await
+        {
+            WriteOutcome::Done { reply, index } => (reply, index),
+            WriteOutcome::NotExecuted(_) => {
+                return Err(error(Status::Unavailable, "takes no write now"));
+            }
+            WriteOutcome::Executed | WriteOutcome::Unknown => {
+                return Err(error(
+                    Status::OutcomeUnknown,
+                    "may or may not have executed it",
+                ));
+            }
+        };
+        let lost = || {
+            error(
+                Status::OutcomeUnknown,
+                "has executed it, but its reply is lost",
+            )
+        };
+        self.index.store(index.get(), Ordering::Relaxed);
+        let began = replica.shards.state().origin.map(|own| own.revision);
+        let is_inherited = reply.revision != Revision::ABSENT && Some(reply.revision) <= began;
+        match reply.status {
+            ReplyStatus::Moved => Err(self.unserved()),
+            ReplyStatus::TryAgain => Err(error(Status::Unavailable, "is busy")),
+            ReplyStatus::SessionExpired => {
+                Err(error(Status::SessionExpired, "has forgotten the session"))
+            }
+            // The kept reply of a DEL from before the split also counts keys of the parent.
+            _ if is_inherited && reply.value.starts_with(b":") => Err(lost()),
+            ReplyStatus::ExecutedForgotten => Err(lost()),
+            _ if reply.value.is_empty() => {
+                Err(refusal_text(&reply).map_or_else(lost, |text| Error::new(text).into()))
+            }
+            _ => replica
+                .raft
+                .whole_reply(&reply, index)
+                .await
+                .ok_or_else(lost),
+        }
+    }
+
+    /// A view on which the shard serves the query, and the rights that allow its command.
+    async fn checked_view(&self, command: Option<&Command>) -> Result<(StateView, Arc<Rights>)> {
+        let (view, table) = (self.view().await?, self.port.access.table());
+        let user = self.port.access.user_of(&table, &self.origin.credential);
+        let rights = &user
+            .ok_or_else(|| PartError::new(Status::Refused, "the user is gone"))?
+            .rights;
+        if let Some(command) = command {
+            let checked = rights.check_in(self.query.database, command, &self.query.words);
+            checked.map_err(|missing| missing.error(rights.user()))?;
+        }
+        self.check_slots(command)
+            .map(|()| (view, Arc::clone(rights)))
+    }
+
+    fn check_slots(&self, command: Option<&Command>) -> Result<()> {
+        let (served, Query { slots, words, .. }) = (self.served(), &self.query);
+        let is_served = match command.filter(|command| command.is(Property::AtomicPerSlot)) {
+            Some(command) => served
+                .check_command(0, command, words, Coverage::Cluster)
+                .is_ok(),
+            None => (served.first..served.end) == *slots,
+        };
+        is_served.then_some(()).ok_or_else(|| self.unserved())
+    }
+
+    async fn view(&self) -> Result<StateView> {
+        let replica = &self.port.replica;
+        if let Some(view) = replica.raft.view_alone() {
+            return Ok(view);
+        }
+        let view = timeout(REPLY_TIME_MAX, start_round(replica)).await;
+        let late = || {
+            PartError::new(
+                Status::NoLeader,
+                format!("no majority of shard {} answers", replica.group),
+            )
+        };
+        view.ok().and_then(std::result::Result::ok).ok_or_else(late)
+    }
+
+    async fn on_disk(
+        &self,
+        class: ReadClass,
+        read: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
+    ) -> Result<Bytes> {
+        let served = timeout(DEADLINE, self.port.disk_reads.read(class, Box::new(read))).await;
+        let served = served
+            .map_err(|_| PartError::new(Status::Unavailable, LaneRefusal::LateDisk.text()))?;
+        let served = served.map_err(|error| {
+            tracing::error!(%error, "a read failed in the storage engine");
+            Error::of(BROKEN_READ)
+        })?;
+        match Shortage::of(&served) {
+            Some(shortage) => Err(PartError::new(served.status, shortage.text())),
+            None => Ok(served.reply.freeze()),
+        }
+    }
+
+    fn call(&self) -> Call {
+        let mut request = Request::command(self.query.words.clone(), RespVersion::V2);
+        request.is_disk_full = self.port.disk_space.refusal().is_some();
+        Call {
+            database: self.query.database,
+            request,
+            credential: self.origin.credential,
+        }
+    }
+
+    fn served(&self) -> Served {
+        let whole = Served {
+            first: 0,
+            end: SLOT_END,
+            paused_end: SLOT_END,
+            has_databases: true,
+        };
+        self.port
+            .replica
+            .raft
+            .slot_guard()
+            .served()
+            .unwrap_or(whole)
+    }
+
+    fn slots(&self) -> Range<usize> {
+        self.query.slots.start.into()..self.query.slots.end.into()
+    }
+
+    fn unserved(&self) -> PartError {
+        let text = format!(
+            "a split or a recovery has suspended or moved slots of shard {}",
+            self.port.replica.group
+        );
+        PartError::new(Status::Unavailable, text)
+    }
+}
+
+/// Appends the reply of a read that was within its limit.
+fn put(reply: Option<Reply>, out: &mut BytesMut) -> Option<Status> {
+    reply?.encode_into(RespVersion::V2, out);
+    Some(Status::Ok)
+}

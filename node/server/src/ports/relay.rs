@@ -1,0 +1,29 @@
+//! Carries the requests of a client to a node of the shard that has their keys (docs/adr/0069).
+//!
+//! ```text
+//! session -> Exchange -> stream ---.  trunk: the peer calls  .--- stream -> an ordinary session
+//! session -> Exchange -> stream ---+- `send` and `collect` --+--- stream -> a part of a listing
+//! ```
+//!
+//! A stream lives as long as its requests. The session at its end relays onward if a split has moved
+//! their slot again, so an outdated map costs a hop and never a repeat.
+
+mod exchange;
+mod inbound;
+mod message;
+mod outbound;
+mod page;
+mod query;
+mod spread;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod trunk;
+
+pub(crate) use exchange::{Broken, Exchange, ReplyFraming, SilenceLimit};
+pub(crate) use inbound::{Accepted, Inbound, accept};
+pub(crate) use message::{Origin, RELAY, Service, decode_all};
+pub(crate) use outbound::Outbound;
+pub(crate) use page::Page;
+pub(crate) use query::{PageQuery, PartError, Query};
+pub(crate) use spread::{Spread, is_spread};

@@ -1,0 +1,225 @@
+//! What one shard is asked for a request that needs several. Format: docs/formats/relay.md.
+
+use std::ops::Range;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kelp_raft::{CommandIdentity, GroupId, LARGE_COMMAND_BYTES_MAX, SessionId};
+use kelp_redis::Reply;
+use kelp_wire::Status;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::message::{StreamEnd, put_bytes, take_bytes};
+use super::{Accepted, Exchange, Origin, Service, SilenceLimit};
+use crate::ports::connections::PortContext;
+
+/// A longer query could be no command of the log.
+pub(super) const QUERY_BYTES_MAX: usize = LARGE_COMMAND_BYTES_MAX;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Query {
+    /// The shard refuses a listing or a flush unless it serves all of these.
+    pub(crate) slots: Range<u16>,
+    pub(crate) database: u8,
+    /// Each shard keeps its own reply under it.
+    pub(crate) identity: Option<CommandIdentity>,
+    pub(crate) page: Option<PageQuery>,
+    /// The Redis command; empty for a scan of the client port. SCAN has a key as its cursor.
+    pub(crate) words: Vec<Bytes>,
+}
+
+/// One page of an ordered range.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PageQuery {
+    pub(crate) start: Bytes,
+    /// Excluded. `None` is the end of all keys.
+    pub(crate) end: Option<Bytes>,
+    pub(crate) is_reverse: bool,
+    pub(crate) keys_only: bool,
+    pub(crate) lists_collections: bool,
+    pub(crate) entry_count_max: usize,
+    pub(crate) bytes_max: usize,
+}
+
+/// Why a query has no result. With `BadRequest`, the text is the error of its Redis command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PartError {
+    pub(crate) status: Status,
+    pub(crate) text: String,
+}
+
+impl PartError {
+    pub(crate) fn new(status: Status, text: impl Into<String>) -> Self {
+        Self {
+            status,
+            text: text.into(),
+        }
+    }
+
+    pub(crate) fn malformed() -> Self {
+        Self::new(
+            Status::Unsupported,
+            "a message of another shard is malformed",
+        )
+    }
+}
+
+impl From<kelp_redis::Error> for PartError {
+    fn from(error: kelp_redis::Error) -> Self {
+        Self::new(Status::BadRequest, error.to_string())
+    }
+}
+
+impl From<PartError> for kelp_redis::Error {
+    fn from(PartError { status, text }: PartError) -> Self {
+        Self::new(match status {
+            Status::BadRequest => text,
+            Status::OutcomeUnknown | Status::AnswerLost => format!("INDOUBT {text}"),
+            Status::Refused => format!("NOPERM {text}"),
+            Status::NoLeader => format!("CLUSTERDOWN {text}; not executed"),
+            status if status.is_transient() => format!("TRYAGAIN {text}; not executed"),
+            _ => format!("ERR {text}"),
+        })
+    }
+}
+
+impl Query {
+    /// Sends it once. `is_write` says whether a second execution would matter. Returns the log index
+    /// of its write, and its result.
+    pub(super) async fn ask(
+        &self,
+        port: &PortContext,
+        shard: GroupId,
+        origin: Origin,
+        is_write: bool,
+    ) -> Result<(u64, Bytes), PartError> {
+        let request = self.encode();
+        if request.len() > QUERY_BYTES_MAX {
+            let text = format!("the keys of one shard are over {QUERY_BYTES_MAX} bytes together");
+            return Err(PartError::new(Status::TooLarge, text));
+        }
+        let mut exchange = Exchange::open(port, shard, Service::Part, origin, SilenceLimit::Short);
+        let position = exchange.send(request);
+        exchange.close();
+        let reply = exchange.reply().await.map_err(|broken| {
+            if is_write && broken.may_have_executed(position) {
+                PartError::new(Status::OutcomeUnknown, broken.doubt())
+            } else {
+                PartError::new(Status::NoLeader, broken.text)
+            }
+        })?;
+        let Some(Reply::Bulk(mut reply)) = Reply::decode(&mut reply.freeze()) else {
+            return Err(PartError::malformed());
+        };
+        let index = reply.try_get_u64().map_err(|_| PartError::malformed())?;
+        match reply.try_get_u8().ok().and_then(Status::from_byte) {
+            Some(Status::Ok) => {
+                let mut memory = port.budget.share();
+                memory.set(reply.len());
+                Ok((index, memory.attach(reply)))
+            }
+            Some(status) => Err(PartError::new(status, String::from_utf8_lossy(&reply))),
+            None => Err(PartError::malformed()),
+        }
+    }
+
+    pub(super) fn encode(&self) -> BytesMut {
+        let mut out = BytesMut::new();
+        out.put_u16(self.slots.start);
+        out.put_u16(self.slots.end);
+        out.put_slice(&[self.database, self.identity.is_some().into()]);
+        if let Some(own) = &self.identity {
+            for number in [own.session.get(), own.sequence, own.floor] {
+                out.put_u64(number);
+            }
+        }
+        out.put_u8(self.page.is_some().into());
+        if let Some(page) = &self.page {
+            out.put_slice(
+                &[
+                    page.end.is_some(),
+                    page.is_reverse,
+                    page.keys_only,
+                    page.lists_collections,
+                ]
+                .map(u8::from),
+            );
+            put_bytes(&mut out, &page.start);
+            put_bytes(&mut out, page.end.as_deref().unwrap_or_default());
+            out.put_u64(page.entry_count_max as u64);
+            out.put_u64(page.bytes_max as u64);
+        }
+        self.words.iter().for_each(|word| put_bytes(&mut out, word));
+        out
+    }
+
+    pub(super) fn decode(mut input: Bytes) -> Option<Self> {
+        let flag = |input: &mut Bytes| Some(input.try_get_u8().ok()? == 1);
+        let number = |input: &mut Bytes| input.try_get_u64().ok();
+        let input = &mut input;
+        let mut query = Self {
+            slots: input.try_get_u16().ok()?..input.try_get_u16().ok()?,
+            database: input.try_get_u8().ok()?,
+            ..Self::default()
+        };
+        if flag(input)? {
+            query.identity = Some(CommandIdentity {
+                session: SessionId::new(number(input)?),
+                sequence: number(input)?,
+                floor: number(input)?,
+            });
+        }
+        if flag(input)? {
+            let has_end = flag(input)?;
+            query.page = Some(PageQuery {
+                is_reverse: flag(input)?,
+                keys_only: flag(input)?,
+                lists_collections: flag(input)?,
+                start: take_bytes(input)?,
+                end: Some(take_bytes(input)?).filter(|_| has_end),
+                entry_count_max: number(input)?.try_into().ok()?,
+                bytes_max: number(input)?.try_into().ok()?,
+            });
+        }
+        while !input.is_empty() {
+            query.words.push(take_bytes(input)?);
+        }
+        Some(query)
+    }
+}
+
+impl Accepted {
+    /// The query of a stream for [`Service::Part`].
+    pub(crate) async fn query(&mut self) -> Result<Query, PartError> {
+        let (mut bytes, mut input) = (
+            Vec::new(),
+            (&mut self.stream).take(QUERY_BYTES_MAX as u64 + 1),
+        );
+        let read = input.read_to_end(&mut bytes).await;
+        let whole = read
+            .is_ok_and(|bytes| bytes <= QUERY_BYTES_MAX)
+            .then(|| bytes.into());
+        whole
+            .and_then(Query::decode)
+            .ok_or_else(PartError::malformed)
+    }
+
+    /// Answers that query. `index` is 0 unless it has written.
+    pub(crate) async fn answer(mut self, index: u64, result: Result<Bytes, PartError>) {
+        let (status, body) = result.map_or_else(
+            |error| (error.status, error.text.into()),
+            |body| (Status::Ok, body),
+        );
+        let mut share = self.port.budget.share();
+        share.set(body.len());
+        let head = [
+            format!("${}\r\n", size_of_val(&index) + 1 + body.len()).as_bytes(),
+            &index.to_be_bytes(),
+            &[status.to_byte()],
+        ]
+        .concat();
+        let mut reply = Buf::chain(&head[..], body).chain(&b"\r\n"[..]);
+        // Nobody waits for a reply that cannot be written.
+        drop(self.stream.write_all_buf(&mut reply).await);
+        self.stream.finish(StreamEnd::Closed);
+    }
+}

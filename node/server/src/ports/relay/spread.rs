@@ -1,0 +1,286 @@
+//! Requests that need several shards: asks each for its slots, and joins the replies.
+//!
+//! A shard that no longer serves all that this node's map gives it refuses. Its slots are then asked
+//! for again by the newer map, so the replies cover each slot once.
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::CommandIdentity;
+use kelp_raft::shard::{SLOT_END, Target};
+use kelp_redis::Reply;
+use kelp_redis::command::{Command, Property};
+use kelp_redis::shard::Joined;
+use kelp_redis::table::Flag;
+use kelp_wire::{Executed, SessionToken, Status};
+use tokio::time::{Instant, sleep};
+
+use super::{Origin, Page, PageQuery, PartError, Query};
+use crate::base::lock::lock;
+use crate::base::task;
+use crate::ports::connections::PortContext;
+use crate::ports::connections::scan::cursor::Cursor;
+use crate::ports::connections::scan::{ScanJob, half_open};
+
+/// About the time in which a new map or a new leader becomes known.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The keys of one step of a long DEL, as without shards.
+const STEP_KEY_COUNT_MAX: usize = u16::MAX as usize;
+
+/// One such request.
+pub(crate) struct Spread {
+    pub(crate) port: Arc<PortContext>,
+    pub(crate) origin: Origin,
+    pub(crate) database: u8,
+    pub(crate) identity: Option<CommandIdentity>,
+    /// How long the shards that have executed nothing are asked again.
+    pub(crate) retry_time: Duration,
+    /// That of the highest shard that has written. In the others it makes a read linearizable.
+    pub(crate) token: Mutex<Option<SessionToken>>,
+}
+
+/// Whether a command that one shard cannot serve is for [`Spread::command`].
+pub(crate) fn is_spread(database: u8, command: &Command, words: &[Bytes]) -> bool {
+    let slot = |key: &Bytes| Target::of_key(database, key);
+    Joined::of(database, command).is_some()
+        && (!command.is(Property::AtomicPerSlot)
+            || words[2..].iter().any(|key| slot(key) != slot(&words[1])))
+}
+
+impl Spread {
+    /// Executes a Redis command other than SCAN.
+    pub(crate) async fn command(
+        &self,
+        command: &Command,
+        words: &[Bytes],
+    ) -> Result<Reply, PartError> {
+        let joined = Joined::of(self.database, command).ok_or_else(PartError::malformed)?;
+        if !command.is(Property::AtomicPerSlot) {
+            // A second SCRIPT LOAD does no harm.
+            let is_write = command.has(Flag::Write);
+            let parts = self
+                .cover(is_write, &|slots| Some(self.query(slots, words.to_vec())))
+                .await?;
+            let seed = self.port.clock.monotonic().as_nanos();
+            return joined
+                .join(replies(parts)?, seed)
+                .ok_or_else(PartError::malformed);
+        }
+        // A session has one number for all steps.
+        let is_stepped = command.may_write() && self.identity.is_none();
+        let mut steps = Vec::new();
+        for keys in words[1..].chunks(if is_stepped {
+            STEP_KEY_COUNT_MAX
+        } else {
+            usize::MAX
+        }) {
+            let step = self.by_slot(command, joined, keys).await;
+            steps.push(step.map_err(|error| {
+                if steps.is_empty() {
+                    error
+                } else {
+                    partial(&error)
+                }
+            })?);
+        }
+        joined.join(steps, 0).ok_or_else(PartError::malformed)
+    }
+
+    /// A page of SCAN, whose cursor in `words` is a key. Returns the next such key, and the keys.
+    pub(crate) async fn scan(
+        &self,
+        words: &[Bytes],
+    ) -> Result<(Option<Bytes>, Vec<Bytes>), PartError> {
+        let pages = self.pages(words, None).await?;
+        let whole = PageQuery {
+            entry_count_max: usize::MAX,
+            bytes_max: usize::MAX,
+            ..PageQuery::default()
+        };
+        let page = Page::merge(&pages, &whole);
+        let keys = page
+            .entries()
+            .map(|(entry, _)| page.entries.slice_ref(entry.key))
+            .collect();
+        Ok((Some(page.reached).filter(|key| !key.is_empty()), keys))
+    }
+
+    /// A page of an ordered range, and the cursor for the next. `words` are those of KELP.RANGE.
+    pub(crate) async fn page(
+        &self,
+        job: &ScanJob,
+        lists_collections: bool,
+        words: &[Bytes],
+    ) -> Result<(Page, Bytes), PartError> {
+        if job.snapshot.is_some() {
+            return Err(PartError::new(
+                Status::RevisionGone,
+                "a split has ended the snapshot; scan again",
+            ));
+        }
+        let (start, end) = half_open(&job.range.start, &job.range.end);
+        let query = PageQuery {
+            start: start.into(),
+            end: end.map(Bytes::from),
+            is_reverse: job.range.reverse,
+            keys_only: job.keys_only,
+            lists_collections,
+            entry_count_max: job.entry_count_max,
+            bytes_max: job.bytes_max,
+        };
+        let share = query.share_of(self.port.replica.shards.state().map.shards.len());
+        let page = Page::merge(&self.pages(words, Some(&share)).await?, &query);
+        let cursor = Cursor {
+            prefix_bytes: job.prefix_bytes,
+            snapshot_id: None,
+            last_key: &page.reached,
+        };
+        let cursor = if page.reached.is_empty() {
+            Bytes::new()
+        } else {
+            cursor.encode()
+        };
+        Ok((page, cursor))
+    }
+
+    async fn pages(
+        &self,
+        words: &[Bytes],
+        page: Option<&PageQuery>,
+    ) -> Result<Vec<Page>, PartError> {
+        let query = |slots| {
+            Some(Query {
+                page: page.cloned(),
+                ..self.query(slots, words.to_vec())
+            })
+        };
+        let parts = self.cover(false, &query).await?.into_iter();
+        parts
+            .map(|(_, part)| Page::decode(part).ok_or_else(PartError::malformed))
+            .collect()
+    }
+
+    /// Sends each shard its own keys.
+    async fn by_slot(
+        &self,
+        command: &Command,
+        joined: Joined,
+        keys: &[Bytes],
+    ) -> Result<Reply, PartError> {
+        let targets: Vec<_> = keys
+            .iter()
+            .map(|key| Target::of_key(self.database, key))
+            .collect();
+        let places = |slots: &Range<u16>| -> Vec<usize> {
+            (0..keys.len())
+                .filter(|at| matches!(targets[*at], Target::Slot(slot) if slots.contains(&slot)))
+                .collect()
+        };
+        let query = |slots| {
+            let own = places(&slots).into_iter().map(|at| keys[at].clone());
+            let words: Vec<_> = [Bytes::from(command.name)].into_iter().chain(own).collect();
+            (words.len() > 1).then(|| self.query(slots, words))
+        };
+        let parts = self.cover(command.may_write(), &query).await?;
+        let order: Vec<_> = parts.iter().flat_map(|(slots, _)| places(slots)).collect();
+        match joined.join(replies(parts)?, 0) {
+            Some(Reply::Array(values)) if values.len() == keys.len() => {
+                let mut ordered = vec![Reply::Null; keys.len()];
+                order
+                    .into_iter()
+                    .zip(values)
+                    .for_each(|(at, value)| ordered[at] = value);
+                Ok(Reply::Array(ordered))
+            }
+            Some(sum @ Reply::Integer(_)) => Ok(sum),
+            _ => Err(PartError::malformed()),
+        }
+    }
+
+    /// The results for disjoint intervals, which have each slot that `query_of` needs.
+    async fn cover(
+        &self,
+        is_write: bool,
+        query_of: &(dyn Fn(Range<u16>) -> Option<Query> + Sync),
+    ) -> Result<Vec<(Range<u16>, Bytes)>, PartError> {
+        let (end, mut done) = (Instant::now() + self.retry_time, Vec::new());
+        let mut open: Vec<_> = std::iter::once(0..SLOT_END).collect();
+        loop {
+            let (state, mut queries) = (self.port.replica.shards.state(), Vec::new());
+            for slots in std::mem::take(&mut open) {
+                for (number, shard) in &state.map.shards {
+                    let shared = slots.start.max(shard.slots.start)..slots.end.min(shard.slots.end);
+                    queries.extend(
+                        (!shared.is_empty())
+                            .then_some(shared)
+                            .and_then(query_of)
+                            .map(|query| (*number, query)),
+                    );
+                }
+            }
+            let mut asked = Vec::new();
+            for (shard, query) in &queries {
+                asked.push(query.ask(&self.port, *shard, self.origin, is_write));
+            }
+            let mut errors = Vec::new();
+            for (result, (shard, query)) in task::join_few(asked).await.into_iter().zip(&queries) {
+                match result {
+                    Ok((index, part)) => {
+                        let (mut token, epoch) = (lock(&self.token), shard.get().into());
+                        *token = token.max(is_write.then_some(SessionToken { epoch, index }));
+                        done.push((query.slots.clone(), part));
+                    }
+                    Err(error) => {
+                        open.push(query.slots.clone());
+                        errors.push(error);
+                    }
+                }
+            }
+            let gravity = |error: &PartError| {
+                (
+                    error.status.executed() != Executed::No,
+                    !error.status.is_transient(),
+                )
+            };
+            match errors.into_iter().max_by_key(gravity) {
+                None => return Ok(done),
+                Some(error)
+                    if error.status.is_transient() && Instant::now() + RETRY_PAUSE < end =>
+                {
+                    sleep(RETRY_PAUSE).await;
+                }
+                Some(error) if is_write && !done.is_empty() => return Err(partial(&error)),
+                Some(error) => return Err(error),
+            }
+        }
+    }
+
+    fn query(&self, slots: Range<u16>, words: Vec<Bytes>) -> Query {
+        Query {
+            slots,
+            database: self.database,
+            identity: self.identity,
+            page: None,
+            words,
+        }
+    }
+}
+
+fn partial(error: &PartError) -> PartError {
+    PartError::new(
+        Status::OutcomeUnknown,
+        format!("it is executed for some slots only: {}", error.text),
+    )
+}
+
+fn replies(parts: Vec<(Range<u16>, Bytes)>) -> Result<Vec<Reply>, PartError> {
+    let decoded = parts
+        .into_iter()
+        .map(|(_, mut part)| Reply::decode(&mut part));
+    decoded
+        .collect::<Option<_>>()
+        .ok_or_else(PartError::malformed)
+}

@@ -1,0 +1,144 @@
+//! How a request reaches its keys from a port that relays.
+
+use bytes::Bytes;
+use kelp_raft::Raft;
+use kelp_raft::shard::{Coverage, Served, SharedTable, Target, check_served};
+use kelp_redis::command::{Command, Group, Property};
+use kelp_redis::route::{NodeCommand, Route};
+use kelp_redis::table::Keys;
+use kelp_wire::{Operations, Request};
+
+use crate::ports::client_port::operation_of_step;
+use crate::ports::connections::scan::range_of;
+use crate::ports::relay::is_spread;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Way {
+    Here,
+    /// This shard may turn out not to serve it: its slot is about to leave, or only a script knows it.
+    MayMove,
+    /// Another shard has it, or a split is not decided.
+    Elsewhere(Target),
+    /// Each of several shards executes a part.
+    Spread,
+}
+
+impl Way {
+    /// The way of a Redis command that is sent alone.
+    pub(crate) fn of_command(
+        raft: &Raft,
+        database: u8,
+        command: &'static Command,
+        words: &[Bytes],
+    ) -> Self {
+        // These two find their shards themselves.
+        if command.route == Route::Node(NodeCommand::Range) || is_shared(command, words) {
+            return Self::Here;
+        }
+        let check =
+            |served: Served| served.check_command(database, command, words, Coverage::Cluster);
+        match Self::by(raft, &check, || has_hidden_keys(command, words)) {
+            way @ (Self::Here | Self::MayMove) if command.is(Property::AtomicPerSlot) => way,
+            _ if is_spread(database, command, words) => Self::Spread,
+            way => way,
+        }
+    }
+
+    pub(crate) fn of_transaction(raft: &Raft, database: u8, request: &kelp_redis::Request) -> Self {
+        let check = |served: Served| served.check_request(database, request, Coverage::Cluster);
+        Self::by(raft, &check, || hides_keys(request))
+    }
+
+    #[inline]
+    pub(crate) fn of_key(raft: &Raft, database: u8, key: &[u8]) -> Self {
+        let target = Target::of_key(database, key);
+        Self::by(
+            raft,
+            &|served| served.check(target, Coverage::Cluster),
+            || false,
+        )
+    }
+
+    /// The way of a request of the client port, whose clients repeat what a split has refused.
+    pub(crate) fn of_request(served: Served, request: &Request<'_>) -> Self {
+        let steps = |database, steps: Operations<'_>| {
+            steps
+                .steps()
+                .try_for_each(|step| check_served(served, database, &operation_of_step(step)))
+        };
+        let checked = match *request {
+            Request::Get { database, key, .. }
+            | Request::Put { database, key, .. }
+            | Request::Delete { database, key, .. }
+            | Request::Expire { database, key, .. }
+            | Request::Incr { database, key, .. }
+            | Request::Cas { database, key, .. } => served.check_key(database, key),
+            Request::Batch {
+                database,
+                operations,
+                ..
+            } => steps(database, operations),
+            Request::Txn {
+                database,
+                transaction,
+                ..
+            } => (transaction.comparisons())
+                .try_for_each(|compared| served.check_key(database, compared.key))
+                .and_then(|()| steps(database, transaction.then))
+                .and_then(|()| steps(database, transaction.otherwise)),
+            Request::Watch(watch) if watch.is_prefix => {
+                served.check_prefix(watch.database, watch.key)
+            }
+            Request::Watch(watch) => served.check_key(watch.database, watch.key),
+            Request::Scan(scan) => range_of(&scan).map_or(Ok(()), |(first, end)| {
+                served.check_range(scan.database, &first, end.as_deref())
+            }),
+            _ => Ok(()),
+        };
+        match checked {
+            Ok(()) => Self::Here,
+            Err(Target::AllSlots) => Self::Spread,
+            Err(target) => Self::Elsewhere(target),
+        }
+    }
+
+    fn by(
+        raft: &Raft,
+        check: &dyn Fn(Served) -> Result<(), Target>,
+        is_hidden: impl FnOnce() -> bool,
+    ) -> Self {
+        let Some(served) = raft.slot_guard().served() else {
+            return Self::Here;
+        };
+        if let Err(target) = check(served) {
+            return Self::Elsewhere(target);
+        }
+        let leaving = raft
+            .shard_state()
+            .and_then(|state| Some(state.split()?.first_slot));
+        if leaving.is_some_and(|end| check(Served { end, ..served }).is_err()) || is_hidden() {
+            Self::MayMove
+        } else {
+            Self::Here
+        }
+    }
+}
+
+/// Whether it changes a table that all shards share.
+pub(crate) fn is_shared(command: &'static Command, words: &[Bytes]) -> bool {
+    SharedTable::changed_by(command.innermost(words).0).is_some()
+}
+
+/// Whether it has a script that declares no key.
+pub(crate) fn hides_keys(request: &kelp_redis::Request) -> bool {
+    let mut commands = request.commands.iter();
+    commands
+        .any(|words| Command::resolve(words).is_ok_and(|command| has_hidden_keys(command, words)))
+}
+
+fn has_hidden_keys(command: &'static Command, words: &[Bytes]) -> bool {
+    let (command, words) = command.innermost(words);
+    command.group == Group::Scripting
+        && matches!(command.keys, Keys::Counted(_))
+        && command.keys_of(words).is_empty()
+}
