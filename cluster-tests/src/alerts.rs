@@ -67,11 +67,7 @@ fn restarts(program: &Path) -> Result<Sampled> {
 }
 
 fn lost_shard(program: &Path) -> Result<Sampled> {
-    let mut recording = Recording::launch(
-        program,
-        &["--shards", "2", "--nodes", "1", "--preview"],
-        &[],
-    )?;
+    let mut recording = Recording::launch(program, &["--shards", "2", "--nodes", "1"], &[])?;
     recording.sample(HEALTHY_SAMPLES)?;
     recording.mark_fault();
     recording.cluster.control_node("kill", 2)?;

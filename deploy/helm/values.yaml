@@ -5,8 +5,6 @@ replicas: 3
 
 # Each further shard by its number, with the shard that it is split from: {1: 0, 2: 0, 3: 1}. It cannot be undone.
 shards: {}
-# Accepts that shards are a preview.
-shardsPreview: false
 
 image:
   repository: kelp

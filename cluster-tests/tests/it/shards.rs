@@ -74,19 +74,14 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
     let (redis, first, second) = (free_ports(4), free_ports(3) + 1, free_ports(3) + 1);
     let (_cluster, kelp) = start(&kelp, &format!("--nodes 2 --resp-cluster-port {redis}"));
     let split = format!("shard split 0 {},{}", address(first), address(second));
-    kelp.check(&split, 2, "cannot be undone");
-    let split = format!("{split} --preview");
     kelp.check(&split, 5, "kelp shard enable");
     kelp.succeeds("shard enable");
     kelp.check(&format!("{split} --at 0"), 5, "slot");
-    kelp.check(
-        &format!("shard split 0 {} --preview", address(first)),
-        5,
-        "voters",
-    );
+    kelp.check(&format!("shard split 0 {}", address(first)), 5, "voters");
 
     // The second new node is not started, so this split stays pending.
     let printed = kelp.check(&split, 0, "each new node copies").output;
+    assert!(printed.contains("cannot be undone"), "{printed}");
     let mut node = follow_steps(&kelp, &printed, 3, redis + 2);
     kelp.check("shard list", 0, "slots 8192-16383 to shard 1 on nodes 3,4");
     kelp.check(&split, 5, "split");
@@ -116,7 +111,7 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
 
 #[tokio::test]
 async fn commands_through_shard_0_change_and_repair_another_shard() {
-    let (cluster, kelp) = start(&program(), "--shards 2 --nodes 2 --preview");
+    let (cluster, kelp) = start(&program(), "--shards 2 --nodes 2");
     kelp.check("shard list", 0, "8192-16383");
     let through = |cluster: &DevCluster, id| kelp.with_endpoints(&cluster.node(id).unwrap().client);
     through(&cluster, 3).succeeds("put foo kept");

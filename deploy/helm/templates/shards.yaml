@@ -9,9 +9,7 @@
 {{- end }}
 
 {{- if $shards }}
-{{- if not .Values.shardsPreview }}
-{{- fail "shards are a preview: only cluster clients reach all keys, and a split cannot be undone; shardsPreview=true accepts that" }}
-{{- else if gt (int .Values.replicas) 8 }}
+{{- if gt (int .Values.replicas) 8 }}
 {{- fail "with shards, replicas is at most 8" }}
 {{- else if regexMatch "^[0-9]+$" .Values.restore.until }}
 {{- fail "a revision applies to one shard: give restore.until a time, or use restore.shardUntil" }}

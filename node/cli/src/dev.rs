@@ -33,7 +33,6 @@ use cluster::{DevOptions, NODES_MAX, TopologyOptions};
 use control::Order;
 use kelp_command::{Exit, Failure, block_on, terminal};
 
-use crate::cluster::shard::require_preview;
 use crate::cluster::shard::routing::ShardChoice;
 
 #[derive(Debug, Args)]
@@ -48,12 +47,9 @@ pub(super) struct DevArgs {
         value_parser = value_parser!(u16).range(1..=i64::from(NODES_MAX)),
     )]
     nodes: Option<u16>,
-    /// Divide a new cluster into N equal shards; needs --preview
+    /// Divide a new cluster into N equal shards
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     shards: Option<u16>,
-    /// Accept that only cluster clients reach the keys of all shards
-    #[arg(long, requires = "shards")]
-    preview: bool,
     /// Cluster directory; an existing cluster is resumed [default: a temporary directory, removed
     /// on exit]
     #[arg(long, value_name = "DIR")]
@@ -87,7 +83,7 @@ Examples:
   kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
   kelp dev --dir ./demo                     the same, kept in ./demo and resumed the next time
   kelp dev --nodes 5 --base-port 0          five nodes on any free ports
-  kelp dev --shards 4 --preview             four shards of three nodes (Redis Cluster: 7000-7011)
+  kelp dev --shards 4                       four shards of three nodes (Redis Cluster: 7000-7011)
   kelp dev node kill 2                      kill -9 node 2; see what `kelp status` says
   kelp dev node start 2                     bring it back
   kelp dev node add --dir ./demo            one more node, if several clusters run";
@@ -145,9 +141,6 @@ struct NodeArgs {
 }
 
 pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
-    if args.shards.is_some() {
-        require_preview(args.preview)?;
-    }
     // Children die with the thread that spawned them, so spawn them on the main thread.
     match args.command {
         Some(DevCommand::Node { action }) => {

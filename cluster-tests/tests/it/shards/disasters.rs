@@ -45,9 +45,7 @@ impl Hosts {
         hosts.at(1).succeeds("put foo copied");
         hosts.at(1).succeeds("put bar kept");
         let new = hosts.peers(&(count + 1..=2 * count).collect::<Vec<_>>());
-        hosts
-            .at(1)
-            .succeeds(&format!("shard split 0 {new} --preview"));
+        hosts.at(1).succeeds(&format!("shard split 0 {new}"));
         hosts
     }
 
@@ -322,7 +320,7 @@ async fn shards_from_an_old_backup_learn_of_a_later_split_from_its_child() {
     hosts.at(1).succeeds("backup single");
     hosts
         .at(1)
-        .succeeds(&format!("shard split 0 {} --preview", hosts.peers(&[3])));
+        .succeeds(&format!("shard split 0 {}", hosts.peers(&[3])));
     hosts.start(3, &[1]);
     wait_for_output(&hosts.at(1), "status", 0, "3 shards").await;
     wait_for_output(&hosts.at(3), "get bar", 0, "kept").await;

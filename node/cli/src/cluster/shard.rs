@@ -31,7 +31,7 @@ Cluster. Keys with the same {tag} share a slot. The other databases have no such
 Examples:
   kelp shard check 10m          lists the requests that break the rule, and refuses none
   kelp shard enable
-  kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801 --preview
+  kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801
   kelp shard list")]
 pub(crate) struct ShardArgs {
     #[command(subcommand)]
@@ -54,7 +54,7 @@ enum ShardCommand {
     Disable(ClientArgs),
     /// Show whether the slot rule is enabled
     Status(ClientArgs),
-    /// Move half of a shard's slots to new nodes (preview)
+    /// Move half of a shard's slots to new nodes. It cannot be undone
     Split(split::SplitArgs),
     /// Show the slots, nodes, size and load of each shard, and the progress of splits
     List(ClientArgs),
@@ -121,17 +121,6 @@ pub(crate) fn run(args: ShardArgs, context: Context<'_>) -> Result<Exit, Failure
     print(target.output, &shown, || {
         format!("the slot rule is {state}\n")
     })
-}
-
-/// Refuses a split unless the user has given `--preview`.
-pub(crate) fn require_preview(is_given: bool) -> Result<(), Failure> {
-    if is_given {
-        return Ok(());
-    }
-    Err(Failure::usage(
-        "shards are a preview: keys of other shards are reached only through the cluster-mode port, \
-         and a split cannot be undone; --preview accepts that",
-    ))
 }
 
 /// Sends a request about shards.

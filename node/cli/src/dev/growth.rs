@@ -37,10 +37,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// # Errors
 /// `Unavailable` without a supervisor or a leader; `Refused` if the cluster rejects the change.
 pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
-    add_to_shard(directory, ShardChoice::default()).await
+    add_to_shard(directory, ShardChoice { shard: Some(0) }).await
 }
 
-/// Like [`add_node`], also for a cluster with several shards.
+/// Like [`add_node`], which adds to shard 0.
 pub(super) async fn add_to_shard(
     directory: &Path,
     choice: ShardChoice,

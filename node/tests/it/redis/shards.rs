@@ -237,6 +237,6 @@ fn a_split_is_refused_while_a_member_is_too_old() {
     }));
     let kelp = cluster.kelp();
     kelp.with_long_timeout().succeeds("shard enable");
-    let split = "shard split 0 127.0.0.1:4801 --preview";
+    let split = "shard split 0 127.0.0.1:4801";
     kelp.check(split, 3, "feature version 16");
 }

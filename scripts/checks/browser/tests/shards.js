@@ -6,7 +6,7 @@ const { Cluster } = require("../cluster");
 exports["the table of shards shows each, and leads to its nodes"] = async ({ program }, browser) => {
   const cluster = new Cluster(program);
   try {
-    await cluster.start("--shards", "2", "--preview");
+    await cluster.start("--shards", "2");
     const child = await browser.open(`http://${cluster.nodes[3].http}/`);
     await child.sees("#health", "Shard 1: Healthy");
     const tab = await browser.open(await child.role("link", "n1").getAttribute("href"));

@@ -14,7 +14,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::routing::join_peers;
-use super::{POLL_INTERVAL, request, require_preview};
+use super::{POLL_INTERVAL, request};
 use crate::base::connection::Target;
 use crate::base::output::{print, printable};
 use crate::base::{ClientArgs, Context};
@@ -26,7 +26,7 @@ The new nodes copy the whole shard, and then leave it with the upper half of its
 prints how to start them. It needs `kelp shard enable`. Shards cannot be merged.
 
 Examples:
-  kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801 --preview --wait")]
+  kelp shard split 0 10.0.0.4:4801,10.0.0.5:4801,10.0.0.6:4801 --wait")]
 pub(super) struct SplitArgs {
     /// The shard to split, as shown by `kelp shard list`
     shard: u32,
@@ -38,9 +38,6 @@ pub(super) struct SplitArgs {
     /// Wait until the split is committed; exit with 5 if it is aborted
     #[arg(long)]
     wait: bool,
-    /// Accept that a split cannot be undone, and that only cluster clients reach all keys
-    #[arg(long)]
-    preview: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -64,7 +61,6 @@ pub(crate) struct Plan {
 }
 
 pub(super) fn run(args: SplitArgs, context: Context<'_>) -> Result<Exit, Failure> {
-    require_preview(args.preview)?;
     let members = args.peers.split(',').map(str::trim).map(parse_member);
     let members = members.collect::<Result<_, _>>()?;
     let target = args.client.resolve(context)?;
@@ -202,8 +198,9 @@ impl Plan {
             )
         }));
         parts.push(format!(
-            "give each node the other options of the shard too, such as --resp-cluster and --backup-to\n\
-             `kelp shard list` shows the progress, and `kelp shard cancel {shard}` aborts the split\n"
+            "give each node the other options of the shard too, such as --resp, --resp-cluster and --backup-to\n\
+             `kelp shard list` shows the progress, and `kelp shard cancel {shard}` aborts the split\n\
+             once it is committed, it cannot be undone\n"
         ));
         parts.concat()
     }

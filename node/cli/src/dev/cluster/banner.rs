@@ -57,15 +57,12 @@ pub(super) fn announcement(
     }
     lines.push("try, in another terminal:".to_owned());
     lines.push(format!("  export KELP_ENDPOINTS={}", cluster.endpoints()));
+    lines.push(format!("  {program} put greeting 'hello, kelp'"));
+    lines.push(format!("  {program} get greeting"));
     let first = cluster.nodes.first().filter(|_| topology.shards.is_some());
     if let Some(address) = first.and_then(|node| topology.cluster_address(node)) {
-        lines.push(format!(
-            "  redis-cli -c -u redis://{address} set greeting 'hello, kelp'"
-        ));
+        lines.push(format!("  redis-cli -c -u redis://{address} get greeting"));
         lines.push(format!("  {program} shard list"));
-    } else {
-        lines.push(format!("  {program} put greeting 'hello, kelp'"));
-        lines.push(format!("  {program} get greeting"));
     }
     lines.push(format!("  {program} status"));
     lines.push(format!(
