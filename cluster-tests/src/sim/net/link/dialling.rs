@@ -84,7 +84,9 @@ impl State {
             }
         }
         let peer_incarnation = self.host(to).incarnation;
-        let peer_features = self.host(to).served.as_ref().map_or(0, Served::features);
+        let Some(peer_features) = self.host(to).served.as_ref().map(Served::features) else {
+            return self.dial_failed(key, "connection reset");
+        };
         let class = key.class;
         self.note(format_args!("{from}>{to} {class:?} opens {incarnation}"));
         let Some(link) = self.links.get_mut(&key) else {

@@ -38,6 +38,10 @@ impl PeerHandler for Echo {
         }
         .boxed()
     }
+
+    fn features(&self) -> u32 {
+        1
+    }
 }
 
 pub(super) fn serve(world: &mut World, id: u16) -> Seen {
@@ -289,6 +293,35 @@ fn calls_to_an_unpowered_machine_time_out() {
         matches!(replies[0], Err(BusError::Unreachable(_))),
         "{replies:?}"
     );
+}
+
+#[test]
+fn a_dial_that_its_peer_does_not_survive_leaves_no_link_without_features() {
+    for killed_at in 1..80 {
+        let mut world = World::new(1);
+        world.network.set_profile(storm(0));
+        serve(&mut world, 2);
+        let call = |world: &mut World| {
+            let (bus, permit) = (bus(world, 1), SendPermit::for_features(1));
+            world.spawn(node(1), async move {
+                bus.call_permitted(
+                    NodeId::new(2),
+                    PeerClass::Control,
+                    number(0),
+                    DEADLINE,
+                    permit,
+                )
+                .await
+            })
+        };
+        call(&mut world);
+        world.run(Duration::from_millis(killed_at));
+        world.kill(node(2), Death::Process);
+        world.run(Duration::from_millis(200));
+        serve(&mut world, 2);
+        let second = call(&mut world);
+        assert_eq!(world.finish(second, DEADLINE), Ok(number(0)), "{killed_at}");
+    }
 }
 
 #[test]
