@@ -30,10 +30,13 @@ impl Node {
         self.stop_ports.send_replace(true);
         for mut client_port in self.client_ports {
             if timeout_at(until, &mut client_port).await.is_err() {
-                tracing::warn!(
-                    ?grace,
-                    "clients still wait for answers; closing their connections"
-                );
+                // Without any time, a port that has no clients is late too.
+                if !grace.is_zero() {
+                    tracing::warn!(
+                        ?grace,
+                        "clients still wait for answers; closing their connections"
+                    );
+                }
                 client_port.abort();
             }
         }
