@@ -47,6 +47,11 @@ impl Backlog {
         self.bytes == 0
     }
 
+    /// Whether there is a piece to move, which may be empty.
+    pub(crate) fn has_piece(&self) -> bool {
+        !self.pieces.is_empty()
+    }
+
     /// The size of the piece that must be added before the next input; `None` if there is space.
     pub(crate) fn next_piece_bytes(&self) -> Option<usize> {
         (self.spare_bytes() == 0).then(|| self.bytes.clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX))

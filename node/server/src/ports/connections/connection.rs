@@ -305,7 +305,10 @@ impl<D: ProtocolSession> Connection<D> {
     fn parse(&mut self) {
         loop {
             self.parse_input();
-            let continues = self.ending.is_none() && !self.draining && self.lacks_input();
+            let continues = self.backlog.has_piece()
+                && self.ending.is_none()
+                && !self.draining
+                && self.lacks_input();
             if !continues || !self.accepts_input() || !self.backlog.move_into(&mut self.input) {
                 break;
             }

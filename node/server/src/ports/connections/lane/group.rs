@@ -98,10 +98,12 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Passes the group to the proposer. Returns false if it must wait, as a held write does.
+    #[inline]
     pub(crate) fn submit_group(&mut self) -> bool {
-        if self.group.is_empty() {
-            return true;
-        }
+        self.group.is_empty() || self.submit_requests()
+    }
+
+    fn submit_requests(&mut self) -> bool {
         if self.is_in_round(Footprint::Everything) {
             return false;
         }

@@ -79,6 +79,7 @@ impl Pass {
         (self.view, self.served_bytes) = (Some(view), arrived.bytes);
     }
 
+    #[inline]
     pub(super) fn now(&mut self, context: &RedisContext) -> Monotonic {
         *self
             .now
