@@ -15,7 +15,7 @@ mod stepping;
 mod virtual_time;
 
 pub(crate) use cluster::{Cluster, ClusterOptions};
-pub(crate) use fixtures::{log_id, member, raft_options, vote};
+pub(crate) use fixtures::{log_id, member, planned_split, raft_options, stage_copy, vote};
 pub(crate) use local_bus::{LocalNetwork, Message, Verdict};
 pub(crate) use pumps::Part;
 pub(crate) use recorder::{Recorder, applier_parts};

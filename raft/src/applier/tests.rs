@@ -1,5 +1,7 @@
 //! Applier shutdown and write stalls.
 
+mod shards;
+
 use std::time::Duration;
 
 use bytes::Bytes;

@@ -1,7 +1,9 @@
-//! Options, members, votes and log ids for tests.
+//! Options, members, votes, log ids and states for tests.
 
+use kelp_state::shard::{FIRST_SHARD, ShardState, Split};
 use kelp_state::testing::KNOWN_FEATURES;
 use kelp_state::{ClusterId, GroupId, Member, NodeId};
+use kelp_storage::{Database, Keyspace, PinnedVersion, StagedVersion};
 
 use crate::base::timing::Timing;
 use crate::base::type_config::{LeaderId, LogId, Vote};
@@ -44,4 +46,35 @@ pub(crate) fn vote(term: u64, node_id: u64, committed: bool) -> Vote {
 
 pub(crate) fn log_id(term: u64, node_id: u64, index: u64) -> LogId {
     LogId::new(LeaderId { term, node_id }, index)
+}
+
+/// Shard 0 on node `parent`, whose slots from 8,192 will go to shard 1 on node `new`.
+pub(crate) fn planned_split(parent: u16, new: u16) -> ShardState {
+    let only = |node| [(NodeId::new(node), member(node))].into();
+    let mut state = ShardState::undivided(&only(parent));
+    (state.map.newest_shard, state.map.newest_node) =
+        (GroupId::new(1), NodeId::new(parent.max(new)));
+    state.map.shards.get_mut(&FIRST_SHARD).unwrap().split = Some(Split {
+        child: GroupId::new(1),
+        first_slot: 8_192,
+        members: only(new),
+    });
+    state
+}
+
+/// Copies the files of `pinned`, as the transfer of a snapshot does.
+pub(crate) fn stage_copy(
+    pinned: &PinnedVersion,
+    database: &Database,
+    keyspace: &Keyspace,
+) -> StagedVersion {
+    let mut staging = database.stage(keyspace, &pinned.description()).unwrap();
+    for file in 0..pinned.file_count() {
+        while staging.written(file) < pinned.file_bytes(file) {
+            let offset = staging.written(file);
+            let bytes = pinned.read(file, offset, 1 << 16).unwrap();
+            staging.write(file, offset, &bytes).unwrap();
+        }
+    }
+    staging.finish().unwrap()
 }

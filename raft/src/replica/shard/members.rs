@@ -47,3 +47,39 @@ pub(in crate::replica) fn is_planned(state: &ShardState, node: NodeId) -> bool {
         .split()
         .is_some_and(|split| split.members.contains_key(&node))
 }
+
+#[cfg(test)]
+mod tests {
+    use kelp_state::Boot;
+    use kelp_state::shard::FIRST_SHARD;
+    use kelp_storage::DatabaseId;
+
+    use super::*;
+    use crate::testing::{member, planned_split};
+
+    #[test]
+    fn the_parent_neither_promotes_nor_rebuilds_a_new_node_and_removes_it_only_after_the_decision()
+    {
+        let allowed = |state: &ShardState, id| {
+            let node = NodeId::new(id);
+            let rebuild = MemberChange::Renew {
+                node,
+                directory: DatabaseId::from_bytes([1; 16]),
+                boot: Boot::new(2),
+                member: member(id),
+            };
+            let changes = [
+                MemberChange::Promote { node },
+                rebuild,
+                MemberChange::Remove { node, force: true },
+            ];
+            changes.map(|change| check(state, &change).is_ok())
+        };
+        let mut state = planned_split(1, 2);
+        assert_eq!(allowed(&state, 1), [true; 3]);
+        assert_eq!(allowed(&state, 2), [false; 3]);
+        state.map.shards.get_mut(&FIRST_SHARD).unwrap().split = None;
+        state.leaving.insert(NodeId::new(2));
+        assert_eq!(allowed(&state, 2), [false, false, true]);
+    }
+}

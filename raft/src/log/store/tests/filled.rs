@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt, stream};
 use kelp_state::{GroupId, StateReader};
-use kelp_storage::{Keyspace, PinnedVersion, StagedVersion};
+use kelp_storage::Keyspace;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 
@@ -20,10 +20,7 @@ use crate::base::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, T
 use crate::rpc::message::Meta;
 use crate::snapshot::state_machine::{Builder, StateMachine};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
-use crate::testing::applier_parts;
-
-/// Bytes that are copied at once.
-const COPIED_BYTES: usize = 1 << 16;
+use crate::testing::{applier_parts, stage_copy};
 
 /// The real state machine, adapted to the suite's assumptions.
 pub(super) struct SuiteAdapter {
@@ -76,20 +73,6 @@ impl SuiteAdapter {
             tokio::task::yield_now().await;
         }
     }
-
-    fn copy(&self, pinned: &PinnedVersion) -> StagedVersion {
-        let description = pinned.description();
-        let database = &self.engine.database;
-        let mut staging = database.stage(&self.keyspace, &description).unwrap();
-        for file in 0..pinned.file_count() {
-            while staging.written(file) < pinned.file_bytes(file) {
-                let offset = staging.written(file);
-                let bytes = pinned.read(file, offset, COPIED_BYTES).unwrap();
-                staging.write(file, offset, &bytes).unwrap();
-            }
-        }
-        staging.finish().unwrap()
-    }
 }
 
 impl RaftStateMachine<TypeConfig> for SuiteAdapter {
@@ -127,7 +110,7 @@ impl RaftStateMachine<TypeConfig> for SuiteAdapter {
         let Image::Pinned(pinned) = image else {
             panic!("the suite hands over what a state machine gave it");
         };
-        let staged = Image::Staged(self.copy(&pinned));
+        let staged = Image::Staged(stage_copy(&pinned, &self.engine.database, &self.keyspace));
         self.machine.install_snapshot(meta, staged).await
     }
 

@@ -3,6 +3,8 @@
 mod adoption;
 mod rejoin;
 
+use kelp_redis::Reply;
+
 use super::*;
 use crate::features::SHARD_FEATURES;
 use crate::model::{CommandIdentity, GroupId, SessionId};
@@ -304,6 +306,40 @@ fn the_cleanup_leaves_each_row_in_one_shard() {
     assert!(after == before);
     assert!(parent.view().get(3, b"a").unwrap().is_some());
     assert_eq!(child.run(&[redis("sintercard 1 a")])[0].value, ":1000\r\n");
+}
+
+#[test]
+fn a_staged_copy_ends_in_the_child_and_leaves_no_row_in_the_parent() {
+    let mut parent = Replica::planned();
+    for field in 0..150 {
+        parent.run(&[redis(&format!("hset a {field} {}", "v".repeat(1 << 15)))]);
+    }
+    let step = |state| {
+        let mut step = request("kelp.stage state copy a {a}1");
+        step.commands[0][1] = state;
+        Operation::Redis {
+            request: step.encode(),
+        }
+    };
+    let mut reply = parent.run(&[step(Bytes::new())]).remove(0).value;
+    let Some(Reply::Array(state)) = Reply::decode(&mut reply) else {
+        panic!("the copy has only one step");
+    };
+    let [Reply::Bulk(id)] = &state[..] else {
+        panic!("{state:?}");
+    };
+    let mut child = parent.fork();
+    parent.commit(&mut child);
+    while let Some(cleanup) = parent.view().next_cleanup().unwrap() {
+        assert!(parent.moves(step(id.clone())));
+        parent.log(&cleanup);
+    }
+    assert!(parent.dump().iter().all(|(_, value)| value.len() < 1 << 15));
+    let replies = child.run(&[step(id.clone()), redis("hlen {a}1")]);
+    assert_eq!(
+        [&replies[0].value, &replies[1].value],
+        [":1\r\n", ":150\r\n"]
+    );
 }
 
 #[test]
