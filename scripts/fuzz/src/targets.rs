@@ -76,6 +76,8 @@ targets! {
         Files("node/testdata/v1/peers_slot.bin"),
         Files("node/testdata/v1/positions_*.bin"),
         Files("node/testdata/v1/certificates_*.bin"),
+        Files("node/testdata/v1/relay.bin"),
+        Files("node/testdata/v1/shards.bin"),
     ],
     quarantine: [Files("storage/testdata/v1/QUARANTINE")],
     raft_apply: [Files("raft/state/testdata/v1/entry.bin"), Files("raft/testdata/v1/membership.bin")],
