@@ -108,10 +108,13 @@ async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
     batch.put(MetaKey::Applied.to_bytes(), applied.encode());
     let state = StateReader::open(&parts.database, GroupId::new(0)).unwrap();
     state.keyspace().write(batch).unwrap();
+    // An installed snapshot consists of tables.
+    state.keyspace().flush();
     executor.run_until_idle();
-    let raft = start(parts).await.unwrap();
+    let raft = stepping(&executor, start(parts)).await.unwrap();
     assert_eq!((log.purged(), log.last()), (Some(installed), None));
     stepping(&executor, raft.shutdown()).await;
+    assert_eq!(raft.stopped().await, StopReason::Shutdown);
 }
 
 #[tokio::test]
