@@ -35,14 +35,16 @@ use crate::base::type_config::{MemberNode, TypeConfig, Vote, empty_append, node_
 use crate::log::conflict::TermBoundaries;
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
-use crate::rpc::bus::PeerClass;
-use crate::rpc::links::{Links, decode_reply};
-use crate::rpc::message::{self, RaftKind};
+use crate::rpc::bus::{BusError, PeerClass};
+use crate::rpc::links::{CallError, Links, decode_reply};
+use crate::rpc::message::{self, ConfirmRequest, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 
 use commit_notice::MergedNotices;
 use pipeline::Pipeline;
 use window::Window;
+
+type Probe = BoxFuture<'static, Result<(), RPCError<TypeConfig>>>;
 
 /// Makes the clients of a replica.
 pub(crate) struct Network {
@@ -71,6 +73,7 @@ impl Network {
             target: node_of(target),
             append_class: class,
             window: Window::default(),
+            unanswered: None,
         }
     }
 }
@@ -99,6 +102,8 @@ pub(crate) struct Client {
     target: NodeId,
     append_class: PeerClass,
     window: Window,
+    /// The vote of an append that timed out, until a [probe](Self::probe) has passed.
+    unanswered: Option<Vote>,
 }
 
 impl Client {
@@ -108,6 +113,25 @@ impl Client {
             PeerClass::Control => self.links.heartbeat_deadline(),
             _ => self.links.append_deadline(bytes),
         }
+    }
+
+    /// Fails if the peer is silent. Other failures are left to the request that follows.
+    ///
+    /// Unlike an append, this does not renew the follower's lease. openraft stops the heartbeats of
+    /// a leader that hears no replies, but its repeated appends would still prevent an election.
+    fn probe(&self, vote: Vote) -> Probe {
+        let (links, target, kind) = (Arc::clone(&self.links), self.target, RaftKind::Confirm);
+        let bytes = message::encode_request(kind, links.group, &ConfirmRequest { round: 0, vote });
+        let deadline = links.append_deadline(0);
+        let call = links.call(target, PeerClass::Control, kind, bytes, deadline);
+        Box::pin(async move {
+            match call.await {
+                Err(error @ CallError::Bus(BusError::Timeout)) => {
+                    Err(links.rpc_error(error, target, RPCTypes::AppendEntries, deadline))
+                }
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Sends each term boundary as the commit index of a heartbeat, which every release accepts.
@@ -199,6 +223,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         // Its timeout covers the entire transfer, which is useless for large states.
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        self.probe(vote).await?;
         self.announce_term_boundaries(vote).await?;
         let (links, shipping) = (&self.links, &self.shipping);
         snapshot::send(links, shipping, self.target, vote, snapshot, cancel).await

@@ -13,7 +13,7 @@
 //! until its reply, openraft sends nothing else and cannot discard the entries it would send next.
 
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,8 +26,8 @@ use openraft::errors::{NetworkError, RPCError};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
 use tokio::time::Instant;
 
-use super::{Client, Window};
-use crate::base::type_config::{LogId, TypeConfig};
+use super::{Client, Probe, Window};
+use crate::base::type_config::{LogId, TypeConfig, Vote};
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, decode_reply};
 use crate::rpc::message::{self, RaftKind};
@@ -37,6 +37,7 @@ type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>
 
 /// A sent request with its reply.
 struct Sent {
+    vote: Vote,
     previous: Option<LogId>,
     last: Option<LogId>,
     bytes: usize,
@@ -50,6 +51,8 @@ struct Sent {
 /// The stream of replies to a stream of append requests.
 pub(super) struct Pipeline<'a, S> {
     client: &'a mut Client,
+    /// After a timeout, this must pass before anything is sent.
+    probe: Option<Probe>,
     input: S,
     input_ended: bool,
     ended: bool,
@@ -65,6 +68,7 @@ where
 {
     pub(super) fn new(client: &'a mut Client, input: S) -> Self {
         Self {
+            probe: client.unanswered.map(|vote| client.probe(vote)),
             client,
             input,
             input_ended: false,
@@ -97,7 +101,7 @@ where
         let bytes = encoded.len();
         self.in_flight_bytes += bytes;
         let in_flight_bytes = self.in_flight_bytes;
-        let previous = request.prev_log_id;
+        let (vote, previous) = (request.vote, request.prev_log_id);
         self.next.get_or_insert_with(|| index_after(previous));
         let last = request.entries.last().map(|entry| entry.log_id);
         let last = last.or(previous);
@@ -112,6 +116,7 @@ where
         let begun = Instant::now();
         let call = links.call(target, class, RaftKind::Append, encoded, deadline);
         let sent = call.map(move |reply| Sent {
+            vote,
             previous,
             last,
             bytes,
@@ -127,6 +132,9 @@ where
     fn receive(&mut self, sent: Sent) -> AppendResult {
         self.in_flight_bytes -= sent.bytes;
         self.update_window(&sent);
+        if matches!(sent.reply, Err(CallError::Bus(BusError::Timeout))) && self.sends_entries() {
+            self.client.unanswered = Some(sent.vote);
+        }
         let last = sent.last;
         let result = self.interpret(sent);
         match result {
@@ -221,6 +229,14 @@ where
     ) -> Poll<Option<AppendResult>> {
         if self.ended {
             return Poll::Ready(None);
+        }
+        if let Some(probe) = &mut self.probe {
+            if let Err(error) = ready!(probe.poll_unpin(context)) {
+                self.ended = true;
+                return Poll::Ready(Some(Err(error)));
+            }
+            self.probe = None;
+            self.client.unanswered = None;
         }
         self.fill(context);
         match self.in_flight.poll_next_unpin(context) {

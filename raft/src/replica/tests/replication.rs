@@ -68,6 +68,27 @@ async fn a_connected_majority_elects_although_the_old_leader_still_reaches_one_o
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_that_hears_no_replies_is_replaced_whenever_its_last_write_began() {
+    let timing = crate::Timing::default();
+    for delay in (0..500).step_by(50).map(Duration::from_millis) {
+        let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
+        cluster.put("before", "1").await;
+        let former = cluster.leader().await;
+        let raft = cluster.raft(former).clone();
+        cluster.network.lose(move |message| message.to == former);
+        let start = Instant::now();
+        sleep(delay).await;
+        let _unanswered = cluster.propose(&raft, "key", "value").await;
+        cluster.leader_other_than(Some(former)).await;
+        // Its own lease ends, then that of the followers, and then they elect.
+        let elapsed = start.elapsed();
+        assert!(elapsed < timing.election_max * 3, "{delay:?}: {elapsed:?}");
+        cluster.network.heal();
+        cluster.assert_agreement().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_large_backlog_is_sent_in_bounded_pieces() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let (leader, late) = cluster.leader_and_follower().await;

@@ -261,3 +261,22 @@ async fn a_snapshot_of_committed_entries_is_acknowledged_only_when_they_are_dura
     cluster.pause(receiver, Part::Disk, false);
     assert_eq!(sent.await.unwrap().vote, vote);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_hears_no_replies_is_replaced_although_it_offers_a_snapshot() {
+    let timing = crate::Timing::default();
+    for delay in (0..1_000).step_by(200).map(Duration::from_millis) {
+        let (mut cluster, victim, _) = left_behind(minimal_retention(3)).await;
+        let former = cluster.leader().await;
+        cluster
+            .network
+            .lose(move |message| message.to == former && message.from == victim);
+        cluster.restart(victim).await;
+        sleep(delay).await;
+        cluster.network.lose(move |message| message.to == former);
+        let start = Instant::now();
+        cluster.leader_other_than(Some(former)).await;
+        let elapsed = start.elapsed();
+        assert!(elapsed < timing.election_max * 3, "{delay:?}: {elapsed:?}");
+    }
+}
