@@ -5,6 +5,7 @@
 //! is not found shows a gap in the simulator and must stay on the list.
 
 mod list;
+mod redis;
 
 use std::sync::LazyLock;
 
@@ -13,7 +14,7 @@ use super::shards::{self, ShardRun};
 
 /// All planted bugs, sorted by name.
 pub static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
-    let mut all = [list::MUTANTS, shards::mutants::MUTANTS].concat();
+    let mut all = [list::MUTANTS, redis::MUTANTS, shards::mutants::MUTANTS].concat();
     all.sort_by_key(|mutant| mutant.name);
     all
 });

@@ -5,7 +5,7 @@
 //! build contains all mutants, and `KELP_MUTANT` enables at most one per process. This is not a
 //! cargo feature, because feature unification could put a planted bug into a released binary.
 //!
-//! `cluster-tests/src/sim/mutants/list.rs` says what each one breaks and which check detects it.
+//! `cluster-tests/src/sim/mutants` says what each one breaks and which check detects it.
 
 use std::sync::OnceLock;
 

@@ -1,4 +1,4 @@
-//! The list of the planted bugs.
+//! The planted bugs that need neither a split nor a Redis workload.
 
 use super::Mutant;
 use super::Needs::{Faults, Scenario, Traffic, Workload};
@@ -7,7 +7,7 @@ use crate::sim::plan::FaultKind::{
     Names, Partial, PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
 };
 
-/// The planted bugs that need no split, sorted by name.
+/// Sorted by name.
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "accept_torn_tail",
@@ -66,33 +66,12 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "a hash or a set lacks a member of the sorted set",
     },
     Mutant {
-        name: "deliver_resent_messages",
-        place: "node/server/src/ports/redis_port/publish.rs",
-        bug: "A node delivers published messages again when their sender repeats the batch.",
-        needs: Workload("redis-pubsub"),
-        finder: "a subscriber gets a message twice",
-    },
-    Mutant {
         name: "drop_tombstone_early",
         place: "storage/src/upkeep/compaction/retention.rs",
         bug: "A compaction drops tombstones although an older table still holds their keys. \
               Deleted keys come back.",
         needs: Traffic,
         finder: "log order of reads after deletes; last reads",
-    },
-    Mutant {
-        name: "drop_unsent_messages",
-        place: "node/server/src/ports/redis_port/publish.rs",
-        bug: "Published messages are dropped when the call to another node fails.",
-        needs: Workload("redis-pubsub"),
-        finder: "a connected subscriber misses a message",
-    },
-    Mutant {
-        name: "exec_by_last_command",
-        place: "node/server/src/ports/redis_port/state/transaction.rs",
-        bug: "A transaction that ends with a read runs on a read view, which drops its writes.",
-        needs: Workload("redis-lists"),
-        finder: "an acknowledged append is lost",
     },
     Mutant {
         name: "flush_ahead_of_log",
@@ -219,13 +198,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
               gone.",
         needs: Faults(&[PowerCut, Blackout]),
         finder: "a node's vote never goes back; a boot number that was used before",
-    },
-    Mutant {
-        name: "pop_in_doubt",
-        place: "node/server/src/replica/proposer.rs",
-        bug: "A pop that was sent is answered INDOUBT at its deadline, and commits later.",
-        needs: Workload("redis-queues"),
-        finder: "a popped element is lost",
     },
     Mutant {
         name: "purge_before_flush",
@@ -357,20 +329,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "no id is given twice",
     },
     Mutant {
-        name: "scan_without_batch",
-        place: "raft/state/src/apply/execute/pending.rs",
-        bug: "A scan in apply misses the elements that earlier sub-batches have not stored yet.",
-        needs: Workload("redis-lists"),
-        finder: "a transaction misses elements of a list",
-    },
-    Mutant {
-        name: "seed_by_batch",
-        place: "raft/state/src/apply/execute/redis.rs",
-        bug: "Random numbers depend on how many entries a replica applies together.",
-        needs: Workload("redis-scripts"),
-        finder: "replicas differ in what they executed",
-    },
-    Mutant {
         name: "session_command_twice",
         place: "raft/state/src/apply/execute/once.rs",
         bug: "A write that a client sends again, under the number that it had, is executed again.",
@@ -488,26 +446,5 @@ pub(super) const MUTANTS: &[Mutant] = &[
               the queue back. Once both are full neither continues.",
         needs: Faults(&[FullDisk, Stall, SlowDisk]),
         finder: "a healthy majority makes no progress; nodes do not become equal",
-    },
-    Mutant {
-        name: "wait_without_recheck",
-        place: "node/server/src/ports/redis_port/blocking/queues.rs",
-        bug: "A blocking pop misses a push between its read and the start of its wait.",
-        needs: Workload("redis-queues"),
-        finder: "a client still waits after a push",
-    },
-    Mutant {
-        name: "watch_only_existence",
-        place: "raft/redis/src/context.rs",
-        bug: "Apply compares whether a watched key exists, and not its revision.",
-        needs: Workload("redis-watch"),
-        finder: "EXEC runs after its watched key was overwritten",
-    },
-    Mutant {
-        name: "watch_only_revisions",
-        place: "node/server/src/ports/redis_port/state/watched_keys.rs",
-        bug: "EXEC does not check whether an absent key was created and removed again.",
-        needs: Workload("redis-watch"),
-        finder: "EXEC runs after its watched key was created and removed",
     },
 ];
