@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use kelp_client::{Listener, Transport};
-use kelp_raft::{Boot, NodeId, PeerHandler, StateReader};
+use kelp_raft::{Boot, LogIndex, NodeId, PeerHandler, StateReader};
 use kelp_seams::mutant;
 use kelp_storage::{Database, Reserve, Seams};
 use tokio::sync::watch;
@@ -78,6 +78,8 @@ pub(super) struct Core {
     backups: Arc<Backups>,
     /// Opens once the boot number is durable and the node takes part in Raft.
     pub(super) gate: Arc<RaftGate>,
+    /// Read before the gate opens and before a new cluster is founded, which both change it.
+    committed_at_start: Option<LogIndex>,
 }
 
 impl Core {
@@ -116,6 +118,7 @@ impl Core {
         let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(&gate));
         let plan = (&memory.plan, extras.backups.is_some());
         let raft = replica::start(options, seams, &database, bus, &proposer, watcher, plan).await?;
+        let committed_at_start = raft.status().committed;
         let vitals = VitalTasks::new();
         let started = StartedParts {
             options,
@@ -188,6 +191,7 @@ impl Core {
             memory,
             backups,
             gate,
+            committed_at_start,
         })
     }
 
@@ -285,7 +289,12 @@ impl Core {
         let port = Arc::new(port);
         writers.extend(memory::reclaim(&port, &options, &self.vitals));
         let peers = self.links.book();
-        let readiness = Readiness::new(Arc::clone(&self.replica), peers, Arc::clone(&stopping));
+        let readiness = Readiness::new(
+            Arc::clone(&self.replica),
+            peers,
+            Arc::clone(&stopping),
+            self.committed_at_start,
+        );
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);
         let http = HttpPort {
             tls: options.http_tls,

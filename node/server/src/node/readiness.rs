@@ -25,8 +25,8 @@ impl Readiness {
         replica: Arc<Replica>,
         peers: Arc<PeerBook>,
         stopping: Arc<AtomicBool>,
+        committed_at_start: Option<LogIndex>,
     ) -> Self {
-        let committed_at_start = replica.raft.status().committed;
         Self {
             replica,
             peers,
