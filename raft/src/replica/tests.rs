@@ -2,6 +2,7 @@
 
 mod backlog;
 mod confirmation;
+mod conversion;
 mod crashes;
 mod election_hold;
 mod failover;

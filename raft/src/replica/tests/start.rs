@@ -22,7 +22,7 @@ use crate::rpc::bus::{BusError, PeerBus, PeerClass};
 use crate::testing::{LocalNetwork, Recorder, log_id, raft_options, stepping, vote};
 
 /// Parts of a replica whose jobs run only when the executor is stepped.
-fn empty_parts() -> (RaftParts, Arc<SteppedExecutor>) {
+pub(super) fn empty_parts() -> (RaftParts, Arc<SteppedExecutor>) {
     let opened = SteppedDatabase::on(MemFs::new());
     let parts = RaftParts {
         database: opened.database,

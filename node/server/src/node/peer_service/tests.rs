@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
 
-use kelp_raft::{BatchNumber, Boot, Raft, SubBatch, SubBatchId, Timing};
+use futures_util::future::join_all;
+use kelp_raft::{BatchNumber, Boot, GroupId, Raft, SubBatch, SubBatchId, Timing};
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor, WallMillis};
 use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarantine, Seams};
 
@@ -162,6 +163,26 @@ async fn sub_batch_of_another_node_closes_the_connection() {
     let service = service().await;
     let reply = send(&service, forward::FORWARD, sub_batch(3)).await;
     assert!(matches!(reply, Err(HandleError::Malformed(_))), "{reply:?}");
+}
+
+#[tokio::test]
+async fn a_request_for_another_group_keeps_the_connection_and_only_discovery_is_answered() {
+    let (service, group) = (service().await, GroupId::new(1));
+    let answer = async |request| {
+        let reply = service.handle(NodeId::new(2), PeerClass::Forward, request);
+        reply.await.expect("the connection stays")
+    };
+    // In its own group, this body closes the connection.
+    let of_kind = |kind| {
+        let body = sub_batch(3);
+        PeerRequest { kind, group, body }.encode()
+    };
+    let refusal = forward::decode_reply(answer(of_kind(forward::FORWARD)).await);
+    assert_eq!(refusal, Ok(Err(SubmitError::NotLeader { leader: None })));
+    let found = answer(discovery::encode_request(group, "n2:4801")).await;
+    assert_eq!(discovery::decode_reply(found).unwrap().addresses.len(), 1);
+    let raft_replies = join_all((0..NODE_KIND_FIRST).map(|kind| answer(of_kind(kind)))).await;
+    assert!(raft_replies.iter().all(Bytes::is_empty));
 }
 
 #[tokio::test]
