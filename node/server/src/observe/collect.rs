@@ -183,6 +183,7 @@ impl Collector for NodeCollector {
         samples.extend(inner.both_ports());
         samples.extend(inner.connections());
         samples.extend(inner.connections.access().samples());
+        samples.extend(inner.connections.relay().samples());
         samples.extend(inner.resp());
         let (estimate, totals) = inner.sources.data();
         samples.extend(data::samples(&estimate, totals, inner.resp.activity.load()));

@@ -316,6 +316,10 @@ families! {
         "Nodes of each shard in this node's map: its members (member), and those of its pending split (new).";
     SHARD_SLOTS = Gauge "kelp_shard_slots" ["group", "state"]
         "Slots of this node's shard: served, or suspended by a split or a recovery.";
+    RELAY_REQUESTS = Counter "kelp_shard_relay_requests_total" []
+        "Requests that this node gave to the relay, with retries. A request for several shards counts once for each part.";
+    RELAY_FAILURES = Counter "kelp_shard_relay_failures_total" []
+        "Times that this node's relay to a shard broke, or found no node there.";
     NODE_UPTIME = Gauge "kelp_node_uptime_seconds" []
         "Time since the node started.";
     NODE_CPU = Counter "kelp_node_cpu_seconds_total" []

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use super::AccessMetrics;
+use super::{AccessMetrics, RelayMetrics};
 use crate::security::handshake_refusal::HandshakeRefusal;
 use crate::security::tls::RefusedClient;
 
@@ -18,6 +18,7 @@ pub struct ConnectionMetrics {
     held_bytes: AtomicUsize,
     refused: [AtomicU64; HandshakeRefusal::ALL.len()],
     access: Arc<AccessMetrics>,
+    relay: Arc<RelayMetrics>,
 }
 
 impl ConnectionMetrics {
@@ -39,6 +40,11 @@ impl ConnectionMetrics {
     /// Their logins and refused requests.
     pub(crate) fn access(&self) -> &Arc<AccessMetrics> {
         &self.access
+    }
+
+    /// Their requests for other shards.
+    pub(crate) fn relay(&self) -> &Arc<RelayMetrics> {
+        &self.relay
     }
 
     /// Counts a rejected connection.

@@ -106,6 +106,7 @@ impl Core {
                 Arc::clone(&self.replica.shards),
                 Arc::clone(&self.relay),
                 Arc::clone(&seams.rng),
+                Arc::clone(observer.connections().relay()),
             ),
             frame_time_max: FRAME_TIME_MAX,
         }

@@ -1,6 +1,7 @@
 //! The relaying end of a stream: sends requests, and cuts what returns into whole replies.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
@@ -10,6 +11,7 @@ use kelp_wire::{DecodeResponse, FrameLimits, decode_response};
 
 use super::message::{Origin, Service, StreamEnd};
 use super::stream::Stream;
+use crate::observe::RelayMetrics;
 use crate::ports::connections::{PortContext, SMALL_REPLY_BYTES, Share};
 
 /// How long a stream waits for a node that does not answer.
@@ -33,6 +35,7 @@ pub(crate) struct Exchange {
     input: BytesMut,
     share: Share,
     queued_bytes: u64,
+    metrics: Arc<RelayMetrics>,
 }
 
 /// Why the requests of an exchange get no more replies.
@@ -72,11 +75,13 @@ impl Exchange {
             input: BytesMut::new(),
             share: port.budget.share(),
             queued_bytes: 0,
+            metrics: Arc::clone(&port.relay.metrics),
         }
     }
 
     /// Queues a request. Returns its position, for [`Broken::may_have_executed`].
     pub(crate) fn send(&mut self, request: BytesMut) -> u64 {
+        self.metrics.count_request();
         self.queued_bytes += request.len() as u64;
         self.stream.push(request);
         self.queued_bytes

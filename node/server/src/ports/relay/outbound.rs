@@ -18,6 +18,7 @@ use super::trunk::Trunk;
 use super::{Inbound, SilenceLimit};
 use crate::base::lock::lock;
 use crate::base::task;
+use crate::observe::RelayMetrics;
 use crate::replica::shard::Shards;
 
 /// Each hop follows a split that the node before has not heard of. Six splits in a row make 64 shards.
@@ -35,6 +36,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_mins(1);
 
 pub(crate) struct Outbound {
     pub(super) inbound: Arc<Inbound>,
+    pub(super) metrics: Arc<RelayMetrics>,
     node: NodeId,
     shards: Arc<Shards>,
     rng: Arc<dyn Rng>,
@@ -56,9 +58,11 @@ impl Outbound {
         shards: Arc<Shards>,
         inbound: Arc<Inbound>,
         rng: Arc<dyn Rng>,
+        metrics: Arc<RelayMetrics>,
     ) -> Arc<Self> {
         Arc::new(Self {
             inbound,
+            metrics,
             node,
             shards,
             rng,
@@ -121,6 +125,7 @@ impl Carrier {
             )
         };
         if let Err(cause) = carried.await {
+            self.outbound.metrics.count_failure();
             self.trunk.fail(SilenceLimit::Long, &cause);
         }
     }

@@ -202,6 +202,22 @@ fn a_shard_that_is_down_fails_only_its_own_keys_and_says_what_was_executed() {
 }
 
 #[test]
+fn the_relaying_node_counts_its_requests_and_failures() {
+    let (mut cluster, mut plain) = divided();
+    let [requests, failures] =
+        ["requests", "failures"].map(|name| format!("kelp_shard_relay_{name}_total"));
+    plain.check("SET a 1", "OK");
+    let before = [&requests, &failures].map(|name| cluster.metric(0, name));
+    plain.check("INCR a; INCR b; GET a; GET b", ":2; :1; 2; 1");
+    assert_eq!(cluster.metric(0, &requests), before[0] + 2);
+    assert_eq!(cluster.metric(0, &failures), before[1]);
+    assert_eq!(cluster.metric(1, &requests), 0);
+    cluster.stop(1);
+    plain.check_start("GET a", "-CLUSTERDOWN");
+    assert!(cluster.metric(0, &failures) > before[1]);
+}
+
+#[test]
 fn the_serving_shard_keeps_to_the_rights_of_the_relayed_user() {
     let (cluster, mut plain) = divided();
     plain.check(
