@@ -7,6 +7,8 @@ export PATH="$PWD/$tools/bin:$PATH"
 export KELP_BENCH_PROFILE=release
 # Nothing is built a second time with a change, and the disk may be small.
 export CARGO_INCREMENTAL=0
+# rustc allocates with jemalloc, and takes a tenth less time with transparent huge pages. Kelp has another allocator.
+export MALLOC_CONF=thp:always,metadata_thp:always
 export CARGO_TERM_COLOR=never DEBIAN_FRONTEND=noninteractive PIP_ROOT_USER_ACTION=ignore
 # The README promises that a C compiler is enough. Only libFuzzer gets a C++ compiler. The value is the same for all
 # other stages, because a change rebuilds crates with C code.
@@ -83,9 +85,8 @@ pip_install() {
 install_tools() {
     # The package lists are also the data of the README's import example.
     apt-get update -qq
-    apt_install curl haproxy prometheus docker.io docker-compose busybox-static iproute2 iptables nftables openssl systemd \
-        systemd-container python3-venv redis-server redis-tools mmdebstrap binutils openssh-client chromium shellcheck \
-        ruby-sidekiq bubblewrap valgrind
+    apt_install curl haproxy prometheus busybox-static iproute2 iptables nftables openssl systemd python3-venv \
+        redis-server redis-tools binutils chromium shellcheck ruby-sidekiq bubblewrap valgrind
     # Debian 12 has Node.js 18, which Playwright refuses.
     if ! node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then
         echo "Node.js 20 or later is needed" >&2
@@ -107,13 +108,7 @@ tool_manifests() {
 
 # tool_cargo MANIFEST COMMAND ARGUMENT...
 tool_cargo() {
-    local manifest=$1 command=$2 compiler=$CXX
-    shift 2
-    if [[ $manifest == scripts/fuzz/* ]]; then
-        apt_install g++
-        compiler=g++
-    fi
-    CXX=$compiler cargo "$command" --locked --manifest-path "$manifest" --target-dir target "$@"
+    cargo "$2" --locked --no-default-features --manifest-path "$1" --target-dir target "${@:3}"
 }
 
 # Every new shell, JavaScript and Python file.
