@@ -57,6 +57,20 @@ fn a_named_node_without_a_majority_closes_its_clients_and_names_none() {
 }
 
 #[test]
+fn a_node_that_was_just_cut_off_does_not_name_itself() {
+    let (cluster, mut wires) = three();
+    let at = agreed(&cluster, &mut wires);
+    let others = (0..3).filter(|other| *other != at);
+    let _paused: Vec<_> = others
+        .map(|other| cluster.nodes[other].pause_tasks())
+        .collect();
+    wires[at].start("SENTINEL GET-MASTER-ADDR-BY-NAME orders");
+    // It closes its clients when it notices the fault.
+    let reply = wires[at].next();
+    assert!(matches!(reply.as_deref(), None | Some("nil")), "{reply:?}");
+}
+
+#[test]
 fn a_name_must_fit_into_a_message() {
     let (_cluster, mut wire) = alone();
     for name in ["a\nb", &"n".repeat(201)] {

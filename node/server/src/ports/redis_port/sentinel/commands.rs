@@ -5,7 +5,7 @@ use std::time::Duration;
 use kelp_raft::NodeId;
 use kelp_redis::route::SentinelCommand;
 use kelp_redis::{Error, Reply, Result};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::base::lock::lock;
 use crate::ports::redis_port::node_call::NodeCall;
@@ -95,11 +95,26 @@ impl RedisContext {
                 if answered.await.is_ok()
                     && let Some(named) = answer()
                 {
-                    return named;
+                    if named.as_ref().is_none_or(|(node, _)| *node != self.node()) {
+                        return named;
+                    }
+                    // This node may be cut off, and not know it yet.
+                    tokio::select! {
+                        biased;
+                        () = self.reach_majority() => return named,
+                        _ = updates.wait_for(|()| answer().as_ref() != Some(&named)) => {}
+                    }
                 }
             }
         };
         timeout(WAIT_MAX, wait).await.ok()?
+    }
+
+    /// Resolves when a majority has confirmed a leader that this node reaches.
+    async fn reach_majority(&self) {
+        while self.replica().raft.read_index(WAIT_MAX).await.is_err() {
+            sleep(ASK_INTERVAL).await;
+        }
     }
 
     fn remember_name(&self, name: &str) {
