@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User};
-use kelp_redis::acl::{Action, CATEGORIES, MissingRight, Rights, in_category};
+use kelp_redis::acl::{Action, CATEGORIES, Denial, MissingRight, Rights, in_category};
 use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::route::AclCommand;
 use kelp_redis::table::{self, Flag, Spec};
@@ -14,6 +14,7 @@ use kelp_redis::{DATABASE_COUNT, Error, Reply, Result};
 use super::RedisContext;
 use super::answer::{NO_LOGIN, refusal_error};
 use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
+use crate::ports::client_port::check_backup;
 
 /// The default and the most bits of ACL GENPASS, as in Redis.
 const PASSWORD_BITS: usize = 256;
@@ -189,8 +190,25 @@ fn dry_run(table: &AccessTable, name: &[u8], command: &[Bytes]) -> Result<Reply>
     let database = databases.find(|database| user.rights.check_database(*database).is_ok());
     let (database, spec) = (database.unwrap_or(0), table::resolve(command)?);
     let checked = user.rights.check_in(database, spec, command);
+    let checked = checked.and_then(|()| Ok(check_execution(&user.rights, spec, command)?));
     let refused = |missing: MissingRight| Reply::bulk(missing.detailed_text(user.name()));
     Ok(checked.map_or_else(refused, |()| Reply::ok()))
+}
+
+/// The rights that a command checks only when it runs.
+fn check_execution(
+    rights: &Rights,
+    spec: &Spec,
+    command: &[Bytes],
+) -> std::result::Result<(), Denial> {
+    let mut parameters = command.iter().skip(2).step_by(2);
+    match spec.name {
+        "bgsave" | "sync" => check_backup(rights),
+        "config|set" if parameters.any(|name| is(name, "requirepass")) => {
+            rights.check(Action::SetUser)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn user<'a>(table: &'a AccessTable, name: &[u8]) -> Option<&'a User> {

@@ -33,8 +33,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|replicas \
         sentinel|sentinels sentinel|slaves",
     ),
-    // The node then checks the right to take backups, as for `kelp backup`.
-    ("free", "", "bgsave replconf sync"),
+    ("free", "", "replconf"),
     ("read", "", "dbsize keys randomkey scan"),
     (
         "read",
@@ -135,6 +134,9 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("admins", "*r", "monitor"),
 ];
 
+/// These have the right of `kelp backup`, and a test of their own.
+const BACKUP_COMMANDS: [&str; 2] = ["bgsave", "sync"];
+
 /// The right, the access to all keys, and the words of each command. HELP is always free.
 fn rows() -> Vec<(&'static str, Option<&'static str>, Vec<&'static str>)> {
     let names = table::all().iter().map(|spec| spec.name);
@@ -165,7 +167,7 @@ fn each_command_has_a_row() {
         let words: Vec<_> = words.into_iter().map(bytes::Bytes::from).collect();
         table::resolve(&words).expect("it is valid").name
     });
-    let listed: BTreeSet<_> = rows.collect();
+    let listed: BTreeSet<_> = rows.chain(BACKUP_COMMANDS).collect();
     let mut missing = table::all().to_vec();
     missing.retain(|spec| {
         let is_container = matches!(spec.handler, Handler::Container);
@@ -201,6 +203,35 @@ fn each_command_needs_its_right() {
             let is_allowed = granted.split(' ').any(|granted| granted == right);
             check(&mut admin, &mut user, &words, is_allowed);
         }
+    }
+}
+
+#[test]
+fn a_dry_run_knows_the_rights_that_a_command_checks_when_it_runs() {
+    let (cluster, mut admin) = closed();
+    for (name, rules, is_allowed) in [
+        ("reader", "~* +@all", false),
+        ("partial", "~a +kelp.backup", false),
+        ("saver", "%R~* +kelp.backup", true),
+    ] {
+        let mut wire = user(&mut admin, &cluster, name, rules);
+        wire.check("REPLCONF capa eof rdb-only 1", "OK");
+        let [save, sync] = BACKUP_COMMANDS;
+        check(
+            &mut admin,
+            &mut LoggedIn { name, wire },
+            &[sync],
+            is_allowed,
+        );
+        let reply = admin.ask(&format!("ACL DRYRUN {name} {save}"));
+        assert_eq!(reply == "OK", is_allowed, "{name}: {reply}");
+    }
+    for (name, rules, is_allowed) in [("tuner", "+config", false), ("owner", "+@admin", true)] {
+        let wire = user(&mut admin, &cluster, name, rules);
+        let mut user = LoggedIn { name, wire };
+        let words = ["config", "set", "maxmemory", "0", "RequirePass", "secret"];
+        check(&mut admin, &mut user, &words[..4], true);
+        check(&mut admin, &mut user, &words, is_allowed);
     }
 }
 
