@@ -85,8 +85,8 @@ pip_install() {
 install_tools() {
     # The package lists are also the data of the README's import example.
     apt-get update -qq
-    apt_install curl haproxy prometheus busybox-static iproute2 iptables nftables openssl systemd python3-venv \
-        redis-server redis-tools binutils chromium shellcheck ruby-sidekiq bubblewrap valgrind
+    apt_install curl haproxy prometheus iproute2 iptables nftables openssl systemd python3-venv \
+        redis-server redis-tools chromium shellcheck ruby-sidekiq bubblewrap valgrind
     # Debian 12 has Node.js 18, which Playwright refuses.
     if ! node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then
         echo "Node.js 20 or later is needed" >&2
