@@ -1,5 +1,7 @@
 //! A scripted split, for the situations that random faults rarely reach.
 
+use std::sync::Arc;
+
 use kelp_raft::shard::{FIRST_SHARD, ShardCommand, SharedTable};
 use kelp_raft::{NodeId, Revision, StateReader};
 
@@ -38,9 +40,11 @@ pub(super) fn hold(driver: &mut Driver) -> Result<(), Failure> {
         1 => driver.cancel(FIRST_SHARD)?,
         _ => {}
     }
-    keep_listing(driver, old[0]);
+    let listing = keep_listing(driver);
     driver.cluster.freeze(new[0], false);
     driver.await_decisions()?;
+    driver.pass(SECOND / 4)?;
+    drop(listing);
     if driver.shards().len() > 1 {
         copy_older_table(driver, &new)?;
         early.repeat_in_child(driver, &new)?;
@@ -109,18 +113,22 @@ fn ask_while_suspended(driver: &mut Driver, node: NodeId) -> Result<(), Failure>
     )
 }
 
-/// Lists keys without a pause, because foreign keys exist only until the cleanup.
-fn keep_listing(driver: &Driver, node: NodeId) {
-    let (mut router, until) = (
-        driver.router("listings", 3 * SECOND),
-        driver.cluster.now() + SECOND,
-    );
-    driver.cluster.clients().spawn(async move {
-        while router.board.now() < until {
-            let tag = router.any_tag();
-            list(&mut router, node, &tag).await;
-        }
-    });
+/// Lists keys until the result is dropped. Foreign keys exist only until the cleanup, so each
+/// node of parent and child gets a client that hardly pauses.
+fn keep_listing(driver: &Driver) -> Arc<()> {
+    let listing = Arc::new(());
+    for node in driver.cluster.ids() {
+        let mut router = driver.router(&format!("listings {node}"), 3 * SECOND);
+        let listing = Arc::downgrade(&listing);
+        driver.cluster.clients().spawn(async move {
+            while listing.strong_count() > 0 {
+                let tag = router.any_tag();
+                list(&mut router, node, &tag).await;
+                tokio::time::sleep(SECOND / 500).await;
+            }
+        });
+    }
+    listing
 }
 
 /// Logs the first version of each table in the child, as a former leader of shard 0 might.
