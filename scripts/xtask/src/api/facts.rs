@@ -10,10 +10,6 @@ use super::signature::{Names, Printer, UNNAMED, join};
 /// The traits that the compiler derives and that code commonly needs.
 const AUTO_TRAITS: [&str; 3] = ["core::Send", "core::Sync", "core::Unpin"];
 
-/// The requests and replies of the consistency checks, which gain variants with the product.
-/// Their old variants are still compared.
-const GROWING_ENUMS: [&str; 2] = ["kelp_history::Operation", "kelp_history::Seen"];
-
 /// One thing that must stay as it is.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fact {
@@ -118,7 +114,7 @@ impl Collector<'_> {
             self.item(&format!("{path}{separator}{}", member.name()), member, "");
             names.push(member.name());
         }
-        if are_all_public && !item.is_non_exhaustive() && !GROWING_ENUMS.contains(&path) {
+        if are_all_public && !item.is_non_exhaustive() {
             names.sort_unstable();
             self.add(item, format!("{path} as exhaustive"), names.join(", "));
         }
