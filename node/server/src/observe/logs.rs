@@ -22,6 +22,12 @@ pub const FILTER_VARIABLE: &str = "KELP_LOG";
 /// The filter when none is given.
 pub const FILTER_DEFAULT: &str = "info";
 
+/// Applies unless the filter names openraft. It logs every step at INFO, and every unanswered message
+/// at WARN (the links log that once). During shutdown, late requests and unapplied entries are an
+/// ERROR. While it runs, its core repeats each error of the state machine's worker.
+const OPENRAFT_FILTER: &str =
+    "openraft=error,openraft::raft::raft_inner=off,openraft::core::sm::worker=off";
+
 pub use lines::AUDIT_TARGET;
 use lines::LimitedLines;
 
@@ -104,13 +110,9 @@ fn parse_filter(filter: &str) -> Result<EnvFilter, LogsError> {
         })
     };
     let parsed = parse(filter)?;
-    // openraft logs every step at INFO, every unanswered message at WARN (the links log that once)
-    // and late requests during shutdown at ERROR. Mute these unless the filter names it.
-    let loud = parsed.max_level_hint() > Some(LevelFilter::WARN);
-    if loud && !filter.contains("openraft") {
-        return parse(&format!(
-            "openraft=error,openraft::raft::raft_inner=off,{filter}"
-        ));
+    let is_off = parsed.max_level_hint() == Some(LevelFilter::OFF);
+    if !is_off && !filter.contains("openraft") {
+        return parse(&format!("{OPENRAFT_FILTER},{filter}"));
     }
     Ok(parsed)
 }

@@ -241,6 +241,30 @@ mod tests {
         }
     }
 
+    #[test]
+    fn openraft_logs_only_failures_unless_the_filter_names_it() {
+        let counts = [
+            ("", 1),
+            ("warn", 1),
+            ("error", 1),
+            ("off", 0),
+            ("openraft=warn", 4),
+        ];
+        for (filter, count) in counts {
+            let (memory, clock) = (Memory::default(), Arc::new(ManualClock::new()));
+            let subscriber = subscriber(LogFormat::Human, filter, &memory, &clock);
+            tracing::subscriber::with_default(subscriber, || {
+                tracing::error!(target: "openraft::core::raft_core", "the disk has failed");
+                tracing::error!(target: "openraft::core::sm::worker", "the applier is stopped");
+                tracing::error!(target: "openraft::raft::raft_inner", "a late request");
+                tracing::warn!(target: "openraft::replication", "no answer");
+            });
+            let lines = memory.lines();
+            assert_eq!(lines.len(), count, "{filter}: {lines:?}");
+            assert!(lines.first().is_none_or(|line| line.contains("the disk")));
+        }
+    }
+
     /// Checks the output of a repeating call site, initially and a minute later.
     fn check(format: LogFormat, last: &str) {
         let (memory, clock) = (Memory::default(), Arc::new(ManualClock::new()));
