@@ -31,6 +31,9 @@ impl Envelope {
 
     /// The body of a reply, which must be of this kind.
     pub(crate) fn reply_body(self, reply: Bytes) -> Result<Bytes, MessageError> {
+        if reply.is_empty() {
+            return Err(MessageError::Refused);
+        }
         let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
         (kind == self.kind).then_some(body).ok_or(self.malformed())
     }
@@ -43,6 +46,9 @@ impl Envelope {
 /// Bytes that are not a message of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MessageError {
+    /// The empty reply that a removed node gets, or one of another shard.
+    #[error("the peer refuses the requests of this node")]
+    Refused,
     #[error("malformed {0}")]
     Malformed(&'static str),
     #[error(transparent)]

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::{hold, message};
 use crate::base::task;
 use crate::replica::Replica;
+use crate::replica::envelope::MessageError;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// Poll interval while the leader supports a newer version than the cluster uses.
@@ -115,6 +116,7 @@ async fn features_of(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> Opti
     let answer = bus.call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
     match message::decode_reply(answer.await.ok()?) {
         Ok(known) => Some(known),
+        Err(MessageError::Refused) => None,
         Err(error) => {
             tracing::warn!(peer = %node, %error, "malformed feature version reply");
             None

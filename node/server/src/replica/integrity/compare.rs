@@ -15,6 +15,7 @@ use super::message::{self, Subject};
 use super::verdict::{Verdict, classify};
 use crate::base::task;
 use crate::replica::Replica;
+use crate::replica::envelope::MessageError;
 
 /// Bounds how long a diverged node serves wrong data. Idle clusters compare nothing.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -150,6 +151,7 @@ async fn hash_of(
         .call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
     match message::decode_reply(answer.await.ok()?) {
         Ok(hash) => hash,
+        Err(MessageError::Refused) => None,
         Err(error) => {
             tracing::warn!(peer = %node, %error, "malformed hash reply");
             None

@@ -23,6 +23,7 @@ use super::message::{FEATURES_MIN, Positions};
 use super::position::{DiskPosition, FoundDisk};
 use crate::base::lock::lock;
 use crate::base::task;
+use crate::replica::envelope::MessageError;
 
 /// Report interval. Entries acknowledged this shortly before a disconnect are not remembered.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -280,6 +281,7 @@ impl Exchange {
                 self.record(peer, &reported).await;
                 Some(positions.own)
             }
+            Err(MessageError::Refused) => None,
             Err(error) => {
                 tracing::warn!(%peer, %error, "malformed disk position reply");
                 None
