@@ -27,8 +27,8 @@ fn start(kelp: &Kelp, options: &str) -> (DevCluster, Kelp) {
     (cluster, kelp.with_endpoints(&first.client))
 }
 
-/// Starts a new node by the commands that `kelp shard split` has printed for it.
-fn follow_steps(kelp: &Kelp, printed: &str, id: u16, cluster_port: u16) -> Process {
+/// Issues a new node's certificate as `kelp shard split` has printed, and returns its start command.
+fn prepare_node(kelp: &Kelp, printed: &str, id: u16) -> String {
     let printed = printed.replace("\\\n", "");
     let bundle = format!(" n{id}");
     let mut commands = printed
@@ -37,7 +37,12 @@ fn follow_steps(kelp: &Kelp, printed: &str, id: u16, cluster_port: u16) -> Proce
         .filter(|line| line.contains(&bundle));
     let mut next = || commands.next().expect("each node has two commands");
     kelp.succeeds(&next().replace("authority", "c/certs"));
-    let start = next().replace("/var/lib/kelp", &format!("data{id}"));
+    next().replace("/var/lib/kelp", &format!("data{id}"))
+}
+
+/// Starts a new node by the commands that `kelp shard split` has printed for it.
+fn follow_steps(kelp: &Kelp, printed: &str, id: u16, cluster_port: u16) -> Process {
+    let start = prepare_node(kelp, printed, id);
     kelp.spawn(&format!(
         "{start} --log error --resp-cluster {}",
         address(cluster_port)
@@ -107,6 +112,25 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
     assert_eq!(list["shards"][0]["last_slot"], 11_999, "{list}");
     kelp.check("get foo", 0, &count.to_string());
     kelp.check("shard cancel 0", 5, "");
+}
+
+#[test]
+fn a_node_whose_disk_is_too_small_is_refused_before_it_gets_any_data() {
+    let (_cluster, kelp) = start(&program(), "--shards 2 --nodes 1");
+    for (shard, id) in [(0, 3), (1, 4)] {
+        let peer = address(free_ports(3) + 1);
+        let printed = kelp.succeeds(&format!("shard split {shard} {peer}"));
+        let start = prepare_node(&kelp, &printed, id) + " --disk-free 1000000GiB";
+        let log = kelp.check(&start, 5, "`kelp shard list` shows why").text();
+        for unwanted in ["a node leads", "joins a shard", "malformed"] {
+            assert!(!log.contains(unwanted), "{log}");
+        }
+        kelp.check(
+            "shard list",
+            0,
+            &format!("the disk of node {id} is too small"),
+        );
+    }
 }
 
 #[tokio::test]

@@ -18,7 +18,8 @@ pub(crate) fn help(refusal: &Refusal) -> &'static str {
     match refusal {
         Refusal::NotMember(_) => {
             "let a new node in with `kelp member add`, and start it with its own certificate and an \
-             empty directory; this one can be deleted"
+             empty directory; this one can be deleted; if it was started for a split, `kelp shard \
+             list` shows why that was aborted"
         }
         Refusal::WrongCluster { .. } => {
             "give --join the peer addresses of the cluster whose authority issued the certificate"

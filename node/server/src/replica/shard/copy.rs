@@ -1,6 +1,5 @@
-//! The steps of a parent's leader before it suspends: the new nodes join, copy and flush.
+//! The steps of a parent's leader before it suspends: the new nodes are measured, join, copy and flush.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kelp_raft::shard::{FIRST_SHARD, ShardState, Split};
@@ -26,8 +25,6 @@ pub(super) struct Copying {
     pub(super) child: GroupId,
     /// A version of the map that has the plan.
     planned: u64,
-    /// The nodes whose disks are large enough.
-    measured: BTreeSet<NodeId>,
     /// What was committed one round earlier. Under load no node ever has the newest entry.
     committed: Option<LogIndex>,
     flushed_at: Option<Instant>,
@@ -38,7 +35,6 @@ impl Copying {
         Self {
             child: split.child,
             planned: state.map.version.get(),
-            measured: BTreeSet::new(),
             committed: status.committed,
             flushed_at: None,
         }
@@ -53,7 +49,7 @@ impl Copying {
     ) -> Result<(), Obstacle> {
         // The flush is repeated if anything else makes the split wait.
         let flushed_at = self.flushed_at.take();
-        add_learners(shards, split).await?;
+        add_learners(shards, state.own, split).await?;
         let status = shards.raft.status();
         let required = std::mem::replace(&mut self.committed, status.committed);
         let nodes: Vec<_> = split.members.keys().copied().collect();
@@ -66,8 +62,17 @@ impl Copying {
             )
         };
         let reports = ask_all(&Request::Report).await;
-        for report in reports.iter().flatten() {
-            self.check_host(report, shards)?;
+        for ShardReport {
+            node,
+            takes_backups,
+            ..
+        } in reports.iter().flatten()
+        {
+            if shards.host.takes_backups && !takes_backups {
+                return Err(Obstacle::Wait(format!(
+                    "node {node} lacks the option backup_to, which the shard has: restart it with that"
+                )));
+            }
         }
         for (node, report) in nodes.iter().zip(&reports) {
             let lag = lag_of(*node, report.as_ref(), &status, required);
@@ -84,27 +89,6 @@ impl Copying {
         }
         self.flushed_at = flushed_at.or(Some(Instant::now()));
         Err(Obstacle::Wait("the new nodes flush".to_owned()))
-    }
-
-    fn check_host(&mut self, report: &ShardReport, shards: &Shards) -> Result<(), Obstacle> {
-        let bytes = shards.raft.state().keyspace().disk_bytes();
-        let node = NodeId::new(report.node);
-        // Later, its own compactions and log take space that this does not count.
-        if let Some(capacity) = report.capacity
-            && self.measured.insert(node)
-            && capacity <= bytes
-        {
-            let (capacity, bytes) = (capacity >> 20, bytes.div_ceil(1 << 20).max(1));
-            return Err(Obstacle::Abort(format!(
-                "the disk of node {node} is too small: it has {capacity} MiB above disk_free, and the copy needs {bytes} MiB"
-            )));
-        }
-        if shards.host.takes_backups && !report.takes_backups {
-            return Err(Obstacle::Wait(format!(
-                "node {node} lacks the option backup_to, which the shard has: restart it with that"
-            )));
-        }
-        Ok(())
     }
 
     /// No member of the parent or of shard 0 may take the cluster for undivided, and every shard
@@ -137,36 +121,71 @@ impl Copying {
     }
 }
 
-async fn add_learners(shards: &Shards, split: &Split) -> Result<(), Obstacle> {
-    for (node, member) in &split.members {
-        if let Some(known) = shards.raft.status().members.get(node) {
-            if known.voter || !known.stays_learner {
+/// Adds each new node once it has reported its disk, so a disk that is too small gets no data.
+async fn add_learners(shards: &Shards, parent: GroupId, split: &Split) -> Result<(), Obstacle> {
+    let (members, mut questions) = (shards.raft.status().members, Vec::new());
+    for (&node, member) in &split.members {
+        match members.get(&node) {
+            Some(known) if known.voter || !known.stays_learner => {
                 return Err(Obstacle::Abort(format!(
                     "node {node} was added as a member meanwhile"
                 )));
             }
-            continue;
-        }
-        let change = MemberChange::Add {
-            node: Some(*node),
-            member: Member {
-                stays_learner: true,
-                ..member.clone()
-            },
-        };
-        if let Err(error) = shards
-            .raft
-            .change_members(change, None, COMMAND_TIME_MAX)
-            .await
-        {
-            let text = format!("node {node} cannot be added: {error}");
-            return Err(match error {
-                MemberError::Full(_) => Obstacle::Abort(text),
-                _ => Obstacle::Wait(text),
-            });
+            Some(_) => {}
+            None => questions.push(async move {
+                Some((node, member, first_report(shards, parent, node).await?))
+            }),
         }
     }
+    let answers = task::join_few(questions).await;
+    for (.., report) in answers.iter().flatten() {
+        check_disk(report, shards.raft.state().keyspace().disk_bytes())?;
+    }
+    for (node, member, _) in answers.into_iter().flatten() {
+        add_learner(shards, node, member).await?;
+    }
     Ok(())
+}
+
+/// An empty node runs in group 0. It is in the parent's group if an earlier leader added it with an
+/// entry that was never committed.
+async fn first_report(shards: &Shards, parent: GroupId, node: NodeId) -> Option<ShardReport> {
+    match shards.report_of(FIRST_SHARD, node).await {
+        None if parent != FIRST_SHARD => shards.report_of(parent, node).await,
+        report => report,
+    }
+}
+
+fn check_disk(report: &ShardReport, copy_bytes: u64) -> Result<(), Obstacle> {
+    let Some(capacity) = report.capacity.filter(|capacity| *capacity <= copy_bytes) else {
+        return Ok(());
+    };
+    let (node, has, needs) = (
+        report.node,
+        capacity >> 20,
+        copy_bytes.div_ceil(1 << 20).max(1),
+    );
+    Err(Obstacle::Abort(format!(
+        "the disk of node {node} is too small: it has {has} MiB above disk_free, and the copy needs {needs} MiB"
+    )))
+}
+
+async fn add_learner(shards: &Shards, node: NodeId, member: &Member) -> Result<(), Obstacle> {
+    let change = MemberChange::Add {
+        node: Some(node),
+        member: Member {
+            stays_learner: true,
+            ..member.clone()
+        },
+    };
+    let added = shards.raft.change_members(change, None, COMMAND_TIME_MAX);
+    added.await.map(drop).map_err(|error| {
+        let text = format!("node {node} cannot be added: {error}");
+        match error {
+            MemberError::Full(_) => Obstacle::Abort(text),
+            _ => Obstacle::Wait(text),
+        }
+    })
 }
 
 /// What a new node still lacks.
@@ -176,7 +195,7 @@ fn lag_of(
     status: &RaftStatus,
     required: Option<LogIndex>,
 ) -> Option<String> {
-    let Some(report) = report else {
+    let Some(report) = report.filter(|_| status.members.contains_key(&node)) else {
         return Some("does not answer".to_owned());
     };
     if let Some(transfer) = status.snapshots.sending.iter().find(|own| own.to == node) {
