@@ -83,6 +83,16 @@ async fn a_cancelled_split_ends_its_nodes_and_the_next_one_moves_a_busy_key() {
     kelp.succeeds("shard enable");
     kelp.check(&format!("{split} --at 0"), 5, "slot");
     kelp.check(&format!("shard split 0 {}", address(first)), 5, "voters");
+    kelp.check(
+        &format!("shard split 0 {0},{0}", address(first)),
+        5,
+        "twice",
+    );
+    kelp.check(
+        "shard split 0 a.invalid:4801,A.invalid:4811",
+        5,
+        "fail together",
+    );
 
     // The second new node is not started, so this split stays pending.
     let printed = kelp.check(&split, 0, "each new node copies").output;

@@ -149,7 +149,7 @@ async fn check_plan(shards: &Shards, parent: GroupId, new: &[Member]) -> Result<
 }
 
 fn check_hosts(new: &[Member]) -> Result<(), String> {
-    let mut hosts = BTreeSet::new();
+    let (mut peers, mut hosts) = (BTreeSet::new(), BTreeSet::new());
     for Member {
         name,
         peer,
@@ -165,6 +165,9 @@ fn check_hosts(new: &[Member]) -> Result<(), String> {
             return Err(format!(
                 "a name or an address has at most {TEXT_BYTES_MAX} bytes"
             ));
+        }
+        if !peers.insert(peer) {
+            return Err(format!("the address {peer} is given twice"));
         }
         let (host, _) = peer
             .rsplit_once(':')
