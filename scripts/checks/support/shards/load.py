@@ -79,11 +79,11 @@ def check_keys(connection: Connection, keys: list[bytes]) -> None:
         require(value == value_of(key), f"{key!r} has its value")
 
 
-def for_all_keys(seed: str, count: int, action: Callable[[Connection, list[bytes]], None]) -> None:
+def for_keys(seed: str, numbers: range, action: Callable[[Connection, list[bytes]], None]) -> None:
     """Works on all nodes at once, with one connection to each."""
     by_slot = owners(seed)
     by_node: dict[str, list[bytes]] = {}
-    for number in range(count):
+    for number in numbers:
         key = b"key:%d" % number
         by_node.setdefault(by_slot[slot_of(key)], []).append(key)
 

@@ -16,6 +16,7 @@ from support.programs import output, require, run, wait_for
 # Below the ephemeral range. Each node has ten ports.
 BASE_PORT = 22400
 PORTS = ["client", "peer", "http", "resp-cluster", "resp"]
+MEMORY = "512MiB"
 
 
 def address(node: int, kind: str) -> str:
@@ -66,7 +67,7 @@ class Cluster:
         issue = [self.program, "certs", "issue", "--ca-dir", f"{self.folder}/authority", "--host", "127.0.0.1"]
         output([*issue, "--node", str(node), "--out", certs])
         command = [self.program, "start", "--dir", f"{self.folder}/data{node}", "--certs", certs, "--join", join]
-        command += ["--memory", "512MiB", "--workers", "1", "--parent", str(os.getpid())]
+        command += ["--memory", MEMORY, "--workers", "1", "--parent", str(os.getpid())]
         command += [f"--{kind}={address(node, kind)}" for kind in PORTS]
         threading.Thread(target=self.supervise, args=[node, command], daemon=True).start()
         wait_for(f"node {node} to start", lambda: node in self.processes)
