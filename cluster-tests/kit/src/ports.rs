@@ -19,13 +19,15 @@ const PROCESS_STRIDE: u32 = 7_919;
 /// When there are no such ports.
 pub fn free_ports(count: u16) -> u16 {
     static OFFERED: AtomicU32 = AtomicU32::new(0);
-    let span = u32::from(PORTS.end - PORTS.start - count);
+    // It must not depend on `count`, or calls with different counts would start at different ports.
+    let span = u32::from(PORTS.end - PORTS.start);
     let start = std::process::id().wrapping_mul(PROCESS_STRIDE) % span;
     let mut candidates = (0..span).map(|_| {
         let offset = (start + OFFERED.fetch_add(count.into(), Ordering::Relaxed)) % span;
         PORTS.start + u16::try_from(offset).expect("the span fits")
     });
-    let found = candidates.find(|first| (*first..first + count).all(is_free));
+    let found =
+        candidates.find(|first| first + count <= PORTS.end && (*first..first + count).all(is_free));
     found.expect("some ports are free")
 }
 
