@@ -41,6 +41,8 @@ pub(crate) struct Injector<'a> {
     pub(crate) interrupted: watch::Receiver<bool>,
     /// Set when a node has ended by itself, or an action has failed. No fault follows.
     pub(crate) is_broken: bool,
+    /// Whether the keys have left shard 0, whose nodes then relay.
+    pub(crate) is_relayed: bool,
 }
 
 impl Injector<'_> {
@@ -61,6 +63,7 @@ impl Injector<'_> {
                 break;
             };
             let from = self.env.now();
+            self.env.set_may_lose_watches(self.is_relayed);
             self.env.history().nemesis(from, &fault.text, Mark::Begun);
             let effect = self.strike(&fault, &before).await;
             struck.push(fault.kind);
@@ -96,6 +99,7 @@ impl Injector<'_> {
         if self.goes_on() && !self.wait_until(all_answer).await {
             self.give_up(format!("not all servers answer after the fault: {text}"));
         }
+        self.env.set_may_lose_watches(false);
         self.pass(CALM).await;
         let now = self.env.now().as_nanos();
         let pause = history.with_calls(|calls| Writes::since(calls, from).longest_gap(from, now));

@@ -110,6 +110,7 @@ pub async fn run(
         nemesis,
         interrupted: interrupted.clone(),
         is_broken: false,
+        is_relayed: false,
     };
     let (struck, shards) = run.inject(&mut injector, &routes, &rng, say).await;
     stop.send_replace(true);

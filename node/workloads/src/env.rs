@@ -1,7 +1,7 @@
 //! The environment of workload clients: network, nodes, randomness, time and history.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -67,6 +67,7 @@ struct Shared {
     down: Mutex<BTreeMap<NodeId, BTreeSet<u64>>>,
     processes: AtomicU32,
     deltas: AtomicI64,
+    may_lose_watches: AtomicBool,
 }
 
 impl Env {
@@ -85,6 +86,7 @@ impl Env {
             down: Mutex::default(),
             processes: AtomicU32::new(0),
             deltas: AtomicI64::new(0),
+            may_lose_watches: AtomicBool::new(false),
         };
         Self {
             shared: Arc::new(shared),
@@ -151,6 +153,17 @@ impl Env {
     /// Excludes a permanently lost node from the final reads.
     pub fn give_up(&self, node: NodeId) {
         lock(&self.shared.gone).insert(node);
+    }
+
+    /// Records whether a WATCH can be lost now: in a split, or with the node that it was relayed to.
+    pub fn set_may_lose_watches(&self, may_lose_watches: bool) {
+        self.shared
+            .may_lose_watches
+            .store(may_lose_watches, Ordering::Relaxed);
+    }
+
+    pub(crate) fn may_lose_watches(&self) -> bool {
+        self.shared.may_lose_watches.load(Ordering::Relaxed)
     }
 
     /// Records that `node` has no serving process now.

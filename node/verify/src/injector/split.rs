@@ -26,6 +26,7 @@ impl Injector<'_> {
         rng: Random,
         say: &mut dyn FnMut(&str),
     ) -> Option<Servers> {
+        self.env.set_may_lose_watches(true);
         let (from, planned) = (self.env.now(), self.nemesis.split().await);
         let new = planned.map_err(|problem| self.give_up(problem)).ok()?;
         routes.lead_to(vec![
@@ -44,6 +45,7 @@ impl Injector<'_> {
         let child = self.child(&new).await;
         let parent = child.map(|child| std::mem::replace(&mut self.servers, child));
         routes.lead_to(vec![self.servers.ports()]);
+        self.is_relayed |= parent.is_some();
         let effect = parent.as_ref().map(|_| "the keys moved".to_owned());
         self.end("split".to_owned(), text, from, effect, say).await;
         parent

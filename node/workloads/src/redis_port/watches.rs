@@ -52,6 +52,9 @@ pub(super) struct Watch {
     key: usize,
     began: u64,
     journal_length: usize,
+    /// EXEC also fails if the key has left its shard, or the relay has lost the watching node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_be_lost: bool,
 }
 
 impl Traffic for Watches {
@@ -117,13 +120,16 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
     if session.rng().chance(500) {
         let (key, began) = (session.rng().index(KEYS), session.now_millis());
         let commands = [&format!("WATCH @watch/{key}"), "LLEN @watch/journal"].map(command);
+        let was_at_risk = session.env.may_lose_watches();
         let length = session.call(Request::Watch(key), &commands, number).await;
+        let journal_length = length.done()?;
+        tokio::time::sleep(session.rng().duration(Duration::ZERO, DELAY_MAX)).await;
         watch = Some(Watch {
             key,
             began,
-            journal_length: length.done()?,
+            journal_length,
+            may_be_lost: was_at_risk || session.env.may_lose_watches(),
         });
-        tokio::time::sleep(session.rng().duration(Duration::ZERO, DELAY_MAX)).await;
     }
     let (key, removes) = (session.rng().index(KEYS), session.rng().chance(500));
     let change = if removes {
@@ -201,7 +207,7 @@ fn verify_journal(transactions: &BTreeMap<Id, Transaction>, journal: &[Id]) -> R
         let (before, after) = watch.split(&changes);
         let mut nearest_first = after.iter().take(1).chain(before.iter().rev()).chain(after);
         // A node that installs a snapshot must assume that absent keys have changed.
-        if exists_after(before) && !nearest_first.any(overlaps) {
+        if exists_after(before) && !watch.may_be_lost && !nearest_first.any(overlaps) {
             let reason = "EXEC failed without a change";
             return Err(Finding::new(Anomaly::WrongCondition, reason).by([call.id]));
         }
@@ -236,23 +242,28 @@ mod tests {
         began: u64,
         runs: bool,
     ) -> Result<(), Finding> {
+        let watch = Watch {
+            key: 0,
+            began,
+            journal_length,
+            may_be_lost: false,
+        };
+        verify_watch(removes, watch, runs)
+    }
+
+    fn verify_watch(removes: [bool; 2], watch: Watch, runs: bool) -> Result<(), Finding> {
         let transaction = |watch, removes, time, length| Transaction {
             watch,
             key: 0,
             removes,
             call: Call::at(time, Outcome::Done(length)),
         };
-        let watch = Watch {
-            key: 0,
-            began,
-            journal_length,
-        };
         let transactions = [
             (1, transaction(None, removes[0], 10, Some(1))),
             (2, transaction(None, removes[1], 10, Some(2))),
             (
                 3,
-                transaction(Some(watch), false, began + 10, runs.then_some(3)),
+                transaction(Some(watch), false, watch.began + 10, runs.then_some(3)),
             ),
         ];
         let journal: Vec<_> = (1..3 + Id::from(runs)).collect();
@@ -265,6 +276,18 @@ mod tests {
         assert_eq!(verify([false, false], 1, 0, false), Ok(()));
         assert_eq!(verify([true, true], 0, 5, true), Ok(()));
         assert_finds(verify([false, false], 2, 20, false), "without a change");
+    }
+
+    #[test]
+    fn with_a_lost_watch_exec_may_fail_without_a_change_and_must_fail_after_one() {
+        let watch = |journal_length, began| Watch {
+            key: 0,
+            began,
+            journal_length,
+            may_be_lost: true,
+        };
+        assert_eq!(verify_watch([false; 2], watch(2, 20), false), Ok(()));
+        assert_finds(verify_watch([false; 2], watch(1, 0), true), "had changed");
     }
 
     #[test]
