@@ -43,8 +43,19 @@ struct Transaction {
     watch: Option<Watch>,
     key: usize,
     removes: bool,
-    /// The new length of the journal, or `None` if EXEC returned null.
-    call: Call<Option<usize>>,
+    call: Call<ExecReply>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum ExecReply {
+    /// Null, while the key could leave its shard or the relay could lose the watching node.
+    NullInFault,
+    /// The new length of the journal.
+    #[serde(untagged)]
+    Length(usize),
+    #[serde(untagged)]
+    Null,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -52,9 +63,6 @@ pub(super) struct Watch {
     key: usize,
     began: u64,
     journal_length: usize,
-    /// EXEC also fails if the key has left its shard, or the relay has lost the watching node.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    may_be_lost: bool,
 }
 
 impl Traffic for Watches {
@@ -116,20 +124,18 @@ impl Traffic for Watches {
 }
 
 async fn transact(session: &mut Session, id: Id) -> Option<()> {
-    let mut watch = None;
+    let env = session.env.clone();
+    let (mut watch, began_in_fault) = (None, env.may_lose_watches());
     if session.rng().chance(500) {
         let (key, began) = (session.rng().index(KEYS), session.now_millis());
         let commands = [&format!("WATCH @watch/{key}"), "LLEN @watch/journal"].map(command);
-        let was_at_risk = session.env.may_lose_watches();
         let length = session.call(Request::Watch(key), &commands, number).await;
-        let journal_length = length.done()?;
-        tokio::time::sleep(session.rng().duration(Duration::ZERO, DELAY_MAX)).await;
         watch = Some(Watch {
             key,
             began,
-            journal_length,
-            may_be_lost: was_at_risk || session.env.may_lose_watches(),
+            journal_length: length.done()?,
         });
+        tokio::time::sleep(session.rng().duration(Duration::ZERO, DELAY_MAX)).await;
     }
     let (key, removes) = (session.rng().index(KEYS), session.rng().chance(500));
     let change = if removes {
@@ -139,8 +145,11 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
     };
     let commands = multi([change, command(&format!("RPUSH @watch/journal {id}"))]);
     let parse = |reply: &RespValue| match reply {
-        RespValue::Null if watch.is_some() => Some(None),
-        reply => number::<usize>(items(reply)?.get(1)?).map(Some),
+        RespValue::Null if watch.is_none() => None,
+        // A fault can begin while EXEC is in flight.
+        RespValue::Null if began_in_fault || env.may_lose_watches() => Some(ExecReply::NullInFault),
+        RespValue::Null => Some(ExecReply::Null),
+        reply => number(items(reply)?.get(1)?).map(ExecReply::Length),
     };
     let request = Request::Exec {
         id,
@@ -169,10 +178,8 @@ fn verify_journal(transactions: &BTreeMap<Id, Transaction>, journal: &[Id]) -> R
         journal.iter().copied(),
         transactions,
         |Transaction { call, .. }| {
-            (
-                call.id,
-                call.reply().map(Option::is_some).or(call.is_executed()),
-            )
+            let has_run = |reply: &ExecReply| matches!(reply, ExecReply::Length(_));
+            (call.id, call.reply().map(has_run).or(call.is_executed()))
         },
     )?;
     let mut changes: [Vec<Change<'_>>; KEYS] = Default::default();
@@ -181,7 +188,7 @@ fn verify_journal(transactions: &BTreeMap<Id, Transaction>, journal: &[Id]) -> R
         let call = &transaction.call;
         if call
             .reply()
-            .is_some_and(|length| *length != Some(position + 1))
+            .is_some_and(|reply| *reply != ExecReply::Length(position + 1))
         {
             let reason = format!("entry {position} of the journal has another reply");
             return Err(Finding::new(Anomaly::WrongReply, reason).by([call.id]));
@@ -198,7 +205,7 @@ fn verify_journal(transactions: &BTreeMap<Id, Transaction>, journal: &[Id]) -> R
         }
     }
     for Transaction { watch, call, .. } in transactions.values() {
-        let (Some(watch), Some(None)) = (watch, call.reply()) else {
+        let (Some(watch), Some(ExecReply::Null)) = (watch, call.reply()) else {
             continue;
         };
         let overlaps = |(_, other): &Change<'_>| {
@@ -207,7 +214,7 @@ fn verify_journal(transactions: &BTreeMap<Id, Transaction>, journal: &[Id]) -> R
         let (before, after) = watch.split(&changes);
         let mut nearest_first = after.iter().take(1).chain(before.iter().rev()).chain(after);
         // A node that installs a snapshot must assume that absent keys have changed.
-        if exists_after(before) && !watch.may_be_lost && !nearest_first.any(overlaps) {
+        if exists_after(before) && !nearest_first.any(overlaps) {
             let reason = "EXEC failed without a change";
             return Err(Finding::new(Anomaly::WrongCondition, reason).by([call.id]));
         }
@@ -233,6 +240,7 @@ fn exists_after(changes: &[Change<'_>]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::super::call::{Outcome, assert_finds};
+    use super::ExecReply::{Length, Null, NullInFault};
     use super::*;
 
     /// Two transactions write or remove the key at time 10. A third one has watched it.
@@ -240,59 +248,54 @@ mod tests {
         removes: [bool; 2],
         journal_length: usize,
         began: u64,
-        runs: bool,
+        reply: ExecReply,
     ) -> Result<(), Finding> {
+        let transaction = |watch, removes, time, reply| Transaction {
+            watch,
+            key: 0,
+            removes,
+            call: Call::at(time, Outcome::Done(reply)),
+        };
         let watch = Watch {
             key: 0,
             began,
             journal_length,
-            may_be_lost: false,
-        };
-        verify_watch(removes, watch, runs)
-    }
-
-    fn verify_watch(removes: [bool; 2], watch: Watch, runs: bool) -> Result<(), Finding> {
-        let transaction = |watch, removes, time, length| Transaction {
-            watch,
-            key: 0,
-            removes,
-            call: Call::at(time, Outcome::Done(length)),
         };
         let transactions = [
-            (1, transaction(None, removes[0], 10, Some(1))),
-            (2, transaction(None, removes[1], 10, Some(2))),
-            (
-                3,
-                transaction(Some(watch), false, watch.began + 10, runs.then_some(3)),
-            ),
+            (1, transaction(None, removes[0], 10, Length(1))),
+            (2, transaction(None, removes[1], 10, Length(2))),
+            (3, transaction(Some(watch), false, began + 10, reply)),
         ];
-        let journal: Vec<_> = (1..3 + Id::from(runs)).collect();
+        let journal: Vec<_> = (1..3 + Id::from(reply == Length(3))).collect();
         verify_journal(&transactions.into(), &journal)
     }
 
     #[test]
     fn exec_must_fail_after_a_change_and_only_then() {
-        assert_finds(verify([false, false], 1, 0, true), "had changed");
-        assert_eq!(verify([false, false], 1, 0, false), Ok(()));
-        assert_eq!(verify([true, true], 0, 5, true), Ok(()));
-        assert_finds(verify([false, false], 2, 20, false), "without a change");
+        assert_finds(verify([false, false], 1, 0, Length(3)), "had changed");
+        assert_eq!(verify([false, false], 1, 0, Null), Ok(()));
+        assert_eq!(verify([true, true], 0, 5, Length(3)), Ok(()));
+        assert_finds(verify([false, false], 2, 20, Null), "without a change");
     }
 
     #[test]
-    fn with_a_lost_watch_exec_may_fail_without_a_change_and_must_fail_after_one() {
-        let watch = |journal_length, began| Watch {
-            key: 0,
-            began,
-            journal_length,
-            may_be_lost: true,
-        };
-        assert_eq!(verify_watch([false; 2], watch(2, 20), false), Ok(()));
-        assert_finds(verify_watch([false; 2], watch(1, 0), true), "had changed");
+    fn exec_may_fail_without_a_change_while_its_watch_can_be_lost() {
+        assert_eq!(verify([false, false], 2, 20, NullInFault), Ok(()));
+    }
+
+    #[test]
+    fn a_history_keeps_the_replies_of_exec_apart() {
+        let (replies, json) = (
+            [Length(3), Null, NullInFault],
+            r#"[3,null,"null_in_fault"]"#,
+        );
+        assert_eq!(serde_json::to_string(&replies).unwrap(), json);
+        assert_eq!(serde_json::from_str(json).ok(), Some(replies));
     }
 
     #[test]
     fn a_key_that_was_created_and_removed_has_changed() {
-        assert_finds(verify([false, true], 0, 5, true), "had changed");
-        assert_finds(verify([false, true], 0, 0, true), "had changed");
+        assert_finds(verify([false, true], 0, 5, Length(3)), "had changed");
+        assert_finds(verify([false, true], 0, 0, Length(3)), "had changed");
     }
 }
