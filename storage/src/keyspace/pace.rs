@@ -65,10 +65,18 @@ impl Throughput {
     }
 
     /// How long the background takes for `bytes`.
-    pub(crate) fn time_for(&self, bytes: u64) -> Duration {
+    fn time_for(&self, bytes: u64) -> Duration {
         let nanos = u128::from(self.nanos_per_mebibyte.get());
         let nanos = (nanos * u128::from(bytes)) >> 20;
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    }
+
+    /// Like `time_for`, and no faster than the running work, which has taken `elapsed` for
+    /// `done_bytes`. Earlier work may have had the machine to itself, and after a start there is none.
+    pub(crate) fn time_after(&self, done_bytes: u64, elapsed: Duration, bytes: u64) -> Duration {
+        let running = Self::default();
+        running.measured(done_bytes, elapsed);
+        running.time_for(bytes).max(self.time_for(bytes))
     }
 
     /// The delay for a write of `bytes` under `pressure`.
@@ -201,6 +209,19 @@ mod tests {
         drain.measured(10 << 20, Duration::from_millis(500));
         assert_eq!(delay(800), 20);
         assert_eq!(drain.time_for(3 << 20), Duration::from_millis(60));
+    }
+
+    #[test]
+    fn the_slower_of_running_and_earlier_work_gives_the_forecast() {
+        let speed = Throughput::default();
+        let seconds = |done_bytes, elapsed| {
+            let time = speed.time_after(done_bytes, Duration::from_secs(elapsed), 8 << 20);
+            time.as_secs()
+        };
+        assert_eq!(seconds(2 << 20, 1), 4);
+        speed.measured(1 << 20, Duration::from_secs(1));
+        assert_eq!([seconds(2 << 20, 1), seconds(2 << 20, 20)], [8, 80]);
+        assert_eq!(seconds(100, 20), 8, "the sample is too small");
     }
 
     #[test]

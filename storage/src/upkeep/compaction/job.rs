@@ -314,7 +314,12 @@ impl Compactor {
 
     /// Updates the forecast of when tables next leave L0.
     fn forecast(&mut self, work: &Work) {
-        let mut left = work.run.remaining_bytes(work.compaction.input_bytes());
+        let (now, input_bytes) = (self.clock.monotonic(), work.compaction.input_bytes());
+        let mut left = work.run.remaining_bytes(input_bytes);
+        let (done, elapsed) = (
+            input_bytes - left,
+            now.saturating_duration_since(work.begun),
+        );
         if work.compaction.upper_level > 0 {
             let due = self.candidates.fullest_in_level_0().filter_map(|subject| {
                 let version = subject.version();
@@ -331,13 +336,14 @@ impl Compactor {
             });
             if let Some(then) = due.max() {
                 left = then;
-                self.last_drained.get_or_insert(self.clock.monotonic());
+                self.last_drained.get_or_insert(now);
             } else {
                 left = 0;
                 self.last_drained = None;
             }
         }
-        self.l0_forecast.expect_in(self.speed.time_for(left));
+        self.l0_forecast
+            .expect_in(self.speed.time_after(done, elapsed, left));
     }
 
     /// Commits the outputs of `parts` in place of the inputs, or a trivial move, in one edit.
