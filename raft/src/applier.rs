@@ -21,7 +21,7 @@ mod published;
 mod read_ahead;
 mod slow_entries;
 mod speculation;
-mod throttle;
+pub(crate) mod throttle;
 mod unflushed;
 pub(crate) mod write_volume;
 

@@ -23,6 +23,7 @@ mod start;
 mod status;
 pub(crate) mod survivor;
 mod sync;
+mod throttle;
 mod transfer;
 
 use std::collections::BTreeMap;

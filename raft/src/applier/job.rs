@@ -387,10 +387,8 @@ impl ApplierJob {
         let (counts, is_replay) = (&self.published.counts, apply_mode == ApplyMode::Recovery);
         let writing = counts.before_write(&batch, &self.entries, is_replay);
         let batch = batch.into_batch();
-        if entries.iter().any(|done| done.effects.work > 0) {
-            let delay = self.parts.keyspace.write_delay(&batch);
-            self.published.throttle.add(delay);
-        }
+        let delay = self.parts.keyspace.write_delay(&batch);
+        self.published.throttle.add(delay);
         let is_own = |node| node == self.parts.node && apply_mode == ApplyMode::Running;
         // Before the end of a check is published, which promises that its findings are complete.
         for (node, violation) in entries.iter().flat_map(|done| &done.effects.violations) {

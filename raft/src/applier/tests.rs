@@ -124,6 +124,33 @@ fn entry_of(index: u64, operations: &[Operation]) -> RaftEntry {
 }
 
 #[test]
+fn puts_cause_a_pause_during_a_slow_first_compaction() {
+    let options = DatabaseOptions {
+        memtable_bytes: 1 << 20,
+        compaction_bytes_per_second: Some(1 << 20),
+        ..DatabaseOptions::default()
+    };
+    let opened = SteppedDatabase::open(Arc::new(MemFs::new()), options);
+    let unflushed = Arc::new(Unflushed::new(u64::MAX));
+    let parts = applier_parts(opened.clock.clone(), opened.keyspace(), unflushed);
+    let applier = Applier::spawn(&*opened.executor, parts).unwrap();
+    let pause = (0..100).find_map(|index| {
+        let mut value = vec![0; 256 << 10];
+        opened.seams.rng.fill(&mut value);
+        let put = Operation::put(format!("key{}", index % 7).into(), value.into());
+        let mut chunk = Chunk::default();
+        chunk.push(entry_of(index, &[put]), 0, None);
+        let mut done = Box::pin(applier.apply(chunk, ApplyMode::Running));
+        assert!(done.as_mut().now_or_never().is_none());
+        opened.clock.advance(Duration::from_millis(100));
+        opened.executor.run_until_idle();
+        applier.published.throttle.take()
+    });
+    assert!(pause.is_some());
+    assert_eq!(opened.database.metrics().compactions, 0);
+}
+
+#[test]
 fn chunk_with_large_writes_is_split_at_entry_boundaries() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
     let executor = SteppedExecutor::new(Arc::clone(&clock));

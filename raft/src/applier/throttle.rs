@@ -1,7 +1,7 @@
-//! The pause that the leader owes for the rows that Redis requests have written.
+//! The pause that the leader owes for the rows that its entries have written.
 //!
-//! A small request can write thousands of rows, faster than they are compacted. Without pauses the
-//! engine then stalls all writes for longer than clients wait.
+//! Clients can write faster than the rows are compacted. Without pauses the engine then stalls all
+//! writes for longer than clients wait.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 const PAUSE_NANOS_MIN: u64 = 1_000_000;
 /// A quarter of the time in which Redis clients get their reply. With entries of 1 MiB, the write
 /// rate can thus fall to about 2 MB/s without a stall.
-const PAUSE_NANOS_MAX: u64 = 600_000_000;
+pub(crate) const PAUSE_NANOS_MAX: u64 = 600_000_000;
 
 #[derive(Default)]
 pub(crate) struct Throttle {

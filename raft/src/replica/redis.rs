@@ -24,12 +24,6 @@ impl Raft {
         self.inner.applier.listen(listener);
     }
 
-    /// How long the leader should propose nothing, so that compaction keeps up with Redis requests.
-    /// Each pause is returned once.
-    pub fn take_write_pause(&self) -> Option<Duration> {
-        self.inner.published.throttle.take()
-    }
-
     /// The applied Redis settings; `None` while the feature version has no Redis requests.
     #[inline]
     pub fn redis_settings(&self) -> Option<Settings> {

@@ -16,6 +16,7 @@ mod gather;
 pub(crate) mod metrics;
 pub(crate) mod outbox;
 pub(crate) mod own_write;
+mod pace;
 pub(crate) mod packer;
 mod queue;
 pub(crate) mod sender;

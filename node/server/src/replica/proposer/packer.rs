@@ -22,6 +22,7 @@ use kelp_storage::Database;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::pace::Pace;
 use super::queue::{Contents, Packed, Queue, Submission};
 use crate::replica::proposer::metrics::OutboxMetrics;
 
@@ -105,7 +106,7 @@ async fn run(
     let mut in_flight_commands = 0;
     // Each node holds several copies of an entry until it is applied, so large ones go one by one.
     let mut has_large_in_flight = false;
-    let mut paused_until = None;
+    let mut pace = Pace::new(Instant::now());
     let mut queue = Queue::default();
     loop {
         while queue.len() < QUEUE_SUB_BATCHES_MAX
@@ -117,13 +118,12 @@ async fn run(
             && in_flight.len() < in_flight_max.get()
             && !(has_large_in_flight && queue.is_next_large())
             && queue.command_count() >= in_flight_commands;
-        let new_pause = raft.take_write_pause().map(|pause| Instant::now() + pause);
-        paused_until = paused_until
-            .max(new_pause)
-            .filter(|until| *until > Instant::now());
+        if let Some(delay) = raft.take_write_pause() {
+            pace.add(delay, Instant::now());
+        }
         // Refusing single sub-batches would only cause gaps. In a write stall the queue fills, then
         // the nodes' windows, and the nodes refuse new writes.
-        let is_behind = is_due && (paused_until.is_some() || !database.admission_open());
+        let is_behind = is_due && (pace.is_paused(Instant::now()) || !database.admission_open());
         if !is_due || is_behind {
             let has_capacity = queue.len() < QUEUE_SUB_BATCHES_MAX;
             tokio::select! {
