@@ -102,13 +102,14 @@ with_conda() {
 }
 
 # The crates that are workspaces of their own, so that a normal build does not pull their dependencies.
+# The program of libFuzzer is linted as an example of kelp-fuzz.
 tool_manifests() {
-    git grep --files-with-matches '^\[workspace\]' -- 'scripts/*/Cargo.toml'
+    git grep --files-with-matches '^\[workspace\]' -- 'scripts/*/Cargo.toml' ':!scripts/fuzz'
 }
 
 # tool_cargo MANIFEST COMMAND ARGUMENT...
 tool_cargo() {
-    cargo "$2" --locked --no-default-features --manifest-path "$1" --target-dir target "${@:3}"
+    cargo "$2" --locked --manifest-path "$1" --target-dir target "${@:3}"
 }
 
 # Every new shell, JavaScript and Python file.

@@ -2,6 +2,10 @@
 //! target's seeds are written there before libFuzzer reads it.
 
 #![no_main]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "libFuzzer and its macro use real files"
+)]
 
 use std::path::Path;
 use std::sync::LazyLock;
