@@ -322,7 +322,7 @@ pub(super) fn number_line(
 /// A number as Redis reads one: no sign but minus, no leading zero.
 pub(super) fn decimal(text: &[u8]) -> Option<i64> {
     let (sign, digits) = match text {
-        [b'0'] => return Some(0),
+        [digit @ b'0'..=b'9'] => return Some(i64::from(digit - b'0')),
         [b'1'..=b'9', ..] => (1, text),
         [b'-', b'1'..=b'9', ..] => (-1, &text[1..]),
         _ => return None,

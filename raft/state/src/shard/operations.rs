@@ -37,6 +37,8 @@ impl AppliedRule {
             .then(|| self.check(database, operation))?
     }
 
+    /// Not inlined, so that `refusal` is small enough to be.
+    #[inline(never)]
     fn check(&mut self, database: u8, operation: &OperationRef<'_>) -> Option<CommandReply> {
         self.check_rule(database, operation).or_else(|| {
             check_served(self.served?, database, operation)

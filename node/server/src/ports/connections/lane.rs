@@ -279,6 +279,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Returns the next outcome. Each is returned once.
+    #[inline]
     pub(crate) fn next_outcome(&mut self) -> Option<(M, RequestOutcome)> {
         self.outcomes.pop_front()
     }

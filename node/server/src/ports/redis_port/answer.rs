@@ -55,6 +55,7 @@ pub(super) fn write_outcome(
 }
 
 /// The error that [`write_outcome`] appends, if it appends one.
+#[inline]
 pub(super) fn error_text(
     answer: Answer,
     outcome: &WriteOutcome,

@@ -203,6 +203,7 @@ impl Client {
         self.is_quitting.store(true, Ordering::Release);
     }
 
+    #[inline]
     pub(super) fn is_quitting(&self) -> bool {
         self.is_quitting.load(Ordering::Acquire)
     }

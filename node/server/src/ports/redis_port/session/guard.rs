@@ -16,6 +16,7 @@ pub(super) const BINARY: &str =
 const HTTP: [&[u8]; 2] = [b"POST", b"Host:"];
 
 /// Whether a command is the beginning of an HTTP request.
+#[inline]
 pub(super) fn is_http(name: &[u8]) -> bool {
     HTTP.iter().any(|line| name.eq_ignore_ascii_case(line))
 }

@@ -62,6 +62,7 @@ impl ReplyOrder {
     }
 
     /// Opens a slot for output that answers no command. CLIENT REPLY does not silence it.
+    #[inline]
     pub(crate) fn open(&mut self) -> u64 {
         let slot = self.first + u64::try_from(self.waiting.len()).expect("few commands wait");
         self.waiting.push_back(None);
@@ -187,6 +188,7 @@ impl ReplyOrder {
 
     /// Encodes a reply into the output, or into its slot if earlier replies are missing. If
     /// `encode` returns `None` it has appended nothing, and the slot stays open.
+    #[inline]
     pub(crate) fn answer<T>(
         &mut self,
         slot: u64,

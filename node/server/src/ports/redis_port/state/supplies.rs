@@ -58,6 +58,7 @@ impl Supplies {
     }
 
     /// Records a write that may remove elements.
+    #[inline]
     pub(crate) fn forget(&mut self, footprint: Footprint) {
         match footprint {
             _ if self.by_key.is_empty() => {}

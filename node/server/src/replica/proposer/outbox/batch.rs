@@ -85,6 +85,7 @@ impl<W> Batch<W> {
     }
 
     /// Adds one write, whose commands `encode` appends, and returns its length.
+    #[inline]
     pub(super) fn push(
         &mut self,
         waiter: W,
