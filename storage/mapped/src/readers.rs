@@ -2,7 +2,7 @@
 //!
 //! A number is a shared lock on one byte far beyond the end of the file. It belongs to the open file
 //! description, so the system removes it when the reader closes the file or dies. The writer only
-//! asks for locks and takes none, so no reader can block it.
+//! asks for locks and takes none, so no reader can block it. A directory can have numbers too.
 
 use std::fs::File;
 use std::io;

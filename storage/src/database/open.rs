@@ -16,7 +16,7 @@ use crate::base::durability::Durability;
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
-use crate::disk::vfs::{Vfs, VfsLock, absolute, exists, make_directory};
+use crate::disk::vfs::{Vfs, VfsLock, absolute, exists, lock_exclusively, make_directory};
 use crate::keyspace::replay::ReplayKeyspaces;
 use crate::log::ReplayLogs;
 use crate::log::hard_state::{self, HardState};
@@ -66,7 +66,7 @@ pub(super) fn load_identity(vfs: &dyn Vfs, directory: &Path) -> Result<Identity,
 
 /// Locks the directory exclusively.
 pub(super) fn lock(vfs: &dyn Vfs, directory: &Path) -> Result<Box<dyn VfsLock>, OpenError> {
-    vfs.lock(&directory.join(LOCK_NAME)).map_err(|error| {
+    lock_exclusively(vfs, directory, LOCK_NAME).map_err(|error| {
         if error.kind() == io::ErrorKind::WouldBlock {
             OpenError::Locked {
                 directory: directory.to_owned(),
@@ -165,16 +165,15 @@ fn check_twice(
 /// Fails if the directory is locked. Does not create a lock file.
 pub(super) fn refuse_locked(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let path = directory.join(LOCK_NAME);
-    if !exists(vfs, &path)? {
-        return Ok(());
-    }
-    match vfs.is_locked(&path) {
-        Ok(true) => Err(OpenError::Locked {
+    // Some file systems have no locks, or require write access for them.
+    let is_locked = matches!(vfs.is_directory_locked(directory), Ok(true))
+        || (exists(vfs, &path)? && matches!(vfs.is_locked(&path), Ok(true)));
+    if is_locked {
+        return Err(OpenError::Locked {
             directory: directory.to_owned(),
-        }),
-        // Some file systems have no locks, or require write access for them.
-        _ => Ok(()),
+        });
     }
+    Ok(())
 }
 
 /// Reads and checks the directory without changing it.

@@ -91,6 +91,22 @@ pub trait Vfs: Send + Sync + 'static {
         }
     }
 
+    /// Locks a directory itself, which holds also when its files are removed. `None` if this file
+    /// system cannot do that. Of two callers at the same instant, both may be refused.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::WouldBlock`] if the lock is already held.
+    fn lock_directory(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
+        let _ = path;
+        Ok(None)
+    }
+
+    /// Whether [`lock_directory`](Self::lock_directory) holds a directory. Needs no write access.
+    fn is_directory_locked(&self, path: &Path) -> io::Result<bool> {
+        let _ = path;
+        Ok(false)
+    }
+
     /// Bytes that may still be written below a directory.
     ///
     /// # Errors
@@ -174,6 +190,28 @@ pub trait VfsFile: Send + Sync {
 
 /// A held lock; dropping it releases.
 pub trait VfsLock: Send + Sync {}
+
+/// The directory is released first, so that the next holder of the file finds it free.
+struct DirectoryLock {
+    _directory: Option<Box<dyn VfsLock>>,
+    _file: Box<dyn VfsLock>,
+}
+
+impl VfsLock for DirectoryLock {}
+
+/// Locks `directory` and its file `name`. Operators remove lock files that look stale, and older
+/// releases and other hosts see only the file.
+pub(crate) fn lock_exclusively(
+    vfs: &dyn Vfs,
+    directory: &Path,
+    name: &str,
+) -> io::Result<Box<dyn VfsLock>> {
+    let file = vfs.lock(&directory.join(name))?;
+    Ok(Box::new(DirectoryLock {
+        _directory: vfs.lock_directory(directory)?,
+        _file: file,
+    }))
+}
 
 /// Makes `directory` independent of the working directory.
 pub(crate) fn absolute(vfs: &dyn Vfs, directory: &Path) -> Result<PathBuf, OpenError> {

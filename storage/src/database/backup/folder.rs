@@ -10,7 +10,7 @@ use super::{Backup, BackupError, BackupFile, PIECE_BYTES};
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::database::Database;
-use crate::disk::vfs::{Vfs, VfsFile, VfsLock, create_dir_synced};
+use crate::disk::vfs::{Vfs, VfsFile, VfsLock, create_dir_synced, lock_exclusively};
 use crate::keyspace::Keyspace;
 use crate::tables::staged::StagedVersion;
 
@@ -82,10 +82,10 @@ impl BackupFolder {
         if !names.iter().all(is_expected) {
             return Err(BackupError::Foreign(self.path.clone()));
         }
-        let path = self.path.join(LOCK_NAME);
-        self.vfs.lock(&path).map_err(|error| match error.kind() {
+        let locked = lock_exclusively(&*self.vfs, &self.path, LOCK_NAME);
+        locked.map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => BackupError::Busy(self.path.clone()),
-            _ => at(&path)(error),
+            _ => at(&self.path.join(LOCK_NAME))(error),
         })
     }
 

@@ -27,6 +27,37 @@ fn a_second_open_of_one_real_directory_is_refused() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "this is the operator's shell")]
+fn a_directory_stays_locked_without_its_lock_file() {
+    let real = tempfile::tempdir().unwrap();
+    let (first, moved) = (real.path().join("first"), real.path().join("moved"));
+    let (stage, options) = (Stage::new(Arc::new(RealFs)), DatabaseOptions::for_tests());
+    let open = |path: &Path| Database::open(path, options.clone(), stage.seams.clone());
+    let database = open(&first).unwrap();
+    let folder = |name: &str| crate::BackupFolder::new(Arc::new(RealFs), &real.path().join(name));
+    let backup_lock = folder("backup").prepare().unwrap();
+
+    // Under another path, the process does not recognise its own locks.
+    for (old, new) in [("first", "moved"), ("backup", "other")] {
+        std::fs::remove_file(real.path().join(old).join("LOCK")).unwrap();
+        std::fs::rename(real.path().join(old), real.path().join(new)).unwrap();
+    }
+    let read_only = ReadOnlyDatabase::open(&moved, &options, &stage.seams);
+    assert!(matches!(read_only, Err(OpenError::Locked { .. })));
+    assert!(matches!(open(&moved), Err(OpenError::Locked { .. })));
+    let second = folder("other").prepare();
+    assert!(matches!(second, Err(crate::BackupError::Busy(_))));
+
+    std::fs::rename(&moved, &first).unwrap();
+    drop((database, backup_lock));
+    folder("other").prepare().unwrap();
+    // As by `flock DIRECTORY COMMAND`.
+    let wrapper = std::fs::File::open(&first).unwrap();
+    wrapper.lock().unwrap();
+    open(&first).unwrap();
+}
+
+#[test]
 fn each_directory_that_an_open_makes_is_durable_in_the_one_above_it() {
     let disk = || {
         let disk = MemFs::new();

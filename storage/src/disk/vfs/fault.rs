@@ -277,6 +277,14 @@ impl Vfs for FaultFs {
         self.inner.lock(path)
     }
 
+    fn lock_directory(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
+        self.inner.lock_directory(path)
+    }
+
+    fn is_directory_locked(&self, path: &Path) -> io::Result<bool> {
+        self.inner.is_directory_locked(path)
+    }
+
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         self.check(FaultOperation::Open, path)?;
         self.inner.free_space(path)

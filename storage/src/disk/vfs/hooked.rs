@@ -165,6 +165,14 @@ impl<H: Hook> Vfs for HookedFs<H> {
         self.inner.is_locked(path)
     }
 
+    fn lock_directory(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
+        self.inner.lock_directory(path)
+    }
+
+    fn is_directory_locked(&self, path: &Path) -> io::Result<bool> {
+        self.inner.is_directory_locked(path)
+    }
+
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         self.hook.free_space(&*self.inner, path)
     }

@@ -58,6 +58,10 @@ impl Vfs for ReadOnlyFs {
         self.0.is_locked(path)
     }
 
+    fn is_directory_locked(&self, path: &Path) -> io::Result<bool> {
+        self.0.is_directory_locked(path)
+    }
+
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         self.0.free_space(path)
     }

@@ -134,6 +134,28 @@ impl Vfs for RealFs {
         }
     }
 
+    /// A directory takes only shared record locks, so the holder then looks for another. `flock`
+    /// would also exclude `flock DIRECTORY kelp ...`, and cleaners of temporary folders.
+    fn lock_directory(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
+        let directory = File::open(path)?;
+        let others =
+            kelp_mapped::announce(&directory, 0).and_then(|()| kelp_mapped::announced(&directory));
+        match others {
+            Ok(others) if others.is_empty() => Ok(Some(Box::new(LockedDirectory {
+                _directory: directory,
+            }))),
+            Ok(_) => Err(io::ErrorKind::WouldBlock.into()),
+            Err(error) => {
+                tracing::warn!(%error, path = %path.display(), "only a file locks this directory");
+                Ok(None)
+            }
+        }
+    }
+
+    fn is_directory_locked(&self, path: &Path) -> io::Result<bool> {
+        Ok(!kelp_mapped::announced(&File::open(path)?)?.is_empty())
+    }
+
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         let found = rustix::fs::statvfs(path)?;
         if found.f_blocks == 0 {
@@ -311,6 +333,12 @@ struct RealLock {
 }
 
 impl VfsLock for RealLock {}
+
+struct LockedDirectory {
+    _directory: File,
+}
+
+impl VfsLock for LockedDirectory {}
 
 struct Registered(PathBuf);
 
