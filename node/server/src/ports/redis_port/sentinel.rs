@@ -116,10 +116,11 @@ async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
         Reply::simple("sentinel"),
         lock(view).report().encode(),
     ]);
+    let asked = context.port.clock.monotonic();
     let answer = context.call_since(OPERATION_FEATURES, node, &body).await;
     let now = context.port.clock.monotonic();
     match answer.ok().and_then(|answer| Report::decode(&answer)) {
-        Some(report) => drop(lock(view).hear(node, report, now)),
+        Some(report) => lock(view).hear_answer(node, report, asked, now),
         None => lock(view).miss(node, now),
     }
     node

@@ -50,6 +50,8 @@ pub(super) struct Report {
 struct Peer {
     report: Report,
     heard: Option<Monotonic>,
+    /// The start of the last call that it has answered. A report that arrives now may be much older.
+    alive_at: Option<Monotonic>,
     failing_since: Option<Monotonic>,
 }
 
@@ -105,9 +107,22 @@ impl View {
         *peer = Peer {
             report,
             heard: Some(now),
+            alive_at: peer.alive_at,
             failing_since: None,
         };
         is_news
+    }
+
+    /// Takes a peer's answer to a call that has begun at `asked`.
+    pub(super) fn hear_answer(
+        &mut self,
+        node: NodeId,
+        report: Report,
+        asked: Monotonic,
+        now: Monotonic,
+    ) {
+        self.hear(node, report, now);
+        self.peers.entry(node).or_default().alive_at = Some(asked);
     }
 
     /// Notes a call without an answer.
@@ -156,7 +171,7 @@ impl View {
     pub(super) fn confirmed(&self, since: Monotonic, now: Monotonic) -> Option<(NodeId, Endpoint)> {
         self.named(now).filter(|(node, _)| {
             let peer = self.peers.get(node);
-            peer.is_none_or(|peer| peer.heard >= Some(since))
+            peer.is_none_or(|peer| peer.alive_at >= Some(since))
         })
     }
 
@@ -285,6 +300,20 @@ mod tests {
         ] {
             assert_eq!(cluster.run(leader, healths), named, "{leader} {healths:?}");
         }
+    }
+
+    #[test]
+    fn a_report_from_before_a_question_does_not_confirm_its_node() {
+        let mut cluster = Cluster::new();
+        assert_eq!(cluster.run(2, [Some(Health::Ready); 3]), [2; 3]);
+        let [before, question, now] = [0, 1, 2].map(|at| cluster.now + Duration::from_millis(at));
+        let (report, view) = (cluster.views[1].report(), &mut cluster.views[0]);
+        view.hear(NODES[1], report.clone(), now);
+        view.hear_answer(NODES[1], report.clone(), before, now);
+        assert_eq!(view.confirmed(question, now), None);
+        view.hear_answer(NODES[1], report, question, now);
+        assert_eq!(view.confirmed(question, now), view.named(now));
+        assert!(view.named(now).is_some());
     }
 
     #[test]
