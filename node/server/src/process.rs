@@ -18,6 +18,7 @@ use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
 use ports::port_tls;
 use rustix::process::Signal;
+use set_aside::SetAside;
 use shutdown::{Shutdown, ShutdownCause};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
@@ -51,6 +52,8 @@ mod hangup;
 pub mod origin;
 mod ports;
 pub mod removal;
+#[doc(hidden)]
+pub mod set_aside;
 mod shutdown;
 
 /// The time a failed node gets to close its database, so that a hung disk cannot block the exit.
@@ -237,6 +240,8 @@ async fn serve(
         "node serves"
     );
     show_join(&running, settings.log_format);
+    SetAside::of(&settings.directory, running.database().id())
+        .delete_when_replaced(running.raft(), &executor);
     until_end(running, node, settings, shutdown, &*executor).await
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::base::error::{OpenError, StorageError};
 use crate::database::open::replay::Replayed;
 use crate::disk::file_number::FileNumber;
-use crate::disk::identity::Identity;
+use crate::disk::identity::{DatabaseId, Identity};
 use crate::disk::vfs::{ReadOnlyFs, Vfs, absolute};
 use crate::entries::batch::{Change, Operation};
 use crate::log::wal::batch_record::DecodedBatch;
@@ -64,6 +64,11 @@ impl Inspection {
             directory: directory.to_owned(),
             identity,
         })
+    }
+
+    /// The id of the database.
+    pub fn id(&self) -> DatabaseId {
+        self.identity.database
     }
 
     /// Lists the records of the write-ahead log, up to the first unreadable one.

@@ -1,5 +1,7 @@
 //! Backup, restore and recovery with two shards. The key `bar` stays in shard 0, and `foo` leaves it.
 
+mod pods;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;

@@ -7,9 +7,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kelp_backup::parse_until;
 use kelp_command::interruption::BlockingPool;
-use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_command::{Environment, Exit, Failure, block_on, terminal};
 use kelp_raft::{NodeId, Until};
 use kelp_server::config::MemberSettings;
 use kelp_server::ports::administration::{AccessRequest, NodeStanding};
@@ -20,7 +21,8 @@ use kelp_server::process::{origin, removal};
 use super::shards::Stage;
 use super::volume::{self, Identity};
 use super::{NodeArgs, Pod, RETRY_PAUSE, Waiting, until_signal};
-use crate::access::request::send;
+use crate::access::request::call;
+use crate::base::connection::Target;
 use crate::cluster::member::request_change;
 use crate::host::restore::{self, RestoreArgs};
 
@@ -50,8 +52,8 @@ pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Ex
     let (directory, certs) = (&pod.settings.node.directory, &pod.settings.node.certs);
     let signal = FoundingSignal::new(certs)?;
     let node = signal.node();
-    if volume::has_data(directory) && is_removed(&pod, node) {
-        removal::mark(directory, node).map_err(|error| Failure::directory(directory, &error))?;
+    if removal::is_removed(directory) || is_removed(&pod, node) {
+        volume::set_aside(directory)?;
     }
     if volume::has_data(directory) {
         if args.accept_copy {
@@ -132,12 +134,50 @@ async fn enter_shard(
     }
 }
 
-/// A pod may have gone before its node learned of the removal. The answer is not waited for long,
-/// because the cluster may need this node to give one.
+/// Whether the node's own shard has known this very directory, and has removed the node. A pod may
+/// have gone before its node learned of that. The answer is not waited for long, because the cluster
+/// may need this node to give one.
 fn is_removed(pod: &Pod, node: NodeId) -> bool {
-    let question = AccessRequest::Standing { id: node.get() };
-    let standing = send::<NodeStanding>(&pod.target.within(3 * RETRY_PAUSE), &question);
-    standing.is_ok_and(|standing| !standing.is_member && standing.directory.is_some())
+    let directory = &pod.settings.node.directory;
+    // The node reports an identity that cannot be read.
+    let Ok(own) = volume::id(directory) else {
+        return false;
+    };
+    let answer = ask_own_shard(pod, &pod.target.within(3 * RETRY_PAUSE), node.get());
+    answer.is_ok_and(|(standing, _)| {
+        standing.shard == Some(pod.shard)
+            && !standing.is_member
+            && standing.directory == Some(*own.as_bytes())
+    })
+}
+
+/// The first answer that is not of another shard, and the connection to its node. The name of a pod
+/// can still lead to its former address, which another pod has now.
+fn ask_own_shard(pod: &Pod, nodes: &Target, id: u16) -> Result<(NodeStanding, Target), Failure> {
+    let ask = async |endpoint: &String| {
+        let mut node = nodes.clone();
+        node.endpoints = vec![endpoint.clone()];
+        let (standing, _) = call::<NodeStanding>(&node, &AccessRequest::Standing { id }).await?;
+        match standing.shard {
+            Some(other) if other != pod.shard => Err(Failure::unavailable(format!(
+                "{endpoint} leads to shard {other}"
+            ))),
+            _ => Ok((standing, node)),
+        }
+    };
+    block_on(async {
+        let mut answers: FuturesUnordered<_> = nodes.endpoints.iter().map(ask).collect();
+        let mut cause = Failure::unavailable("no node answers");
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(answer) => return Ok(answer),
+                // The pod's own node never answers, so a refusal says more.
+                Err(failure) if cause.exit == Exit::Unavailable => cause = failure,
+                Err(_) => {}
+            }
+        }
+        Err(cause)
+    })
 }
 
 async fn join(pod: &Pod, own: &MemberSettings, pool: &BlockingPool) -> Result<Exit, Failure> {
@@ -150,6 +190,7 @@ async fn join(pod: &Pod, own: &MemberSettings, pool: &BlockingPool) -> Result<Ex
         match pool.run(move || admit(&tried, &member)).await? {
             Ok(None) => return Ok(Exit::Done),
             Ok(Some(identity)) => {
+                volume::make_space(&pod.settings.node.directory, identity)?;
                 volume::recreate(&pod.settings.node.directory, identity)?;
                 terminal::message("this node replaces its lost data from the others");
                 return Ok(Exit::Done);
@@ -168,7 +209,7 @@ async fn join(pod: &Pod, own: &MemberSettings, pool: &BlockingPool) -> Result<Ex
 /// have, if the cluster has known the node.
 fn admit(pod: &Pod, own: &MemberSettings) -> Result<Option<Identity>, Failure> {
     let id = own.id;
-    let standing: NodeStanding = send(&pod.target, &AccessRequest::Standing { id })?;
+    let (standing, node) = ask_own_shard(pod, &pod.target, id)?;
     let member = RequestedMember {
         name: own.name.clone(),
         peer: own.peer.clone(),
@@ -189,7 +230,7 @@ fn admit(pod: &Pod, own: &MemberSettings) -> Result<Option<Identity>, Failure> {
             stays_learner: false,
             join_within_ms: None,
         };
-        return request_change(&pod.target, change, None).map(|_| None);
+        return request_change(&node, change, None).map(|_| None);
     }
     let change = RequestedChange::Renew {
         id,
@@ -197,8 +238,8 @@ fn admit(pod: &Pod, own: &MemberSettings) -> Result<Option<Identity>, Failure> {
         boot: standing.boot,
         member,
     };
-    let since = request_change(&pod.target, change, None)?.since;
+    let since = request_change(&node, change, None)?.since;
     // Asked again, so that the term is not older than the removal.
-    let standing = send(&pod.target, &AccessRequest::Standing { id })?;
+    let (standing, _) = ask_own_shard(pod, &pod.target, id)?;
     Ok(Identity::of(&standing, since.unwrap_or_default()))
 }

@@ -4,14 +4,15 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_command::{Exit, Failure, files};
+use kelp_command::{Exit, Failure, files, terminal};
 use kelp_raft::{Boot, DatabaseId, NodeId, Term, vote_for_leader};
 use kelp_seams::SystemClock;
 use kelp_server::node::GROUP;
 use kelp_server::ports::administration::NodeStanding;
+use kelp_server::process::set_aside::SetAside;
 use kelp_server::process::{IDENTITY_FILE, removal, seams};
 use kelp_server::replica::features::readable_by_all;
-use kelp_storage::{DatabaseOptions, RealFs, Renewal};
+use kelp_storage::{DatabaseOptions, Inspection, RealFs, Renewal};
 
 use crate::host::restore::directory::{UNFINISHED, move_into_place};
 
@@ -45,7 +46,45 @@ pub(super) fn has_data(directory: &Path) -> bool {
     files::exists(&directory.join(IDENTITY_FILE)) && !removal::is_removed(directory)
 }
 
-/// Empties the directory of a removed node, or of an interrupted restore. Any other stays as it is.
+/// The id of the data in a directory.
+pub(super) fn id(directory: &Path) -> Result<DatabaseId, Failure> {
+    let inspection = Inspection::new(directory, Arc::new(RealFs));
+    let inspection = inspection.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    Ok(inspection.id())
+}
+
+/// Moves the data of a removed node out of the way, if the directory still has any.
+pub(super) fn set_aside(directory: &Path) -> Result<(), Failure> {
+    if !files::exists(&directory.join(IDENTITY_FILE)) {
+        return Ok(());
+    }
+    let aside = SetAside::of(directory, id(directory)?);
+    aside.keep().map_err(|error| {
+        Failure::directory(directory, &error).hint(
+            "its node was removed, and it cannot be renamed; empty it to let the node join again",
+        )
+    })?;
+    terminal::message(format!(
+        "this node was removed; its data is kept in {} until it has joined again and caught up",
+        aside.path().display()
+    ));
+    Ok(())
+}
+
+/// Deletes the data that was set aside if it leaves no space for the copy. The cluster has just
+/// renewed the node with `identity`.
+pub(super) fn make_space(directory: &Path, identity: Identity) -> Result<(), Failure> {
+    let aside = SetAside::of(directory, identity.directory);
+    let deleted = aside.delete_if_space_is_short();
+    if deleted.map_err(|error| Failure::directory(aside.path(), &error))? {
+        terminal::message(
+            "the data from before the removal is deleted, because the copy needs its space",
+        );
+    }
+    Ok(())
+}
+
+/// Removes what an interrupted restore or deletion has left. Any other directory stays as it is.
 pub(super) fn clear(directory: &Path) -> Result<(), Failure> {
     let unfinished = directory.join(UNFINISHED);
     if !removal::is_removed(directory) && !files::exists(&unfinished) {

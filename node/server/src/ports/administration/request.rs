@@ -163,6 +163,9 @@ pub struct NodeStanding {
     pub term: u64,
     /// The leader of that term.
     pub leader: u16,
+    /// The shard that has answered. Absent before release 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u32>,
 }
 
 /// The reply to a change.
