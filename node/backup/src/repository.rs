@@ -75,6 +75,7 @@ impl Repository {
                 vfs,
                 rng: Arc::clone(&rng),
                 path: path.clone(),
+                near_miss: target.near_miss(),
             }),
             Target::Bucket { bucket, prefix } => Arc::new(s3::connect(
                 bucket,

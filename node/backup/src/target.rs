@@ -6,6 +6,12 @@ use std::path::{Path, PathBuf};
 /// S3 allows 1,024 bytes in a key, and the longest name in a repository has 100.
 const PREFIX_BYTES_MAX: usize = 900;
 
+/// What other programs write before the colon of a remote place.
+const REMOTE_KINDS: [&str; 16] = [
+    "arn", "az", "azure", "b2", "file", "gcs", "gs", "http", "https", "minio", "r2", "rclone",
+    "s3", "s3a", "s3n", "sftp",
+];
+
 /// A directory, or a prefix in a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
@@ -54,6 +60,30 @@ impl Target {
             bucket: bucket.to_owned(),
             prefix: parts.iter().flat_map(|part| [*part, "/"]).collect(),
         })
+    }
+
+    /// Why a directory is probably a mistyped target, and what to write instead. Such a directory is
+    /// never created: backups on the node's own disk would count as good ones.
+    pub fn near_miss(&self) -> Option<&'static str> {
+        let Self::Directory(path) = self else {
+            return None;
+        };
+        let text = path.to_string_lossy().to_lowercase();
+        let is_stray =
+            |letter: char| letter.is_whitespace() || "\"'`“”„‘’<=\u{feff}".contains(letter);
+        if text.starts_with(is_stray) {
+            return Some(
+                "the target begins with a quote, a space or a sign: remove that, or write ./ before a directory of that name",
+            );
+        }
+        let first = text.split(['/', '\\']).next().unwrap_or_default();
+        let kind = first.split_once([':', ';']).map(|(kind, _)| kind);
+        let is_remote = kind.is_some_and(|kind| REMOTE_KINDS.contains(&kind))
+            || text[first.len()..].starts_with("//") && (first.ends_with(':') || first == "s3")
+            || first.ends_with(".amazonaws.com");
+        is_remote.then_some(
+            "the target is neither a bucket nor clearly a directory: write s3://BUCKET/PREFIX, or ./ before a directory of that name",
+        )
     }
 }
 

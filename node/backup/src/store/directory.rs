@@ -18,6 +18,8 @@ pub(crate) struct Directory {
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) path: PathBuf,
+    /// Why `path` must not be created, if it must not.
+    pub(crate) near_miss: Option<&'static str>,
 }
 
 impl Directory {
@@ -69,6 +71,11 @@ impl Store for Directory {
         let path = self.path.join(name);
         let folder = path.parent().unwrap_or(&self.path);
         if !self.vfs.exists(folder).map_err(at(folder))? {
+            if let Some(cause) = self.near_miss
+                && !self.vfs.exists(&self.path).map_err(at(&self.path))?
+            {
+                return Err(RepositoryError::Configuration(cause.to_owned()));
+            }
             self.vfs.create_dir_all(folder).map_err(at(folder))?;
             let above = folder
                 .parent()

@@ -51,8 +51,10 @@ enum ShowFormat {
 pub(crate) fn run(args: ConfigArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     match args.command {
         ConfigCommand::Check { options } => {
-            settings(&options, environment)?;
-            let warnings = variables::misspelt();
+            let backups = settings(&options, environment)?.backups;
+            let near_miss = backups.and_then(|backups| backups.target.near_miss());
+            let mut warnings = variables::misspelt();
+            warnings.extend(near_miss.map(|cause| format!("backup_to: {cause}")));
             if warnings.is_empty() {
                 terminal::message("the configuration is sound");
             }

@@ -1,7 +1,6 @@
 //! `kelp backup` with a target that keeps generations: adds one, or lists them.
 
 use std::num::NonZeroUsize;
-use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -38,13 +37,12 @@ pub(super) struct Listed {
     pub(super) gap: bool,
 }
 
-/// The repository at `given`; `None` for a directory that is none, unless `is_demanded`.
+/// The repository at `target`; `None` for a directory that is none, unless `is_demanded`.
 pub(crate) fn open(
-    given: &Path,
+    target: Target,
     is_demanded: bool,
     environment: Environment<'_>,
 ) -> Result<Option<Repository>, Failure> {
-    let target = Target::parse(given).map_err(Failure::usage)?;
     let is_bucket = matches!(target, Target::Bucket { .. });
     let seams = seams(Arc::new(SystemClock::new()))?;
     let repository = backups::repository(target, environment, &seams)?;
