@@ -5,6 +5,7 @@ mod archive;
 mod backup;
 mod core_shutdown;
 mod disk_end;
+mod history;
 mod inspect;
 pub(crate) mod inspection;
 mod integrity;
@@ -58,10 +59,11 @@ use crate::snapshot::state_machine::OpenRaft;
 pub use archive::{ArchiveError, ArchivedEntries, ENTRY_REVISIONS};
 pub use backup::{PinError, PinnedState};
 pub use disk_end::DiskEnd;
+pub use history::ArchiveEnd;
 pub use owner::owner_of;
 pub(crate) use owner::{decode_owner, encode_owner};
 pub use propose::Proposal;
-pub use replay::{Replay, Until};
+pub use replay::{Replay, Trial, Until};
 pub use status::{FormerLeader, RaftStatus, Role, SnapshotStatus, StopReason};
 
 /// A replica of one Raft group. Clones refer to the same replica.

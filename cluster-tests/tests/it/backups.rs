@@ -1,5 +1,7 @@
 //! Generations, the backups that a cluster takes itself, and restores to a moment.
 
+mod histories;
+
 use std::collections::BTreeMap;
 use std::fs;
 

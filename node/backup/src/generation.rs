@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::{Buf, BufMut};
-use kelp_raft::{ClusterId, NodeId, Revision, StateError, StateView};
-use kelp_storage::{Backup, BackupFile};
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{
+    ClusterId, Divergence, GroupId, Lineage, NodeId, Position, Relation, Revision, StateError,
+    StateView,
+};
+use kelp_storage::{Backup, BackupFile, DatabaseId};
 
 use crate::error::{RepositoryError, Result};
+use crate::position::check_relation;
 use crate::sealed;
 
 const MAGIC: [u8; 4] = *b"KGEN";
 
-/// The list of tables has at most 16 MiB.
-pub(crate) const BYTES_MAX: usize = 17 << 20;
+/// The list of tables has at most 16 MiB, and the directories 1.2 MiB.
+pub(crate) const BYTES_MAX: usize = 18 << 20;
 
-/// The data directories of the first nodes, by node id.
+/// The data directories of the nodes, by node id. Release 0.3.0 has left out the ids above 9.
 ///
 /// A cluster that starts again on empty disks keeps its id, and in time passes its old revisions.
 /// Only its directories differ.
@@ -23,22 +28,20 @@ pub(crate) const BYTES_MAX: usize = 17 << 20;
 pub struct History(pub BTreeMap<u16, [u8; 16]>);
 
 impl History {
-    /// The most initial members.
-    const NODES_MAX: u16 = 9;
-
     /// The directories that a state has recorded. It may read the disk.
     pub fn of(state: &StateView) -> std::result::Result<Self, StateError> {
-        let mut directories = BTreeMap::new();
-        for node in 1..=Self::NODES_MAX {
-            let directory = state.directory_of(NodeId::new(node))?;
-            directories.extend(directory.map(|directory| (node, *directory.as_bytes())));
-        }
-        Ok(Self(directories))
+        let directories = state.directories()?.into_iter();
+        let pairs = directories.map(|(node, directory)| (node.get(), *directory.as_bytes()));
+        Ok(Self(pairs.collect()))
     }
 
-    fn contradicts(&self, other: &Self) -> bool {
-        let differs = |(node, own)| other.0.get(node).is_some_and(|other| other != own);
-        self.0.iter().any(differs)
+    /// The position of a state of which only the directories are known.
+    fn position(&self, cluster: ClusterId, shard: GroupId, revision: Revision) -> Position {
+        let mut position = Position::new(cluster, shard, revision);
+        let typed =
+            |(node, id): (&u16, &[u8; 16])| (NodeId::new(*node), DatabaseId::from_bytes(*id));
+        position.directories.extend(self.0.iter().map(typed));
+        position
     }
 }
 
@@ -75,32 +78,33 @@ impl Generation {
         files.map_err(|fault| RepositoryError::Source(format!("the list of tables: {fault}")))
     }
 
-    /// Checks that a state of `cluster` that ends with `revision` may follow this generation.
-    /// Otherwise new generations would in time displace the only copy of the data.
+    /// Checks that a state of `cluster` that ends with `revision` may follow this generation, as
+    /// far as its list shows. [`Repository::position`](crate::Repository::position) has more evidence.
     pub fn check_next(
         &self,
         cluster: ClusterId,
         revision: Revision,
         history: &History,
     ) -> Result<()> {
-        let (own_cluster, own) = (ClusterId::new(self.backup.owner), self.name().revision);
-        Err(RepositoryError::OtherHistory(if own_cluster != cluster {
-            format!("they are of cluster {own_cluster}, and the node belongs to cluster {cluster}")
-        } else if self.history.contradicts(history) {
-            "the cluster has started again on empty disks".to_owned()
-        } else if revision < own {
-            format!(
-                "they reach revision {own}, and the node only {revision}: it has lost data, or is behind"
-            )
-        } else {
-            return Ok(());
-        }))
+        let own = self.listed_position(FIRST_SHARD);
+        let next = Lineage::from(history.position(cluster, FIRST_SHARD, revision));
+        let is_unknown = self.history.0.is_empty() || history.0.is_empty();
+        match next.relate(&own) {
+            Relation::Other(Divergence::NoEvidence) if is_unknown => Ok(()),
+            relation => check_relation(&own, relation),
+        }
+    }
+
+    /// Its position without what only its tables have.
+    pub(crate) fn listed_position(&self, shard: GroupId) -> Position {
+        let cluster = ClusterId::new(self.backup.owner);
+        self.history.position(cluster, shard, self.name().revision)
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = sealed::begin(MAGIC);
-        let directories = self.history.0.iter().take(History::NODES_MAX.into());
-        out.put_u16_le(u16::try_from(directories.len()).expect("they are at most nine"));
+        let directories = self.history.0.iter().take(u16::MAX.into());
+        out.put_u16_le(u16::try_from(directories.len()).expect("no more were taken"));
         for (node, directory) in directories {
             out.put_u16_le(*node);
             out.put_slice(directory);

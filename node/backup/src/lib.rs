@@ -13,6 +13,7 @@
 
 mod error;
 mod generation;
+mod position;
 mod prune;
 mod repository;
 mod restore;
@@ -27,6 +28,7 @@ use idna_adapter as _;
 
 pub use error::{RepositoryError, time_text};
 pub use generation::{Generation, GenerationName, History};
+pub use position::{check_reach, check_relation};
 pub use repository::{Added, Repository, Source};
 pub use restore::{Plan, Reach, Restored, parse_until};
 pub use shard::{is_shard_folder, shard_path};

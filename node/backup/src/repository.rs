@@ -158,7 +158,7 @@ impl Repository {
     }
 
     /// Copies the tables that the repository lacks, and then adds `generation`. The caller has
-    /// checked it with [`Generation::check_next`].
+    /// checked it with [`check_relation`](crate::check_relation).
     pub fn add(&self, generation: &Generation, source: &mut dyn Source) -> Result<Added> {
         let (name, encoded) = (generation.name(), generation.encode());
         let own = format!("-{:016x}", self.id);
@@ -207,6 +207,12 @@ impl Repository {
         let last = crate::restore::chain(generation.revision, &segments).pop();
         let last = last.map(|name| self.segment(name)).transpose()?;
         Ok((last.map(|(_, entries)| entries), highest))
+    }
+
+    /// The highest revision in the archive, or `revision` if it has no higher one.
+    pub fn highest_revision(&self, revision: Revision) -> Result<Revision> {
+        let segments = self.segments_after(revision)?;
+        Ok(segments.last().map_or(revision, |last| last.through))
     }
 
     /// Reads every table of every generation and every segment, and checks them. Returns the newest

@@ -1,5 +1,7 @@
 //! Finds the generation and the segments for a point in time, and restores them.
 
+mod replay;
+
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
 use std::sync::mpsc;
@@ -7,15 +9,12 @@ use std::thread;
 
 use jiff::Timestamp;
 use kelp_raft::shard::Origin;
-use kelp_raft::{
-    ClusterId, ENTRY_REVISIONS, KnownFeatures, NewCluster, Replay, Restoration, RestoreAs,
-    Revision, Until,
-};
+use kelp_raft::{KnownFeatures, NewCluster, Restoration, RestoreAs, Revision, Until};
 use kelp_storage::{Database, Staging};
 
 use crate::error::{RepositoryError, Result, time_text};
 use crate::generation::{Generation, GenerationName};
-use crate::repository::{LOG, Repository};
+use crate::repository::Repository;
 use crate::segment::SegmentName;
 
 /// How many pieces of tables are read before they are written.
@@ -166,19 +165,35 @@ impl Plan {
         keeps_users: bool,
         on_read: &dyn Fn(u64),
     ) -> Result<Restored> {
+        let restored = self.restore_checked(database, new, role, known, keeps_users, on_read);
+        restored.map(|(restored, _)| restored)
+    }
+
+    /// Like `restore`. Also returns the last revision that a hash of the old cluster has confirmed,
+    /// which is lower than the one reached if the archive lacks a later hash.
+    pub fn restore_checked(
+        &self,
+        database: &Database,
+        new: &NewCluster,
+        role: RestoreAs,
+        known: KnownFeatures,
+        keeps_users: bool,
+        on_read: &dyn Fn(u64),
+    ) -> Result<(Restored, Revision)> {
         let backup = &self.generation.backup;
         let restoration = Restoration::begin(database, backup, new, role)?;
         let mut staging = database.stage(restoration.keyspace(), &backup.description)?;
         self.copy_tables(&mut staging, on_read)?;
         restoration.install(staging.finish()?)?;
         let mut replay = restoration.replay(known)?;
-        self.replay(&mut replay)?;
+        let confirmed = self.replay(&mut replay)?;
         let (reached, time_ms) = (replay.revision(), replay.time_ms());
-        Ok(Restored {
+        let restored = Restored {
             reached,
             time_ms,
             revision: restoration.finish(reached, keeps_users)?,
-        })
+        };
+        Ok((restored, confirmed))
     }
 
     /// Reads on a second thread, so that neither side waits for the other's disk or network.
@@ -209,61 +224,6 @@ impl Plan {
             }
             reader.join().unwrap_or_else(|panic| resume_unwind(panic))
         })
-    }
-
-    fn replay(&self, replay: &mut Replay) -> Result<()> {
-        if let Some(parent) = &self.parent {
-            parent.replay(replay)?;
-            replay.enter_child(self.repository.shard())?;
-        }
-        match self.until {
-            Some(Until::Revision(revision)) if revision == replay.revision() => return Ok(()),
-            // The node's clock, which dates the generation, was behind that of the cluster.
-            Some(Until::Time(time_ms)) if time_ms < replay.time_ms() => {
-                return Err(RepositoryError::NotCovered(format!(
-                    "the generation for that time has changes up to {}: name a revision, or an earlier time",
-                    time_text(replay.time_ms())
-                )));
-            }
-            _ => {}
-        }
-        for name in &self.segments {
-            let damaged = |fault| self.repository.damaged(&format!("{LOG}/{name}"), fault);
-            let (cluster, archived) = self.repository.segment(*name)?;
-            if cluster != ClusterId::new(self.generation.backup.owner) {
-                return Err(damaged("it is of another cluster"));
-            }
-            // Segments overlap each other after a change of the leader, and the generation always.
-            let applied = (replay.revision().get() - archived.after.get()) / ENTRY_REVISIONS;
-            let applied = usize::try_from(applied).unwrap_or(usize::MAX);
-            for entry in archived.entries.iter().skip(applied) {
-                if !replay.apply(entry, self.until)? {
-                    return Ok(());
-                }
-            }
-            if archived
-                .chain
-                .is_some_and(|chain| chain != replay.chain_hash())
-            {
-                return Err(damaged(
-                    "its entries give another state than they gave on the node",
-                ));
-            }
-        }
-        match self.until {
-            // Without a later entry or generation, nothing shows that the archive has all up to that time.
-            Some(Until::Time(time_ms))
-                if time_ms > replay.time_ms()
-                    && time_ms != self.reach.generation.taken_ms
-                    && self.next_revision != Some(replay.revision()) =>
-            {
-                Err(not_covered(Reach {
-                    time_ms: replay.time_ms(),
-                    ..self.reach
-                }))
-            }
-            _ => Ok(()),
-        }
     }
 }
 

@@ -86,12 +86,20 @@ impl Raft {
         }))
     }
 
-    /// Keeps the entries after `revision` in the log, while they are less than a gigabyte. `None`
-    /// releases them.
+    /// Keeps the entries after `revision` in the log, while they are less than a gigabyte, and the
+    /// one before them, which a new leader compares with the archive. `None` releases them.
     pub fn keep_log_after(&self, revision: Option<Revision>) -> Result<(), StateError> {
         let view = self.inner.state.view();
         let first = revision.map(|revision| index_after(&view, revision));
-        *self.inner.shipping.unarchived.lock() = first.transpose()?.flatten();
+        // Retention keeps nothing for an archive whose first entry is gone.
+        let with_previous = |first: LogIndex| {
+            let previous = self
+                .inner
+                .log
+                .position(LogIndex::new(first.get().saturating_sub(1)));
+            previous.map_or(first, |previous| previous.index)
+        };
+        *self.inner.shipping.unarchived.lock() = first.transpose()?.flatten().map(with_previous);
         Ok(())
     }
 
@@ -103,7 +111,10 @@ impl Raft {
 }
 
 /// The entry that follows `revision`; `None` if that is not the end of an entry of this log.
-fn index_after(view: &StateView, revision: Revision) -> Result<Option<LogIndex>, StateError> {
+pub(super) fn index_after(
+    view: &StateView,
+    revision: Revision,
+) -> Result<Option<LogIndex>, StateError> {
     let end = view.applied()?.map_or(0, |applied| applied.next().get());
     // A follower may not have applied `revision` yet.
     let behind = view.revision()?.get().saturating_sub(revision.get());

@@ -7,7 +7,7 @@ use kelp_state::internal::{collection_prefix_bytes, is_entry};
 use kelp_state::{
     ChainHash, Entry, EntryApplier, GroupId, KnownFeatures, ReplicatedTime, Revision, StateView,
 };
-use kelp_storage::{IndexedBatch, Keyspace, LogEntry, StorageError};
+use kelp_storage::{IndexedBatch, Keyspace, LogEntry, ReadView, StorageError};
 
 use super::archive::ENTRY_REVISIONS;
 use super::restore::RestoreError;
@@ -29,6 +29,14 @@ pub struct Replay {
     known: KnownFeatures,
     /// The last revision that was applied. It may be within an entry.
     revision: Revision,
+}
+
+/// A replay whose writes stay in memory and are dropped. It finds the hash behind a restore's end.
+pub struct Trial {
+    view: ReadView,
+    batch: IndexedBatch,
+    applier: EntryApplier,
+    known: KnownFeatures,
 }
 
 impl Replay {
@@ -58,15 +66,31 @@ impl Replay {
         self.applier.chain_hash()
     }
 
+    /// Whether `until` is reached before, within or with the next entry.
+    pub fn ends_at(&self, entry: &LogEntry, until: Until) -> bool {
+        match until {
+            Until::Time(last) => self.time_of(&entry.payload).is_some_and(|time| time > last),
+            Until::Revision(last) => last.get() <= self.revision.get() + ENTRY_REVISIONS,
+        }
+    }
+
+    /// Begins a trial from the current state.
+    pub fn trial(&self) -> Trial {
+        Trial {
+            view: self.keyspace.view(),
+            batch: IndexedBatch::new(),
+            applier: self.applier.clone(),
+            known: self.known,
+        }
+    }
+
     /// Applies as much of the next entry as `until` allows. Returns false if `until` is reached;
     /// no further entry may be given then.
     pub fn apply(&mut self, entry: &LogEntry, until: Option<Until>) -> Result<bool, RestoreError> {
         self.known.check(self.applier.features())?;
         let (mut payload, mut revisions) = (entry.payload.clone(), ENTRY_REVISIONS);
         match until {
-            Some(Until::Time(last)) if self.time_of(&payload).is_some_and(|time| time > last) => {
-                return Ok(false);
-            }
+            Some(until @ Until::Time(_)) if self.ends_at(entry, until) => return Ok(false),
             Some(Until::Revision(last)) => {
                 revisions = revisions.min(last.get().saturating_sub(self.revision.get()));
                 if revisions == 0 {
@@ -115,6 +139,32 @@ impl Replay {
             let _receiver_waits = sender.send(());
         }));
         ended.recv().map_err(|_| StorageError::Closed)
+    }
+}
+
+impl Trial {
+    /// The writes of a segment are usually a tenth of this. A restore may run in a small container.
+    const BYTES_MAX: usize = 256 << 20;
+
+    /// Applies the next entry. Returns false if it cannot, because the writes so far take too much
+    /// memory or a newer release wrote the entry.
+    pub fn apply(&mut self, entry: &LogEntry) -> Result<bool, RestoreError> {
+        let is_known = self.known.check(self.applier.features()).is_ok();
+        if !is_known || self.batch.bytes() > Self::BYTES_MAX {
+            return Ok(false);
+        }
+        self.applier.apply(
+            entry.position(),
+            &entry.payload,
+            &self.view,
+            &mut self.batch,
+        )?;
+        Ok(true)
+    }
+
+    /// The hash over all entries and their results.
+    pub fn chain_hash(&self) -> ChainHash {
+        self.applier.chain_hash()
     }
 }
 

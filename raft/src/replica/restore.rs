@@ -19,7 +19,7 @@ use kelp_state::internal::{
 use kelp_state::shard::{FIRST_SHARD, ShardState};
 use kelp_state::{
     AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, GroupId, KnownFeatures, Member,
-    MembershipRecord, MetaKey, NodeId, Revision, StateError, StateReader, StateView,
+    MembershipRecord, MetaKey, NodeId, Revision, StateError, StateKey, StateReader, StateView,
     UnknownFeatures,
 };
 use kelp_storage::{
@@ -215,8 +215,11 @@ impl<'a> Restoration<'a> {
         let shards = self.role.record(self.reader.view().shard_state()?, new)?;
         let is_new = self.old_cluster != new.cluster;
         let map = kelp_redis::layout::prefix_span(MetaKey::ShardState.to_bytes());
+        // A lost shard keeps the directories of its old nodes. They show that it continues its backups.
+        let directory = StateKey::NodeDirectory { node: new.node }.encode();
         let of_old_cluster = cluster_ranges()
             .into_iter()
+            .filter(|(start, end)| is_new || !(start..end).contains(&&directory))
             .chain([(map.start, map.end)])
             .chain(is_new.then(trust_range));
         let dropped = of_old_cluster.chain((!keeps_users).then(users_range));

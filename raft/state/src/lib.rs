@@ -19,6 +19,7 @@ mod changes;
 mod counts;
 mod features;
 mod fuzzing;
+mod lineage;
 mod model;
 mod payload;
 #[doc(hidden)]
@@ -42,6 +43,7 @@ pub use features::{
     OPERATION_FEATURES, OWN_COMMANDS_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES,
     command_bytes_max, value_bytes_max,
 };
+pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{
     AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
     COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,

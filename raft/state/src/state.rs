@@ -31,7 +31,7 @@ use crate::model::DecodeError;
 pub(crate) use cached_request::prefetch;
 pub use cached_request::{CachedRequest, NotCached};
 pub use fetch::{Fetcher, Misses};
-pub(crate) use key::{EXPIRY, EXPIRY_DATE, RECORD, REDIS};
+pub(crate) use key::{EXPIRY, EXPIRY_DATE, META, RECORD, REDIS};
 pub use key::{MetaKey, StateKey, cluster_ranges, collection_prefix_bytes};
 pub(crate) use key::{expiry_start, put_expiry_key, put_record_key};
 pub use meta::{

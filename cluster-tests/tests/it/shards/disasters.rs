@@ -268,6 +268,12 @@ async fn lost_shards_return_from_the_archive_also_before_their_first_generation(
     hosts.start(4, &[3]);
     hosts.serve(4, 3).await;
     wait_for_output(&hosts.at(3), "status", 0, "2 shards; healthy").await;
+    // The restored shard continues its target.
+    wait_until(async || {
+        let generations = fs::read_dir(target.join("generations")).unwrap();
+        generations.count() > 1
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -105,6 +105,64 @@ fn targets_and_moments_are_read_as_people_write_them() {
     assert!(parse_until("2026-03-01T14:05:00").is_err());
 }
 
+#[test]
+fn near_misses_of_a_bucket_are_told_from_directories() {
+    let is_near_miss = |text: &&str| {
+        Target::parse(Path::new(text))
+            .unwrap()
+            .near_miss()
+            .is_some()
+    };
+    let mistyped = [
+        "s3:/b/p",
+        "S3:b/p",
+        "s3//b/p",
+        "s3;//b/p",
+        "s3:\\\\b\\p",
+        "s3:https://host/b",
+        "git+ssh://host/b",
+        "gs:/b",
+        "arn:aws:s3:::b",
+        "b.s3.amazonaws.com/p",
+        "\"s3://b/p\"",
+        "'s3://b/p'",
+        "“s3://b/p”",
+        " s3://b/p",
+        "\u{feff}s3://b/p",
+        "\"/backups\"",
+    ];
+    assert_eq!(mistyped.iter().find(|text| !is_near_miss(text)), None);
+    let meant = [
+        "s3://b12/p",
+        "./s3:b",
+        "/mnt/s3:/b",
+        "//mnt/b",
+        "s3/b",
+        "s3",
+        "kelp-2026-03-01T14:05:00",
+        "İ//b",
+        "",
+    ];
+    assert_eq!(meant.into_iter().find(is_near_miss), None);
+}
+
+#[test]
+fn a_generation_lists_all_nodes_and_others_do_not_continue_it() {
+    let mut generation = generation();
+    generation.history = History((1..=300).map(|node| (node * 100, [1; 16])).collect());
+    let decoded = Generation::decode(&generation.encode()).unwrap();
+    assert_eq!(decoded, generation);
+    let (cluster, revision) = (
+        ClusterId::new(decoded.backup.owner),
+        decoded.name().revision,
+    );
+    let check =
+        |node, id| decoded.check_next(cluster, revision, &History([(node, [id; 16])].into()));
+    check(30_000, 1).unwrap();
+    check(30_000, 2).unwrap_err();
+    check(1, 1).unwrap_err();
+}
+
 proptest! {
     #[test]
     fn a_segment_reads_back_and_no_changed_byte_passes(

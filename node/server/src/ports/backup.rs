@@ -119,7 +119,7 @@ pub enum CopyStep {
     /// The map, as JSON. The role `backup` cannot ask for it otherwise.
     Shards,
     BeginShard(Wanted),
-    /// The directories of the first nodes, as JSON.
+    /// The directories of the nodes, as JSON.
     History {
         copy: u64,
     },

@@ -14,6 +14,7 @@ mod generations;
 mod leader;
 mod message;
 mod progress;
+mod survey;
 
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -61,6 +62,9 @@ pub(crate) struct Backups {
     /// Asks the leader's task for a generation.
     wanted: Notify,
     breaks: AtomicU64,
+    /// A target that ends like this holds another history. The proof is kept here, because the
+    /// cluster passes the revisions and forgets the hashes that have shown it.
+    refused: Mutex<Option<(survey::TargetEnd, String)>>,
 }
 
 /// What the task of a node with a schedule uses.

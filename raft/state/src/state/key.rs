@@ -13,7 +13,7 @@ use crate::model::{
     StampMillis, SubBatchId,
 };
 
-const META: u8 = 0x00;
+pub(crate) const META: u8 = 0x00;
 /// The bytes after [`META`] in the keys of per-node records.
 const META_NODE_DIRECTORY: u8 = 9;
 const META_MACHINE_CLOCK: u8 = 11;

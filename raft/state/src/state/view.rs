@@ -1,5 +1,6 @@
 //! Point-in-time reads of the state.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -326,6 +327,22 @@ impl StateView {
     pub fn directory_of(&self, node: NodeId) -> Result<Option<DatabaseId>, StateError> {
         let key = StateKey::NodeDirectory { node }.encode();
         self.read(&key, |value| decode_directory(value))
+    }
+
+    /// The data directories of all nodes that have announced one, also of removed nodes.
+    pub fn directories(&self) -> Result<BTreeMap<NodeId, DatabaseId>, StateError> {
+        let key_of = |node| StateKey::NodeDirectory { node }.encode();
+        let [first, last] = [0, u16::MAX].map(|id| Bound::Included(key_of(NodeId::new(id))));
+        let mut directories = BTreeMap::new();
+        for row in self.view.range((first, last), Direction::Forward) {
+            let (key, value) = row?;
+            let corrupt = |source| StateError::corrupt(&key, source);
+            let StateKey::NodeDirectory { node } = StateKey::decode(&key).map_err(corrupt)? else {
+                return Err(corrupt(DecodeError::malformed("directory key")));
+            };
+            directories.insert(node, decode_directory(&value).map_err(corrupt)?);
+        }
+        Ok(directories)
     }
 
     /// How far the sub-batches of `node` are executed; `None` before its first.

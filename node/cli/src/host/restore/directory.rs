@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kelp_backup::Plan;
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, files};
+use kelp_command::{Environment, Exit, Failure, files, terminal};
 use kelp_raft::{
     ClusterId, Member, NewCluster, NodeId, Restoration, RestoreAs, RestoreError, Revision,
 };
@@ -137,9 +137,22 @@ impl Origin {
                 let total = files.map(|files| files.iter().map(|file| file.bytes).sum());
                 let progress = Progress::start("restoring", Measure::Bytes(total));
                 let on_read = |bytes| progress.advance(bytes);
-                let restored =
-                    plan.restore(database, new, role, KNOWN_FEATURES, keeps_users, &on_read);
-                let restored = restored.map_err(|error| generations::failure(&error))?;
+                let restored = plan.restore_checked(
+                    database,
+                    new,
+                    role,
+                    KNOWN_FEATURES,
+                    keeps_users,
+                    &on_read,
+                );
+                let (restored, confirmed) =
+                    restored.map_err(|error| generations::failure(&error))?;
+                drop(progress);
+                if confirmed < restored.reached {
+                    terminal::message(format!(
+                        "the changes after revision {confirmed} could not be checked: no hash of the old cluster was reached"
+                    ));
+                }
                 (
                     restored.revision,
                     Some((restored.reached, restored.time_ms)),

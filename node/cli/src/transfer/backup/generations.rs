@@ -1,17 +1,20 @@
 //! `kelp backup` with a target that keeps generations: adds one, or lists them.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
 use indicatif::HumanBytes;
-use kelp_backup::{Added, Generation, Repository, RepositoryError, Source, Target, time_text};
+use kelp_backup::{
+    Added, Generation, Repository, RepositoryError, Source, Target, check_reach, check_relation,
+    time_text,
+};
 use kelp_client::Client;
 use kelp_command::interruption::BlockingPool;
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Environment, Exit, Failure, terminal};
-use kelp_raft::ClusterId;
+use kelp_raft::{ClusterId, Position, Revision};
 use kelp_seams::SystemClock;
 use kelp_server::ports::backup::{RemoteCopy, TakeError, Wanted};
 use kelp_server::process::{backups, seams};
@@ -65,6 +68,13 @@ pub(super) async fn add(
 ) -> Result<(Generation, Added), TakeError> {
     // Before the state is pinned, so that a concurrent backup cannot be the newer one.
     let newest = repository.newest()?;
+    let newest = newest.map(|own| repository.position(&own)).transpose()?;
+    let after = newest.as_ref().map_or(Revision::ABSENT, |own| own.revision);
+    // A stale copy may be behind the archive of its own history.
+    let archived = match wanted.stale {
+        None => repository.highest_revision(after)?,
+        Some(_) => after,
+    };
     let copy = RemoteCopy::begin(client, wanted).await?;
     let added = async {
         let (backup, history) = (copy.backup.clone(), copy.history().await?);
@@ -74,15 +84,33 @@ pub(super) async fn add(
             repository.check_cluster(cluster)?;
             repository.prepare()?;
         }
-        if let Some(newest) = newest {
-            newest.check_next(cluster, generation.name().revision, &generation.history)?;
-        }
-        let added = copy_tables(&copy, repository.clone(), generation.clone(), progress).await?;
+        let (repository, own) = (repository.clone(), generation.clone());
+        let added = with_tables(&copy, progress, move |tables| {
+            add_after(&repository, newest.as_ref(), archived, &own, tables)
+        })
+        .await?;
         Ok((generation, added))
     };
     let added = added.await;
     copy.end(added.is_ok()).await;
     added
+}
+
+/// Adds `generation` if it continues `newest` and reaches `archived`. Otherwise nothing is written.
+fn add_after(
+    repository: &Repository,
+    newest: Option<&Position>,
+    archived: Revision,
+    generation: &Generation,
+    mut tables: NodeTables,
+) -> Result<Added, RepositoryError> {
+    if let Some(newest) = newest {
+        let link = Arc::clone(&tables.link);
+        let lineage = generation.lineage(move |file, offset| link.read(file, offset))?;
+        check_relation(newest, lineage.relate(newest))?;
+    }
+    check_reach(archived, generation.name().revision)?;
+    repository.add(generation, &mut tables)
 }
 
 /// Removes all but the newest `keep` generations.
@@ -157,21 +185,17 @@ pub(crate) fn failure(error: &RepositoryError) -> Failure {
 }
 
 /// The repository blocks, so it runs on a thread and asks this task for each piece.
-async fn copy_tables(
+async fn with_tables(
     copy: &RemoteCopy<'_>,
-    repository: Repository,
-    generation: Generation,
     progress: Progress,
+    add: impl FnOnce(NodeTables) -> Result<Added, RepositoryError> + Send + 'static,
 ) -> Result<Added, TakeError> {
     let (requests, mut requested) = tokio::sync::mpsc::channel(1);
     let (send_piece, pieces) = mpsc::channel();
-    let mut source = NodeTables {
-        requests,
-        pieces,
-        progress,
-    };
+    let pieces = Mutex::new(pieces);
+    let link = Arc::new(Link { requests, pieces });
     let pool = BlockingPool::default();
-    let added = pool.run(move || repository.add(&generation, &mut source));
+    let added = pool.run(move || add(NodeTables { link, progress }));
     let serve = async move {
         let mut reminders = 0;
         loop {
@@ -194,16 +218,28 @@ async fn copy_tables(
 }
 
 struct NodeTables {
-    requests: tokio::sync::mpsc::Sender<(usize, u64)>,
-    pieces: mpsc::Receiver<Bytes>,
+    link: Arc<Link>,
     progress: Progress,
+}
+
+/// The thread's end of the connection to the task.
+struct Link {
+    requests: tokio::sync::mpsc::Sender<(usize, u64)>,
+    pieces: Mutex<mpsc::Receiver<Bytes>>,
+}
+
+impl Link {
+    fn read(&self, file: usize, offset: u64) -> Result<Bytes, String> {
+        let pieces = self.pieces.lock().unwrap_or_else(PoisonError::into_inner);
+        let sent = self.requests.blocking_send((file, offset)).ok();
+        let piece = sent.and_then(|()| pieces.recv().ok());
+        piece.ok_or_else(|| "the node does not send the table".to_owned())
+    }
 }
 
 impl Source for NodeTables {
     fn read(&mut self, file: usize, offset: u64) -> Result<Bytes, String> {
-        let sent = self.requests.blocking_send((file, offset)).ok();
-        let piece = sent.and_then(|()| self.pieces.recv().ok());
-        piece.ok_or_else(|| "the node does not send the table".to_owned())
+        self.link.read(file, offset)
     }
 
     fn reached(&mut self, bytes: u64, total_bytes: u64) {

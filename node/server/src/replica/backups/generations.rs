@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_backup::{Generation, History, Source};
+use kelp_backup::{Generation, History, Source, check_relation};
 use kelp_raft::StateView;
 use kelp_storage::{Backup, PinnedVersion};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::leader::{CLUSTER_TIME_MAX, Failure, Leader};
+use super::survey::refusal;
 use crate::base::lock::lock;
 
 /// The pause after a failure doubles between these. Each try that reaches the target flushes.
@@ -75,7 +76,11 @@ impl Leader<'_> {
     async fn take_generation(&self) -> Result<(), Failure> {
         let (task, keep) = (self.task, self.schedule.keep);
         // First, so that a target that is down costs no flush.
-        let newest = self.blocking(|repository, _| repository.newest()).await?;
+        let newest = self.blocking(|repository, _| {
+            let newest = repository.newest()?;
+            newest.map(|own| repository.position(&own)).transpose()
+        });
+        let newest = newest.await?;
         let pinned = task.replica.raft.pin_state(CLUSTER_TIME_MAX).await;
         let pinned = pinned.map_err(|error| error.to_string())?;
         let (revision, files) = (pinned.revision, Arc::new(pinned.files));
@@ -88,8 +93,12 @@ impl Leader<'_> {
         let (taken_ms, view) = (backup.taken.get(), StateView::new(files.view()));
         let history = self.blocking(move |_, _| History::of(&view)).await?;
         if let Some(newest) = newest {
-            let checked = newest.check_next(task.cluster, revision, &history);
-            checked.map_err(|error| error.to_string())?;
+            let cluster = task.cluster;
+            let checked = self.blocking(move |_, raft| {
+                let relation = raft.relate(cluster, &newest);
+                relation.map(|relation| check_relation(&newest, relation))
+            });
+            checked.await?.map_err(|error| refusal(&error))?;
         }
         // The copy may take longer than the log is kept, so the archive begins beside it.
         let archived = &task.backups.progress;

@@ -3,12 +3,13 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kelp_backup::{Generation, GenerationName, History, Repository, RepositoryError};
-use kelp_raft::shard::{FIRST_SHARD, ShardState};
-use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, Raft, Revision};
+use kelp_backup::{GenerationName, Repository};
+use kelp_raft::Raft;
+use kelp_raft::shard::ShardState;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use super::survey::{Continuation, Found, refusal};
 use super::{BackupSchedule, BackupTask};
 use crate::base::lock::lock;
 
@@ -101,31 +102,33 @@ impl<'a> Leader<'a> {
                 .wait_for(|own| own.as_deref().is_none_or(serves))
                 .await,
         );
-        let found = self.blocking(move |repository, raft| {
-            if raft.group() != FIRST_SHARD {
-                repository.check_cluster(cluster)?;
-            }
-            repository.prepare()?;
-            let Some(newest) = repository.newest()? else {
-                return Ok(None);
-            };
-            match repository.archive_end(newest.name()) {
-                Err(error @ RepositoryError::Damaged { .. }) => {
-                    tracing::error!(%error, "the archive cannot be continued");
-                    Ok(Some((newest, None)))
-                }
-                end => end.map(|end| Some((newest, Some(end)))),
-            }
-        });
+        let found =
+            self.blocking(move |repository, raft| Found::in_target(repository, raft, cluster));
         let found = found.await?;
+        let (name, end) = (
+            found.as_ref().map(Found::name),
+            found.as_ref().map(Found::end),
+        );
+        if let Some((refused, cause)) = &*lock(&self.task.backups.refused)
+            && Some(*refused) == end
+        {
+            return Err(cause.clone());
+        }
         // After the listing, so that the state has all that an earlier leader has archived.
         self.wait_until_current().await?;
-        let name = found.as_ref().map(|(own, _)| own.name());
-        let end = self.blocking(move |repository, raft| match found {
-            Some((newest, end)) => own_end(raft, cluster, &newest, end),
-            None => end_after_origin(repository, raft),
+        let continuation = self.blocking(move |repository, raft| match found {
+            Some(found) => found.continuation(raft, cluster),
+            None => Continuation::of_origin(repository, raft),
         });
-        let archived = end.await?.map(Revision::get);
+        let archived = match continuation.await? {
+            Continuation::After(revision) => Some(revision.get()),
+            Continuation::WithGeneration => None,
+            Continuation::Refused(error) => {
+                let cause = refusal(&error);
+                *lock(&self.task.backups.refused) = end.map(|end| (end, cause.clone()));
+                return Err(cause);
+            }
+        };
         let known = std::mem::replace(&mut *lock(&self.newest), name);
         *lock(&self.gap) = None;
         if let Some(lost) = name.or(known).filter(|_| archived.is_none()) {
@@ -158,53 +161,4 @@ impl<'a> Leader<'a> {
         };
         current.await.map(drop).map_err(|error| error.to_string())
     }
-}
-
-/// The revision from which this cluster continues the archive; `None` if it cannot.
-fn own_end(
-    raft: &Raft,
-    cluster: ClusterId,
-    newest: &Generation,
-    end: Option<(Option<ArchivedEntries>, Revision)>,
-) -> Result<Option<Revision>, Box<dyn std::error::Error>> {
-    let view = raft.state().view();
-    let revision = view.revision()?;
-    newest.check_next(cluster, revision, &History::of(&view)?)?;
-    Ok(match end {
-        Some((_, highest)) if revision < highest => {
-            let text = format!(
-                "the archive reaches revision {highest}, and the cluster only {revision}: it has lost data"
-            );
-            return Err(RepositoryError::OtherHistory(text).into());
-        }
-        Some((Some(last), _)) => (!differs(raft, &last)).then(|| last.through()),
-        Some((None, _)) => Some(newest.name().revision),
-        None => None,
-    })
-}
-
-/// Like `own_end` for a shard without a generation. A child that still has its log since the split
-/// continues the archive of its parent.
-fn end_after_origin(
-    repository: &Repository,
-    raft: &Raft,
-) -> Result<Option<Revision>, Box<dyn std::error::Error>> {
-    let Some(origin) = raft.shard_state().and_then(|state| state.origin) else {
-        return Ok(None);
-    };
-    let (last, _) = repository.archive_end(origin.into())?;
-    let end = last.map_or(origin.revision, |last| last.through());
-    if raft.entries_after(end, 0).is_err() {
-        return Ok(None);
-    }
-    repository.continue_parent(origin)?;
-    Ok(Some(end))
-}
-
-/// Whether the log has another entry in the place of the last archived one. A node with a relaxed
-/// sync mode can lose entries that were archived.
-fn differs(raft: &Raft, archived: &ArchivedEntries) -> bool {
-    let before = Revision::new(archived.through().get() - ENTRY_REVISIONS);
-    let own = raft.entries_after(before, 0).ok().flatten();
-    own.is_some_and(|own| own.entries.first() != archived.entries.last())
 }

@@ -1,0 +1,238 @@
+//! A target keeps its history when the cluster loses its disks, or they go back in time.
+
+use std::process::Command;
+use std::sync::Arc;
+
+use kelp_backup::{History, Repository, Source, Target};
+use kelp_seams::{SeededRng, SystemClock};
+use kelp_storage::RealFs;
+use kelp_test_kit::{Process, output};
+
+use super::*;
+
+/// The only node of a cluster, with its data in `data`.
+struct Single {
+    kelp: Kelp,
+    port: u16,
+    process: Option<Process>,
+}
+
+impl Single {
+    fn new() -> Self {
+        let (kelp, port) = (program().with_long_timeout(), free_ports(4));
+        kelp.succeeds("certs init --ca-dir ca");
+        Self {
+            kelp: kelp.with_endpoints(&format!("127.0.0.1:{port}")),
+            port,
+            process: None,
+        }
+    }
+
+    fn start(&mut self, id: u16, flags: &str) {
+        if !self.kelp.path(&format!("n{id}")).exists() {
+            let issue = format!("certs issue --ca-dir ca --node {id} --out n{id}");
+            self.kelp.succeeds(&issue);
+        }
+        let [client, peer, http, resp] =
+            [0, 1, 2, 3].map(|at| format!("127.0.0.1:{}", self.port + at));
+        self.process = Some(self.kelp.spawn(&format!(
+            "start --dir data --certs n{id} --log off --client {client} --peer {peer} --http {http} \
+             --resp {resp} --member id={id},peer={peer} {flags}"
+        )));
+        self.kelp.check("get absent", 1, "");
+    }
+
+    fn stop(&mut self) {
+        let mut process = self.process.take().expect("it was started");
+        process.end(Signal::TERM).expect("it is our child");
+    }
+
+    /// Sets `key` until the cluster is beyond `revision`. Returns the last revision.
+    async fn pass(&self, key: &'static str, revision: u64) -> u64 {
+        let client = client_of(&format!("127.0.0.1:{}", self.port));
+        let put = async || {
+            let written = client.put(key, "value").await.expect("it is served");
+            (written.revision.get() > revision).then_some(written.revision.get())
+        };
+        eventually(put).await
+    }
+
+    /// Has the cluster take a generation that includes `revision`, and returns its revision.
+    async fn save(&self, revision: u64) -> u64 {
+        let resp = format!("127.0.0.1:{}", self.port + 3);
+        wait_until(async || redis_line(&resp, "BGSAVE").is_ok_and(|line| line.starts_with('+')))
+            .await;
+        eventually(async || Some(newest_revision(&self.kelp)).filter(|own| *own >= revision)).await
+    }
+
+    fn copy(&self, from: &str, to: &str) {
+        let paths = [from, to].map(|name| self.kelp.path(name));
+        output(Command::new("cp").arg("-a").args(paths)).expect("the folder is ours");
+    }
+
+    fn wipe(&self) {
+        fs::remove_dir_all(self.kelp.path("data")).expect("the node has made it");
+    }
+
+    fn roll_back(&self) {
+        self.wipe();
+        self.copy("snapshot", "data");
+        fs::remove_file(self.kelp.path("data/ORIGIN")).expect("the node has made it");
+    }
+
+    async fn fails_with(&self, cause: &str) {
+        wait_until(async || {
+            let status = json(&self.kelp, "status");
+            let failure = status["backups"]["failure"].as_str();
+            failure.is_some_and(|failure| failure.contains(cause))
+        })
+        .await;
+    }
+}
+
+fn newest_revision(kelp: &Kelp) -> u64 {
+    let listed = json(kelp, "backup list store");
+    let newest = listed.as_array().and_then(|all| all.last());
+    newest.and_then(|own| own["revision"].as_u64()).unwrap_or(0)
+}
+
+fn objects(kelp: &Kelp) -> Vec<std::path::PathBuf> {
+    let folders = files_in(kelp, "store")
+        .into_iter()
+        .filter(|own| own.is_dir());
+    let names = folders.map(|folder| folder.display().to_string());
+    names.flat_map(|name| files_in(kelp, &name)).collect()
+}
+
+/// Makes the newest generation as release 0.3.0 has written it for node ids above 9.
+fn drop_directories(kelp: &Kelp) {
+    struct NoTables;
+    impl Source for NoTables {
+        fn read(&mut self, _: usize, _: u64) -> Result<Bytes, String> {
+            Err("the repository has all tables".to_owned())
+        }
+    }
+    let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SeededRng::new(1)));
+    let target = Target::Directory(kelp.path("store"));
+    let store = Repository::new(target, &|_| None, Arc::new(RealFs), clock, rng).expect("a path");
+    let mut newest = store.newest().ok().flatten().expect("a backup was taken");
+    newest.history = History::default();
+    store.add(&newest, &mut NoTables).expect("it is writable");
+}
+
+const EMPTY_DISKS: &str = "started again on empty disks";
+
+#[tokio::test]
+async fn a_wiped_cluster_displaces_no_generation_whatever_its_node_ids() {
+    let mut node = Single::new();
+    node.start(101, "--backup-to store");
+    let reached = node.save(node.pass("old", 0).await).await;
+    node.stop();
+    drop_directories(&node.kelp);
+    let before = objects(&node.kelp);
+
+    for (id, cause) in [(101, EMPTY_DISKS), (1, "does not continue their history")] {
+        node.wipe();
+        node.start(id, "");
+        node.pass("new", 2 * reached).await;
+        node.kelp.check("backup store --keep 1", 5, cause);
+        node.stop();
+        node.start(id, "--backup-to store --backup-keep 1");
+        node.fails_with(cause).await;
+        node.stop();
+    }
+    assert_eq!(objects(&node.kelp), before);
+    assert_eq!(restored_keys(&node.kelp, "").await, ["old"]);
+}
+
+#[tokio::test]
+async fn a_rolled_back_cluster_neither_continues_nor_displaces_its_target() {
+    // A scheduled generation leaves no audit record.
+    for (every, cause) in [
+        ("1s", "continue their history"),
+        ("1h", "archive has other changes"),
+    ] {
+        let mut node = Single::new();
+        node.start(1, "--backup-to store");
+        node.save(node.pass("kept", 0).await).await;
+        node.stop();
+        node.copy("data", "snapshot");
+        node.start(1, &format!("--backup-to store --backup-every {every}"));
+        let written = node
+            .pass("undone", newest_revision(&node.kelp) + (20 << 16))
+            .await;
+        until_archived(&node.kelp, written).await;
+        if every == "1s" {
+            wait_until(async || newest_revision(&node.kelp) >= written).await;
+        }
+        node.stop();
+        let before = objects(&node.kelp);
+
+        // After another start only the log shows the fork.
+        node.roll_back();
+        node.start(1, "");
+        node.kelp.check("backup store --keep 1", 5, "has lost data");
+        node.pass("new", 4 * written).await;
+        node.stop();
+        node.start(1, "--backup-to store --backup-keep 1");
+        node.fails_with(cause).await;
+        node.stop();
+        assert_eq!(objects(&node.kelp), before);
+        assert_eq!(restored_keys(&node.kelp, "").await, ["kept", "undone"]);
+    }
+}
+
+#[tokio::test]
+async fn a_restore_notices_segments_of_another_history_also_if_it_ends_within_one() {
+    let mut node = Single::new();
+    node.start(1, "");
+    node.pass("kept", 0).await;
+    node.kelp.succeeds("backup other --keep 1");
+    node.stop();
+    node.copy("data", "snapshot");
+    node.start(1, "");
+    node.pass("undone", 0).await;
+    node.kelp.succeeds("backup store --keep 1");
+    node.stop();
+
+    node.roll_back();
+    node.start(1, "--backup-to other");
+    let within = node.pass("new", newest_revision(&node.kelp)).await;
+    node.kelp
+        .check("backup store --keep 1", 5, "went back in time");
+    until_archived(&node.kelp, put(&node.kelp, "later")).await;
+    node.stop();
+    assert_eq!(restored_keys(&node.kelp, "").await, ["kept", "undone"]);
+    // Release 0.3.0 has continued such a target.
+    node.copy("other/log", "store/log");
+    for flags in [String::new(), format!("--until {within}")] {
+        refuses_restore(&node.kelp, &flags, "after a rollback");
+        fs::remove_dir_all(node.kelp.path("restored")).unwrap();
+    }
+    let own = format!("restore other --dir restored --certs new1 --until {within}");
+    let run = node.kelp.check(&own, 0, "restored up to revision");
+    assert!(!run.text().contains("could not be checked"), "{run:?}");
+}
+
+#[tokio::test]
+async fn a_mistyped_bucket_becomes_no_directory_and_an_existing_one_stays_in_use() {
+    let mut node = Single::new();
+    node.start(1, "--backup-to s3:/bucket/shop");
+    node.fails_with("write s3://BUCKET/PREFIX").await;
+    let kelp = node.kelp.with_long_timeout();
+    for command in ["backup", "backup --keep 2", "backup verify", "backup list"] {
+        kelp.check(
+            &format!("{command} s3:/bucket/shop"),
+            2,
+            "s3://BUCKET/PREFIX",
+        );
+        kelp.check(&format!("{command} \"s3://bucket/shop\""), 2, "a quote");
+    }
+    assert!(!kelp.path("s3:").exists() && !kelp.path("\"s3:").exists());
+
+    kelp.succeeds("backup ./s3:single");
+    kelp.check("backup s3:single", 0, "a local directory is used");
+    fs::create_dir_all(kelp.path("s3:/bucket/shop")).unwrap();
+    until_archived(&kelp, 0).await;
+    kelp.check("backup verify s3:/bucket/shop", 0, "all whole");
+}
