@@ -2,6 +2,8 @@
 //!
 //! CI runs the same stages one by one, except `package`, which is among the checks before a release.
 
+mod quick;
+
 use std::fmt;
 use std::path::Path;
 use std::process::Command;
@@ -9,6 +11,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::command::building;
 use crate::{readme, repository, scripts, storage_package, tidy};
 
 /// One stage: its name and what it runs in the root folder.
@@ -70,12 +73,17 @@ const STAGES: &[Stage] = &[
 /// A line of help for each check.
 pub(crate) fn list() -> String {
     let stages = scripts::list(STAGES.iter().map(|stage| (stage.name, stage.help)));
-    let others = scripts::CHECKS.list();
-    format!("Without a name, all of these:\n{stages}\nOther checks:\n{others}")
+    let quick = (
+        "quick [COMMIT]",
+        "Lints, and the tests of the changed crates and their dependents",
+    );
+    let (quick, others) = (scripts::list([quick].into_iter()), scripts::CHECKS.list());
+    format!("Without a name, all of these:\n{stages}\nOther checks:\n{quick}{others}")
 }
 
 pub(crate) fn run(words: &[String]) -> Result<()> {
     match words.first() {
+        Some(name) if name == "quick" => quick::run(&words[1..]),
         Some(name) if STAGES.iter().all(|stage| stage.name != name) => scripts::CHECKS.run(words),
         _ => run_stages(words),
     }
@@ -131,7 +139,7 @@ fn clippy(root: &Path) -> Result<()> {
 fn test(root: &Path) -> Result<()> {
     let script = readme::test_command(root)?;
     succeed(
-        Command::new("bash")
+        building("bash")
             .args(["-euo", "pipefail", "-c", &script])
             .current_dir(root),
     )
@@ -164,7 +172,7 @@ pub(crate) fn cargo(root: &Path, arguments: &[&str]) -> Result<()> {
 }
 
 pub(crate) fn cargo_command(root: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new("cargo");
+    let mut command = building("cargo");
     command.args(arguments).current_dir(root);
     command
 }

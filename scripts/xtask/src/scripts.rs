@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 use std::os::unix::process::CommandExt as _;
-use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
+use crate::command::building;
 use crate::repository;
 
 /// A program of the repository.
@@ -119,16 +119,8 @@ pub(crate) fn list<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> String
 pub(crate) fn replace_process(line: &str, arguments: &[String]) -> Result<()> {
     let mut words = line.split(' ');
     let path = words.next().unwrap_or_default();
-    let mut command = Command::new(repository::root()?.join(path));
+    let mut command = building(repository::root()?.join(path));
     command.args(words);
-    // `cargo run` describes xtask in these variables. Some build scripts watch them, and would run
-    // again in each build of the program.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            command.env_remove(&name);
-        }
-    }
     Err(command.args(arguments).exec()).with_context(|| format!("cannot start {path}"))
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 
 use super::blocks::{Block, Tag};
+use crate::command::building;
 
 /// Long enough for a clean build.
 const READY_TIMEOUT: Duration = Duration::from_mins(20);
@@ -30,7 +31,7 @@ pub(super) fn walk(root: &Path, blocks: &[Block], tags: &[Tag]) -> Result<()> {
     };
     let script = script(blocks, tags);
     let server = Server::start(root, serve)?;
-    let status = Command::new("bash")
+    let status = building("bash")
         .args(["-euo", "pipefail", "-c", &script])
         .current_dir(root)
         .status();
@@ -60,7 +61,7 @@ struct Server {
 impl Server {
     /// Starts the command and returns when it has printed a line that begins with `ready`.
     fn start(root: &Path, block: &Block) -> Result<Self> {
-        let mut child = Command::new("bash")
+        let mut child = building("bash")
             .args(["-euo", "pipefail", "-c", &block.text])
             .current_dir(root)
             .stdin(Stdio::null())
