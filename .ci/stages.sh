@@ -14,14 +14,21 @@ export CARGO_TERM_COLOR=never DEBIAN_FRONTEND=noninteractive PIP_ROOT_USER_ACTIO
 # other stages, because a change rebuilds crates with C code.
 export CXX=/bin/false
 
-# The commits of the releases. Code that the last one has is not checked by linters that came later.
-declare -rA releases=(['0.1.0']=20c01f6 ['0.2.0']=21ae8314)
-readonly last_release=${releases['0.2.0']}
+# The commits of the releases.
+declare -rA releases=(['0.1.0']=20c01f6 ['0.2.0']=21ae8314 ['0.3.0']=92db4897)
+# Code that this release has is not checked by the linters that came later.
+readonly unlinted_release=${releases['0.2.0']}
+
+# shellcheck source=.ci/inputs.sh
+source .ci/inputs.sh
 
 # Stages run in subshells, so they report through files.
-mkdir -p "$tools" "$logs"
-: >"$logs/skipped"
-: >"$logs/failed"
+begin_run() {
+    mkdir -p "$tools" "$logs"
+    : >"$logs/skipped"
+    : >"$logs/failed"
+    : >"$logs/not-run"
+}
 
 # stage NAME COMMAND...: runs the command and prints how long it took. A failure ends the run unless `keep_going` is set.
 stage() {
@@ -57,14 +64,16 @@ skip() {
 
 # Prints the last line, and fails if a stage has failed.
 summary() {
-    local skipped failed
+    local skipped failed not_run rest
     skipped=$(paste -sd, "$logs/skipped" | sed 's/,/, /g')
     failed=$(paste -sd, "$logs/failed" | sed 's/,/, /g')
+    not_run=$(sort "$logs/not-run" | paste -sd, | sed 's/,/, /g')
+    rest="${skipped:+; skipped: $skipped}${not_run:+; not run: $not_run}"
     if [[ -n $failed ]]; then
-        echo "== FAILED in $SECONDS s: $failed${skipped:+; skipped: $skipped}"
+        echo "== FAILED in $SECONDS s: $failed$rest"
         return 1
-    elif [[ -n $skipped ]]; then
-        echo "== passed in $SECONDS s; skipped: $skipped"
+    elif [[ -n $rest ]]; then
+        echo "== passed in $SECONDS s$rest"
     else
         echo "== all passed in $SECONDS s"
     fi
@@ -114,6 +123,6 @@ tool_cargo() {
 
 # Every new shell, JavaScript and Python file.
 lint_scripts() {
-    has_commit "$last_release" || skip "the clone lacks commit $last_release, which tells old files from new ones"
-    .ci/lint "$last_release"
+    has_commit "$unlinted_release" || skip "the clone lacks commit $unlinted_release, which tells old files from new ones"
+    .ci/lint "$unlinted_release"
 }

@@ -1,7 +1,7 @@
 //! Planted bugs, with which the tests and the simulator prove that they can fail.
 //!
 //! A mutant is a plausible one-line bug behind [`mutant!`](crate::mutant), which is the constant
-//! `false` in normal builds. The simulator's scripts build with `--cfg kelp_mutants`. That
+//! `false` in normal builds. The simulator's scripts and CI build with `--cfg kelp_mutants`. That
 //! build contains all mutants, and `KELP_MUTANT` enables at most one per process. This is not a
 //! cargo feature, because feature unification could put a planted bug into a released binary.
 //!

@@ -1,0 +1,86 @@
+# shellcheck shell=bash
+# The inputs of the stages of .ci/run and of the parts of .ci/release, as pathspecs of git.
+#
+# A stage runs on each commit unless it has a row. Its row names what it is about; the rotation in .ci/run covers what it
+# uses indirectly. A part keeps its pass while its inputs stay the same, so its row names all code that it runs.
+
+readonly server=node/server/src checks=scripts/checks
+readonly redis="raft/redis raft/lua client/wire/src/resp* $server/ports/redis_port* $server/ports/connections*"
+readonly metrics="$server/observe* deploy/prometheus deploy/grafana scripts/deploy-check $checks/deploy"
+readonly program="storage raft client node" simulator="storage raft client node cluster-tests $checks/support"
+
+# A change of these concerns every stage and every part.
+readonly common_inputs="Cargo.toml Cargo.lock rust-toolchain.toml .cargo .ci/run .ci/release .ci/stages.sh"
+
+declare -rA stage_inputs=(
+    ['dashboards']="deploy/prometheus deploy/grafana deploy/systemd scripts/deploy-check $checks/deploy docs/operations/monitoring.md"
+    ['live-dashboards']="$metrics"
+    ['console']="node/console $server/ports/http* $server/observe/history* $server/observe/cluster_view* node/cli/src/dev* $checks/console $checks/browser"
+    ['redis-clients']="$redis $server/access* $checks/redis-clients $checks/clients"
+    ['redis-cases']="$redis $checks/redis-cts"
+    ['redis-applications']="$redis $checks/redis-apps $checks/clients/bullmq*"
+    ['kelp-commands']="raft/redis/src/own* raft/state/src/changes* $server/ports/redis_port* docs/redis/kelp-commands.md $checks/kelp-commands $checks/clients/tests/kelp_commands*"
+    ['sentinel-clients']="$server/ports/redis_port/sentinel* $server/ports/redis_port/outage.rs $server/ports/redis_port/cluster* $server/replica/leadership.rs raft/src/network* $checks/client-failover $checks/clients/tests/failover* $checks/support/programs.py"
+    ['backups']="node/backup node/transfer node/cli/src/transfer* node/cli/src/host/restore* raft/redis/src/rdb* raft/state/src/lineage* raft/src/replica* storage/src/database/backup* $server/replica/backups* $server/ports/backup* $checks/backups $checks/support/programs.py"
+    ['helm-templates']="deploy/helm deploy/prometheus/rules deploy/grafana/dashboards $checks/helm"
+    ['engine-instructions']="storage cluster-tests/tools $checks/engine-instructions"
+    ['chaos']="storage raft/src raft/state $server/replica* $server/node* cluster-tests/src/chaos* cluster-tests/tools scripts/chaos"
+)
+
+# `seeds` stands for seeds-1 to seeds-10, and `upgrade` for the upgrade from each release.
+declare -rA part_inputs=(
+    ['tests']="$simulator scripts/bench scripts/fuzz scripts/xtask docs deploy README.md"
+    ['api']="$program cluster-tests/kit cluster-tests/shims scripts/fuzz scripts/xtask $checks/api $checks/support"
+    ['crashes']="storage $checks/crashes"
+    ['orders']="storage $checks/orders"
+    ['storage-package']="storage docs/storage scripts/xtask"
+    ['tool-crates']="$program cluster-tests/kit scripts/deploy-check $checks/history-oracle $checks/clients/redis-rs deploy docs/operations/monitoring.md clippy.toml"
+    ['scenarios']="$simulator $checks/simulator"
+    ['seeds']="$simulator $checks/simulator"
+    ['planted-bugs']="$simulator $checks/planted-bugs"
+    ['fuzz']="$program scripts/fuzz $checks/fuzz"
+    ['upgrade']="$program $checks/upgrade $checks/support"
+    ['shard-seeds']="$simulator $checks/shard-seeds $checks/simulator"
+    ['shards']="$program $checks/shards $checks/clients $checks/support"
+    ['members']="$simulator scripts/chaos"
+    ['alerts']="$simulator $metrics"
+    ['helm']="$program deploy $checks/helm $checks/support"
+    ['arm64']="$program $checks/arm64 $checks/support"
+    ['clocks']="$program $checks/clocks $checks/support"
+    ['large-backup']="$program $checks/backups $checks/support"
+    ['packages']="$program deploy docs *.md LICENSE* .dockerignore scripts/xtask $checks/packages $checks/containers $checks/production $checks/program"
+    ['install']="$program $checks/install $checks/program"
+    ['failover']="$program cluster-tests/kit scripts/bench"
+    ['comparisons']="$program cluster-tests/kit scripts/bench*"
+    ['advisories']="deny.toml"
+)
+
+# pathspecs INPUTS: fills the array `specs`, without the expansion of patterns by the shell.
+pathspecs() {
+    read -ra specs <<<"$common_inputs $1"
+}
+
+# has_changed INPUTS COMMIT: whether the work tree differs from the commit in these inputs.
+has_changed() {
+    pathspecs "$1"
+    ! git diff --quiet "$2" -- "${specs[@]}" || [[ -n $(git ls-files --others --exclude-standard -- "${specs[@]}") ]]
+}
+
+# fingerprint INPUTS: a hash of their committed contents, and of the compiler's version.
+fingerprint() {
+    pathspecs "$1"
+    { rustc --version; git ls-files --stage -- "${specs[@]}"; } | git hash-object --stdin
+}
+
+# A pathspec that matches nothing, as after a move, would silently switch its check off.
+check_inputs() {
+    local spec status=0
+    pathspecs "${stage_inputs[*]} ${part_inputs[*]}"
+    for spec in "${specs[@]}"; do
+        if [[ -z $(git ls-files -- "$spec") ]]; then
+            echo ".ci/inputs.sh: $spec matches no file" >&2
+            status=1
+        fi
+    done
+    return "$status"
+}
