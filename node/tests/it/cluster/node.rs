@@ -116,9 +116,19 @@ impl TestNode {
         }
     }
 
+    /// The worker runs further tasks until it sees the shutdown, and only then drops them. Dropping the
+    /// node earlier would close its sessions while it can still tell its peers of that.
     pub(super) fn kill(&mut self) {
         if let Some((runtime, node)) = self.running.take() {
+            let (alive, ended) = mpsc::channel::<()>();
+            runtime.spawn(async move {
+                let _alive = alive;
+                std::future::pending::<()>().await;
+            });
             runtime.shutdown_background();
+            let has_ended =
+                ended.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Disconnected);
+            assert!(has_ended || std::thread::panicking(), "the worker hangs");
             drop(node);
         }
     }

@@ -26,7 +26,7 @@ fn a_dead_node_is_replaced_and_subscribers_hear_of_it() {
     let (mut cluster, wires) = three();
     let mut wires = Vec::from(wires);
     let old = agreed(&cluster, &mut wires);
-    let mut lost = wires.remove(old);
+    wires.remove(old);
     wires[0].until("SENTINEL MASTER any", "\"num-other-sentinels\" \"2\"");
     wires[0].check_part("SENTINEL SENTINELS any", "\"flags\" \"sentinel\"");
     wires[0].check("SENTINEL REPLICAS any", "[]");
@@ -34,8 +34,6 @@ fn a_dead_node_is_replaced_and_subscribers_hear_of_it() {
     subscriber.check("SUBSCRIBE +switch-master", "[subscribe +switch-master :1]");
 
     cluster.kill(old);
-    // Its thread may run on for a moment.
-    assert_eq!(lost.next(), None);
     assert_ne!(named(&cluster, &mut wires[0]), Some(old));
     let new = agreed(&cluster, &mut wires);
     cluster.wire(new).until("SET key value", "OK");
