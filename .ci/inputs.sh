@@ -25,6 +25,8 @@ declare -rA stage_inputs=(
     ['helm-templates']="deploy/helm deploy/prometheus/rules deploy/grafana/dashboards $checks/helm"
     ['engine-instructions']="storage cluster-tests/tools $checks/engine-instructions"
     ['chaos']="storage raft/src raft/state $server/replica* $server/node* cluster-tests/src/chaos* cluster-tests/tools scripts/chaos"
+    # All code that these separate crates are built from, so that no change of the result goes unseen.
+    ['tool-lints']="scripts/deploy-check $checks/history-oracle $checks/clients/redis-rs cluster-tests/kit node/history storage raft client clippy.toml"
 )
 
 # `seeds` stands for seeds-1 to seeds-10, and `upgrade` for the upgrade from each release.
