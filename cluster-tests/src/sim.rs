@@ -12,6 +12,7 @@
 //! ```
 
 pub mod alerts;
+mod backups;
 pub mod certificates;
 pub mod clock;
 pub mod cluster;

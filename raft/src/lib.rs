@@ -76,7 +76,7 @@ pub use kelp_state::{
     CachedRequest, LARGE_COMMAND_BYTES_MAX, NotCached, OPERATION_FEATURES, OWN_COMMANDS_FEATURES,
     SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
 };
-pub use kelp_state::{Divergence, Lineage, Position, Relation};
+pub use kelp_state::{Divergence, EPOCH_FEATURES, Epoch, Lineage, Position, Relation};
 pub use log::sync_mode::{SyncMode, SyncModeError};
 pub use replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
@@ -90,7 +90,7 @@ pub use replica::survivor::{RecoverError, Survivor, recover, survivor, vote_for_
 pub use replica::{
     ArchiveEnd, ArchiveError, ArchivedEntries, DiskEnd, ENTRY_REVISIONS, FormerLeader, PinError,
     PinnedState, Proposal, Raft, RaftStatus, Replay, Role, SnapshotStatus, StopReason, Trial,
-    Until, owner_of,
+    Until, committed_position, owner_of,
 };
 pub use rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 pub use rpc::message::{

@@ -59,7 +59,7 @@ use crate::snapshot::state_machine::OpenRaft;
 pub use archive::{ArchiveError, ArchivedEntries, ENTRY_REVISIONS};
 pub use backup::{PinError, PinnedState};
 pub use disk_end::DiskEnd;
-pub use history::ArchiveEnd;
+pub use history::{ArchiveEnd, committed_position};
 pub use owner::owner_of;
 pub(crate) use owner::{decode_owner, encode_owner};
 pub use propose::Proposal;

@@ -41,6 +41,14 @@ pub fn give_back() {
     TAKEN_OVER.store(false, Ordering::Relaxed);
 }
 
+/// Runs `work` with the randomness and clocks of the system. It may use threads, if it joins them.
+pub fn outside<T>(work: impl FnOnce() -> T) -> T {
+    let was_taken_over = TAKEN_OVER.swap(false, Ordering::Relaxed);
+    let result = work();
+    TAKEN_OVER.store(was_taken_over, Ordering::Relaxed);
+    result
+}
+
 /// Sets the clocks to `nanos` nanoseconds after their start.
 pub fn set_time(nanos: u64) {
     NOW_NANOS.store(nanos, Ordering::Relaxed);

@@ -4,6 +4,7 @@
 //! matches the mutants in the source. Each must be found within [`SEEDS_MAX`] seeds. A mutant that
 //! is not found shows a gap in the simulator and must stay on the list.
 
+mod backups;
 mod list;
 mod redis;
 
@@ -14,7 +15,13 @@ use super::shards::{self, ShardRun};
 
 /// All planted bugs, sorted by name.
 pub static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(|| {
-    let mut all = [list::MUTANTS, redis::MUTANTS, shards::mutants::MUTANTS].concat();
+    let mut all = [
+        list::MUTANTS,
+        redis::MUTANTS,
+        shards::mutants::MUTANTS,
+        backups::MUTANTS,
+    ]
+    .concat();
     all.sort_by_key(|mutant| mutant.name);
     all
 });
@@ -50,13 +57,15 @@ pub enum Needs {
     Scenario(&'static str),
     /// This run of a cluster that splits.
     Shards(ShardRun),
+    /// A run of a cluster that takes backups.
+    Backups,
 }
 
 impl Needs {
     /// Whether a run of `plan` is worth trying. The plan of a scenario always is.
     pub fn is_met_by(self, plan: &Plan) -> bool {
         match self {
-            Self::Traffic | Self::Scenario(_) | Self::Shards(_) => true,
+            Self::Traffic | Self::Scenario(_) | Self::Shards(_) | Self::Backups => true,
             Self::Faults(kinds) => kinds.iter().any(|kind| plan.faults.contains(kind)),
             Self::Workload(needed) => plan.workloads.iter().any(|name| name == needed),
         }

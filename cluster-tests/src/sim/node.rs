@@ -9,6 +9,7 @@ use kelp_seams::Clock;
 use kelp_server::node::{
     Node, NodeExtras, NodeNetwork, NodeOptions, RedisListener, ReplicaWatcher, StartError,
 };
+use kelp_server::status_report::ReportedBackups;
 use kelp_server::tls::PortTls;
 use kelp_storage::{Database, OpenError, Seams};
 use tokio::sync::{oneshot, watch};
@@ -32,6 +33,8 @@ pub struct Inside {
     pub raft: Raft,
     /// The engine.
     pub database: Database,
+    /// What it knows of the scheduled backups.
+    pub backups: Arc<dyn Fn() -> Option<ReportedBackups> + Send + Sync>,
     /// Whether its start is counted.
     counted: watch::Receiver<bool>,
 }
@@ -272,8 +275,11 @@ impl SimNode {
         }
         let phase = Arc::new(Mutex::new(Phase::Starting));
         let (stop, stopped) = oneshot::channel();
+        let mut extras = NodeExtras::default();
+        let schedule = lock(&self.setup.backups).clone();
+        extras.backups = schedule.map(|own| own.of_node(options.cluster, self.id, &seams));
         machine.spawn(run_node(
-            options,
+            (options, extras),
             seams,
             network,
             self.setup.knobs.sharded,
@@ -386,14 +392,13 @@ impl SimNode {
 
 /// The main task of a node process.
 async fn run_node(
-    options: NodeOptions,
+    (options, mut extras): (NodeOptions, NodeExtras),
     seams: Seams,
     network: NodeNetwork,
     has_cluster_port: bool,
     phase: Arc<Mutex<Phase>>,
     stopped: oneshot::Receiver<Duration>,
 ) {
-    let mut extras = NodeExtras::default();
     if has_cluster_port {
         let listener = network
             .transport
@@ -413,6 +418,7 @@ async fn run_node(
     *lock(&phase) = Phase::Running(Inside {
         raft: node.raft().clone(),
         database: node.database().clone(),
+        backups: node.backup_reports(),
         counted: node.takes_part(),
     });
     let ended = tokio::select! {

@@ -296,6 +296,8 @@ fn knobs(rng: &SimRng) -> Knobs {
     Knobs {
         tick: Duration::from_millis(*rng.fork("tick").pick(&TICKS_MILLIS)),
         nodes: *rng.pick(&NODES),
+        first_node: 1,
+        cluster: super::certificates::CLUSTER,
         wire: rng.chance(250),
         peer_names: false,
         client_tls: false,

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing};
+use kelp_raft::{
+    ClusterId, KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing,
+};
 use kelp_server::node::{EntryLimits, NodeLimits, NodeOptions, TelemetryMode};
 use kelp_server::tls::PortTls;
 use kelp_storage::DatabaseOptions;
 
+use super::backups::Schedule;
 use super::certificates;
 use super::clock::NodeClock;
 use super::disk::DiskSpeed;
@@ -41,6 +44,8 @@ pub struct Setup {
     drifts: BTreeMap<NodeId, i32>,
     /// Whether nodes start with `MOVED_PEER_PORT`.
     moved: AtomicBool,
+    /// The backups of the nodes that start from now on.
+    pub(super) backups: Mutex<Option<Schedule>>,
 }
 
 /// Sizes and times that a seed decides.
@@ -52,6 +57,10 @@ pub struct Knobs {
     pub tick: Duration,
     /// Count of nodes.
     pub nodes: u16,
+    /// The lowest node id. Another one than 1 needs `sharded`, as does another `cluster`.
+    pub first_node: u16,
+    /// The id of the cluster.
+    pub cluster: ClusterId,
     /// Whether peers talk over TLS streams instead of in whole messages.
     pub wire: bool,
     /// Whether peers are known by names instead of addresses. It needs `wire`.
@@ -81,7 +90,9 @@ pub struct Knobs {
 impl Setup {
     /// A cluster with these knobs.
     pub fn new(knobs: Knobs, rng: &SimRng) -> Self {
-        let nodes: Vec<NodeId> = (1..=knobs.nodes).map(NodeId::new).collect();
+        let nodes: Vec<NodeId> = (knobs.first_node..knobs.first_node + knobs.nodes)
+            .map(NodeId::new)
+            .collect();
         let drift = || {
             let max = u64::from(knobs.drift_ppm_max.unsigned_abs());
             let drawn = i32::try_from(rng.below(2 * max + 1)).unwrap_or(0);
@@ -95,6 +106,7 @@ impl Setup {
             drifts: nodes.iter().map(|node| (*node, drift())).collect(),
             knobs,
             moved: AtomicBool::new(false),
+            backups: Mutex::default(),
         }
     }
 
@@ -133,7 +145,7 @@ impl Setup {
     /// The start options of `node`.
     pub(super) fn options(&self, node: NodeId, clock: Arc<NodeClock>) -> NodeOptions {
         let material = if self.knobs.sharded {
-            super::shards::certificates::material(node, clock)
+            super::shards::certificates::material(self.knobs.cluster, node, clock)
         } else {
             certificates::material(node, clock)
         };
@@ -157,7 +169,7 @@ impl Setup {
         };
         NodeOptions {
             node,
-            cluster: certificates::CLUSTER,
+            cluster: self.knobs.cluster,
             directory: PathBuf::from(DIRECTORY),
             client: address(node, CLIENT_PORT),
             peer: self.peer_address(node),

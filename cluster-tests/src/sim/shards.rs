@@ -9,6 +9,7 @@
 //!        -> end: calm, power cut of all nodes, last reads, history
 //! ```
 
+mod backups;
 mod board;
 pub(super) mod certificates;
 mod driver;
@@ -31,6 +32,7 @@ use std::time::Duration;
 use kelp_raft::{LogRetention, Timing};
 use kelp_server::node::EntryLimits;
 
+use super::backups::Schedule;
 use super::plan::Plan;
 use super::{DiskSpeed, NetProfile, Outcome, SimRng, Trace};
 use driver::Driver;
@@ -49,6 +51,8 @@ pub enum ShardRun {
     Growth,
     /// Eight shards must write seven times as much as one, on disks of limited throughput.
     Throughput,
+    /// Splits of a cluster that takes backups. Each shard is restored, and pods ask the wrong shards.
+    Backups,
 }
 
 impl ShardRun {
@@ -56,7 +60,9 @@ impl ShardRun {
     pub fn plan(self, seed: u64) -> Plan {
         let mut plan = Plan::general(seed);
         let has_faults = match self {
-            Self::Split => SimRng::new(seed).fork("has faults").chance(FAULTS_PERMILLE),
+            Self::Split | Self::Backups => {
+                SimRng::new(seed).fork("has faults").chance(FAULTS_PERMILLE)
+            }
             Self::Growth => true,
             Self::Suspension | Self::Throughput => false,
         };
@@ -77,7 +83,7 @@ impl ShardRun {
         match self {
             Self::Growth => knobs.wire = false,
             Self::Throughput => throughput::prepare(knobs),
-            Self::Split | Self::Suspension => {}
+            Self::Split | Self::Suspension | Self::Backups => {}
         }
         plan
     }
@@ -87,11 +93,14 @@ impl ShardRun {
         // Enough tags for some in each shard.
         let (script, tag_count): (fn(&mut Driver) -> _, _) = match self {
             Self::Split => (scripts::split, 16),
+            Self::Backups => (backups::split, 16),
             Self::Suspension => (suspension::hold, 8),
             Self::Growth => (scripts::growth, 64),
             Self::Throughput => (throughput::compare, throughput::WRITERS),
         };
-        let mut driver = Driver::new(plan, trace, tag_count);
+        let schedule = (self == Self::Backups)
+            .then(|| Schedule::draw(&SimRng::new(plan.seed).fork("schedule")));
+        let mut driver = Driver::new(plan, trace, tag_count, schedule);
         let failure = script(&mut driver).err();
         let report = driver.report(plan.seed);
         Outcome { report, failure }

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use kelp_raft::RestoreError;
+use kelp_seams::WorkLost;
 use kelp_storage::StorageError;
 
 pub(crate) type Result<T> = std::result::Result<T, RepositoryError>;
@@ -36,6 +37,9 @@ pub enum RepositoryError {
     /// The state that was to be added cannot be read.
     #[error("{0}")]
     Source(String),
+    /// The target is no longer as it was admitted, and must be read again.
+    #[error("{0}")]
+    Changed(String),
     /// The new database has failed.
     #[error(transparent)]
     Restore(#[from] RestoreError),
@@ -44,6 +48,12 @@ pub enum RepositoryError {
 impl From<StorageError> for RepositoryError {
     fn from(error: StorageError) -> Self {
         Self::Restore(error.into())
+    }
+}
+
+impl From<WorkLost> for RepositoryError {
+    fn from(lost: WorkLost) -> Self {
+        Self::Unavailable(lost.to_string())
     }
 }
 

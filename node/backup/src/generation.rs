@@ -11,8 +11,8 @@ use kelp_raft::{
 };
 use kelp_storage::{Backup, BackupFile, DatabaseId};
 
+use crate::admission::check_relation;
 use crate::error::{RepositoryError, Result};
-use crate::position::check_relation;
 use crate::sealed;
 
 const MAGIC: [u8; 4] = *b"KGEN";
@@ -30,9 +30,16 @@ pub struct History(pub BTreeMap<u16, [u8; 16]>);
 impl History {
     /// The directories that a state has recorded. It may read the disk.
     pub fn of(state: &StateView) -> std::result::Result<Self, StateError> {
-        let directories = state.directories()?.into_iter();
-        let pairs = directories.map(|(node, directory)| (node.get(), *directory.as_bytes()));
-        Ok(Self(pairs.collect()))
+        Ok(Self::of_directories(&state.directories()?))
+    }
+
+    pub(crate) fn of_directories(directories: &BTreeMap<NodeId, DatabaseId>) -> Self {
+        let pairs = directories.iter();
+        Self(
+            pairs
+                .map(|(node, directory)| (node.get(), *directory.as_bytes()))
+                .collect(),
+        )
     }
 
     /// The position of a state of which only the directories are known.
@@ -79,7 +86,7 @@ impl Generation {
     }
 
     /// Checks that a state of `cluster` that ends with `revision` may follow this generation, as
-    /// far as its list shows. [`Repository::position`](crate::Repository::position) has more evidence.
+    /// far as its list shows. [`TargetEnd::admit`](crate::TargetEnd::admit) has more evidence.
     pub fn check_next(
         &self,
         cluster: ClusterId,
@@ -102,7 +109,7 @@ impl Generation {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = sealed::begin(MAGIC);
+        let mut out = sealed::begin(MAGIC, 1);
         let directories = self.history.0.iter().take(u16::MAX.into());
         out.put_u16_le(u16::try_from(directories.len()).expect("no more were taken"));
         for (node, directory) in directories {
@@ -114,7 +121,7 @@ impl Generation {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> std::result::Result<Self, &'static str> {
-        let mut body = sealed::unseal(bytes, MAGIC)?;
+        let (_, mut body) = sealed::unseal(bytes, MAGIC, 1)?;
         let (mut history, short) = (History::default(), |_| "it is too short");
         for _ in 0..body.try_get_u16_le().map_err(short)? {
             let (node, mut directory) = (body.try_get_u16_le().map_err(short)?, [0; 16]);
@@ -127,6 +134,11 @@ impl Generation {
 }
 
 impl GenerationName {
+    /// The name of the object with its position.
+    pub(crate) fn of_position(self) -> String {
+        self.to_string().replace(".gen", ".pos")
+    }
+
     /// Reads the name of an object; `None` if it is not that of a generation.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let (revision, taken_ms) = name.strip_suffix(".gen")?.split_once('-')?;

@@ -1,47 +1,69 @@
 //! Keeps generations of backups and an archive of the log, in a directory or in an S3 bucket.
 //!
 //! ```text
-//! node or `kelp backup` --> Repository --> Store: directory, S3 --> Plan --> `kelp restore`
-//!                           generations, their tables, log segments
+//! AsyncRepository --> TargetEnd --relate--> Admission --claim--> Writer: add, archive, prune
+//!       |         --> Inventory --plan--> RestorePlan --> restore; verify, health, retention
+//!     Store: a directory, S3, or the simulator's
 //! ```
 //!
 //! A generation is the list of tables of one flushed state. Tables are named by their contents, so
 //! generations share them. Segments hold the committed entries between generations. Every object is
-//! written once, whole or not at all, and a generation after all its tables.
+//! written whole or not at all, and a generation after all its tables.
 //!
-//! All calls block. The crate knows neither nodes nor clients. Format: docs/formats/repository.md.
+//! Only a history that continues the target gets a [`Writer`] (ADR 71). [`Repository`] is the blocking
+//! interface of release 0.3.0, without that check. The crate knows neither nodes nor clients, and needs
+//! no async runtime. Format: docs/formats/repository.md.
 
+mod admission;
+mod blocking;
 mod error;
 mod generation;
+mod inventory;
+mod marker;
+mod note;
+mod owner;
+mod plan;
 mod position;
 mod prune;
 mod repository;
 mod restore;
+mod retention;
 mod sealed;
 mod segment;
 mod shard;
 mod store;
 mod target;
+mod until;
+mod verify;
+mod writer;
 
 // Only its version matters; Cargo.toml says why.
 use idna_adapter as _;
 
+pub use admission::{Admission, TargetEnd};
+pub use blocking::{Plan, Repository, Source};
 pub use error::{RepositoryError, time_text};
 pub use generation::{Generation, GenerationName, History};
-pub use position::{check_reach, check_relation};
-pub use repository::{Added, Repository, Source};
-pub use restore::{Plan, Reach, Restored, parse_until};
+pub use inventory::{Inventory, Scope};
+pub use plan::{Coverage, Point, Reach, RestorePlan, Span};
+pub use repository::AsyncRepository;
+pub use restore::{Destination, Outcome, Restored};
+pub use retention::Retention;
 pub use shard::{is_shard_folder, shard_path};
+pub use store::{Change, Object, Pending, Store};
 pub use target::Target;
+pub use until::{Goal, parse_until};
+pub use writer::{Added, NewGeneration, Writer};
 
-/// Decodes any bytes as a generation, a segment and an origin, also with a correct checksum.
+/// Decodes any bytes as each kind of object, also with a correct checksum.
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
     let resealed = sealed::reseal(bytes);
     for bytes in [bytes, &resealed] {
-        drop(Generation::decode(bytes));
-        drop((segment::decode(bytes), shard::decode(bytes)));
+        drop((Generation::decode(bytes), note::Note::decode(bytes)));
+        drop((segment::Segment::decode(bytes), shard::decode(bytes)));
     }
+    drop(String::from_utf8_lossy(bytes).parse::<Goal>());
 }
 
 #[cfg(test)]

@@ -12,17 +12,19 @@
 //! measure it on their own monotonic clocks.
 
 use std::collections::BTreeSet;
-use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use crate::error::{RepositoryError, Result};
-use crate::generation::{table_in, table_name};
-use crate::repository::{GENERATIONS, LOG, PENDING, PRUNING, Repository, TABLES, pause};
+use crate::generation::{GenerationName, table_in, table_name};
+use crate::inventory::Scope;
+use crate::repository::{CLAIMS, GENERATIONS, LOG, PENDING, POSITIONS, PRUNING, TABLES};
+use crate::retention::Retention;
 use crate::segment::SegmentName;
 use crate::shard::ORIGIN;
+use crate::writer::Writer;
 
 /// Tables are removed for this long under one marker.
-const LEASE: Duration = Duration::from_secs(10);
+pub(crate) const LEASE: Duration = Duration::from_secs(10);
 
 /// A marker that a backup has seen for this long is of a process that has died. It leaves the
 /// last removal of a lease 40 s, and is below the minute for which a node keeps an idle backup.
@@ -40,101 +42,132 @@ struct UsedTables {
     tables: BTreeSet<String>,
 }
 
-impl Repository {
-    /// Keeps the newest `keep` generations, those that a new shard builds on, and the archive from
-    /// the oldest of them on. Returns how many generations were removed.
-    pub fn prune(&self, keep: NonZeroUsize) -> Result<usize> {
-        let names = self.generations()?;
-        let mut old_count = names.len().saturating_sub(keep.get());
-        if let Some(needed) = self.needed_by_children()? {
-            let base = names.iter().rposition(|name| name.revision <= needed);
-            old_count = old_count.min(base.unwrap_or(0));
+impl Writer {
+    /// Removes the generations that `retention` does not keep and no new shard builds on, and the
+    /// archive before the oldest one that stays. Returns how many generations were removed.
+    ///
+    /// # Errors
+    /// [`RepositoryError::Damaged`] if tables stay because a list that stays cannot be read.
+    pub async fn prune(&self, retention: Retention) -> Result<usize> {
+        let repository = &self.repository;
+        let inventory = repository.inventory(Scope::All).await?;
+        let needed = repository.needed_by_children().await?;
+        let sorted = repository.compute(move || inventory.sort_out(retention, needed));
+        let (old, kept) = sorted.await?;
+        self.check_owner().await?;
+        let mut has_origin = repository.origin().await?.is_some();
+        if has_origin && old.first().is_some_and(|old| Some(old) < kept.first()) {
+            repository.remove(ORIGIN).await?;
+            has_origin = false;
         }
-        let (old, kept) = names.split_at(old_count);
-        let mut origin = self.origin()?;
-        if origin.take_if(|_| !old.is_empty()).is_some() {
-            self.store.remove(ORIGIN)?;
+        for name in &old {
+            repository.remove(&format!("{GENERATIONS}/{name}")).await?;
         }
-        for name in old {
-            self.store.remove(&format!("{GENERATIONS}/{name}"))?;
+        if let Some(oldest) = kept.first().filter(|_| !has_origin) {
+            self.remove_segments_before(*oldest).await?;
         }
-        if let Some(oldest) = kept.first().filter(|_| origin.is_none()) {
-            let bound = SegmentName::bound(oldest.revision);
-            let objects = self.store.list(LOG, "")?.into_iter();
-            for object in objects.take_while(|object| object.name < bound) {
-                // A partial file has the name of its segment first.
-                let name = object.name.split_inclusive(".log").next();
-                if name.and_then(SegmentName::parse).is_some() {
-                    self.store.remove(&format!("{LOG}/{}", object.name))?;
-                }
-            }
-        }
+        self.remove_leftovers(&kept).await?;
         // Most lists are read before the lease begins.
         let mut used = UsedTables::default();
-        self.read_lists(&mut used)?;
-        while !self.remove_unused_tables(&mut used)? {}
+        self.read_lists(&mut used).await?;
+        while !self.remove_unused_tables(&mut used).await? {}
         Ok(old.len())
     }
 
     /// Returns when no pruning that may have missed the caller's pending marker is running.
-    pub(crate) fn wait_for_pruning(&self) -> Result<()> {
-        let list = || {
-            let names = self
-                .store
-                .list(PRUNING, "")?
-                .into_iter()
-                .map(|object| object.name);
-            let is_marker = |name: &String| u64::from_str_radix(name, 16).is_ok();
-            Ok::<BTreeSet<_>, RepositoryError>(names.filter(is_marker).collect())
-        };
-        let mut markers = list()?;
-        let end = self.clock.monotonic() + LEASE_WAIT;
-        while !markers.is_empty() && self.clock.monotonic() < end {
-            pause(POLL_INTERVAL);
-            markers = &markers & &list()?;
+    pub(crate) async fn wait_for_pruning(&self) -> Result<()> {
+        let repository = &self.repository;
+        let mut markers = self.pruning_markers().await?;
+        let end = repository.clock.monotonic() + LEASE_WAIT;
+        while !markers.is_empty() && repository.clock.monotonic() < end {
+            repository.store.pause(POLL_INTERVAL).await?;
+            markers = &markers & &self.pruning_markers().await?;
         }
-        let mut dead = markers.iter();
-        dead.try_for_each(|name| self.store.remove(&format!("{PRUNING}/{name}")))
+        for dead in markers {
+            repository.remove(&format!("{PRUNING}/{dead}")).await?;
+        }
+        Ok(())
+    }
+
+    async fn pruning_markers(&self) -> Result<BTreeSet<String>> {
+        let names = self
+            .repository
+            .list(PRUNING, "")
+            .await?
+            .into_iter()
+            .map(|object| object.name);
+        Ok(names
+            .filter(|name| u64::from_str_radix(name, 16).is_ok())
+            .collect())
+    }
+
+    async fn remove_segments_before(&self, oldest: GenerationName) -> Result<()> {
+        let bound = SegmentName::bound(oldest.revision);
+        for object in self.repository.list(LOG, "").await? {
+            // A partial file has the name of its segment first.
+            let name = object.name.split_inclusive(".log").next();
+            if object.name < bound && name.and_then(SegmentName::parse).is_some() {
+                self.repository
+                    .remove(&format!("{LOG}/{}", object.name))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The positions of generations that are gone, and the claims of processes that have died.
+    async fn remove_leftovers(&self, kept: &[GenerationName]) -> Result<()> {
+        let repository = &self.repository;
+        for object in repository.list(POSITIONS, "").await? {
+            let name = GenerationName::parse(&object.name.replace(".pos", ".gen"));
+            if name.is_some_and(|name| Some(&name) < kept.last() && !kept.contains(&name)) {
+                repository
+                    .remove(&format!("{POSITIONS}/{}", object.name))
+                    .await?;
+            }
+        }
+        for object in repository.list(CLAIMS, "").await? {
+            let random = object.name.rsplit('-').next().filter(|own| own.len() == 16);
+            if !kept.is_empty() && random.is_some_and(|own| u64::from_str_radix(own, 16).is_ok()) {
+                repository
+                    .remove(&format!("{CLAIMS}/{}", object.name))
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns false if the lease has ended before all were removed.
-    fn remove_unused_tables(&self, used: &mut UsedTables) -> Result<bool> {
-        let marker = format!("{PRUNING}/{:016x}", self.rng.next_u64());
-        let end = self.clock.monotonic() + LEASE;
-        self.store.put(&marker, b"\n")?;
-        let removed = self.unused_tables(used).and_then(|unused| {
-            for (count, name) in unused.iter().enumerate() {
-                match self.clock.monotonic() {
-                    now if now < end => self.store.remove(&format!("{TABLES}/{name}"))?,
+    async fn remove_unused_tables(&self, used: &mut UsedTables) -> Result<bool> {
+        let repository = &self.repository;
+        let marker = format!("{PRUNING}/{:016x}", repository.rng.next_u64());
+        let end = repository.clock.monotonic() + LEASE;
+        let removed = async {
+            repository.put(&marker, "\n").await?;
+            for (count, name) in self.unused_tables(used).await?.iter().enumerate() {
+                match repository.clock.monotonic() {
+                    now if now < end => repository.remove(&format!("{TABLES}/{name}")).await?,
                     _ if count > 0 => return Ok(false),
                     _ => {
-                        let text = format!("{} lists too slowly to remove old tables", self.target);
+                        let text = format!(
+                            "{} lists too slowly to remove old tables",
+                            repository.target()
+                        );
                         return Err(RepositoryError::Unavailable(text));
                     }
                 }
             }
             Ok(true)
-        });
-        self.store.remove(&marker)?;
+        };
+        let removed = removed.await;
+        repository.remove(&marker).await?;
         removed
     }
 
-    fn read_lists(&self, used: &mut UsedTables) -> Result<()> {
-        let now = self.clock.wall().get();
-        let mut add = |object: &str| {
-            if used.lists.contains(object) {
-                return Ok(());
-            }
-            let generation = self.read_generation(object)?;
-            if let Some(generation) = generation {
-                used.tables
-                    .extend(generation.files()?.iter().map(table_name));
-                used.lists.insert(object.to_owned());
-            }
-            Ok::<_, RepositoryError>(())
-        };
+    async fn read_lists(&self, used: &mut UsedTables) -> Result<()> {
+        let (repository, now) = (&self.repository, self.repository.clock.wall().get());
         // A backup writes its generation before it removes its marker, so these come first.
-        for object in self.store.list(PENDING, "")? {
+        for object in repository.list(PENDING, "").await? {
             let name = format!("{PENDING}/{}", object.name);
             let begun = object
                 .name
@@ -142,23 +175,36 @@ impl Repository {
                 .and_then(|(time, _)| time.parse::<u64>().ok());
             match begun {
                 Some(begun) if now.saturating_sub(begun) > PENDING_MILLIS_MAX => {
-                    self.store.remove(&name)?;
+                    repository.remove(&name).await?;
                 }
-                Some(_) if !object.name.contains('.') => add(&name)?,
+                Some(_) if !object.name.contains('.') => self.read_list(name, used).await?,
                 _ => {}
             }
         }
-        for name in self.generations()? {
-            add(&format!("{GENERATIONS}/{name}"))?;
+        for name in repository.generations().await? {
+            self.read_list(format!("{GENERATIONS}/{name}"), used)
+                .await?;
         }
         Ok(())
     }
 
-    fn unused_tables(&self, used: &mut UsedTables) -> Result<Vec<String>> {
-        self.read_lists(used)?;
+    async fn read_list(&self, object: String, used: &mut UsedTables) -> Result<()> {
+        if !used.lists.contains(&object)
+            && let Some(generation) = self.repository.read_generation(&object).await?
+        {
+            used.tables
+                .extend(generation.files()?.iter().map(table_name));
+            used.lists.insert(object);
+        }
+        Ok(())
+    }
+
+    async fn unused_tables(&self, used: &mut UsedTables) -> Result<Vec<String>> {
+        self.read_lists(used).await?;
         let names = self
-            .store
-            .list(TABLES, "")?
+            .repository
+            .list(TABLES, "")
+            .await?
             .into_iter()
             .map(|object| object.name);
         let is_unused =

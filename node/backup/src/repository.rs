@@ -1,79 +1,81 @@
-//! Adds generations and segments to a target, and reads them.
+//! Names and reads the objects of a target.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_raft::{ArchivedEntries, ClusterId, GroupId, Revision};
-use kelp_seams::{Clock, Rng};
-use kelp_storage::{BackupFile, Vfs};
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{GroupId, Revision};
+use kelp_seams::{Clock, Executor, Rng};
+use kelp_storage::{BackupFile, Seams};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::error::{RepositoryError, Result};
 use crate::generation::{self, Generation, GenerationName, table_name};
-use crate::segment::{self, SegmentName};
+use crate::note::{self, Note};
+use crate::segment::{self, Segment, SegmentName};
+use crate::shard::{SHARDS, shard_folder, shard_path};
 use crate::store::directory::Directory;
-use crate::store::{Store, s3};
+use crate::store::threads::{BlockingStore, Threads};
+use crate::store::{Change, Object, Pending, Store, s3};
 use crate::target::Target;
 
-/// This object marks a repository, and holds `FORMAT`.
-const MARKER: &str = "KELP-BACKUPS";
-const FORMAT: &str = "kelp backups 1\n";
-
 pub(crate) const GENERATIONS: &str = "generations";
+pub(crate) const POSITIONS: &str = "positions";
 /// The generations that are being added. Their tables must not be removed.
 pub(crate) const PENDING: &str = "pending";
 pub(crate) const TABLES: &str = "tables";
 pub(crate) const LOG: &str = "log";
 pub(crate) const PRUNING: &str = "pruning";
-pub(crate) const FOLDERS: [&str; 5] = [GENERATIONS, PENDING, TABLES, LOG, PRUNING];
+pub(crate) const CLAIMS: &str = "claims";
+pub(crate) const FOLDERS: [&str; 8] = [
+    GENERATIONS,
+    POSITIONS,
+    PENDING,
+    TABLES,
+    LOG,
+    PRUNING,
+    CLAIMS,
+    SHARDS,
+];
 
-/// The size of one read of a table.
-const PIECE_BYTES: usize = 8 << 20;
+pub(crate) const OWNER: &str = "OWNER";
+/// The last time at which the archive was known to have all entries.
+pub(crate) const IDLE: &str = "IDLE";
 
-/// The tables of the state that is being added.
-pub trait Source {
-    /// Bytes of the table with this 0-based index, from `offset`; none only at its end.
-    fn read(&mut self, file: usize, offset: u64) -> std::result::Result<Bytes, String>;
+/// The size of one read of a table, and of a part of its upload. S3 demands at least 5 MiB.
+pub(crate) const PIECE_BYTES: usize = 8 << 20;
 
-    /// Called with the bytes that the repository has so far, and those of all tables.
-    fn reached(&mut self, _bytes: u64, _total_bytes: u64) {}
-}
-
-/// A generation that was added.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Added {
-    /// The bytes of the tables that the repository lacked.
-    pub copied_bytes: u64,
-}
+/// The fault of an object that is absent.
+pub(crate) const MISSING: &str = "it is missing";
 
 /// The generations and the log archive of one shard. Any number of processes may use it at once.
 #[derive(Clone)]
-pub struct Repository {
+pub struct AsyncRepository {
+    /// That of the whole cluster.
     pub(crate) store: Arc<dyn Store>,
+    executor: Arc<dyn Executor>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) rng: Arc<dyn Rng>,
-    pub(crate) target: Target,
+    /// That of shard 0.
+    first_target: Target,
+    target: Target,
+    shard: GroupId,
     /// Ends the names of its pending markers.
     pub(crate) id: u64,
-    /// The repository of shard 0, and the number of this shard if it is another.
-    pub(crate) part_of: Option<(Arc<Self>, GroupId)>,
 }
 
-impl Repository {
+impl AsyncRepository {
     /// The repository at `target`, which is not touched yet. `environment` has the `AWS_*` variables.
-    pub fn new(
+    /// A thread of the executor waits for each request, and may hang.
+    pub fn open(
         target: Target,
         environment: &dyn Fn(&str) -> Option<String>,
-        vfs: Arc<dyn Vfs>,
-        clock: Arc<dyn Clock>,
-        rng: Arc<dyn Rng>,
+        seams: &Seams,
     ) -> Result<Self> {
-        let store: Arc<dyn Store> = match &target {
+        let store: Arc<dyn BlockingStore> = match &target {
             Target::Directory(path) => Arc::new(Directory {
-                vfs,
-                rng: Arc::clone(&rng),
+                vfs: Arc::clone(&seams.vfs),
+                rng: Arc::clone(&seams.rng),
                 path: path.clone(),
                 near_miss: target.near_miss(),
             }),
@@ -81,17 +83,48 @@ impl Repository {
                 bucket,
                 prefix,
                 environment,
-                Arc::clone(&clock),
+                Arc::clone(&seams.clock),
             )?),
         };
-        Ok(Self {
-            store,
-            id: rng.next_u64(),
-            part_of: None,
-            clock,
-            rng,
+        let (executor, clock) = (Arc::clone(&seams.executor), Arc::clone(&seams.clock));
+        Ok(Self::over(
+            Arc::new(Threads {
+                store,
+                executor,
+                clock,
+            }),
             target,
-        })
+            seams,
+        ))
+    }
+
+    /// The repository in any store. `target` names it in messages.
+    pub fn over(store: Arc<dyn Store>, target: Target, seams: &Seams) -> Self {
+        Self {
+            store,
+            executor: Arc::clone(&seams.executor),
+            clock: Arc::clone(&seams.clock),
+            rng: Arc::clone(&seams.rng),
+            first_target: target.clone(),
+            target,
+            shard: FIRST_SHARD,
+            id: seams.rng.next_u64(),
+        }
+    }
+
+    /// The repository of a shard of the same cluster, which is not touched yet.
+    #[must_use]
+    pub fn of_shard(&self, shard: GroupId) -> Self {
+        let mut target = self.first_target.clone();
+        match &mut target {
+            Target::Directory(path) => *path = shard_path(path, shard),
+            Target::Bucket { prefix, .. } => prefix.push_str(&shard_folder(shard)),
+        }
+        Self {
+            target,
+            shard,
+            ..self.clone()
+        }
     }
 
     /// Where it is.
@@ -99,32 +132,14 @@ impl Repository {
         &self.target
     }
 
-    /// Whether the target is a repository already.
-    pub fn exists(&self) -> Result<bool> {
-        match self.store.read(MARKER, 0, FORMAT.len() + 1)? {
-            Some(found) if found != FORMAT => {
-                Err(self.damaged(MARKER, "it is of a newer format, or was changed"))
-            }
-            found => Ok(found.is_some()),
-        }
-    }
-
-    /// Makes the target a repository, unless it is one.
-    pub fn prepare(&self) -> Result<()> {
-        if self.exists()? {
-            return Ok(());
-        }
-        self.register()?;
-        // Another process may have made it meanwhile.
-        if let Err(error) = self.store.check_unused() {
-            return self.exists()?.then_some(()).ok_or(error);
-        }
-        self.store.put(MARKER, FORMAT.as_bytes())
+    /// Whose it is.
+    pub fn shard(&self) -> GroupId {
+        self.shard
     }
 
     /// The finished generations, oldest first.
-    pub fn generations(&self) -> Result<Vec<GenerationName>> {
-        let objects = self.store.list(GENERATIONS, "")?.into_iter();
+    pub async fn generations(&self) -> Result<Vec<GenerationName>> {
+        let objects = self.list(GENERATIONS, "").await?.into_iter();
         let mut names: Vec<_> = objects
             .filter_map(|object| GenerationName::parse(&object.name))
             .collect();
@@ -133,129 +148,92 @@ impl Repository {
     }
 
     /// Reads a generation; `None` if it has been removed.
-    pub fn generation(&self, name: GenerationName) -> Result<Option<Generation>> {
-        self.read_generation(&format!("{GENERATIONS}/{name}"))
+    pub async fn generation(&self, name: GenerationName) -> Result<Option<Generation>> {
+        let object = format!("{GENERATIONS}/{name}");
+        match self.read_generation(&object).await? {
+            Some(found) if found.name() != name => Err(self.damaged(&object, "it was renamed")),
+            found => Ok(found),
+        }
     }
 
-    /// Whether the generation exists.
-    pub fn has(&self, name: GenerationName) -> Result<bool> {
-        let first = self.store.read(&format!("{GENERATIONS}/{name}"), 0, 1)?;
-        Ok(first.is_some())
+    pub(crate) async fn has(&self, name: GenerationName) -> Result<bool> {
+        Ok(self
+            .read(&format!("{GENERATIONS}/{name}"), 0, 1)
+            .await?
+            .is_some())
     }
 
     /// The newest generation whose list is intact. A damaged one must not keep later ones out.
-    pub fn newest(&self) -> Result<Option<Generation>> {
-        for name in self.generations()?.into_iter().rev() {
-            match self.generation(name) {
-                Err(error @ RepositoryError::Damaged { .. }) => {
-                    tracing::error!(%error, "a generation is passed over");
-                }
-                Ok(None) => {}
-                found => return found,
+    pub(crate) async fn newest(&self) -> Result<Option<Generation>> {
+        for name in self.generations().await?.into_iter().rev() {
+            if let Some(found) = unless_damaged(self.generation(name).await)?.flatten() {
+                return Ok(Some(found));
             }
         }
         Ok(None)
     }
 
-    /// Copies the tables that the repository lacks, and then adds `generation`. The caller has
-    /// checked it with [`check_relation`](crate::check_relation).
-    pub fn add(&self, generation: &Generation, source: &mut dyn Source) -> Result<Added> {
-        let (name, encoded) = (generation.name(), generation.encode());
-        let own = format!("-{:016x}", self.id);
-        let pending = format!("{PENDING}/{}{own}", name.taken_ms);
-        // Those of earlier tries go first, because the target may be full.
-        for earlier in self.store.list(PENDING, "")? {
-            if earlier.name.ends_with(&own) {
-                self.store.remove(&format!("{PENDING}/{}", earlier.name))?;
-            }
-        }
-        self.store.put(&pending, &encoded)?;
-        let added = self.copy_tables(generation, source).and_then(|added| {
-            // It is gone if this backup took so long that another one gave up on it.
-            if self.store.read(&pending, 0, 1)?.is_none() {
-                let text = "the backup took too long, and its files may have been removed";
-                return Err(RepositoryError::Refused(text.to_owned()));
-            }
-            self.store.put(&format!("{GENERATIONS}/{name}"), &encoded)?;
-            Ok(added)
-        });
-        // After a failure it stays, so that the next try finds the tables. It expires by itself.
-        if added.is_ok()
-            && let Err(error) = self.store.remove(&pending)
-        {
-            tracing::warn!(%error, "the marker of a finished backup stays for a day");
-        }
-        added
+    pub(crate) async fn read_generation(&self, object: &str) -> Result<Option<Generation>> {
+        self.decoded(object, generation::BYTES_MAX, Generation::decode)
+            .await
     }
 
-    /// Adds entries of `cluster` to the archive.
-    pub fn archive(&self, cluster: ClusterId, entries: &ArchivedEntries) -> Result<()> {
-        let name = format!("{LOG}/{}", SegmentName::of(entries));
-        self.store.put(&name, &segment::encode(cluster, entries))
+    pub(crate) async fn note(&self, object: &str) -> Result<Option<Note>> {
+        self.decoded(object, note::BYTES_MAX, Note::decode).await
     }
 
-    /// The last segment of the archive that continues `generation` without a gap, if any, and the
-    /// highest revision in the whole archive.
-    pub fn archive_end(
-        &self,
-        generation: GenerationName,
-    ) -> Result<(Option<ArchivedEntries>, Revision)> {
-        let segments = self.segments_after(generation.revision)?;
-        let highest = segments
-            .last()
-            .map_or(generation.revision, |last| last.through);
-        let last = crate::restore::chain(generation.revision, &segments).pop();
-        let last = last.map(|name| self.segment(name)).transpose()?;
-        Ok((last.map(|(_, entries)| entries), highest))
+    /// A note that a restore can do without; `None` also if it is damaged.
+    pub(crate) async fn intact_note(&self, object: &str) -> Result<Option<Note>> {
+        Ok(unless_damaged(self.note(object).await)?.flatten())
     }
 
-    /// The highest revision in the archive, or `revision` if it has no higher one.
-    pub fn highest_revision(&self, revision: Revision) -> Result<Revision> {
-        let segments = self.segments_after(revision)?;
-        Ok(segments.last().map_or(revision, |last| last.through))
+    /// The note beside a generation. Release 0.3.0 has written none.
+    pub(crate) async fn note_of(&self, name: GenerationName) -> Result<Option<Note>> {
+        let note = self
+            .intact_note(&format!("{POSITIONS}/{}", name.of_position()))
+            .await?;
+        Ok(note
+            .filter(|own| (own.position.revision, own.time_ms) == (name.revision, name.taken_ms)))
     }
 
-    /// Reads every table of every generation and every segment, and checks them. Returns the newest
-    /// generation. `on_read` gets the size of each piece.
-    pub fn verify(&self, on_read: &dyn Fn(u64)) -> Result<Generation> {
-        let (mut files, mut newest) = (BTreeMap::new(), None);
-        let names = self.generations()?;
-        for name in &names {
-            newest = self.generation(*name)?.or(newest);
-            for file in newest.as_ref().map_or(Ok(Vec::new()), Generation::files)? {
-                files.insert(table_name(&file), file);
-            }
-        }
-        let (newest, oldest) = match (newest, self.origin()?) {
-            (Some(newest), _) => (newest, names[0]),
-            // Its tables are checked with the parent.
-            (None, Some(origin)) => (self.plan(None)?.generation, origin.into()),
-            (None, None) => return Err(self.no_generation()),
+    /// The segments that end after `revision`, by their last revision.
+    pub(crate) async fn segments_after(&self, revision: Revision) -> Result<Vec<SegmentName>> {
+        let objects = self.list(LOG, &SegmentName::bound(revision)).await?;
+        let parse = move || {
+            objects
+                .iter()
+                .filter_map(|object| SegmentName::parse(&object.name))
+                .collect()
         };
-        for file in files.values() {
-            self.read_table(file, &mut |_, piece| {
-                on_read(piece.len() as u64);
-                Ok(())
-            })?;
-        }
-        for name in self.segments_after(oldest.revision)? {
-            self.segment(name)?;
-        }
-        Ok(newest)
+        self.compute(parse).await
     }
 
-    /// Passes each piece of a table with its offset to `take`. The last one is checked first.
-    pub(crate) fn read_table(
+    pub(crate) async fn segment(&self, name: SegmentName) -> Result<Segment> {
+        let object = format!("{LOG}/{name}");
+        match self
+            .decoded(&object, segment::BYTES_MAX, Segment::decode)
+            .await?
+        {
+            Some(read) if SegmentName::of(&read.archived) == name => Ok(read),
+            Some(_) => Err(self.damaged(&object, "it was renamed")),
+            None => Err(self.damaged(&object, MISSING)),
+        }
+    }
+
+    /// Passes each piece of a table with its offset to `take`, while the next one is read. The last
+    /// one is checked first.
+    pub(crate) async fn read_table(
         &self,
         file: &BackupFile,
-        take: &mut dyn FnMut(u64, Bytes) -> Result<()>,
+        mut take: impl FnMut(u64, Bytes) -> Result<()>,
     ) -> Result<()> {
         let name = format!("{TABLES}/{}", table_name(file));
-        let mut check = TableCheck::new(file);
-        while check.offset < file.bytes {
+        let request = |offset| (offset < file.bytes).then(|| self.read(&name, offset, PIECE_BYTES));
+        let (mut check, mut next) = (TableCheck::new(file), request(0));
+        while let Some(piece) = next {
+            let piece = piece.await?.ok_or_else(|| self.damaged(&name, MISSING))?;
             let offset = check.offset;
-            let piece = self.store.read(&name, offset, PIECE_BYTES)?;
-            let piece = piece.ok_or_else(|| self.damaged(&name, "it is missing"))?;
+            next = request(offset + piece.len() as u64);
             check
                 .add(&piece)
                 .map_err(|fault| self.damaged(&name, fault))?;
@@ -264,33 +242,39 @@ impl Repository {
         Ok(())
     }
 
-    /// The segments that end after `revision`, by their last revision.
-    pub(crate) fn segments_after(&self, revision: Revision) -> Result<Vec<SegmentName>> {
-        let objects = self.store.list(LOG, &SegmentName::bound(revision))?;
-        Ok(objects
-            .iter()
-            .filter_map(|object| SegmentName::parse(&object.name))
-            .collect())
+    pub(crate) fn list(&self, folder: &str, after: &str) -> Pending<Vec<Object>> {
+        self.store.list(self.path(folder), after.to_owned())
     }
 
-    pub(crate) fn segment(&self, name: SegmentName) -> Result<(ClusterId, ArchivedEntries)> {
-        let object = format!("{LOG}/{name}");
-        let bytes = self.store.read(&object, 0, segment::BYTES_MAX)?;
-        let decoded = bytes.map_or(Err("it is missing"), |bytes| segment::decode(&bytes));
-        let is_named = |(_, entries): &(_, ArchivedEntries)| SegmentName::of(entries) == name;
-        let checked =
-            decoded.and_then(|read| is_named(&read).then_some(read).ok_or("it was renamed"));
-        checked.map_err(|fault| self.damaged(&object, fault))
+    pub(crate) fn read(
+        &self,
+        object: &str,
+        offset: u64,
+        bytes_max: usize,
+    ) -> Pending<Option<Bytes>> {
+        self.store.read(self.path(object), offset, bytes_max)
     }
 
-    pub(crate) fn read_generation(&self, object: &str) -> Result<Option<Generation>> {
-        let bytes = self.store.read(object, 0, generation::BYTES_MAX)?;
-        let decoded = bytes.map(|bytes| Generation::decode(&bytes)).transpose();
-        decoded.map_err(|fault| self.damaged(object, fault))
+    pub(crate) fn change(&self, object: &str, change: Change) -> Pending<String> {
+        self.store.change(self.path(object), change)
     }
 
-    pub(crate) fn no_generation(&self) -> RepositoryError {
-        RepositoryError::NotCovered(format!("{} holds no finished backup", self.target))
+    pub(crate) async fn put(&self, object: &str, bytes: impl Into<Bytes>) -> Result<()> {
+        self.change(object, Change::Put(bytes.into()))
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn remove(&self, object: &str) -> Result<()> {
+        self.change(object, Change::Remove).await.map(drop)
+    }
+
+    /// Runs work that would hold up the other tasks of a node.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        Ok(kelp_seams::blocking(&*self.executor, work).await?)
     }
 
     pub(crate) fn damaged(&self, object: &str, fault: &'static str) -> RepositoryError {
@@ -298,54 +282,46 @@ impl Repository {
         RepositoryError::Damaged { object, fault }
     }
 
-    fn copy_tables(&self, generation: &Generation, source: &mut dyn Source) -> Result<Added> {
-        self.wait_for_pruning()?;
-        let present = self.store.list(TABLES, "")?.into_iter();
-        let present: BTreeMap<_, _> = present.map(|object| (object.name, object.bytes)).collect();
-        let files = generation.files()?;
-        let total_bytes = files.iter().map(|file| file.bytes).sum();
-        let (mut done_bytes, mut copied_bytes) = (0, 0);
-        for (number, file) in files.iter().enumerate() {
-            let name = table_name(file);
-            if present.get(&name) != Some(&file.bytes) {
-                let mut check = TableCheck::new(file);
-                let mut fill = |buffer: &mut Vec<u8>, count: usize| {
-                    let end = buffer.len() + count;
-                    while buffer.len() < end {
-                        let read = source.read(number, check.offset);
-                        let mut piece = read.map_err(RepositoryError::Source)?;
-                        piece.truncate(end - buffer.len());
-                        check.add(&piece).map_err(|fault| {
-                            RepositoryError::Source(format!(
-                                "{} of the node is damaged: {fault}",
-                                file.name
-                            ))
-                        })?;
-                        buffer.extend_from_slice(&piece);
-                    }
-                    source.reached(done_bytes + check.offset, total_bytes);
-                    Ok(())
-                };
-                self.store
-                    .write(&format!("{TABLES}/{name}"), file.bytes, &mut fill)?;
-                copied_bytes += file.bytes;
-            }
-            done_bytes += file.bytes;
-            source.reached(done_bytes, total_bytes);
+    async fn decoded<T: Send + 'static>(
+        &self,
+        object: &str,
+        bytes_max: usize,
+        decode: fn(&[u8]) -> std::result::Result<T, &'static str>,
+    ) -> Result<Option<T>> {
+        let Some(bytes) = self.read(object, 0, bytes_max).await? else {
+            return Ok(None);
+        };
+        let decoded = self.compute(move || decode(&bytes)).await?;
+        decoded
+            .map(Some)
+            .map_err(|fault| self.damaged(object, fault))
+    }
+
+    fn path(&self, object: &str) -> String {
+        shard_folder(self.shard) + object
+    }
+}
+
+/// `None` for a damaged object, which the caller passes over.
+pub(crate) fn unless_damaged<T>(read: Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(error @ RepositoryError::Damaged { .. }) => {
+            tracing::warn!(%error, "an object of the backups is passed over");
+            Ok(None)
         }
-        Ok(Added { copied_bytes })
+        read => read.map(Some),
     }
 }
 
 /// Compares the pieces of a table with its length and hash.
-struct TableCheck<'a> {
+pub(crate) struct TableCheck<'a> {
     file: &'a BackupFile,
-    offset: u64,
+    pub(crate) offset: u64,
     hasher: Xxh3,
 }
 
 impl<'a> TableCheck<'a> {
-    fn new(file: &'a BackupFile) -> Self {
+    pub(crate) fn new(file: &'a BackupFile) -> Self {
         let (offset, hasher) = (0, Xxh3::new());
         Self {
             file,
@@ -354,7 +330,7 @@ impl<'a> TableCheck<'a> {
         }
     }
 
-    fn add(&mut self, piece: &[u8]) -> std::result::Result<(), &'static str> {
+    pub(crate) fn add(&mut self, piece: &[u8]) -> std::result::Result<(), &'static str> {
         self.offset += piece.len() as u64;
         self.hasher.update(piece);
         if piece.is_empty() || self.offset > self.file.bytes {
@@ -365,12 +341,4 @@ impl<'a> TableCheck<'a> {
             Ok(())
         }
     }
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a repository is used from a thread that may block"
-)]
-pub(crate) fn pause(time: Duration) {
-    std::thread::sleep(time);
 }

@@ -1,62 +1,32 @@
-//! Finds the generation and the segments for a point in time, and restores them.
+//! Restores a plan into a database. The database blocks, so no node may share the caller's thread.
 
 mod replay;
 
-use std::collections::VecDeque;
-use std::panic::resume_unwind;
-use std::sync::mpsc;
-use std::thread;
-
-use jiff::Timestamp;
-use kelp_raft::shard::Origin;
 use kelp_raft::{KnownFeatures, NewCluster, Restoration, RestoreAs, Revision, Until};
-use kelp_storage::{Database, Staging};
+use kelp_storage::{Database, StagedVersion};
 
 use crate::error::{RepositoryError, Result, time_text};
-use crate::generation::{Generation, GenerationName};
-use crate::repository::Repository;
-use crate::segment::SegmentName;
+use crate::inventory::{Faults, Scope};
+use crate::plan::RestorePlan;
+use crate::repository::AsyncRepository;
+use crate::until::Goal;
 
-/// How many pieces of tables are read before they are written.
-const PIECES_AHEAD_MAX: usize = 2;
+/// Each plan after the first is due to another damaged table, or to pruning.
+const PLANS_MAX: usize = 16;
 
-/// Reads a revision, or a time as in RFC 3339.
-pub fn parse_until(text: &str) -> std::result::Result<Until, String> {
-    if let Ok(revision) = text.parse() {
-        return Ok(Until::Revision(Revision::new(revision)));
-    }
-    let time = text.parse::<Timestamp>().ok();
-    let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-    millis.map(Until::Time).ok_or_else(|| {
-        "it is neither a revision nor a time with its zone, such as 2026-03-01T14:05:00Z".to_owned()
-    })
-}
-
-/// How far a generation and the archive behind it can be restored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reach {
-    /// The generation.
-    pub generation: GenerationName,
-    /// The last revision that follows it without a gap, up to the next generation.
-    pub revision: Revision,
-    /// The Unix time of that revision, in milliseconds.
-    pub time_ms: u64,
-    /// Whether entries are missing between this revision and a later one in the repository.
-    pub has_gap: bool,
-}
-
-/// What a restore reads.
-pub struct Plan {
-    /// The generation that it starts from.
-    pub generation: Generation,
-    repository: Repository,
-    segments: Vec<SegmentName>,
-    reach: Reach,
-    /// That of the next generation, if the archive has nothing beyond it.
-    next_revision: Option<Revision>,
-    until: Option<Until>,
-    /// The restore of the parent up to the split, if the generation is one of an ancestor.
-    parent: Option<Box<Plan>>,
+/// What a backup is to become.
+#[derive(Clone, Copy)]
+pub struct Destination<'a> {
+    /// It is empty.
+    pub database: &'a Database,
+    /// Its cluster and first member.
+    pub new: &'a NewCluster,
+    /// Its shard.
+    pub role: RestoreAs,
+    /// The feature versions of this program.
+    pub known: KnownFeatures,
+    /// False leaves out the users.
+    pub keeps_users: bool,
 }
 
 /// The end of a restored state.
@@ -70,202 +40,134 @@ pub struct Restored {
     pub revision: Revision,
 }
 
-impl Repository {
-    /// The reach of each generation, oldest first.
-    pub fn reaches(&self) -> Result<Vec<Reach>> {
-        let names = self.generations()?;
-        let Some(oldest) = names.first() else {
-            return Ok(Vec::new());
+/// A finished restore.
+#[non_exhaustive]
+pub struct Outcome {
+    /// Where it ends.
+    pub restored: Restored,
+    /// The last revision that the generation has, or that a hash or an epoch has confirmed.
+    pub confirmed: Revision,
+    /// Why the newest generation was not used, if it was not.
+    pub passed_over: Option<RepositoryError>,
+}
+
+impl AsyncRepository {
+    /// Plans a restore up to `goal`, or of all that the repository has.
+    pub async fn plan(&self, goal: Option<&Goal>) -> Result<RestorePlan> {
+        let until = goal.map(|goal| goal.of_shard(self.shard())).transpose();
+        let until = until.map_err(RepositoryError::Configuration)?;
+        let inventory = self.inventory(Scope::Restore(until)).await?;
+        let plan = inventory.plan(until);
+        let times = inventory.names.iter().map(|name| name.taken_ms);
+        let times: Vec<_> = times
+            .chain(inventory.origin.map(|origin| origin.time_ms))
+            .collect();
+        let ends = inventory
+            .segments
+            .last()
+            .map(|last| last.time_ms)
+            .into_iter()
+            .chain(times.iter().copied());
+        let last_ms = ends.fold(self.clock.wall().get(), u64::max);
+        let first_ms = times.iter().min();
+        let time = goal
+            .zip(first_ms)
+            .and_then(|(goal, first_ms)| goal.time_within(*first_ms, last_ms));
+        let (Some(Until::Revision(number)), Some(time)) = (until, time.map(time_text)) else {
+            return plan;
         };
-        let segments = self.segments_after(oldest.revision)?;
-        let reach = |at: usize| reach(names[at], names.get(at + 1), &segments);
-        Ok((0..names.len()).map(reach).collect())
+        Err(RepositoryError::NotCovered(match plan {
+            Ok(_) => format!(
+                "{number} is both a revision and a Unix time of this backup: write `--until revision:{number}` or `--until {time}`"
+            ),
+            Err(cause) => format!("{cause}; if {number} is a Unix time, write `--until {time}`"),
+        }))
     }
 
-    /// Plans a restore up to `until`, or of all that the repository has.
-    pub fn plan(&self, until: Option<Until>) -> Result<Plan> {
-        let (mut names, origin) = if self.exists()? {
-            (self.generations()?, self.origin()?)
-        } else {
-            (Vec::new(), None)
+    /// Restores, durably when this returns. It plans again if a table is damaged or was pruned.
+    /// `on_read` gets the size of each piece of a table.
+    pub async fn restore(
+        &self,
+        mut plan: RestorePlan,
+        into: Destination<'_>,
+        on_read: &dyn Fn(u64),
+    ) -> Result<Outcome> {
+        let (until, mut faults) = (plan.legs.last().and_then(|own| own.until), Faults::new());
+        let (restoration, staged) = loop {
+            let restoration =
+                Restoration::begin(into.database, &plan.generation.backup, into.new, into.role)?;
+            match self
+                .stage(&plan, &restoration, into.database, on_read)
+                .await
+            {
+                Err(RepositoryError::Damaged { object, fault }) if faults.len() < PLANS_MAX => {
+                    faults.insert(object, fault);
+                    let inventory = self.inventory_with(Scope::Restore(until), &faults).await?;
+                    plan = match inventory.plan(until) {
+                        Err(cause) => return Err(self.explain(&plan, cause).await),
+                        Ok(next) => next,
+                    };
+                }
+                staged => break (restoration, staged?),
+            }
         };
-        names.splice(..0, origin.map(GenerationName::from));
-        let oldest = names.first().ok_or_else(|| self.no_generation())?;
-        let at = names.iter().rposition(|name| match until {
-            Some(Until::Revision(revision)) => name.revision <= revision,
-            Some(Until::Time(time_ms)) => name.taken_ms <= time_ms,
-            None => true,
-        });
-        let at = at.ok_or_else(|| {
-            let (revision, time) = (oldest.revision, time_text(oldest.taken_ms));
-            RepositoryError::NotCovered(match origin {
-                Some(_) => format!("shard {} began later, at {time}", self.shard()),
-                None => format!("that is before the oldest generation, which has revision {revision} and was taken at {time}"),
-            })
-        })?;
-        let segments = self.segments_after(names[at].revision)?;
-        // A time may be behind the next generation's last entry, and before it was taken.
-        let next = names.get(at + 1).filter(|next| {
-            let end = chain(names[at].revision, &segments).pop();
-            end.is_none_or(|end| end.through <= next.revision)
-        });
-        let reach = reach(names[at], next, &segments);
-        let is_covered = match until {
-            Some(Until::Revision(revision)) => revision <= reach.revision,
-            Some(Until::Time(time_ms)) => time_ms <= reach.time_ms,
-            None => !reach.has_gap,
+        restoration.install(staged)?;
+        let mut replay = restoration.replay(into.known)?;
+        let confirmed = match self.replay(&plan, &mut replay).await {
+            Err(cause @ RepositoryError::NotCovered(_)) => {
+                return Err(self.explain(&plan, cause).await);
+            }
+            confirmed => confirmed?,
         };
-        if !is_covered {
-            return Err(not_covered(reach));
-        }
-        let parent = origin
-            .filter(|_| at == 0)
-            .map(|origin| self.plan_parent(origin))
-            .transpose()?;
-        Ok(Plan {
-            generation: match &parent {
-                Some(parent) => parent.generation.clone(),
-                None => self
-                    .generation(names[at])?
-                    .ok_or_else(|| self.no_generation())?,
+        let (reached, time_ms) = (replay.revision(), replay.time_ms());
+        let revision = restoration.finish(reached, into.keeps_users)?;
+        Ok(Outcome {
+            restored: Restored {
+                reached,
+                time_ms,
+                revision,
             },
-            parent,
-            repository: self.clone(),
-            segments: chain(names[at].revision, &segments),
-            reach,
-            next_revision: next.map(|next| next.revision),
-            until,
+            confirmed,
+            passed_over: plan.passed_over(),
         })
     }
 
-    fn plan_parent(
+    async fn stage(
         &self,
-        Origin {
-            parent, revision, ..
-        }: Origin,
-    ) -> Result<Box<Plan>> {
-        match self.of_shard(parent).plan(Some(Until::Revision(revision))) {
-            Err(RepositoryError::NotCovered(cause)) => Err(RepositoryError::NotCovered(format!(
-                "this needs shard {parent} up to its split at revision {revision}: {cause}"
-            ))),
-            plan => plan.map(Box::new),
-        }
-    }
-}
-
-impl Plan {
-    /// Restores into an empty `database`, and blocks until that is durable. `on_read` gets the size
-    /// of each piece of a table.
-    pub fn restore(
-        &self,
+        plan: &RestorePlan,
+        restoration: &Restoration<'_>,
         database: &Database,
-        new: &NewCluster,
-        role: RestoreAs,
-        known: KnownFeatures,
-        keeps_users: bool,
         on_read: &dyn Fn(u64),
-    ) -> Result<Restored> {
-        let restored = self.restore_checked(database, new, role, known, keeps_users, on_read);
-        restored.map(|(restored, _)| restored)
-    }
-
-    /// Like `restore`. Also returns the last revision that a hash of the old cluster has confirmed,
-    /// which is lower than the one reached if the archive lacks a later hash.
-    pub fn restore_checked(
-        &self,
-        database: &Database,
-        new: &NewCluster,
-        role: RestoreAs,
-        known: KnownFeatures,
-        keeps_users: bool,
-        on_read: &dyn Fn(u64),
-    ) -> Result<(Restored, Revision)> {
-        let backup = &self.generation.backup;
-        let restoration = Restoration::begin(database, backup, new, role)?;
-        let mut staging = database.stage(restoration.keyspace(), &backup.description)?;
-        self.copy_tables(&mut staging, on_read)?;
-        restoration.install(staging.finish()?)?;
-        let mut replay = restoration.replay(known)?;
-        let confirmed = self.replay(&mut replay)?;
-        let (reached, time_ms) = (replay.revision(), replay.time_ms());
-        let restored = Restored {
-            reached,
-            time_ms,
-            revision: restoration.finish(reached, keeps_users)?,
-        };
-        Ok((restored, confirmed))
-    }
-
-    /// Reads on a second thread, so that neither side waits for the other's disk or network.
-    #[expect(clippy::disallowed_methods, reason = "no node runs during a restore")]
-    fn copy_tables(&self, staging: &mut Staging, on_read: &dyn Fn(u64)) -> Result<()> {
-        if let Some(parent) = &self.parent {
-            return parent.copy_tables(staging, on_read);
-        }
-        let files = self.generation.files()?;
-        let (queue, pieces) = mpsc::sync_channel(PIECES_AHEAD_MAX);
-        let read_all = move || {
-            // This thread frees the pieces: the allocator keeps hundreds of MiB that another has freed.
-            let mut kept = VecDeque::new();
-            files.iter().enumerate().try_for_each(|(number, file)| {
-                self.repository.read_table(file, &mut |offset, piece| {
-                    kept.truncate(PIECES_AHEAD_MAX + 1);
-                    kept.push_front(piece.clone());
-                    let sent = queue.send((number, offset, piece));
-                    sent.map_err(|_| RepositoryError::Refused("the restore has ended".to_owned()))
-                })
-            })
-        };
-        thread::scope(|scope| {
-            let reader = scope.spawn(read_all);
-            for (number, offset, piece) in pieces {
+    ) -> Result<StagedVersion> {
+        let mut staging =
+            database.stage(restoration.keyspace(), &plan.generation.backup.description)?;
+        let repository = self.with_generation_of(plan);
+        for (number, file) in plan.generation.files()?.iter().enumerate() {
+            let write = |offset, piece: bytes::Bytes| {
                 on_read(piece.len() as u64);
                 staging.write(number, offset, &piece)?;
-            }
-            reader.join().unwrap_or_else(|panic| resume_unwind(panic))
-        })
-    }
-}
-
-/// Those of `segments` that continue `revision` without a gap. They are sorted by their ends.
-pub(crate) fn chain(mut revision: Revision, segments: &[SegmentName]) -> Vec<SegmentName> {
-    let continuing = segments.iter().filter(|segment| {
-        let continues = segment.after <= revision && revision < segment.through;
-        if continues {
-            revision = segment.through;
+                Ok(())
+            };
+            repository.read_table(file, write).await?;
         }
-        continues
-    });
-    continuing.copied().collect()
-}
-
-fn reach(
-    generation: GenerationName,
-    next: Option<&GenerationName>,
-    segments: &[SegmentName],
-) -> Reach {
-    let end = chain(generation.revision, segments).pop();
-    let own = (generation.revision, generation.taken_ms);
-    let (revision, time_ms) = end.map_or(own, |end| (end.through, end.time_ms.max(own.1)));
-    let highest = segments.last().map_or(revision, |last| last.through);
-    let (revision, time_ms, has_gap) = match next {
-        Some(next) if revision >= next.revision => (next.revision, next.taken_ms, false),
-        Some(_) => (revision, time_ms, true),
-        None => (revision, time_ms, highest > revision),
-    };
-    Reach {
-        generation,
-        revision,
-        time_ms,
-        has_gap,
+        Ok(staging.finish()?)
     }
-}
 
-fn not_covered(reach: Reach) -> RepositoryError {
-    let (revision, time) = (reach.revision, time_text(reach.time_ms));
-    RepositoryError::NotCovered(if reach.has_gap {
-        format!("the archive has a gap after revision {revision} of {time}")
-    } else {
-        format!("the archive ends with revision {revision} of {time}")
-    })
+    /// Names pruning as the cause if it was.
+    async fn explain(&self, plan: &RestorePlan, cause: RepositoryError) -> RepositoryError {
+        match self
+            .with_generation_of(plan)
+            .has(plan.generation.name())
+            .await
+        {
+            Ok(false) => RepositoryError::NotCovered(format!(
+                "pruning has removed the generation during the restore; run it again, or name a later point ({cause})"
+            )),
+            _ => cause,
+        }
+    }
+
+    fn with_generation_of(&self, plan: &RestorePlan) -> Self {
+        self.of_shard(plan.legs.first().map_or(self.shard(), |first| first.shard))
+    }
 }

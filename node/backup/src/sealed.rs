@@ -1,11 +1,10 @@
-//! The frame of generations and segments: magic, version, body and CRC-32.
+//! The frame of the objects: magic, version, body and CRC-32.
 
-const VERSION: u16 = 1;
 const CHECK_BYTES: usize = 4;
 
 /// Starts an object. Its body follows, and then `seal`.
-pub(crate) fn begin(magic: [u8; 4]) -> Vec<u8> {
-    [&magic[..], &VERSION.to_le_bytes()].concat()
+pub(crate) fn begin(magic: [u8; 4], version: u16) -> Vec<u8> {
+    [&magic[..], &version.to_le_bytes()].concat()
 }
 
 pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
@@ -14,8 +13,12 @@ pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The body, or what is wrong with the frame.
-pub(crate) fn unseal(bytes: &[u8], magic: [u8; 4]) -> Result<&[u8], &'static str> {
+/// The version and the body, or what is wrong with the frame.
+pub(crate) fn unseal(
+    bytes: &[u8],
+    magic: [u8; 4],
+    newest: u16,
+) -> Result<(u16, &[u8]), &'static str> {
     let parts = bytes.split_last_chunk::<CHECK_BYTES>();
     let (checked, check) = parts.ok_or("it is too short")?;
     if crc32fast::hash(checked) != u32::from_le_bytes(*check) {
@@ -24,8 +27,11 @@ pub(crate) fn unseal(bytes: &[u8], magic: [u8; 4]) -> Result<&[u8], &'static str
     let rest = checked
         .strip_prefix(&magic)
         .ok_or("it is of another kind")?;
-    let body = rest.strip_prefix(&VERSION.to_le_bytes());
-    body.ok_or("it has a newer format: install a newer kelp")
+    let (version, body) = rest.split_first_chunk().ok_or("it is too short")?;
+    match u16::from_le_bytes(*version) {
+        version if (1..=newest).contains(&version) => Ok((version, body)),
+        _ => Err("it has a newer format: install a newer kelp"),
+    }
 }
 
 /// The same bytes with a correct checksum, so that fuzzing reaches the body.

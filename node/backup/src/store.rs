@@ -2,57 +2,71 @@
 
 pub(crate) mod directory;
 pub(crate) mod s3;
+pub(crate) mod threads;
+
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
 use crate::error::Result;
 
 /// The end of the name of an unfinished file in a directory.
 pub(crate) const PART_SUFFIX: &str = ".part";
 
-/// Appends exactly this many further bytes of an object to the buffer. An error ends the upload.
-pub(crate) type Fill<'a> = &'a mut dyn FnMut(&mut Vec<u8>, usize) -> Result<()>;
+/// The reply to a request. The request is sent before the first poll, and is not cancelled.
+pub type Pending<T> = BoxFuture<'static, Result<T>>;
 
 /// An object in a listing.
-pub(crate) struct Object {
+pub struct Object {
     /// Its name within the folder.
-    pub(crate) name: String,
-    pub(crate) bytes: u64,
+    pub name: String,
+    /// Its length.
+    pub bytes: u64,
 }
 
-/// A name is a path with slashes. A listing shows every write and removal that has returned.
-pub(crate) trait Store: Send + Sync {
+/// A durable change of one object. After an error it may still take effect.
+#[derive(Clone, Debug)]
+pub enum Change {
+    /// Writes it.
+    Put(Bytes),
+    /// Writes it unless it exists. A store without conditions writes it anyway.
+    PutIfAbsent(Bytes),
+    /// Removes it. It may be absent.
+    Remove,
+    /// Begins an upload in parts, and returns its id.
+    BeginUpload,
+    /// Sends the next part, and returns its tag.
+    UploadPart {
+        /// The id of the upload.
+        upload: String,
+        /// It counts from 1.
+        number: u16,
+        /// The bytes of the parts before it.
+        offset: u64,
+        /// Its contents.
+        bytes: Bytes,
+    },
+    /// Makes the parts with these tags the object.
+    FinishUpload(String, Vec<String>),
+    /// Drops the parts of an upload.
+    AbortUpload(String),
+}
+
+/// A name is a path with slashes. A listing shows every change that has returned.
+pub trait Store: Send + Sync {
     /// The objects of `folder` whose names sort after `after`, in order.
-    fn list(&self, folder: &str, after: &str) -> Result<Vec<Object>>;
+    fn list(&self, folder: String, after: String) -> Pending<Vec<Object>>;
 
     /// Up to `bytes_max` bytes from `offset`, fewer only at the end; `None` if the object is absent.
-    fn read(&self, name: &str, offset: u64, bytes_max: usize) -> Result<Option<Bytes>>;
+    fn read(&self, name: String, offset: u64, bytes_max: usize) -> Pending<Option<Bytes>>;
 
-    /// Writes an object of `length` bytes durably. After an error it is as before, or complete.
-    fn write(&self, name: &str, length: u64, fill: Fill<'_>) -> Result<()>;
-
-    /// Removes an object, which may be absent.
-    fn remove(&self, name: &str) -> Result<()>;
+    /// Changes an object. The text is empty unless the change names a result.
+    fn change(&self, name: String, change: Change) -> Pending<String>;
 
     /// Refuses a place that holds files of something else, before a repository is made there.
-    fn check_unused(&self) -> Result<()>;
+    fn check_unused(&self) -> Pending<()>;
 
-    /// Like `write`, from memory.
-    fn put(&self, name: &str, mut bytes: &[u8]) -> Result<()> {
-        self.write(name, bytes.len() as u64, &mut |buffer, count| {
-            let part = bytes.split_off(..count);
-            buffer.extend_from_slice(part.expect("a store asks for the length that it was given"));
-            Ok(())
-        })
-    }
-}
-
-/// The lengths of the parts of an object. An empty one has one part.
-pub(crate) fn parts(length: u64, part_bytes: usize) -> impl ExactSizeIterator<Item = usize> {
-    let size = part_bytes as u64;
-    let count = usize::try_from(length.div_ceil(size).max(1)).unwrap_or(usize::MAX);
-    (0..count).map(move |number| {
-        let left = length - number as u64 * size;
-        usize::try_from(left).map_or(part_bytes, |left| left.min(part_bytes))
-    })
+    /// Waits between two requests.
+    fn pause(&self, time: Duration) -> Pending<()>;
 }

@@ -5,6 +5,7 @@
 
 mod formats;
 mod interruptions;
+mod plans;
 mod s3;
 mod shards;
 

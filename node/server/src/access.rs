@@ -165,6 +165,14 @@ impl Access {
         (&self.parts.replica, &self.parts.links)
     }
 
+    pub(crate) fn cluster(&self) -> ClusterId {
+        self.parts.cluster
+    }
+
+    pub(crate) fn executor(&self) -> &dyn Executor {
+        &*self.parts.executor
+    }
+
     /// The applied table.
     pub(crate) fn table(&self) -> Arc<AccessTable> {
         Arc::clone(&self.tables.borrow())

@@ -7,7 +7,7 @@
 //! 4. The boot number is durably incremented before any Raft message or write leaves the node.
 //!
 //! Shutdown order: turn readiness off, transfer leadership, stop accepting clients, finish requests
-//! in flight through the new leader, stop Raft, peers and storage. Each step has a share of the
+//! in flight through the new leader, archive them, stop Raft, peers and storage. Each step has a share of the
 //! grace period; crash recovery covers unfinished work.
 
 mod addresses;
@@ -45,7 +45,9 @@ use crate::base::events::wait_until_set;
 use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
+use crate::replica::backups::{BackupTask, ReportedBackups};
 use crate::replica::quarantine::Fence;
+use crate::replica::restored::{RestoreCheck, other_history_text};
 use crate::replica::rollback::RaftGate;
 use crate::security::tls::{PortTls, TlsMaterial};
 
@@ -283,6 +285,8 @@ pub struct Node {
     heartbeats: JoinHandle<()>,
     /// Background tasks that propose writes. They stop before Raft.
     writers: Vec<JoinHandle<()>>,
+    backups: BackupTask,
+    restored: Arc<RestoreCheck>,
     gate: Arc<RaftGate>,
 }
 
@@ -326,9 +330,10 @@ impl Node {
         Box::pin(async move {
             let memory = startup::memory::plan(&mut options, extras.memory_bytes);
             let core = Core::start(&options, &seams, network, memory, &mut extras).await?;
+            let asking = core.check_restore(&options).await?;
             let mut writers = core.start_writes(options.node, &seams);
             writers.extend(startup::integrity::start(&core, &options));
-            writers.push(core.start_backups(&options));
+            writers.push(asking);
             let refusal = core.start_search(&options);
             Ok(core.open_ports(options, seams, extras, writers, refusal))
         })
@@ -347,6 +352,16 @@ impl Node {
     /// Becomes true once the boot number is durable and the node takes part in Raft. For tests.
     pub fn takes_part(&self) -> watch::Receiver<bool> {
         self.gate.watch()
+    }
+
+    /// Returns what the node knows of the scheduled backups, whenever it is called. For tests.
+    #[doc(hidden)]
+    pub fn backup_reports(&self) -> Arc<dyn Fn() -> Option<ReportedBackups> + Send + Sync> {
+        let (backups, clock) = (
+            Arc::clone(&self.backups.backups),
+            Arc::clone(&self.replica.clock),
+        );
+        Arc::new(move || backups.report(clock.wall()))
     }
 
     /// Where the node listens.
@@ -375,6 +390,7 @@ impl Node {
             // Another process or another directory has this node's identity.
             reason = self.replica.proposer.failed() => NodeEnd::permanent(reason),
             () = self.links.disowned() => NodeEnd::permanent(emptied_text(self.links.node())),
+            node = self.restored.lost() => NodeEnd::permanent(other_history_text(node)),
             reason = self.fence.ended() => return NodeEnd::permanent(reason),
             reason = wait_until_set(&self.write_failure) => NodeEnd::transient(reason),
             refusal = wait_until_set(&self.refusal) => NodeEnd::permanent(refusal.to_string()),

@@ -7,6 +7,7 @@ pub(crate) mod counts;
 pub(crate) mod discovery;
 pub(crate) mod disk_space;
 pub(crate) mod envelope;
+pub(crate) mod epochs;
 pub(crate) mod eviction;
 pub mod features;
 pub(crate) mod integrity;
@@ -15,6 +16,8 @@ mod maintenance;
 pub(crate) mod proposer;
 pub(crate) mod quarantine;
 pub(crate) mod reclaim;
+#[doc(hidden)]
+pub mod restored;
 pub(crate) mod rollback;
 pub(crate) mod shard;
 pub(crate) mod subscribers;

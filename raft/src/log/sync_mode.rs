@@ -144,15 +144,20 @@ impl LogSync {
             self.mark(true).await?;
         }
         *self.mode.lock() = mode;
-        // An empty append is durable after all appends before it.
-        let (done, synced) = oneshot::channel();
-        self.log
-            .append(Vec::new(), Box::new(move |result| drop(done.send(result))))?;
-        synced.await.unwrap_or(Err(StorageError::Closed))?;
+        self.sync().await?;
         if mode == SyncMode::Always {
             self.mark(false).await?;
         }
         Ok(())
+    }
+
+    /// Makes all appended entries durable.
+    pub(crate) async fn sync(&self) -> Result<(), StorageError> {
+        // An empty append is durable after all appends before it.
+        let (done, synced) = oneshot::channel();
+        self.log
+            .append(Vec::new(), Box::new(move |result| drop(done.send(result))))?;
+        synced.await.unwrap_or(Err(StorageError::Closed))
     }
 
     /// Whether the marker exists. At a start: the last process may have lost acknowledged entries.

@@ -4,12 +4,15 @@
 
 use kelp_state::internal::{BLANK, is_entry};
 use kelp_state::{
-    ChainHash, ClusterId, Divergence, Entry, Lineage, Position, Relation, Revision, StateView,
+    ChainHash, ClusterId, Divergence, Entry, GroupId, KnownFeatures, Lineage, LogIndex, Position,
+    Relation, Revision, StateReader, StateView,
 };
-use kelp_storage::LogEntry;
+use kelp_storage::{Database, LogEntry, LogNumber};
 
-use super::Raft;
 use super::archive::{ArchiveError, ArchivedEntries, ENTRY_REVISIONS, index_after};
+use super::survivor::RecoverError;
+use super::{Raft, Replay, decode_owner};
+use crate::log::store::READ_BYTES_MAX;
 
 /// Whether a replica may add its entries to an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +105,35 @@ impl Raft {
                 .and_then(|own| own.entries.into_iter().next())),
         }
     }
+}
+
+/// The position of a stopped node after all entries that it knows to be committed. It changes nothing.
+///
+/// # Errors
+/// See [`RecoverError`].
+pub fn committed_position(
+    database: &Database,
+    group: GroupId,
+    known: KnownFeatures,
+) -> Result<Position, RecoverError> {
+    let (_, cluster) = decode_owner(database.owner().ok_or(RecoverError::NoMember)?)?;
+    let log = database.log(LogNumber::new(group.get()))?;
+    let state = StateReader::open(database, group)?;
+    let mut position = Position::of(cluster, &state.view())?;
+    let mut trial = Replay::new(state.keyspace().clone(), known)?.trial();
+    let mut next = state.applied()?.map_or(LogIndex::new(0), LogIndex::next);
+    let end = log.committed().map_or(next, |last| last.index.next());
+    while next < end {
+        let entries = log.read(next..end, READ_BYTES_MAX)?;
+        let unusable = || RecoverError::Log(format!("entry {next} cannot be applied"));
+        for entry in &entries {
+            trial.apply(entry)?.then_some(()).ok_or_else(unusable)?;
+        }
+        next = entries.last().ok_or_else(unusable)?.index.next();
+        (position.revision, position.epoch) = (trial.revision(), trial.epoch());
+        (position.applied, position.chain) = (None, Some(trial.chain_hash()));
+    }
+    Ok(position)
 }
 
 /// The last revision before the entry that ends with `revision`.

@@ -5,7 +5,8 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use kelp_state::internal::{collection_prefix_bytes, is_entry};
 use kelp_state::{
-    ChainHash, Entry, EntryApplier, GroupId, KnownFeatures, ReplicatedTime, Revision, StateView,
+    ChainHash, Entry, EntryApplier, Epoch, GroupId, KnownFeatures, ReplicatedTime, Revision,
+    StateView,
 };
 use kelp_storage::{IndexedBatch, Keyspace, LogEntry, ReadView, StorageError};
 
@@ -64,6 +65,11 @@ impl Replay {
     /// The hash over all entries and their results.
     pub fn chain_hash(&self) -> ChainHash {
         self.applier.chain_hash()
+    }
+
+    /// Its newest epoch.
+    pub fn epoch(&self) -> Option<Epoch> {
+        self.applier.epoch()
     }
 
     /// Whether `until` is reached before, within or with the next entry.
@@ -165,6 +171,15 @@ impl Trial {
     /// The hash over all entries and their results.
     pub fn chain_hash(&self) -> ChainHash {
         self.applier.chain_hash()
+    }
+
+    /// The newest epoch.
+    pub fn epoch(&self) -> Option<Epoch> {
+        self.applier.epoch()
+    }
+
+    pub(super) fn revision(&self) -> Revision {
+        self.applier.last_revision()
     }
 }
 

@@ -13,18 +13,18 @@ use bytes::Bytes;
 use kelp_seams::{WallMillis, mutant};
 use kelp_state::access::{AUDIT_RECORDS_MAX, AuditRecord};
 use kelp_state::internal::{
-    AuditCounts, AuditKind, cluster_ranges, encode_newest_node, encode_revision_base, trust_range,
-    users_range,
+    AuditCounts, AuditKind, EpochRow, cluster_ranges, encode_newest_node, encode_revision_base,
+    trust_range, users_range,
 };
 use kelp_state::shard::{FIRST_SHARD, ShardState};
 use kelp_state::{
-    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, GroupId, KnownFeatures, Member,
-    MembershipRecord, MetaKey, NodeId, Revision, StateError, StateKey, StateReader, StateView,
-    UnknownFeatures,
+    AppliedRecord, ApplyError, ChainHash, ChainRecord, ClusterId, EPOCH_FEATURES, GroupId,
+    KnownFeatures, Member, MembershipRecord, MetaKey, NodeId, Revision, StateError, StateKey,
+    StateReader, StateView, UnknownFeatures,
 };
 use kelp_storage::{
-    Backup, BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex,
-    LogNumber, LogPosition, StagedVersion, StorageError, WriteBatch,
+    Backup, BackupError, BackupFolder, Database, DatabaseId, Direction, EntryTerm, Keyspace,
+    LogIndex, LogNumber, LogPosition, StagedVersion, StorageError, WriteBatch,
 };
 
 use crate::base::payload;
@@ -248,6 +248,8 @@ impl<'a> Restoration<'a> {
             since: self.database.now(),
             command,
             shards,
+            kept: reached,
+            directory: self.database.id(),
             after: match self.role {
                 RestoreAs::LostShard(_, after) => after,
                 _ => Revision::ABSENT,
@@ -280,6 +282,9 @@ pub(crate) struct FirstMember {
     pub(crate) shards: Option<ShardState>,
     /// A revision that the cluster has reached, and the state may not have.
     pub(crate) after: Revision,
+    /// The last revision that the state has. It may be within an entry.
+    pub(crate) kept: Revision,
+    pub(crate) directory: DatabaseId,
 }
 
 /// Durably turns the state into that of a one-node cluster, with a much higher revision base.
@@ -329,8 +334,29 @@ pub(crate) fn bootstrap_from_state(
         batch.put(MetaKey::ShardState.to_bytes(), shards.record());
     }
     add_audit_record(&old, first_member, &mut batch)?;
+    if old.features()? >= EPOCH_FEATURES && !mutant!("recover_in_open_epoch") {
+        begin_epoch(&old, first_member, &mut batch)?;
+    }
     keyspace.write(batch)?;
     flush(keyspace, &applied)
+}
+
+/// What the old cluster has written after the state is not the past of the new one.
+fn begin_epoch(
+    state: &StateView,
+    first_member: &FirstMember,
+    batch: &mut WriteBatch,
+) -> Result<(), StateError> {
+    let previous = EpochRow::all(state.engine()).next().transpose()?;
+    // One directory can be recovered twice, from a copy.
+    let random = u128::from_be_bytes(*first_member.directory.as_bytes());
+    let random = (random ^ u128::from(first_member.since.get())).to_be_bytes();
+    let start = (first_member.kept, state.chain_hash()?);
+    EpochRow::begin(previous, start, random, &mut |key, value| match value {
+        Some(value) => batch.put(key, value),
+        None => batch.delete(key),
+    });
+    Ok(())
 }
 
 /// The record shares the batch of the new membership: no other replica has a state without it.

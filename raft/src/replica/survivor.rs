@@ -138,6 +138,8 @@ pub fn recover(
     let first_member = FirstMember {
         shards,
         after: Revision::ABSENT,
+        kept: applier.last_revision(),
+        directory: database.id(),
         node: survivor.node,
         member,
         position: LogPosition {

@@ -46,6 +46,14 @@ impl Raft {
             .map_err(SyncModeError::Storage)
     }
 
+    /// Makes all applied entries durable, which they are already unless the mode is relaxed.
+    pub async fn sync_applied(&self) -> Result<(), kelp_storage::StorageError> {
+        match self.sync_mode() {
+            SyncMode::Always => Ok(()),
+            _ => self.inner.sync.sync().await,
+        }
+    }
+
     /// Syncs a relaxed log after the core has stopped, so that the next start is a clean one.
     pub(super) async fn end_relaxed_sync(&self) {
         if self.sync_mode() == SyncMode::Always {

@@ -17,6 +17,7 @@ mod applied;
 mod chain;
 mod deduplicate;
 mod deferral;
+mod epochs;
 mod execute;
 mod quick;
 pub mod reference;
@@ -41,8 +42,9 @@ use crate::model::{
 use crate::payload::{self, MembershipPayload};
 use crate::shard::{AppliedRule, ShardState, SlotRule};
 use crate::state::{
-    AppliedRecord, ChainRecord, Limits, MembershipRecord, MetaKey, NodeProgress, RECORD_HEAD_BYTES,
-    StateError, StateView, decode_revision_base, encode_newest_node, load_settings,
+    AppliedRecord, ChainRecord, EpochRow, Limits, MembershipRecord, MetaKey, NodeProgress,
+    RECORD_HEAD_BYTES, StateError, StateView, decode_revision_base, encode_newest_node,
+    load_settings,
 };
 pub use applied::{AppliedEntry, AppliedSubBatch, HashRange};
 use chain::ChainHasher;
@@ -108,6 +110,8 @@ pub struct EntryApplier {
     audit: AuditCounts,
     slot_rule: SlotRule,
     shards: Option<Arc<ShardState>>,
+    /// The newest one.
+    epoch: Option<EpochRow>,
 }
 
 impl EntryApplier {
@@ -137,6 +141,7 @@ impl EntryApplier {
             audit: AuditCounts::load(view)?,
             slot_rule: SlotRule::load(&state)?,
             shards: state.shard_state()?.map(Arc::new),
+            epoch: EpochRow::all(view).next().transpose()?,
         })
     }
 
@@ -250,11 +255,14 @@ impl EntryApplier {
                 ..self.time()
             },
         };
+        let before = self.last_revision();
         self.applied = Some(applied);
         // Written first, so that a view between two sub-batches has the time of this entry.
         batch.put(MetaKey::Applied.to_bytes(), applied.encode());
         if payload::is_membership(payload) {
             self.apply_membership(position, payload, batch)?;
+        } else if entry.is_none() {
+            self.end_epoch(before, batch);
         }
 
         let mut changes = Vec::new();
@@ -284,6 +292,7 @@ impl EntryApplier {
                 work: 0,
                 features: self.features,
                 hash_range: None,
+                new_epoch: None,
             };
             outcomes.reserve(entry.sub_batches.len());
             sub_batches.reserve(entry.sub_batches.len());
@@ -307,6 +316,9 @@ impl EntryApplier {
             self.applied = Some(execution.applied);
             self.features = execution.features;
             self.sessions = execution.sessions;
+            if let Some(random) = execution.new_epoch {
+                self.begin_epoch(before, random, batch);
+            }
             self.sessions.store(batch);
         }
         // Written last, because the hash covers all replies.

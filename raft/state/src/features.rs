@@ -23,6 +23,7 @@
 //! | 14 | revisions in the audit records of deletions (`docs/formats/access.md`); the peer messages of Sentinel and of scheduled backups, sent to any peer that supports them |
 //! | 15 | the opcode `slot_rule`, and the refusals under that rule (`docs/formats/entry.md`) |
 //! | 16 | the opcode `shard`, the status *moved*, and the peer message `shards` (`docs/formats/shards.md`) |
+//! | 17 | the opcode `begin_epoch`, and the rows of epochs (`docs/formats/state.md`); the id of a flush in a query of the relay; the peer message `restored`, sent to any peer that supports it |
 
 use kelp_storage::SstableFormat;
 
@@ -87,6 +88,7 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
         CommandOpcode::ACCESS => ACCESS_FEATURES,
         CommandOpcode::SLOT_RULE => SLOT_RULE_FEATURES,
         CommandOpcode::SHARD => SHARD_FEATURES,
+        CommandOpcode::BEGIN_EPOCH => EPOCH_FEATURES,
         _ => FIRST,
     }
 }
@@ -124,6 +126,9 @@ pub const SLOT_RULE_FEATURES: u32 = 15;
 
 /// The feature version that adds splits.
 pub const SHARD_FEATURES: u32 = 16;
+
+/// The feature version that adds epochs.
+pub const EPOCH_FEATURES: u32 = 17;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

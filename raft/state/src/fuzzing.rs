@@ -1,8 +1,9 @@
 //! The fuzzing entry point for private decoders, which must not panic.
 
 use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
+use crate::lineage::Position;
 use crate::shard::{Codec, ShardCommand, ShardState, SlotRule};
-use crate::state::{decode_directory, decode_machine, decode_revision_base};
+use crate::state::{EpochRow, StateKey, decode_directory, decode_machine, decode_revision_base};
 
 /// Decodes the records of the state that only this crate reads.
 pub fn state_records(bytes: &[u8]) {
@@ -10,6 +11,10 @@ pub fn state_records(bytes: &[u8]) {
     let _ = decode_revision_base(bytes);
     let _ = decode_machine(bytes);
     let _ = AuditRecord::decode(bytes);
+    let _ = EpochRow::decode(&StateKey::Epoch { number: 0 }.encode(), bytes);
+    if let Ok(position) = Position::decode(bytes) {
+        assert_eq!(Position::decode(&position.encode()), Ok(position));
+    }
     if let Ok(rule) = SlotRule::decode(bytes) {
         assert_eq!(rule.encode(), bytes);
     }

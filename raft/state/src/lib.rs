@@ -40,8 +40,8 @@ pub use features::{
     RELEASE_0_3_FEATURES, UnknownFeatures, sstable_format,
 };
 pub use features::{
-    OPERATION_FEATURES, OWN_COMMANDS_FEATURES, SHARD_FEATURES, SIZES_FEATURES, SLOT_RULE_FEATURES,
-    command_bytes_max, value_bytes_max,
+    EPOCH_FEATURES, OPERATION_FEATURES, OWN_COMMANDS_FEATURES, SHARD_FEATURES, SIZES_FEATURES,
+    SLOT_RULE_FEATURES, command_bytes_max, value_bytes_max,
 };
 pub use lineage::{Divergence, Lineage, Position, Relation};
 pub use model::{
@@ -57,9 +57,9 @@ pub use model::{
 };
 pub use model::{LARGE_COMMAND_BYTES_MAX, LARGE_ENTRY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
 pub use state::{
-    AppliedRecord, CachedRecord, CachedRequest, ChainRecord, HashPass, Limits, MembershipRecord,
-    MetaKey, NodeProgress, NotCached, Page, PageLimits, Record, RedisView, Scan, ScanRange,
-    ScanStep, ScanSteps, SessionRecord, StateError, StateKey, StateReader, StateView,
+    AppliedRecord, CachedRecord, CachedRequest, ChainRecord, Epoch, HashPass, Limits,
+    MembershipRecord, MetaKey, NodeProgress, NotCached, Page, PageLimits, Record, RedisView, Scan,
+    ScanRange, ScanStep, ScanSteps, SessionRecord, StateError, StateKey, StateReader, StateView,
 };
 
 /// What only `kelp-raft` needs; not a stable API.
@@ -74,7 +74,7 @@ pub mod internal {
         is_entry, is_membership,
     };
     pub use crate::state::{
-        Fetcher, Misses, cluster_ranges, collection_prefix_bytes, encode_newest_node,
+        EpochRow, Fetcher, Misses, cluster_ranges, collection_prefix_bytes, encode_newest_node,
         encode_revision_base,
     };
 }

@@ -1,39 +1,22 @@
-//! Decides whether one state is the past of another (ADR 70).
+//! Decides whether one state is the past of another (ADRs 70 and 71).
 //!
 //! Ids and revisions cannot: a cluster that starts again on empty or rolled-back disks keeps its id,
 //! and repeats its revisions and terms. Backups ask here before they continue or replace anything.
 //! Missing evidence is never taken as agreement.
 
+mod position;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use kelp_storage::DatabaseId;
+use kelp_seams::mutant;
 
-use crate::access::{ACCESS, AuditCounts, AuditRecord};
-use crate::model::{ChainHash, ClusterId, GroupId, NodeId, Revision};
-use crate::shard::FIRST_SHARD;
-use crate::state::{AppliedRecord, META, StateError, StateView};
+use crate::access::{ACCESS, AuditRecord};
+use crate::model::{ChainHash, ClusterId, GroupId, Revision};
+use crate::state::{Epoch, EpochRow, META, StateError, StateView};
 
-/// What identifies the end of a state within its history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Position {
-    /// Its cluster.
-    pub cluster: ClusterId,
-    /// Its shard.
-    pub shard: GroupId,
-    /// Its last revision.
-    pub revision: Revision,
-    /// Its last entry and the time after it, if they are known.
-    pub applied: Option<AppliedRecord>,
-    /// The chain hash after that entry, if it is known.
-    pub chain: Option<ChainHash>,
-    /// The data directories that its nodes have announced. They are random, and never change.
-    pub directories: BTreeMap<NodeId, DatabaseId>,
-    /// Each `kelp backup` writes one, so this tells most rollbacks.
-    pub newest_audit_record: Option<AuditRecord>,
-}
+pub use position::Position;
 
 /// What a state knows of its past.
 #[derive(Clone, Debug)]
@@ -43,6 +26,19 @@ pub struct Lineage {
     chains: BTreeMap<Revision, ChainHash>,
     /// By number.
     audit_records: BTreeMap<u64, AuditRecord>,
+    /// The newest epochs, by their first revisions.
+    epochs: BTreeMap<Revision, Epoch>,
+    /// Whether there were none before them.
+    has_all_epochs: bool,
+}
+
+/// What one kind of evidence says of a position. The highest of all kinds decides.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    None,
+    CommonPast,
+    Proof,
+    Difference,
 }
 
 /// How a position relates to a lineage.
@@ -71,43 +67,18 @@ pub enum Divergence {
     /// A node has another data directory.
     #[error("it has started again on empty disks")]
     Directories,
-    /// An entry or an audit record differs, or is missing.
+    /// An epoch, an entry or an audit record differs, or is missing.
     #[error("it has lost its data, or its disks went back in time")]
     Entries,
-    /// They share no directory and no audit record.
+    /// They share no epoch, directory or audit record.
     #[error("nothing shows a common past; it may have started again on empty disks")]
     NoEvidence,
 }
 
-impl Position {
-    /// A position of which nothing else is known.
-    pub fn new(cluster: ClusterId, shard: GroupId, revision: Revision) -> Self {
-        Self {
-            cluster,
-            shard,
-            revision,
-            applied: None,
-            chain: None,
-            directories: BTreeMap::new(),
-            newest_audit_record: None,
-        }
-    }
-
-    /// The end of a state of `cluster`. It may read the disk.
-    pub fn of(cluster: ClusterId, state: &StateView) -> Result<Self, StateError> {
-        let applied = state.applied_record()?;
-        let index = applied.map(|applied| applied.position.index);
-        let chain = state.chain_record()?.filter(|own| Some(own.index) == index);
-        let newest_number = AuditCounts::load(state.engine())?.end().saturating_sub(1);
-        Ok(Self {
-            cluster,
-            shard: state.shard_state()?.map_or(FIRST_SHARD, |state| state.own),
-            revision: state.revision()?,
-            applied,
-            chain: chain.map(|chain| chain.hash),
-            directories: state.directories()?,
-            newest_audit_record: state.audit_records(newest_number, 1)?.pop(),
-        })
+impl Relation {
+    /// Whether the lineage may continue or replace what has the position.
+    pub fn is_continued(self) -> bool {
+        matches!(self, Self::Past | Self::Likely)
     }
 }
 
@@ -115,8 +86,15 @@ impl Lineage {
     /// That of a state of `cluster`. It may read the disk.
     pub fn of(cluster: ClusterId, state: &StateView) -> Result<Self, StateError> {
         let records = state.audit_records(0, usize::MAX)?.into_iter();
+        let rows: Vec<_> = EpochRow::all(state.engine()).collect::<Result<_, _>>()?;
         Ok(Self {
             audit_records: records.map(|record| (record.number, record)).collect(),
+            has_all_epochs: rows.last().is_none_or(|oldest| oldest.number == 0),
+            epochs: rows
+                .iter()
+                .rev()
+                .map(|row| (row.epoch.first, row.epoch))
+                .collect(),
             ..Position::of(cluster, state)?.into()
         })
     }
@@ -126,12 +104,17 @@ impl Lineage {
         [META, ACCESS].map(|kind| Bytes::from(vec![kind])..Bytes::from(vec![kind + 1]))
     }
 
+    /// The position of its state.
+    pub fn end(&self) -> &Position {
+        &self.end
+    }
+
     /// Adds the chain hash after the entry that ends with `revision`.
     pub fn add_chain(&mut self, revision: Revision, chain: ChainHash) {
         self.chains.insert(revision, chain);
     }
 
-    /// Whether `position` is the past of this state. A differing hash overrides all agreement.
+    /// Whether `position` is the past of this state. Any difference overrides all agreement.
     pub fn relate(&self, position: &Position) -> Relation {
         let own = &self.end;
         if position.cluster != own.cluster {
@@ -140,35 +123,65 @@ impl Lineage {
         if position.shard != own.shard {
             return Relation::Other(Divergence::Shard(own.shard));
         }
-        // An absent directory proves nothing: release 0.3.0 has restored a lost shard without any.
-        let mut shares_directory = false;
-        for (node, directory) in &position.directories {
-            match own.directories.get(node) {
-                Some(own) if own != directory => return Relation::Other(Divergence::Directories),
-                found => shares_directory |= found.is_some(),
-            }
+        let directories = self.by_directories(position);
+        if directories == Evidence::Difference {
+            return Relation::Other(Divergence::Directories);
         }
         if position.revision > own.revision {
             return Relation::Ahead(own.revision);
         }
+        let logged = self.by_epoch(position).max(self.by_chain(position));
+        match directories.max(logged).max(self.by_audit_record(position)) {
+            Evidence::Difference => Relation::Other(Divergence::Entries),
+            Evidence::Proof => Relation::Past,
+            Evidence::CommonPast => Relation::Likely,
+            Evidence::None if mutant!("no_evidence_is_past") => Relation::Past,
+            Evidence::None => Relation::Other(Divergence::NoEvidence),
+        }
+    }
+
+    /// An absent directory proves nothing: release 0.3.0 has restored a lost shard without any.
+    fn by_directories(&self, position: &Position) -> Evidence {
+        let compare = |(node, directory)| match self.end.directories.get(node) {
+            Some(own) if own == directory => Evidence::CommonPast,
+            Some(_) => Evidence::Difference,
+            None => Evidence::None,
+        };
+        let compared = position.directories.iter().map(compare);
+        compared.max().unwrap_or(Evidence::None)
+    }
+
+    fn by_epoch(&self, position: &Position) -> Evidence {
+        let revision = position.revision;
+        let own = self.epochs.range(..=revision).next_back();
+        match (own.map(|(_, own)| own.until(revision)), position.epoch) {
+            (Some(own), Some(other)) if own != other => Evidence::Difference,
+            (Some(own), Some(_)) if own.last == revision => Evidence::Proof,
+            // The position is between a blank entry and the next epoch.
+            (Some(_), Some(_)) => Evidence::CommonPast,
+            (Some(_), None) if position.applied.is_some() => Evidence::Difference,
+            (None, Some(_)) if self.has_all_epochs => Evidence::Difference,
+            _ => Evidence::None,
+        }
+    }
+
+    fn by_chain(&self, position: &Position) -> Evidence {
         match position.chain.zip(self.chains.get(&position.revision)) {
-            Some((chain, own)) if chain == *own => return Relation::Past,
-            Some(_) => return Relation::Other(Divergence::Entries),
-            None => {}
+            Some((chain, own)) if chain == *own => Evidence::Proof,
+            Some(_) => Evidence::Difference,
+            None => Evidence::None,
         }
-        let mut shares_record = false;
-        if let Some(record) = &position.newest_audit_record {
-            match self.audit_records.range(record.number..).next() {
-                Some((_, own)) if own == record => shares_record = true,
-                // Later records have displaced it.
-                Some((number, _)) if *number > record.number => {}
-                _ => return Relation::Other(Divergence::Entries),
-            }
-        }
-        if shares_directory || shares_record {
-            Relation::Likely
-        } else {
-            Relation::Other(Divergence::NoEvidence)
+    }
+
+    fn by_audit_record(&self, position: &Position) -> Evidence {
+        let Some(record) = &position.newest_audit_record else {
+            return Evidence::None;
+        };
+        match self.audit_records.range(record.number..).next() {
+            Some((_, own)) if own == record => Evidence::CommonPast,
+            // Later records have displaced it.
+            Some((number, _)) if *number > record.number => Evidence::None,
+            _ => Evidence::Difference,
         }
     }
 }
@@ -180,6 +193,8 @@ impl From<Position> for Lineage {
         Self {
             chains: BTreeMap::from_iter(end.chain.map(|chain| (end.revision, chain))),
             audit_records: BTreeMap::from_iter(newest.map(|record| (record.number, record))),
+            epochs: BTreeMap::from_iter(end.epoch.map(|epoch| (epoch.first, epoch))),
+            has_all_epochs: end.epoch.is_none() && end.applied.is_some(),
             end,
         }
     }

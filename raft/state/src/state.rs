@@ -8,6 +8,7 @@
 //! exact result of a prefix of the log.
 
 mod cached_request;
+mod epoch;
 mod fetch;
 mod key;
 mod meta;
@@ -30,6 +31,7 @@ use crate::model::DecodeError;
 
 pub(crate) use cached_request::prefetch;
 pub use cached_request::{CachedRequest, NotCached};
+pub use epoch::{Epoch, EpochRow};
 pub use fetch::{Fetcher, Misses};
 pub(crate) use key::{EXPIRY, EXPIRY_DATE, META, RECORD, REDIS};
 pub use key::{MetaKey, StateKey, cluster_ranges, collection_prefix_bytes};

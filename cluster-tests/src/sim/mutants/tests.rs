@@ -72,7 +72,7 @@ fn the_scenario_of_a_bug_exists_and_many_seeds_have_its_workload() {
         match needs {
             Needs::Scenario(script) => assert!(scenario::named(script).is_some(), "{name}"),
             Needs::Workload(_) => assert!(suitable.count() >= 10, "{name}"),
-            Needs::Traffic | Needs::Faults(_) | Needs::Shards(_) => {}
+            Needs::Traffic | Needs::Faults(_) | Needs::Shards(_) | Needs::Backups => {}
         }
     }
 }

@@ -107,6 +107,7 @@ fn search(mutant: &Mutant, options: &Options) -> anyhow::Result<Search> {
     match mutant.needs {
         Needs::Scenario(scenario) => options.scenario = Some(scenario.to_owned()),
         Needs::Shards(shards) => options.shards = Some(shards),
+        Needs::Backups => options.backups = true,
         Needs::Traffic | Needs::Faults(_) | Needs::Workload(_) => {}
     }
     let count = options.seeds.unwrap_or(SEEDS_MAX);

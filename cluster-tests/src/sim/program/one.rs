@@ -7,7 +7,7 @@ use super::child;
 use super::folder::{self, Written};
 use super::options::Options;
 use crate::sim::world::{self, World};
-use crate::sim::{Failure, Outcome, Report};
+use crate::sim::{Failure, Outcome, Report, backups};
 
 /// Runs `seed` and prints the report. Returns true if it passes.
 pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
@@ -16,6 +16,7 @@ pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
     let trace = written.trace()?;
     kelp_sim_shims::take_over(seed);
     let outcome = catch_unwind(AssertUnwindSafe(|| match (options.shards, script) {
+        _ if options.backups => backups::run(&plan, &trace),
         (Some(shards), _) => shards.run(&plan, &trace),
         (None, Some(scenario)) => world::run(plan, &trace, |world| scenario.run(world)),
         (None, None) => world::run(plan, &trace, World::run),

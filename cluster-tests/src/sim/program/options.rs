@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Parser, ValueEnum};
 
+use crate::sim::backups;
 use crate::sim::plan::{FaultKind, Plan};
 use crate::sim::scenario::{self, Scenario};
 use crate::sim::shards::ShardRun;
@@ -78,6 +79,9 @@ pub(super) struct Options {
     /// Run a cluster that splits into shards.
     #[arg(long, conflicts_with_all = ["scenario", "shrink", "workloads", "chaos_ms"])]
     pub(super) shards: Option<ShardRun>,
+    /// Run a cluster that takes backups, while its target, its disks and its operator fail.
+    #[arg(long, conflicts_with_all = ["scenario", "shards", "shrink", "workloads", "faults", "chaos_ms"])]
+    pub(super) backups: bool,
     /// Count the seeds needed to find each of these planted bugs: names, "all", or
     /// "sample:COUNT:TURN". Needs a binary built by `cargo xtask check planted-bugs`.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["seed", "minutes"])]
@@ -100,6 +104,7 @@ impl Options {
     /// The plan of `seed` with the command-line overrides applied.
     pub(super) fn plan(&self, seed: u64) -> anyhow::Result<Plan> {
         let mut plan = match (self.shards, self.script()?) {
+            _ if self.backups => backups::plan(seed),
             (Some(shards), _) => shards.plan(seed),
             (None, Some(scenario)) => scenario.plan(seed),
             (None, None) => Plan::of(seed),
@@ -160,6 +165,7 @@ impl Options {
         add("workloads", self.workloads.as_ref().map(names));
         add("chaos-ms", self.chaos_ms.map(|time| time.to_string()));
         add("nodes", self.nodes.map(|nodes| nodes.to_string()));
+        arguments.extend(self.backups.then(|| "--backups".to_owned()));
         arguments
     }
 }

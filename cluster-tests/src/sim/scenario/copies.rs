@@ -165,15 +165,20 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
 /// Makes a copy of the node's disk the data of a cluster of one.
 pub(in crate::sim) fn recover(cluster: &Cluster, node: NodeId) -> Result<Database, Box<dyn Error>> {
     let directory = Path::new(DIRECTORY);
-    let copy = copy_of(cluster.disk(node), directory);
-    let database = open(Arc::new(copy?), directory)?;
+    let copy = MemFs::new();
+    copy_files(cluster.disk(node), &copy, directory)?;
+    let database = open(Arc::new(copy), directory)?;
     let survivor = kelp_raft::survivor(&database, GROUP)?;
     kelp_raft::recover(&database, GROUP, &survivor)?;
     Ok(database)
 }
 
-fn copy_of(disk: &dyn Vfs, directory: &Path) -> std::io::Result<MemFs> {
-    let copy = MemFs::new();
+/// Copies the files of `directory` durably.
+pub(in crate::sim) fn copy_files(
+    disk: &dyn Vfs,
+    copy: &dyn Vfs,
+    directory: &Path,
+) -> std::io::Result<()> {
     copy.create_dir_all(directory)?;
     for name in disk.list(directory)? {
         let path = directory.join(name);
@@ -192,8 +197,7 @@ fn copy_of(disk: &dyn Vfs, directory: &Path) -> std::io::Result<MemFs> {
         made.write_at(&bytes, 0)?;
         made.sync_all()?;
     }
-    copy.sync_dir(directory)?;
-    Ok(copy)
+    copy.sync_dir(directory)
 }
 
 /// Opens a database outside of the simulated world: on threads, with a clock of their own.

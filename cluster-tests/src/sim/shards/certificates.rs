@@ -3,32 +3,36 @@
 
 use std::sync::Arc;
 
-use kelp_raft::NodeId;
+use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::Clock;
 use kelp_server::certs::{Bundle, BundleKind, node_name};
 use kelp_server::tls::TlsMaterial;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
-use crate::sim::certificates::{CLUSTER, provider};
+use crate::sim::certificates::provider;
 
 /// What precedes the 32 bytes of an Ed25519 key in PKCS #8.
 const KEY_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
 /// The TLS credentials of `node`.
-pub(in crate::sim) fn material(node: NodeId, clock: Arc<dyn Clock>) -> TlsMaterial {
-    let bundle = issue(node).expect("the keys and names are valid");
+pub(in crate::sim) fn material(
+    cluster: ClusterId,
+    node: NodeId,
+    clock: Arc<dyn Clock>,
+) -> TlsMaterial {
+    let bundle = issue(cluster, node).expect("the keys and names are valid");
     TlsMaterial::from_bundle(&bundle, provider(), clock).expect("the bundle is that of a node")
 }
 
-fn issue(node: NodeId) -> Result<Bundle, rcgen::Error> {
+fn issue(cluster: ClusterId, node: NodeId) -> Result<Bundle, rcgen::Error> {
     let (authority_key, node_key) = (key(0)?, key(node.get())?);
     let mut authority = CertificateParams::default();
     authority
         .distinguished_name
-        .push(DnType::CommonName, format!("kelp {CLUSTER}"));
+        .push(DnType::CommonName, format!("kelp {cluster}"));
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    let mut leaf = CertificateParams::new([node_name(CLUSTER, node)])?;
+    let mut leaf = CertificateParams::new([node_name(cluster, node)])?;
     leaf.extended_key_usages = vec![ServerAuth, ClientAuth];
     Ok(Bundle {
         kind: BundleKind::Node,

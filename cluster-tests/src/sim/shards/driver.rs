@@ -11,9 +11,10 @@ use super::faults::Faults;
 use super::groups::Groups;
 use super::router::Router;
 use crate::history::Call;
+use crate::sim::backups::Schedule;
 use crate::sim::cluster::Cluster;
 use crate::sim::plan::Plan;
-use crate::sim::{Failure, Report, SimRng, Trace, logs, panics};
+use crate::sim::{Failure, Report, SimRng, Trace, lock, logs, panics};
 
 /// The limit of each wait: several of the longest faults in a row.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(90);
@@ -28,7 +29,12 @@ pub(super) struct Driver {
 
 impl Driver {
     /// Starts the nodes of shard 0.
-    pub(super) fn new(plan: &Plan, trace: &Trace, tag_count: usize) -> Self {
+    pub(super) fn new(
+        plan: &Plan,
+        trace: &Trace,
+        tag_count: usize,
+        schedule: Option<Schedule>,
+    ) -> Self {
         panics::watch();
         let rng = SimRng::new(plan.seed);
         let mut cluster = Cluster::new(
@@ -41,6 +47,7 @@ impl Driver {
         logs::subscribe(plan.log, Some(faults.listener()), cluster.clock().clone())
             .expect("a process has one run");
         cluster.network().set_profile(plan.profile);
+        *lock(&cluster.setup().backups) = schedule;
         cluster.start_all();
         Self {
             board: Arc::new(Board::new(&cluster, tag_count)),

@@ -142,7 +142,11 @@ impl Driver {
     }
 
     /// Sends a request to any member of `shard`, and pauses after an error.
-    fn ask(&mut self, shard: GroupId, request: String) -> Result<Result<String, String>, Failure> {
+    pub(super) fn ask(
+        &mut self,
+        shard: GroupId,
+        request: String,
+    ) -> Result<Result<String, String>, Failure> {
         let node = *self.rng.pick(&self.members(shard));
         let client = self
             .cluster

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use kelp_seams::Rng;
 use kelp_storage::Vfs;
 
-use super::{Fill, Object, PART_SUFFIX, Store, parts};
+use super::threads::BlockingStore;
+use super::{Change, Object, PART_SUFFIX};
 use crate::error::{RepositoryError, Result};
-use crate::repository::FOLDERS;
-
-const PART_BYTES: usize = 1 << 20;
+use crate::repository::{FOLDERS, IDLE, OWNER};
+use crate::shard::is_shard_folder;
 
 pub(crate) struct Directory {
     pub(crate) vfs: Arc<dyn Vfs>,
@@ -27,20 +27,75 @@ impl Directory {
         Ok(if_present(self.vfs.list(path), path)?.unwrap_or_default())
     }
 
-    fn write_part(&self, part: &Path, length: u64, fill: Fill<'_>) -> Result<()> {
-        let output = self.vfs.create(part).map_err(at(part))?;
-        let (mut buffer, mut offset) = (Vec::new(), 0);
-        for count in parts(length, PART_BYTES) {
-            buffer.clear();
-            fill(&mut buffer, count)?;
-            output.write_at(&buffer, offset).map_err(at(part))?;
-            offset += count as u64;
+    /// Creates the file that will become `name`, and returns its name.
+    fn begin(&self, name: &str) -> Result<String> {
+        let path = self.path.join(name);
+        let folder = path.parent().unwrap_or(&self.path);
+        if !self.vfs.exists(folder).map_err(at(folder))? {
+            if let Some(cause) = self.near_miss
+                && !self.vfs.exists(&self.path).map_err(at(&self.path))?
+            {
+                return Err(RepositoryError::Configuration(cause.to_owned()));
+            }
+            self.vfs.create_dir_all(folder).map_err(at(folder))?;
+            let above = folder.parent().filter(|_| folder != self.path);
+            let above = above.unwrap_or(&self.path);
+            self.vfs.sync_dir(above).map_err(at(above))?;
         }
-        output.sync_all().map_err(at(part))
+        // Another backup may be writing the same table.
+        let part = format!("{name}.{:016x}{PART_SUFFIX}", self.rng.next_u64());
+        let path = self.path.join(&part);
+        self.vfs.create(&path).map_err(at(&path))?;
+        Ok(part)
+    }
+
+    /// Each part is synced, because a file that is opened again may miss an earlier error.
+    fn write_part(&self, part: &str, offset: u64, bytes: &[u8]) -> Result<()> {
+        let path = self.path.join(part);
+        let file = self.vfs.open(&path).map_err(at(&path))?;
+        let written = file.write_at(bytes, offset).and_then(|()| file.sync_all());
+        written.map_err(at(&path))
+    }
+
+    fn finish(&self, name: &str, part: &str, replaces: bool) -> Result<()> {
+        let (path, from) = (self.path.join(name), self.path.join(part));
+        match (!replaces).then(|| self.vfs.hard_link(&from, &path)) {
+            Some(Ok(())) => return self.remove(part),
+            Some(Err(error)) if error.kind() == ErrorKind::AlreadyExists => {
+                return self.remove(part);
+            }
+            // Some file systems have no links.
+            _ => self.vfs.rename(&from, &path).map_err(at(&path))?,
+        }
+        let folder = path.parent().unwrap_or(&self.path);
+        self.vfs.sync_dir(folder).map_err(at(folder))
+    }
+
+    fn put(&self, name: &str, bytes: &[u8], replaces: bool) -> Result<()> {
+        let part = self.begin(name)?;
+        let written = self.write_part(&part, 0, bytes);
+        let finished = written.and_then(|()| self.finish(name, &part, replaces));
+        // It may have filled the disk.
+        if finished.is_err()
+            && let Err(error) = self.remove(&part)
+        {
+            tracing::warn!(%error, "a partial file stays");
+        }
+        finished
+    }
+
+    fn remove(&self, name: &str) -> Result<()> {
+        let path = self.path.join(name);
+        if if_present(self.vfs.remove(&path), &path)?.is_none() {
+            return Ok(());
+        }
+        // The list of a generation must be gone for good before its tables are.
+        let folder = path.parent().unwrap_or(&self.path);
+        self.vfs.sync_dir(folder).map_err(at(folder))
     }
 }
 
-impl Store for Directory {
+impl BlockingStore for Directory {
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Object>> {
         let (folder, mut objects) = (self.path.join(folder), Vec::new());
         for name in self
@@ -67,51 +122,32 @@ impl Store for Directory {
         if_present(read, &path)
     }
 
-    fn write(&self, name: &str, length: u64, fill: Fill<'_>) -> Result<()> {
-        let path = self.path.join(name);
-        let folder = path.parent().unwrap_or(&self.path);
-        if !self.vfs.exists(folder).map_err(at(folder))? {
-            if let Some(cause) = self.near_miss
-                && !self.vfs.exists(&self.path).map_err(at(&self.path))?
-            {
-                return Err(RepositoryError::Configuration(cause.to_owned()));
-            }
-            self.vfs.create_dir_all(folder).map_err(at(folder))?;
-            let above = folder
-                .parent()
-                .filter(|_| folder != self.path)
-                .unwrap_or(&self.path);
-            self.vfs.sync_dir(above).map_err(at(above))?;
-        }
-        // Another backup may be writing the same table.
-        let part = format!("{name}.{:016x}{PART_SUFFIX}", self.rng.next_u64());
-        let part = self.path.join(part);
-        let written = self.write_part(&part, length, fill);
-        let renamed = written.and_then(|()| self.vfs.rename(&part, &path).map_err(at(&path)));
-        if renamed.is_err()
-            // It may have filled the disk.
-            && let Err(error) = if_present(self.vfs.remove(&part), &part)
-        {
-            tracing::warn!(%error, "a partial file stays");
-        }
-        renamed.and_then(|()| self.vfs.sync_dir(folder).map_err(at(folder)))
-    }
-
-    fn remove(&self, name: &str) -> Result<()> {
-        let path = self.path.join(name);
-        if if_present(self.vfs.remove(&path), &path)?.is_none() {
-            return Ok(());
-        }
-        // The list of a generation must be gone for good before its tables are.
-        let folder = path.parent().unwrap_or(&self.path);
-        self.vfs.sync_dir(folder).map_err(at(folder))
+    fn change(&self, name: &str, change: Change) -> Result<String> {
+        match change {
+            Change::BeginUpload => return self.begin(name),
+            Change::Put(bytes) => self.put(name, &bytes, true),
+            Change::PutIfAbsent(bytes) => self.put(name, &bytes, false),
+            Change::Remove => self.remove(name),
+            Change::UploadPart {
+                upload,
+                offset,
+                bytes,
+                ..
+            } => self.write_part(&upload, offset, &bytes),
+            Change::FinishUpload(upload, _) => self.finish(name, &upload, true),
+            Change::AbortUpload(upload) => self.remove(&upload),
+        }?;
+        Ok(String::new())
     }
 
     fn check_unused(&self) -> Result<()> {
         let names = self.names(&self.path)?;
         // A volume's root has this folder.
         let is_own = |name: &String| {
-            name.ends_with(PART_SUFFIX) || name == "lost+found" || FOLDERS.contains(&name.as_str())
+            let mut own = FOLDERS.iter().chain(&[OWNER, IDLE, "lost+found"]);
+            name.ends_with(PART_SUFFIX)
+                || own.any(|own| own == name)
+                || is_shard_folder(name) && names.iter().any(|name| name == OWNER)
         };
         let holds = if names.iter().any(|name| name == "BACKUP") {
             "a single backup, which has no generations"

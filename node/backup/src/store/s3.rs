@@ -1,7 +1,7 @@
 //! A store in an S3 bucket.
 //!
-//! It needs listings that show all finished writes, which S3 has had since 2020, and no
-//! conditional writes.
+//! It needs listings that show all finished writes, which S3 has had since 2020. It uses conditional
+//! writes where the server has them.
 
 mod config;
 mod http;
@@ -13,17 +13,12 @@ use md5::{Digest as _, Md5};
 use rusty_s3::actions::{CompleteMultipartUploadResponse, CreateMultipartUpload, ListObjectsV2};
 use rusty_s3::{Bucket, Credentials};
 
-use super::{Fill, Object, Store, parts};
+use super::threads::BlockingStore;
+use super::{Change, Object};
 use crate::error::{RepositoryError, Result};
 use http::{Http, Reply, Request};
 
 pub(crate) use config::connect;
-
-/// The size of the parts of an upload, which are held in memory. S3 demands at least 5 MiB.
-const PART_BYTES: usize = 8 << 20;
-
-/// The most parts of an upload in S3. An object over 78 GiB gets larger ones.
-const PART_COUNT_MAX: u64 = 10_000;
 
 /// The most objects of a listing: years of segments.
 const LISTED_COUNT_MAX: usize = 20_000_000;
@@ -46,31 +41,30 @@ impl S3 {
     }
 
     /// Sends a whole object, or the part with this number of an upload. Returns its `ETag`.
-    fn send(&self, key: &str, part: Option<(u16, &str)>, body: &[u8]) -> Result<String> {
-        let digest = STANDARD.encode(Md5::digest(body));
-        let request = self.request("write", key).with_body(body);
-        let (request, login) = (
-            request.with_header("content-md5", &digest),
-            Some(&self.credentials),
-        );
-        let reply = match part {
+    fn send(&self, request: Request<'_>, key: &str, part: Option<(u16, &str)>) -> Result<Reply> {
+        let digest = STANDARD.encode(Md5::digest(request.body));
+        let request = request.with_header("content-md5", &digest);
+        let login = Some(&self.credentials);
+        match part {
             Some((number, upload)) => {
                 let action = self.bucket.upload_part(login, key, number, upload);
                 self.http.call(action, &request)
             }
             None => self.http.call(self.bucket.put_object(login, key), &request),
-        };
-        Ok(reply?.etag)
+        }
     }
 
-    fn send_parts(&self, key: &str, upload: &str, length: u64, fill: Fill<'_>) -> Result<()> {
-        let least = usize::try_from(length.div_ceil(PART_COUNT_MAX)).unwrap_or(usize::MAX);
-        let (mut buffer, mut etags) = (Vec::new(), Vec::new());
-        for (number, count) in (1..).zip(parts(length, PART_BYTES.max(least))) {
-            buffer.clear();
-            fill(&mut buffer, count)?;
-            etags.push(self.send(key, Some((number, upload)), &buffer)?);
+    /// Amazon answers 412 if the object exists, and 409 during another write. Backblaze has no conditions.
+    fn put_if_absent(&self, key: &str, body: &[u8]) -> Result<Reply> {
+        let request = || self.request("write", key).with_body(body);
+        let reply = self.send(request().if_absent(), key, None)?;
+        match reply.status {
+            400 | 501 => self.send(request(), key, None),
+            _ => Ok(reply),
         }
+    }
+
+    fn finish_upload(&self, key: &str, upload: &str, etags: &[String]) -> Result<()> {
         let (login, etags) = (Some(&self.credentials), etags.iter().map(String::as_str));
         let action = self
             .bucket
@@ -84,7 +78,7 @@ impl S3 {
     }
 }
 
-impl Store for S3 {
+impl BlockingStore for S3 {
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Object>> {
         let prefix = self.key(&format!("{folder}/"));
         let request = self.request("list", &prefix);
@@ -140,34 +134,41 @@ impl Store for S3 {
         }
     }
 
-    fn write(&self, name: &str, length: u64, fill: Fill<'_>) -> Result<()> {
+    fn change(&self, name: &str, change: Change) -> Result<String> {
         let (key, login) = (self.key(name), Some(&self.credentials));
-        if let Ok(count @ ..=PART_BYTES) = usize::try_from(length) {
-            let mut buffer = Vec::with_capacity(count);
-            fill(&mut buffer, count)?;
-            return self.send(&key, None, &buffer).map(drop);
-        }
         let request = self.request("write", &key);
-        let action = self.bucket.create_multipart_upload(login, &key);
-        let reply = self.http.call(action, &request)?;
-        let created = request.parsed(CreateMultipartUpload::parse_response(&reply.text()))?;
-        let upload = created.upload_id();
-        let sent = self.send_parts(&key, upload, length, fill);
-        if sent.is_err() {
-            let action = self.bucket.abort_multipart_upload(login, &key, upload);
-            if let Err(error) = self.http.call(action, &request.once()) {
-                tracing::warn!(%error, "the parts of an unfinished upload stay in the bucket");
+        match change {
+            Change::Put(body) => drop(self.send(request.with_body(&body), &key, None)?),
+            Change::PutIfAbsent(body) => drop(self.put_if_absent(&key, &body)?),
+            Change::Remove => {
+                // A repetition could arrive after the lease of a pruning has ended.
+                let request = self.request("remove", &key).for_object(0).once();
+                self.http
+                    .call(self.bucket.delete_object(login, &key), &request)?;
+            }
+            Change::BeginUpload => {
+                let action = self.bucket.create_multipart_upload(login, &key);
+                let reply = self.http.call(action, &request)?;
+                let created =
+                    request.parsed(CreateMultipartUpload::parse_response(&reply.text()))?;
+                return Ok(created.upload_id().to_owned());
+            }
+            Change::UploadPart {
+                upload,
+                number,
+                bytes,
+                ..
+            } => {
+                let sent = self.send(request.with_body(&bytes), &key, Some((number, &upload)));
+                return Ok(sent?.etag);
+            }
+            Change::FinishUpload(upload, etags) => self.finish_upload(&key, &upload, &etags)?,
+            Change::AbortUpload(upload) => {
+                let action = self.bucket.abort_multipart_upload(login, &key, &upload);
+                self.http.call(action, &request.once())?;
             }
         }
-        sent
-    }
-
-    fn remove(&self, name: &str) -> Result<()> {
-        let key = self.key(name);
-        let action = self.bucket.delete_object(Some(&self.credentials), &key);
-        // A repetition could arrive after the lease of a pruning has ended.
-        let request = self.request("remove", &key).for_object(0).once();
-        self.http.call(action, &request).map(drop)
+        Ok(String::new())
     }
 
     /// A prefix may be shared: only objects with the names of a repository are ever removed.

@@ -1,11 +1,14 @@
 use std::path::Path;
 
-use kelp_raft::{ArchivedEntries, ChainHash, ClusterId, ENTRY_REVISIONS, Revision, Until};
+use kelp_raft::{
+    ArchivedEntries, ChainHash, ClusterId, ENTRY_REVISIONS, Epoch, GroupId, Revision, Until,
+};
 use kelp_storage::{Backup, EntryTerm, LogEntry, LogIndex};
 use proptest::prelude::*;
 
-use crate::segment::{self, SegmentName};
-use crate::{Generation, GenerationName, History, Target, parse_until};
+use crate::note::Note;
+use crate::segment::{self, Segment, SegmentName};
+use crate::{Generation, GenerationName, Goal, History, Target, parse_until};
 
 /// Returns the stored bytes. `KELP_UPDATE_GOLDEN` first stores `encoded`.
 pub(super) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
@@ -18,7 +21,7 @@ pub(super) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
     std::fs::read(path).unwrap()
 }
 
-fn generation() -> Generation {
+pub(super) fn generation() -> Generation {
     let backup = Backup::decode(include_bytes!("../../../../storage/testdata/v1/backup.bin"));
     Generation {
         backup: backup.unwrap(),
@@ -45,12 +48,64 @@ fn the_golden_files_are_read() {
     let stored = golden("generation.bin", &generation().encode());
     assert_eq!(stored, generation().encode());
     assert_eq!(Generation::decode(&stored), Ok(generation()));
-    let (cluster, entries) = (
-        ClusterId::new([4; 16]),
-        entries(7, vec![vec![1; 40], vec![]]),
+    let mut segment = segment_of(entries(7, vec![vec![1; 40], vec![]]));
+    let stored = golden("segment.bin", &segment.encode());
+    assert_eq!(
+        (Segment::decode(&stored), &stored),
+        (Ok(segment.clone()), &segment.encode())
     );
-    let stored = golden("segment.bin", &segment::encode(cluster, &entries));
-    assert_eq!(segment::decode(&stored), Ok((cluster, entries)));
+    let epoch = Epoch {
+        id: [5; 16],
+        first: Revision::new(3),
+        last: segment.archived.through(),
+    };
+    segment.history = Some((GroupId::new(2), epoch));
+    assert_eq!(
+        Segment::decode(&golden("segment_with_epoch.bin", &segment.encode())),
+        Ok(segment.clone())
+    );
+    let note = Note {
+        position: segment.position(GroupId::new(0)),
+        time_ms: 9,
+        is_archived: true,
+    };
+    assert_eq!(Note::decode(&golden("note.bin", &note.encode())), Ok(note));
+}
+
+fn segment_of(archived: ArchivedEntries) -> Segment {
+    Segment {
+        cluster: ClusterId::new([4; 16]),
+        history: None,
+        archived,
+    }
+}
+
+#[test]
+fn a_goal_is_a_revision_a_time_or_a_revision_for_each_shard() {
+    let of_shard = |text: &str, shard| text.parse::<Goal>()?.of_shard(GroupId::new(shard));
+    let revision = |number| Ok(Until::Revision(Revision::new(number)));
+    assert_eq!(of_shard(" revision:17\r\n", 3), revision(17));
+    assert_eq!(of_shard("0:65535, 2:131071", 2), revision(131_071));
+    assert_eq!(of_shard("1970-01-01T00:00:01Z", 0), Ok(Until::Time(1_000)));
+    for (wrong, cause) in [
+        ("0:65535", "no revision of shard 1"),
+        ("1:100,1:200", "twice"),
+        ("14:05", "with its zone"),
+        ("revision:", "neither"),
+    ] {
+        assert!(of_shard(wrong, 1).unwrap_err().contains(cause), "{wrong}");
+    }
+    let time = |text: &str| {
+        text.parse::<Goal>()
+            .unwrap()
+            .time_within(1_800_000_000_500, 1_800_000_009_000)
+    };
+    assert_eq!(time("1800000000"), Some(1_800_000_000_000));
+    assert_eq!(time("1800000001234"), Some(1_800_000_001_234));
+    assert_eq!(
+        [time("1800000010"), time("revision:1800000001")],
+        [None, None]
+    );
 }
 
 #[test]
@@ -82,7 +137,10 @@ fn segments_may_overlap_but_a_gap_ends_them() {
         time_ms: 0,
     };
     let all = [(0, 2), (1, 3), (3, 4), (2, 6), (7, 8)].map(name);
-    assert_eq!(crate::restore::chain(name((0, 2)).through, &all), all[1..4]);
+    assert_eq!(
+        segment::chain(name((0, 2)).through, &all).collect::<Vec<_>>(),
+        all[1..4]
+    );
 }
 
 #[test]
@@ -170,13 +228,13 @@ proptest! {
         payloads in prop::collection::vec(any::<Vec<u8>>(), 1..5),
         at: prop::sample::Index,
     ) {
-        let (cluster, entries) = (ClusterId::new([4; 16]), entries(after, payloads));
-        let name = SegmentName::of(&entries);
+        let segment = segment_of(entries(after, payloads));
+        let name = SegmentName::of(&segment.archived);
         prop_assert_eq!(SegmentName::parse(&name.to_string()), Some(name));
-        let mut bytes = segment::encode(cluster, &entries);
-        prop_assert_eq!(segment::decode(&bytes), Ok((cluster, entries)));
+        let mut bytes = segment.encode();
+        prop_assert_eq!(Segment::decode(&bytes), Ok(segment));
         *at.get_mut(&mut bytes) ^= 0x40;
-        prop_assert!(segment::decode(&bytes).is_err());
+        prop_assert!(Segment::decode(&bytes).is_err());
         crate::fuzz(&bytes);
     }
 

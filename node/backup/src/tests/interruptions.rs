@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 
 use super::{repository, state};
+use crate::blocking::now;
 use crate::error::Result;
 use crate::repository::{GENERATIONS, PENDING, PRUNING, TABLES};
-use crate::store::{Fill, Object, Store};
-use crate::{Repository, RepositoryError};
+use crate::{Change, Object, Pending, Repository, RepositoryError, Store};
 
 type Hook = Box<dyn Fn(usize) -> Result<()> + Send + Sync>;
 
@@ -19,42 +19,39 @@ struct Hooked(Arc<dyn Store>, Hook, AtomicUsize);
 
 impl Hooked {
     fn over(repository: &Repository, hook: Hook) -> (Repository, Arc<Self>) {
-        let store = Arc::new(Self(
-            Arc::clone(&repository.store),
-            hook,
-            AtomicUsize::new(0),
-        ));
-        let hooked = Repository {
-            store: store.clone(),
-            ..repository.clone()
-        };
+        let mut hooked = repository.clone();
+        let store = Arc::new(Self(hooked.inner.store, hook, AtomicUsize::new(0)));
+        hooked.inner.store = store.clone();
         (hooked, store)
     }
 
-    fn next(&self) -> Result<&dyn Store> {
-        self.1(self.2.fetch_add(1, Ordering::Relaxed)).map(|()| &*self.0)
+    fn next<T: Send + 'static>(&self, call: impl FnOnce(&dyn Store) -> Pending<T>) -> Pending<T> {
+        match self.1(self.2.fetch_add(1, Ordering::Relaxed)) {
+            Ok(()) => call(&*self.0),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
     }
 }
 
 impl Store for Hooked {
-    fn list(&self, folder: &str, after: &str) -> Result<Vec<Object>> {
-        self.next()?.list(folder, after)
+    fn list(&self, folder: String, after: String) -> Pending<Vec<Object>> {
+        self.next(|store| store.list(folder, after))
     }
 
-    fn read(&self, name: &str, offset: u64, bytes_max: usize) -> Result<Option<Bytes>> {
-        self.next()?.read(name, offset, bytes_max)
+    fn read(&self, name: String, offset: u64, bytes_max: usize) -> Pending<Option<Bytes>> {
+        self.next(|store| store.read(name, offset, bytes_max))
     }
 
-    fn write(&self, name: &str, length: u64, fill: Fill<'_>) -> Result<()> {
-        self.next()?.write(name, length, fill)
+    fn change(&self, name: String, change: Change) -> Pending<String> {
+        self.next(|store| store.change(name, change))
     }
 
-    fn remove(&self, name: &str) -> Result<()> {
-        self.next()?.remove(name)
+    fn check_unused(&self) -> Pending<()> {
+        self.next(|store| store.check_unused())
     }
 
-    fn check_unused(&self) -> Result<()> {
-        self.next()?.check_unused()
+    fn pause(&self, time: std::time::Duration) -> Pending<()> {
+        self.next(|store| store.pause(time))
     }
 }
 
@@ -77,7 +74,7 @@ fn a_backup_that_dies_at_any_step_leaves_a_whole_generation() {
             "step {step}"
         );
         if pruned.is_ok() {
-            assert_eq!(store.store.list(TABLES, "").unwrap().len(), 2);
+            assert_eq!(now(store.inner.list(TABLES, "")).unwrap().len(), 2);
             assert!(step > 10);
             return;
         }
@@ -103,7 +100,7 @@ fn pruning_at_any_step_of_a_backup_leaves_the_tables_that_it_reuses() {
         let (adding, calls) = Hooked::over(&store, Box::new(prune));
         adding.add(&third, &mut tables.clone()).unwrap();
         assert_eq!(store.verify(&|_| {}).unwrap(), third, "step {step}");
-        assert!(store.store.list(PRUNING, "").unwrap().is_empty());
+        assert!(now(store.inner.list(PRUNING, "")).unwrap().is_empty());
         if calls.2.load(Ordering::Relaxed) <= step {
             return;
         }
@@ -120,7 +117,7 @@ fn a_table_that_the_node_sends_wrongly_is_not_stored() {
         refused.to_string().contains("of the node is damaged"),
         "{refused}"
     );
-    assert!(store.store.list(TABLES, "").unwrap().is_empty());
+    assert!(now(store.inner.list(TABLES, "")).unwrap().is_empty());
     assert_eq!(store.generations().unwrap(), []);
 }
 
@@ -133,7 +130,7 @@ fn failed_tries_leave_one_marker_and_a_damaged_list_keeps_no_backup_out() {
         first.backup.taken = kelp_seams::WallMillis::new(time);
         store.add(&first, &mut others.clone()).unwrap_err();
     }
-    assert_eq!(store.store.list(PENDING, "").unwrap().len(), 1);
+    assert_eq!(now(store.inner.list(PENDING, "")).unwrap().len(), 1);
     store.add(&first, &mut tables.clone()).unwrap();
     let copied = [(); 2].map(|()| {
         store
@@ -143,9 +140,9 @@ fn failed_tries_leave_one_marker_and_a_damaged_list_keeps_no_backup_out() {
     });
     assert_eq!(copied, [others.0.bytes(), 0], "a table is stored once");
     let list = format!("{GENERATIONS}/{}", second.name());
-    store.store.put(&list, b"damaged").unwrap();
+    now(store.inner.put(&list, "damaged")).unwrap();
     assert_eq!(store.newest().unwrap(), Some(first));
     // Its tables are not known, so none may go.
     store.prune(NonZeroUsize::MAX).unwrap_err();
-    assert_eq!(store.store.list(TABLES, "").unwrap().len(), 4);
+    assert_eq!(now(store.inner.list(TABLES, "")).unwrap().len(), 4);
 }

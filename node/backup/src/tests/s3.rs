@@ -5,9 +5,9 @@ use std::net::TcpListener;
 use std::thread;
 
 use super::repository;
-use crate::RepositoryError;
+use crate::blocking::now;
 use crate::error::Result;
-use crate::store::Store;
+use crate::{AsyncRepository, Change, RepositoryError};
 
 const SECRETS: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "the-key-id"),
@@ -19,12 +19,12 @@ const SECRETS: [(&str, &str); 3] = [
 /// body's length of each request.
 fn with_replies<T>(
     replies: &[(u16, String)],
-    work: impl FnOnce(&dyn Store) -> Result<T>,
+    work: impl FnOnce(&AsyncRepository) -> Result<T>,
 ) -> (Result<T>, Vec<(String, usize)>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let variables = [&SECRETS[..], &[("AWS_ENDPOINT_URL", &*endpoint)]].concat();
-    let store = repository("s3://bucket/p", &variables).unwrap().store;
+    let store = repository("s3://bucket/p", &variables).unwrap().inner;
     let answer = |(status, body): &(u16, String)| {
         let mut stream = BufReader::new(listener.accept().unwrap().0);
         let lines = stream.by_ref().lines().map(|line| line.unwrap());
@@ -44,7 +44,7 @@ fn with_replies<T>(
     };
     thread::scope(|scope| {
         let server = scope.spawn(|| replies.iter().map(answer).collect());
-        (work(&*store), server.join().unwrap())
+        (work(&store), server.join().unwrap())
     })
 }
 
@@ -82,7 +82,7 @@ fn a_listing_follows_its_tokens_past_an_empty_page_and_a_slow_down() {
         error(503, "SlowDown", ""),
         page(&["b"], None),
     ];
-    let (listed, requests) = with_replies(&replies, |store| store.list("log", "a"));
+    let (listed, requests) = with_replies(&replies, |store| now(store.list("log", "a")));
     let names: Vec<_> = listed
         .unwrap()
         .into_iter()
@@ -93,31 +93,65 @@ fn a_listing_follows_its_tokens_past_an_empty_page_and_a_slow_down() {
     assert!(requests[3].0.contains("continuation-token=two"));
     let endless = [page(&[], Some("same")), page(&[], Some("same"))];
     assert!(
-        with_replies(&endless, |store| store.list("log", ""))
+        with_replies(&endless, |store| now(store.list("log", "")))
             .0
             .is_err()
     );
 }
 
 #[test]
-fn an_upload_whose_completion_fails_with_status_200_is_aborted() {
+fn a_part_is_repeated_and_a_completion_can_fail_with_status_200() {
     let begun = "<Bucket>bucket</Bucket><Key>p/t</Key><UploadId>u</UploadId>";
-    let done = (200, String::new());
     let replies = [
         document("InitiateMultipartUploadResult", begun),
-        done.clone(),
         error(400, "BadDigest", ""),
-        done.clone(),
+        (200, String::new()),
         error(200, "InternalError", ""),
         error(200, "InvalidPart", "a part is gone"),
-        done,
     ];
-    let (put, requests) = with_replies(&replies, |store| store.put("t", &vec![0; (8 << 20) + 1]));
+    let (put, requests) = with_replies(&replies, |store| {
+        let upload = now(store.change("t", Change::BeginUpload))?;
+        let part = Change::UploadPart {
+            upload: upload.clone(),
+            number: 2,
+            offset: 5,
+            bytes: "abc".into(),
+        };
+        let tag = now(store.change("t", part))?;
+        now(store.change("t", Change::FinishUpload(upload, vec![tag])))
+    });
     assert!(put.unwrap_err().to_string().contains("a part is gone"));
-    let lengths: Vec<_> = requests[1..4].iter().map(|(_, length)| *length).collect();
-    assert_eq!(lengths, [8 << 20, 1, 1]);
-    assert!(requests[3].0.contains("partNumber=2"));
-    assert!(requests[6].0.starts_with("DELETE /bucket/p/t?"));
+    assert_eq!([requests[1].1, requests[2].1], [3, 3]);
+    assert!(requests[2].0.contains("partNumber=2") && requests[2].0.contains("uploadId=u"));
+}
+
+#[test]
+fn a_conditional_write_accepts_an_existing_object_and_a_server_without_conditions() {
+    let done = (200, String::new());
+    for (replies, conditions) in [
+        (vec![error(412, "PreconditionFailed", "")], vec![true]),
+        (
+            vec![error(409, "ConditionalRequestConflict", "")],
+            vec![true],
+        ),
+        (
+            vec![error(501, "NotImplemented", ""), done.clone()],
+            vec![true, false],
+        ),
+        (
+            vec![error(400, "NotImplemented", ""), done],
+            vec![true, false],
+        ),
+    ] {
+        let (put, requests) = with_replies(&replies, |store| {
+            now(store.change("t", Change::PutIfAbsent("a".into())))
+        });
+        put.unwrap();
+        let sent = requests
+            .iter()
+            .map(|(line, _)| line.contains("if-none-match"));
+        assert_eq!(sent.collect::<Vec<_>>(), conditions);
+    }
 }
 
 #[test]
@@ -133,7 +167,7 @@ fn refusals_name_their_cause_and_no_credential() {
         (error(507, "XMinioStorageFull", "no space"), "no space"),
         ((404, "<html>".to_owned()), "an S3 server?"),
     ] {
-        let (read, _) = with_replies(&[reply], |store| store.read("t", 0, 1));
+        let (read, _) = with_replies(&[reply], |store| now(store.read("t", 0, 1)));
         let Err(RepositoryError::Refused(text)) = read else {
             panic!("{cause} is not refused");
         };
@@ -144,7 +178,7 @@ fn refusals_name_their_cause_and_no_credential() {
     }
     let absent = [error(404, "NoSuchKey", "")];
     assert_eq!(
-        with_replies(&absent, |store| store.read("t", 0, 1))
+        with_replies(&absent, |store| now(store.read("t", 0, 1)))
             .0
             .unwrap(),
         None

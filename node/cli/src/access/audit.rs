@@ -1,19 +1,29 @@
 //! `kelp audit`: shows who changed the cluster or deleted many keys.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
-use kelp_command::{Exit, Failure};
+use kelp_command::{Exit, Failure, block_on, terminal};
 use kelp_server::ports::administration::{AccessRequest, AuditEntry};
+use serde::Serialize;
 use time::OffsetDateTime;
 
 use super::request::send;
+use crate::base::connection::Target;
 use crate::base::output::{print, print_json, table};
 use crate::base::{ClientArgs, Context, OutputFormat};
+use crate::cluster::shard::routing::{Routing, ShardChoice};
+
+/// With `--last`, each shard is asked for at least this many, so that all records of a flush are there.
+const MERGED_COUNT_MIN: u64 = 1_000;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The cluster keeps the newest 10,000 records of administration (users, certificates, members, the
 leader, backups) and the newest 10,000 of range deletions. They hold no passwords or values. Oldest
 first; times are in UTC. A deletion names the revision that `kelp restore --until` needs to undo it.
+With several shards it shows the records of all, unless --shard or --from is given. A flush has a record
+in each, and one value for `--until` that holds for all.
 
 Examples:
   kelp audit --last 20
@@ -26,43 +36,153 @@ pub(crate) struct AuditArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     from: u64,
     #[command(flatten)]
+    choice: ShardChoice,
+    #[command(flatten)]
     client: ClientArgs,
+}
+
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    entry: AuditEntry,
+    /// Given if the rows are of several shards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u32>,
+    /// For a flush of several shards: the value of `--until` for the state before it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    until: Option<String>,
 }
 
 pub(crate) fn run(args: AuditArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let (mut first, mut last_count) = (args.from, args.last);
-    let mut entries = Vec::new();
-    loop {
-        let page: Vec<AuditEntry> = send(&target, &AccessRequest::Audit { first, last_count })?;
-        let Some(last) = page.last() else { break };
-        (first, last_count) = (last.number.saturating_add(1), None);
-        entries.extend(page);
-    }
+    let routing = block_on(Routing::find(&target))?;
+    let rows = match args.choice.shard {
+        None if args.from == 0 && routing.is_ambiguous(args.choice) => {
+            read_all(&routing, args.last)?
+        }
+        None => read(&target, None, args.from, args.last)?,
+        Some(_) => read(
+            &routing.nodes_of(routing.choose(args.choice, None)?)?,
+            None,
+            args.from,
+            args.last,
+        )?,
+    };
     if target.output != OutputFormat::Table {
-        for entry in &entries {
-            print_json(entry)?;
+        for row in &rows {
+            print_json(row)?;
         }
         return Ok(Exit::Done);
     }
     print(target.output, &(), || {
         let header = ["NUMBER", "TIME", "NODE", "USER", "SOURCE", "COMMAND"].map(str::to_owned);
-        table(std::iter::once(header).chain(entries.into_iter().map(cells)))
+        table(std::iter::once(header).chain(rows.into_iter().map(cells)))
     })
 }
 
-fn cells(entry: AuditEntry) -> [String; 6] {
+fn read(
+    target: &Target,
+    shard: Option<u32>,
+    mut first: u64,
+    mut last_count: Option<u64>,
+) -> Result<Vec<Row>, Failure> {
+    let mut rows = Vec::new();
+    loop {
+        let page: Vec<AuditEntry> = send(target, &AccessRequest::Audit { first, last_count })?;
+        let Some(last) = page.last() else {
+            return Ok(rows);
+        };
+        (first, last_count) = (last.number.saturating_add(1), None);
+        rows.extend(page.into_iter().map(|entry| Row {
+            entry,
+            shard,
+            until: None,
+        }));
+    }
+}
+
+/// The records of all shards, by time. Fails only if no shard answers.
+fn read_all(routing: &Routing, last_count: Option<u64>) -> Result<Vec<Row>, Failure> {
+    let (mut rows, mut failures, shards) = (Vec::new(), Vec::new(), routing.numbers());
+    let asked = last_count.map(|count| count.max(MERGED_COUNT_MIN));
+    for shard in &shards {
+        match routing
+            .nodes_of(*shard)
+            .and_then(|nodes| read(&nodes, Some(*shard), 0, asked))
+        {
+            Ok(own) => rows.extend(own),
+            Err(failure) => failures.push((shard, failure)),
+        }
+    }
+    if failures.len() == shards.len() {
+        return Err(failures.swap_remove(0).1);
+    }
+    for (shard, failure) in failures {
+        terminal::message(format!("shard {shard} unavailable: {}", failure.message));
+    }
+    // A child has the records that its parent had at the split.
+    rows.sort_by_key(|Row { entry, .. }| (entry.time_ms, entry.number, entry.node));
+    rows.dedup_by(|later, first| later.entry == first.entry);
+    join_flushes(&mut rows);
+    let count = last_count.map_or(usize::MAX, |count| {
+        usize::try_from(count).unwrap_or(usize::MAX)
+    });
+    Ok(rows.split_off(rows.len().saturating_sub(count)))
+}
+
+/// Gives each record of a flush the revisions before it in all shards.
+fn join_flushes(rows: &mut [Row]) {
+    let mut flushes: BTreeMap<String, BTreeMap<u32, u64>> = BTreeMap::new();
+    for Row { entry, shard, .. } in &*rows {
+        if let (Some(id), Some(shard), Some(revision)) =
+            (entry.flush_id(), shard, entry.revision_before)
+        {
+            flushes
+                .entry(id.to_owned())
+                .or_default()
+                .entry(*shard)
+                .or_insert(revision);
+        }
+    }
+    for row in rows {
+        let revisions = row.entry.flush_id().and_then(|id| flushes.get(id));
+        row.until = revisions.map(|own| {
+            let pairs = own
+                .iter()
+                .map(|(shard, revision)| format!("{shard}:{revision}"));
+            pairs.collect::<Vec<_>>().join(",")
+        });
+    }
+}
+
+fn cells(
+    Row {
+        entry,
+        shard,
+        until,
+    }: Row,
+) -> [String; 6] {
     let source = Some(entry.source).filter(|source| !source.is_empty());
+    let of_shard = shard
+        .map(|shard| format!("shard {shard}: "))
+        .unwrap_or_default();
+    let until = until
+        .map(|until| format!(", undone by --until {until}"))
+        .unwrap_or_default();
+    let after = entry
+        .revision_before
+        .map(|revision| format!(", after revision {revision}"));
     [
         entry.number.to_string(),
         utc(entry.time_ms),
         entry.node.to_string(),
         entry.user,
         source.unwrap_or_else(|| "-".to_owned()),
-        match entry.revision_before {
-            Some(revision) => format!("{}, after revision {revision}", entry.command),
-            None => entry.command,
-        },
+        format!(
+            "{of_shard}{}{until}{}",
+            entry.command,
+            after.unwrap_or_default()
+        ),
     ]
 }
 

@@ -82,6 +82,16 @@ pub(crate) async fn call_if_served<T: DeserializeOwned>(
     }
 }
 
+/// Sends a query to one endpoint, once. Returns `None` after any failure.
+pub(crate) async fn call_once<T: DeserializeOwned>(
+    target: &Target,
+    endpoint: &str,
+    request: &AccessRequest,
+) -> Option<T> {
+    let answer = tokio::time::timeout(target.timeout, attempt(target, endpoint, request));
+    serde_json::from_slice(&answer.await.ok()?.ok()?.0).ok()
+}
+
 async fn retry(
     target: &Target,
     request: &AccessRequest,
@@ -195,6 +205,8 @@ fn is_change(request: &AccessRequest) -> bool {
             | AccessRequest::ListUsers { .. }
             | AccessRequest::Audit { .. }
             | AccessRequest::Standing { .. }
+            | AccessRequest::Position
+            | AccessRequest::Relate { .. }
             | AccessRequest::Certs(CertsRequest::List)
             | AccessRequest::Shard(ShardRequest::Status | ShardRequest::Findings)
             | AccessRequest::Shards(SplitRequest::Map | SplitRequest::List)

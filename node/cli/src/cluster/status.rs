@@ -15,6 +15,7 @@ use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
 
+mod histories;
 mod members;
 
 pub(crate) use members::{query_members, query_members_for, query_status};
@@ -34,7 +35,8 @@ the number of log entries not yet applied. SERVES shows which requests the node 
 VERSION is the release that it runs. A narrow terminal gets fewer columns.
 `can lose N more` is the number of nodes that can fail without stopping writes.
 Exit codes: 0 healthy; 1 degraded but serving; 2 no quorum, writes are refused; 3 no node
-answered. With several shards it shows one row for each, and the worst gives the exit code.
+answered; 5 two endpoints are on different histories. With several shards it shows one row
+for each, and the worst gives the exit code.
 
 Examples:
   kelp status
@@ -45,7 +47,14 @@ const ELECTION_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(args: StatusArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let target = args.client.resolve(context)?;
-    let (mut view, _) = block_on(query_view(&target, query_members))?;
+    let ((mut view, _), one_history) = block_on(async {
+        let (view, compared) = tokio::join!(
+            query_view(&target, query_members),
+            histories::compare(&target)
+        );
+        Ok((view?, compared))
+    })?;
+    one_history?;
     let routing = block_on(Routing::find(&target))?;
     if routing.is_ambiguous(args.choice) {
         let summary = block_on(async { Ok(Summary::query(&routing).await) })?;

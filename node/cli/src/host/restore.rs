@@ -1,14 +1,16 @@
 //! `kelp restore`: creates a new cluster from a backup.
 
 pub(super) mod directory;
+mod origin;
+pub(crate) mod trial;
 
 use std::path::PathBuf;
 
 use clap::Args;
-use kelp_backup::{parse_until, time_text};
+use kelp_backup::{Goal, time_text};
 use kelp_command::{Environment, Exit, Failure, terminal};
 use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{GroupId, RestoreAs, Revision, Until};
+use kelp_raft::{GroupId, RestoreAs, Revision};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -20,7 +22,9 @@ applications keep their ca.crt.
 
 From generations it restores the newest, with all of the log archive. --until names an earlier
 moment: `kelp backup list` shows the revision of each generation, and `kelp audit` the revision
-before a FLUSHALL.
+before a FLUSHALL. A number that could also be a Unix time is refused: write revision:NUMBER.
+
+Restore on one node only. A restored node exits if another one that its --join names has data.
 
 With several shards, restore each onto a first node of its own, and start all of those before you
 add others. With --unsafe and a new node id, a lost shard returns to its running cluster.
@@ -46,9 +50,9 @@ pub(crate) struct RestoreArgs {
     /// Node name [default: n followed by the node id]
     #[arg(long, value_name = "NAME")]
     pub(super) name: Option<String>,
-    /// The last change to keep: a revision, or a time with its zone
-    #[arg(long, value_name = "TIME|REVISION", value_parser = parse_until)]
-    pub(super) until: Option<Until>,
+    /// The last change to keep: a revision, a time with its zone, or SHARD:REVISION,SHARD:REVISION
+    #[arg(long, value_name = "TIME|REVISION")]
+    pub(super) until: Option<Goal>,
     /// Leave out the users; the new cluster is open until `kelp auth enable`
     #[arg(long)]
     pub(super) without_users: bool,

@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
-use kelp_backup::Repository;
+use kelp_backup::AsyncRepository;
 use kelp_client::{Client, ClientError, Consistency};
 use kelp_command::progress::{Measure, Progress};
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_raft::ClusterId;
 use kelp_server::config::settings::parse_backup_keep;
-use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, Wanted, take_with};
+use kelp_server::ports::backup::{
+    self, Received, StaleStep, TakeError, TakeOptions, Wanted, take_with,
+};
 use kelp_storage::{Backup, BackupError, BackupFolder};
 use serde::Serialize;
 
@@ -45,6 +47,7 @@ Examples:
   kelp backup s3://kelp/shop --keep 7   add a generation, and keep the newest seven
   kelp backup list s3://kelp/shop  show what can be restored
   kelp backup verify backup        read it again and check every byte
+  kelp backup verify backup --replay scratch   prove it by a restore
   kelp backup b2 --consistency stale   what a node without a majority has
   kelp restore --help              create a new cluster from it"
 )]
@@ -68,8 +71,8 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Check all files of a backup, without contacting a node
-    Verify(StoredArgs),
+    /// Check all files of a backup and show what can be restored, without contacting a node
+    Verify(VerifyArgs),
     /// Show the generations, and how far the log archive continues each
     List(StoredArgs),
 }
@@ -81,6 +84,15 @@ struct StoredArgs {
     directory: PathBuf,
     #[command(flatten)]
     client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+struct VerifyArgs {
+    #[command(flatten)]
+    stored: StoredArgs,
+    /// Also restore the newest state into this absent or empty directory, which is emptied again
+    #[arg(long, value_name = "DIR")]
+    replay: Option<PathBuf>,
 }
 
 /// The JSON of one backup.
@@ -95,15 +107,20 @@ struct BackupSummary {
     bytes: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     copied_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    restorable: Vec<generations::Restorable>,
+    /// The last revision that `--replay` has restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replayed_revision: Option<u64>,
 }
 
 pub(crate) fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, Failure> {
     let environment = context.environment;
     match (args.command, args.directory) {
-        (Some(BackupCommand::Verify(args)), _) => {
-            let output = args.client.resolve(context)?.output;
-            let place = Place::open(&args.directory, false, environment)?;
-            shards::print_all(output, &shards::verify(&place)?)
+        (Some(BackupCommand::Verify(VerifyArgs { stored, replay })), _) => {
+            let output = stored.client.resolve(context)?.output;
+            let place = Place::open(&stored.directory, false, environment)?;
+            shards::print_all(output, &shards::verify(&place, replay.as_deref())?)
         }
         (Some(BackupCommand::List(args)), _) => {
             let output = args.client.resolve(context)?.output;
@@ -146,9 +163,7 @@ fn prepare(place: &Place, replaces: bool) -> Result<(), Failure> {
         Place::Generations(_) if replaces => Err(Failure::usage(
             "--force is for a single backup; generations are never replaced",
         )),
-        Place::Generations(repository) => repository
-            .prepare()
-            .map_err(|error| generations::failure(&error)),
+        Place::Generations(repository) => generations::wait(repository.check_usable()),
     }
 }
 
@@ -176,18 +191,19 @@ fn replace(
 
 fn add_generation(
     target: &Target,
-    repository: &Repository,
+    repository: &AsyncRepository,
     wanted: Wanted,
     keep: Option<NonZeroUsize>,
 ) -> Result<BackupSummary, Failure> {
-    let add = async |client: &Client, progress| {
-        generations::add(client, repository, wanted, progress).await
+    let add = async |client: &Client, progress: Progress| {
+        let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
+        backup::add_generation(client, repository, wanted, show).await
     };
-    let (generation, added) = block_on(take_from_any(target, add))?;
-    keep.map_or(Ok(()), |keep| generations::prune(repository, keep))?;
+    let added = block_on(take_from_any(target, add))?;
+    keep.map_or(Ok(()), |keep| generations::prune(&added.writer, keep))?;
     Ok(BackupSummary {
         copied_bytes: Some(added.copied_bytes),
-        ..BackupSummary::of(&generation.backup)?
+        ..BackupSummary::of(&added.backup)?
     })
 }
 
@@ -276,6 +292,8 @@ impl BackupSummary {
             files: files.len(),
             bytes: files.iter().map(|file| file.bytes).sum(),
             copied_bytes: None,
+            restorable: Vec::new(),
+            replayed_revision: None,
         })
     }
 
@@ -289,8 +307,13 @@ impl BackupSummary {
             .shard
             .map(|shard| format!("shard {shard} of "))
             .unwrap_or_default();
+        let spans = self.restorable.iter().map(|span| span.text() + "\n");
+        let replayed = self
+            .replayed_revision
+            .map(|last| format!("a restore has reached revision {last}\n"));
+        let details: String = spans.chain(replayed).collect();
         format!(
-            "backup of {shard}cluster {} up to revision {}: {} files, {size}, {copied}\n",
+            "backup of {shard}cluster {} up to revision {}: {} files, {size}, {copied}\n{details}",
             self.cluster_id, self.revision, self.files
         )
     }

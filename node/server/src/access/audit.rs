@@ -36,6 +36,14 @@ pub struct AuditEntry {
     pub revision_before: Option<u64>,
 }
 
+impl AuditEntry {
+    /// The id that the records of one FLUSHALL or FLUSHDB have in all shards.
+    pub fn flush_id(&self) -> Option<&str> {
+        let (flush, id) = self.command.rsplit_once(", id ")?;
+        flush.starts_with("flush").then_some(id)
+    }
+}
+
 impl From<AuditRecord> for AuditEntry {
     fn from(record: AuditRecord) -> Self {
         Self {

@@ -202,6 +202,15 @@ impl Access {
         self.queue_record(actor, description, AccessChange::NoteDeletion);
     }
 
+    /// An id for the audit records of one flush in several shards; `None` if some may not know those.
+    pub(crate) fn new_flush_id(&self) -> Option<u64> {
+        self.has_flush_ids().then(|| self.parts.rng.next_u64())
+    }
+
+    pub(crate) fn has_flush_ids(&self) -> bool {
+        self.parts.replica.raft.features() >= kelp_raft::EPOCH_FEATURES
+    }
+
     fn queue_record(&self, actor: Actor, description: &str, kind: AccessChange) {
         let replica = &self.parts.replica;
         if replica.raft.features() < ACCESS_FEATURES {

@@ -47,9 +47,10 @@ use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
 use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
 use crate::replica::quarantine::{Alarms, Fence};
+use crate::replica::restored::{Named, RestoreCheck};
 use crate::replica::rollback::{Exchange, GatedBus, RaftGate};
 use crate::replica::subscribers::SubscriberParts;
-use crate::replica::{apply_lag, eviction, reclaim};
+use crate::replica::{apply_lag, epochs, eviction, reclaim};
 use crate::security::tls::PeerTls;
 
 /// The components that start before clients are accepted.
@@ -76,6 +77,7 @@ pub(super) struct Core {
     pub(super) comparison: Arc<Comparison>,
     memory: Arc<MemoryMetrics>,
     backups: Arc<Backups>,
+    restored: Arc<RestoreCheck>,
     /// Opens once the boot number is durable and the node takes part in Raft.
     pub(super) gate: Arc<RaftGate>,
     /// Read before the gate opens and before a new cluster is founded, which both change it.
@@ -144,6 +146,7 @@ impl Core {
         let certificates = certificates::start(&started);
         let group = group_service(&started, &packer, &members, &disk, disks);
         let backups = Backups::new(extras.backups.take());
+        let restored = replica::restore_check(&started)?;
         let hold = UpgradeHold(extras.holds_upgrade);
         let service = PeerService {
             group,
@@ -153,16 +156,12 @@ impl Core {
             alarms: Arc::clone(&alarms),
             certificates: Arc::clone(&certificates),
             backups: Arc::clone(&backups),
+            restored: Arc::clone(&restored),
             boot,
             clock: Arc::clone(&clock),
         };
         let relay = Arc::clone(&service.relay);
-        let service = Arc::new(service) as Arc<dyn PeerHandler>;
-        if let Some(mesh) = mesh {
-            mesh.serve(Arc::clone(&service));
-        }
-        let peers = PeerServer::start(peer, &links, service)
-            .map_err(StartError::listen(Port::Peer, options.peer))?;
+        let peers = serve_peers(&started, peer, mesh, Arc::new(service))?;
         let heartbeats = heartbeats::prepare(&started, addresses.peer, Arc::clone(&transport));
         // After the peer server: founding members ask each other, and all must be able to answer.
         bootstrap::run(options, &raft, &links).await?;
@@ -190,9 +189,26 @@ impl Core {
             comparison: Arc::default(),
             memory,
             backups,
+            restored,
             gate,
             committed_at_start,
         })
+    }
+
+    /// Returns when a restored node may serve, with the task that goes on asking the others.
+    pub(super) async fn check_restore(
+        &self,
+        options: &NodeOptions,
+    ) -> Result<JoinHandle<()>, StartError> {
+        let members = options.members.keys().filter(|node| **node != options.node);
+        let mut named: Vec<_> = members.copied().map(Named::Member).collect();
+        if named.is_empty() {
+            named.extend(options.seeds.iter().cloned().map(Named::Address));
+        }
+        let waited = self.restored.wait(&self.links, &named).await;
+        waited.map_err(|node| StartError::OtherHistory { node })?;
+        let asking = Arc::clone(&self.restored).keep_asking(self.links.clone(), named);
+        Ok(self.vitals.spawn("restore check", asking))
     }
 
     /// Starts peer discovery. The returned channel is set if the cluster rejects this node.
@@ -249,6 +265,8 @@ impl Core {
                 .spawn("sender", sender::run(replica(), Arc::new(bus))),
             self.vitals
                 .spawn("sweeper", sweep::run(replica(), executor)),
+            self.vitals
+                .spawn("epochs", epochs::run(replica(), Arc::clone(&seams.rng))),
             self.vitals.spawn("eviction", eviction),
             self.vitals.spawn("reclaim", reclaim),
             self.vitals.spawn("counts", counts),
@@ -259,16 +277,16 @@ impl Core {
         ]
     }
 
-    /// Starts the backups that the cluster takes itself.
-    pub(super) fn start_backups(&self, options: &NodeOptions) -> JoinHandle<()> {
-        let task = BackupTask {
+    /// The backups that the cluster takes itself.
+    fn backup_task(&self, options: &NodeOptions, seams: &Seams) -> BackupTask {
+        BackupTask {
             backups: Arc::clone(&self.backups),
             cluster: options.cluster,
             replica: Arc::clone(&self.replica),
             bus: Arc::new(self.links.clone()),
             disk_space: Arc::clone(&self.disk.disk_space),
-        };
-        self.vitals.spawn("backups", task.run())
+            rng: Arc::clone(&seams.rng),
+        }
     }
 
     /// Starts accepting clients.
@@ -281,6 +299,8 @@ impl Core {
         refusal: watch::Receiver<Option<Refusal>>,
     ) -> Node {
         let stopping = Arc::new(AtomicBool::new(false));
+        let backups = self.backup_task(&options, &seams);
+        writers.push(self.vitals.spawn("backups", backups.clone().run()));
         let (observer, history) = self.start_observer(&options, &seams, &mut writers);
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
         let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
@@ -357,6 +377,8 @@ impl Core {
             http_port,
             heartbeats,
             writers,
+            backups,
+            restored: self.restored,
             gate: self.gate,
         }
     }
@@ -377,6 +399,19 @@ fn open_database(
     }
     let database = readable_by_all(&options.database);
     Ok(Database::open(&options.directory, database, seams.clone())?)
+}
+
+fn serve_peers(
+    started: &StartedParts<'_>,
+    listener: Box<dyn Listener>,
+    mesh: Option<&Arc<dyn PeerMesh>>,
+    service: Arc<dyn PeerHandler>,
+) -> Result<PeerServer, StartError> {
+    if let Some(mesh) = mesh {
+        mesh.serve(Arc::clone(&service));
+    }
+    let peers = PeerServer::start(listener, started.links, service);
+    peers.map_err(StartError::listen(Port::Peer, started.options.peer))
 }
 
 fn group_service(

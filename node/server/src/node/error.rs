@@ -7,6 +7,7 @@ use kelp_raft::NodeId;
 use kelp_storage::{OpenError, StorageError};
 
 use crate::peer::emptied_text;
+use crate::replica::restored::other_history_text;
 use crate::security::tls::TlsError;
 
 /// One of a node's listening ports.
@@ -66,6 +67,12 @@ pub enum StartError {
     #[error("{}", emptied_text(*.node))]
     Emptied {
         /// This node.
+        node: NodeId,
+    },
+    /// This node was restored, and another one of its shard has data of its own.
+    #[error("{}", other_history_text(*.node))]
+    OtherHistory {
+        /// The other node.
         node: NodeId,
     },
     /// The certificate is not this node's, or cannot be used.

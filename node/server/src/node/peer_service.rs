@@ -21,6 +21,7 @@ use crate::replica::certificates::{self, Certificates};
 use crate::replica::features::UpgradeHold;
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
+use crate::replica::restored::{RESTORED, RestoreCheck};
 use crate::replica::shard::{SHARDS, is_for_any_group};
 use crate::replica::{discovery, disk_space, features, integrity, rollback};
 
@@ -45,6 +46,7 @@ pub(super) struct PeerService {
     pub(super) alarms: Arc<Alarms>,
     pub(super) certificates: Arc<Certificates>,
     pub(super) backups: Arc<Backups>,
+    pub(super) restored: Arc<RestoreCheck>,
     pub(super) hold: UpgradeHold,
     pub(super) boot: Boot,
     pub(super) clock: Arc<dyn Clock>,
@@ -95,6 +97,11 @@ impl PeerHandler for PeerService {
         let group = &self.group;
         let answer = match decoded.kind {
             discovery::DISCOVER => group.discover(from, &decoded),
+            RESTORED => self
+                .restored
+                .answer_peer(from, &decoded)
+                .map(ready)
+                .map_err(HandleError::from),
             kind if self.certificates.refuses(from, kind < NODE_KIND_FIRST) => {
                 Ok(group.refuse_removed(kind))
             }

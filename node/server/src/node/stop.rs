@@ -13,9 +13,12 @@ const FINISH_TIME_MAX: Duration = Duration::from_secs(5);
 /// Timeout of scrapes in flight at shutdown, so that a slow one cannot keep the database open.
 const HTTP_TIME_MAX: Duration = Duration::from_millis(500);
 
+/// The time for the last segment of the log archive, if clients have used up the grace period.
+const ARCHIVE_TIME_MIN: Duration = Duration::from_secs(1);
+
 impl Node {
     /// Stops within about `grace`: transfers leadership, finishes requests in flight through the
-    /// new leader, then syncs and closes everything.
+    /// new leader, archives the log, then syncs and closes everything.
     pub async fn stop(self, grace: Duration) {
         self.stopping.store(true, Ordering::Relaxed);
         let until = Instant::now() + grace;
@@ -42,6 +45,11 @@ impl Node {
         }
         for writer in self.writers {
             writer.abort();
+        }
+        // A node that enters another shard stops without any time, and returns at once.
+        if !grace.is_zero() {
+            let until = until.max(Instant::now() + ARCHIVE_TIME_MIN.min(grace));
+            self.backups.finish(until).await;
         }
         self.heartbeats.abort();
         let finish = async {

@@ -306,9 +306,11 @@ families! {
     BACKUP_TAKEN = Gauge "kelp_node_last_backup_timestamp_seconds" []
         "Unix time of the newest generation that the cluster took itself, or of a later backup that a client took from this node since its start.";
     BACKUP_FAILING = Gauge "kelp_backup_failing" []
-        "1 while generations or the log archive cannot be written; absent unless the cluster takes backups itself.";
+        "1 while generations or the log archive cannot be written, a restore would fail, or this node does not find the backups; absent unless the cluster takes backups itself.";
     BACKUP_ARCHIVED = Gauge "kelp_backup_archive_timestamp_seconds" []
         "Unix time up to which the log archive has all writes.";
+    BACKUP_RESTORABLE = Gauge "kelp_backup_restorable_timestamp_seconds" []
+        "Unix time up to which a restore has all writes, by the leader's plan of the last minute; absent while a restore would fail.";
     BACKUP_BREAKS = Counter "kelp_backup_archive_breaks_total" []
         "Times that the log archive broke off while this node led. Each leaves a gap until the next generation.";
 

@@ -313,7 +313,7 @@ fn series_are_bounded_however_many_peers_there_are() {
     // Two series for the only database, three totals, hits and misses, and two directions.
     let of_data = 2 + 3 + 2 + 2;
     // Shards have two series each for nodes, slots and the relay.
-    let (of_backups, of_shards) = (3, 2 + 2 + 2);
+    let (of_backups, of_shards) = (4, 2 + 2 + 2);
     assert!(
         series < 1_375 + of_operations + of_data + of_backups + of_shards + command_names().len(),
         "{series} series"

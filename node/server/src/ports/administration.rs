@@ -23,7 +23,7 @@ pub use super::shard::{
 };
 pub use crate::access::AuditEntry;
 pub use certificates::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};
-pub use request::{AccessRequest, AuthInfo, Changed, NodeStanding, UserInfo};
+pub use request::{AccessRequest, AuthInfo, Changed, NodeStanding, Related, UserInfo};
 
 impl AccessRequest {
     /// The right that it needs; `None` if every user may ask.
@@ -37,6 +37,7 @@ impl AccessRequest {
             Self::Audit { .. } => Some(Action::Audit),
             Self::Certs(_) => Some(Action::Certs),
             Self::FinishUpgrade | Self::Standing { .. } => Some(Action::Members),
+            Self::Position | Self::Relate { .. } => Some(Action::Status),
             Self::Shard(request) => Some(request.action()),
             Self::Shards(request) => Some(request.action()),
         }
@@ -141,6 +142,14 @@ async fn execute(
         AccessRequest::Standing { id } => {
             access.authorize(actor, check).await?;
             json(&nodes::standing(access, id).await?)
+        }
+        AccessRequest::Position => {
+            access.authorize(actor, check).await?;
+            json(&nodes::position(access).await?)
+        }
+        AccessRequest::Relate { position } => {
+            access.authorize(actor, check).await?;
+            json(&nodes::relate(access, &position).await?)
         }
         AccessRequest::Audit { first, last_count } => {
             access.authorize(actor, check).await?;

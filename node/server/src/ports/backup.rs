@@ -7,6 +7,7 @@
 //! kelp backup --begin--> pinned state --read, read, ...--> end, or a minute of silence
 //! ```
 
+mod generation;
 mod rdb;
 mod remote;
 mod succession;
@@ -34,6 +35,8 @@ use rdb::RdbFile;
 
 #[doc(hidden)]
 pub use crate::ports::shard::ExpectedShard;
+#[doc(hidden)]
+pub use generation::{AddedGeneration, add_generation};
 #[doc(hidden)]
 pub use rdb::{RdbDialect, RdbPiece};
 #[doc(hidden)]
@@ -119,7 +122,7 @@ pub enum CopyStep {
     /// The map, as JSON. The role `backup` cannot ask for it otherwise.
     Shards,
     BeginShard(Wanted),
-    /// The directories of the nodes, as JSON.
+    /// The directories of the nodes, as JSON. Release 0.3.0 asks for them.
     History {
         copy: u64,
     },

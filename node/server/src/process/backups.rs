@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kelp_backup::{Repository, Target};
+use kelp_backup::{AsyncRepository, Target};
 use kelp_command::{Environment, Exit, Failure};
 use kelp_seams::ThreadExecutor;
 use kelp_storage::Seams;
@@ -15,9 +15,8 @@ pub fn repository(
     target: Target,
     environment: Environment<'_>,
     seams: &Seams,
-) -> Result<Repository, Failure> {
-    let (vfs, rng) = (Arc::clone(&seams.vfs), Arc::clone(&seams.rng));
-    let opened = Repository::new(target, environment, vfs, Arc::clone(&seams.clock), rng);
+) -> Result<AsyncRepository, Failure> {
+    let opened = AsyncRepository::open(target, environment, seams);
     opened.map_err(|error| Failure::caused(Exit::Usage, &error))
 }
 
@@ -37,9 +36,13 @@ pub(super) fn schedule(
     }
     let environment = |name: &str| std::env::var(name).ok();
     let executor = ThreadExecutor::new(Arc::clone(&seams.clock));
-    Ok(Some(BackupSchedule {
-        repository: repository(settings.target.clone(), &environment, seams)?,
+    let seams = Seams {
         executor: Arc::new(executor.with_blocking_threads(BackupSchedule::THREAD_COUNT)),
+        ..seams.clone()
+    };
+    Ok(Some(BackupSchedule {
+        repository: repository(settings.target.clone(), &environment, &seams)?,
+        executor: seams.executor,
         every: settings.every,
         keep: settings.keep,
     }))

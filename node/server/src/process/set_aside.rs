@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! data --removed--> data.removed-ID --caught up, or no space to copy--> data.deleting --> gone
+//!                                  '--not the past of its shard--> data.other-history-N
 //! ```
 //!
 //! A node returns under the id of its directory only to the cluster that knew that directory. So a
@@ -56,6 +57,20 @@ impl SetAside {
         }
         RealFs.rename(&self.directory, &self.kept)?;
         files::sync_directory_of(&self.kept)
+    }
+
+    /// Takes the kept data out of all deletions, because the cluster may lack writes that it has.
+    /// Returns its new place.
+    pub fn keep_for_good(&self) -> io::Result<PathBuf> {
+        let mut names = (1..u32::MAX).map(|number| {
+            self.directory
+                .with_added_extension(format!("other-history-{number}"))
+        });
+        let path = names
+            .find(|path| !files::exists(path))
+            .ok_or(io::ErrorKind::AlreadyExists)?;
+        RealFs.rename(&self.kept, &path)?;
+        files::sync_directory_of(&path).map(|()| path)
     }
 
     /// Deletes the kept data if a copy of its size would not fit. A majority of the node's shard must

@@ -1,9 +1,13 @@
 //! Startup error messages and the initial membership.
 
+use std::collections::BTreeMap;
+
 use kelp_client::Transport;
+use kelp_command::files;
 use kelp_seams::WallMillis;
 use kelp_storage::{Damage, DamageKind, OpenError, Quarantine};
 
+use super::options::{InitialPeers, initial_peers};
 use super::shutdown::{ORPHAN_GRACE, ShutdownCause};
 use super::*;
 use crate::config::Layers;

@@ -1,34 +1,39 @@
-//! The backups that a cluster takes itself, and the archive of its log (ADR 57).
+//! The backups that a cluster takes itself, and the archive of its log (ADRs 57 and 71).
 //!
 //! ```text
-//! leader     survey the target -> generations, on schedule or request
-//!                              -> archive, every few seconds
-//! follower   ask the leader how far it is -> keep the log from there, show it in metrics and status
+//! leader     survey the target -> archive, every few seconds
+//!                              -> generations, on schedule or request
+//!                              -> health: plan a restore, each minute
+//! follower   ask the leader how far it is -> keep the log from there, check that it shares the target
+//! stop       archive what is left
 //! ```
 //!
 //! The target holds all progress, so a new leader continues from what it finds there. Nothing here
 //! is on the path of a write, and the target is used only from threads of its own.
 
 mod archive;
+mod follower;
 mod generations;
+mod health;
 mod leader;
 mod message;
 mod progress;
 mod survey;
 
 use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_backup::Repository;
-use kelp_raft::{ClusterId, NodeId, PeerBus, Revision, Role, Term};
-use kelp_seams::{Executor, WallMillis};
+use kelp_backup::AsyncRepository;
+use kelp_raft::{ClusterId, NodeId, PeerBus, Revision};
+use kelp_seams::{Executor, Rng, WallMillis};
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Replica;
 use super::disk_space::DiskSpace;
+use super::epochs::term_as_leader;
 use super::leadership::Route;
 use crate::base::lock::lock;
 
@@ -41,16 +46,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Where and how often a cluster takes backups.
 #[doc(hidden)]
 pub struct BackupSchedule {
-    pub repository: Repository,
-    /// Runs the calls to the repository, which may hang. It needs [`Self::THREAD_COUNT`] threads.
+    pub repository: AsyncRepository,
+    /// That of the repository, whose calls may hang. It needs [`Self::THREAD_COUNT`] threads.
     pub executor: Arc<dyn Executor>,
     pub every: Duration,
     pub keep: NonZeroUsize,
 }
 
 impl BackupSchedule {
-    /// One for a generation, one for the archive, and one for a call of an earlier term.
-    pub const THREAD_COUNT: usize = 3;
+    /// One each for a generation, the archive and the health, and two for calls of an earlier term.
+    pub const THREAD_COUNT: usize = 5;
 }
 
 /// What this node knows of the cluster's backups.
@@ -62,18 +67,24 @@ pub(crate) struct Backups {
     /// Asks the leader's task for a generation.
     wanted: Notify,
     breaks: AtomicU64,
-    /// A target that ends like this holds another history. The proof is kept here, because the
-    /// cluster passes the revisions and forgets the hashes that have shown it.
-    refused: Mutex<Option<(survey::TargetEnd, String)>>,
+    /// A target that ends like this holds another history. The proof is kept here, because without
+    /// epochs the cluster passes the revisions and forgets the hashes that have shown it.
+    refused: Mutex<Option<(survey::EndMark, String)>>,
+    /// Why this follower does not find the leader's backups.
+    unshared: Mutex<Option<String>>,
+    /// Whether this node has led since its start.
+    has_led: AtomicBool,
 }
 
 /// What the task of a node with a schedule uses.
+#[derive(Clone)]
 pub(crate) struct BackupTask {
     pub(crate) backups: Arc<Backups>,
     pub(crate) cluster: ClusterId,
     pub(crate) replica: Arc<Replica>,
     pub(crate) bus: Arc<dyn PeerBus>,
     pub(crate) disk_space: Arc<DiskSpace>,
+    pub(crate) rng: Arc<dyn Rng>,
 }
 
 impl Backups {
@@ -94,6 +105,7 @@ impl Backups {
     pub(crate) fn report(&self, now: WallMillis) -> Option<ReportedBackups> {
         self.schedule.as_ref().map(|_| ReportedBackups {
             reported_ms: now.get(),
+            unshared: lock(&self.unshared).clone(),
             ..lock(&self.progress).clone()
         })
     }
@@ -161,16 +173,65 @@ impl BackupTask {
     /// Runs until the node stops. Without a schedule it ends at once.
     pub(crate) async fn run(self) {
         if let Some(schedule) = &self.backups.schedule {
-            tokio::join!(self.lead_or_follow(schedule), self.keep_unarchived_log());
+            let sharing = follower::check_sharing(&self, schedule);
+            tokio::join!(
+                self.lead_or_follow(schedule),
+                self.keep_unarchived_log(),
+                sharing
+            );
+        }
+    }
+
+    /// Archives what a stopping node has applied and the target lacks. `run` must have ended.
+    pub(crate) async fn finish(&self, until: Instant) {
+        let Some(schedule) = &self.backups.schedule else {
+            return;
+        };
+        let archived = || lock(&self.backups.progress).archived_revision;
+        let finished = timeout_at(until, async {
+            // A leader that answers does this when it stops. One that has just begun may not get to it.
+            if let Some(Route::Peer(leader)) = self.replica.leadership.route()
+                && !self.backups.has_led.load(Ordering::Relaxed)
+                && self
+                    .backups
+                    .ask(&self.replica, &*self.bus, leader, None)
+                    .await
+                    .is_ok()
+            {
+                return Ok(());
+            }
+            leader::Leader::new(self, schedule)
+                .stopping()
+                .finish()
+                .await
+        });
+        let late = |_| Err("stop_grace has ended".to_owned());
+        if let Err(cause) = finished.await.unwrap_or_else(late) {
+            let applied = self
+                .replica
+                .raft
+                .state()
+                .view()
+                .revision()
+                .ok()
+                .map(Revision::get);
+            tracing::warn!(
+                cause,
+                archived = archived(),
+                applied,
+                "the last writes are not archived"
+            );
         }
     }
 
     async fn lead_or_follow(&self, schedule: &BackupSchedule) {
-        let mut changes = self.replica.leadership.changes();
+        let (replica, mut changes) = (&*self.replica, self.replica.leadership.changes());
         loop {
-            if let Some(term) = self.term_as_leader() {
+            if let Some(term) = term_as_leader(replica) {
+                self.backups.has_led.store(true, Ordering::Relaxed);
                 let deposed = async {
-                    while changes.changed().await.is_ok() && self.term_as_leader() == Some(term) {}
+                    while changes.changed().await.is_ok() && term_as_leader(replica) == Some(term) {
+                    }
                 };
                 tokio::select! {
                     biased;
@@ -189,11 +250,6 @@ impl BackupTask {
                 Ok(()) = changes.changed() => {}
             }
         }
-    }
-
-    fn term_as_leader(&self) -> Option<Term> {
-        let status = self.replica.raft.status();
-        (status.role == Role::Leader).then_some(status.term)
     }
 
     /// A follower keeps it too, because it may become the leader. It waits for no call to the target.

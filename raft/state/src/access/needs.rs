@@ -36,6 +36,7 @@ fn names_keys(operation: &OperationRef<'_>) -> bool {
         | OperationRef::SetUnixOffset { .. }
         | OperationRef::SlotRule { .. }
         | OperationRef::Shard { .. }
+        | OperationRef::BeginEpoch { .. }
         | OperationRef::NoteMachine { .. } => false,
     }
 }
@@ -83,6 +84,7 @@ pub fn check_operation(rights: &Rights, operation: &OperationRef<'_>) -> Result<
         | OperationRef::SetUnixOffset { .. }
         | OperationRef::SlotRule { .. }
         | OperationRef::Shard { .. }
+        | OperationRef::BeginEpoch { .. }
         | OperationRef::NoteMachine { .. } => Ok(()),
     }
 }

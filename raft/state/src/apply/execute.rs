@@ -8,6 +8,7 @@ pub(super) mod access;
 mod adoption;
 mod change;
 mod expiry;
+mod group;
 mod live_keys;
 mod once;
 mod pending;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use kelp_redis::{Kind, ScanCache, Settings};
 use kelp_seams::mutant;
-use kelp_storage::{Cached, DatabaseId, IndexedBatch, ReadView};
+use kelp_storage::{Cached, IndexedBatch, ReadView};
 
 use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
@@ -39,8 +40,7 @@ use crate::model::{
 };
 use crate::shard::{AppliedRule, ShardState};
 use crate::state::{
-    AppliedRecord, Form, HashPass, Limits, MetaKey, RECORD_HEAD_BYTES, Record, StateError,
-    StateKey, decode_directory, encode_directory, encode_features, encode_machine, put_record_head,
+    AppliedRecord, Form, Limits, RECORD_HEAD_BYTES, Record, StateError, StateKey, put_record_head,
     put_record_key,
 };
 
@@ -71,6 +71,8 @@ pub(super) struct Execution<'a> {
     pub(super) features: u32,
     /// The range that is to be hashed once the entry is executed.
     pub(super) hash_range: Option<HashRange>,
+    /// The random bytes of the epoch that begins with the entry.
+    pub(super) new_epoch: Option<[u8; 16]>,
     /// The length of the batch before this entry's commands.
     pub(super) batch_start: usize,
     pub(super) redis: redis::RedisExecution,
@@ -236,11 +238,8 @@ impl Execution<'_> {
             OperationRef::SetUnixOffset { millis } => Ok(self.set_unix_offset(millis)),
             OperationRef::SlotRule { change } => Ok(self.change_slot_rule(change)),
             OperationRef::Shard { command } => self.shard(command),
-            OperationRef::NoteMachine { clock } => {
-                let key = StateKey::MachineClock { node }.encode();
-                self.batch.put(key, encode_machine(clock));
-                Ok(CommandReply::done(self.revision))
-            }
+            OperationRef::NoteMachine { clock } => Ok(self.note_machine(node, clock)),
+            OperationRef::BeginEpoch { random } => Ok(self.begin_epoch(random)),
         };
         match reply {
             Err(StateError::WrongType(kind)) => Ok(CommandReply {
@@ -283,47 +282,6 @@ impl Execution<'_> {
         self.remove_typed(key, form, record)?;
         if dead {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
-        }
-        Ok(CommandReply::done(self.revision))
-    }
-
-    /// Requests a background hash of the range, and stores its start for the next leader.
-    fn hash_at(&mut self, bytes_max: u32, from: &[u8]) -> CommandReply {
-        let from = Bytes::copy_from_slice(from);
-        let pass = HashPass {
-            clock: self.now().clock,
-            from: from.clone(),
-        };
-        self.batch.put(MetaKey::HashPass.to_bytes(), pass.encode());
-        self.hash_range = Some(HashRange { bytes_max, from });
-        CommandReply::done(self.revision)
-    }
-
-    fn raise_features(&mut self, version: u32) -> CommandReply {
-        if version > self.features {
-            self.features = version;
-            let record = encode_features(version);
-            self.batch.put(MetaKey::FeatureVersion.to_bytes(), record);
-        }
-        CommandReply::done(self.revision)
-    }
-
-    /// Binds a node permanently to the first data directory it announces. Any other directory lacks
-    /// the node's votes and acknowledged entries.
-    fn announce(
-        &mut self,
-        node: NodeId,
-        directory: DatabaseId,
-    ) -> Result<CommandReply, StateError> {
-        let key = StateKey::NodeDirectory { node }.encode();
-        if let Some(value) = self.read(&key)? {
-            let known =
-                decode_directory(&value).map_err(|source| StateError::corrupt(&key, source))?;
-            if known != directory {
-                return Ok(CommandReply::of(ReplyStatus::Forbidden));
-            }
-        } else {
-            self.batch.put(key, encode_directory(directory));
         }
         Ok(CommandReply::done(self.revision))
     }
@@ -418,6 +376,7 @@ impl Execution<'_> {
             | OperationRef::SetUnixOffset { .. }
             | OperationRef::SlotRule { .. }
             | OperationRef::Shard { .. }
+            | OperationRef::BeginEpoch { .. }
             | OperationRef::NoteMachine { .. } => None,
         }
     }

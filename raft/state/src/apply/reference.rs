@@ -335,6 +335,7 @@ impl ReferenceModel {
             }
             OperationRef::Redis { .. }
             | OperationRef::HashAt { .. }
+            | OperationRef::BeginEpoch { .. }
             | OperationRef::NoteMachine { .. } => CommandReply::done(revision),
             operation => self.change(database, &operation, revision),
         }

@@ -9,6 +9,7 @@ mod deduplication;
 mod deferral;
 mod determinism;
 mod entries;
+mod epochs;
 mod expiry;
 mod memory;
 mod operations;

@@ -1,4 +1,10 @@
+use kelp_storage::{DatabaseId, EntryTerm, LogPosition};
+
 use super::*;
+use crate::model::{LogIndex, NodeId, ReplicatedTime};
+use crate::shard::FIRST_SHARD;
+use crate::state::AppliedRecord;
+use crate::testing::golden;
 
 const CLUSTER: ClusterId = ClusterId::new([1; 16]);
 
@@ -74,4 +80,61 @@ fn another_cluster_or_shard_is_no_past() {
         lineage().relate(&Position { shard, ..own }),
         Relation::Other(Divergence::Shard(FIRST_SHARD))
     );
+}
+
+fn epoch(id: u8, first: u64, last: u64) -> Epoch {
+    Epoch {
+        id: [id; 16],
+        first: Revision::new(first),
+        last: Revision::new(last),
+    }
+}
+
+fn applied() -> AppliedRecord {
+    let (index, term) = (LogIndex::new(3), EntryTerm { term: 2, leader: 1 });
+    AppliedRecord {
+        position: LogPosition { index, term },
+        time: ReplicatedTime::default(),
+    }
+}
+
+#[test]
+fn an_epoch_proves_a_past_up_to_its_own_end() {
+    let mut own = lineage();
+    own.epochs = [epoch(1, 10, 20), epoch(2, 25, 50)]
+        .map(|own| (own.first, own))
+        .into();
+    let relate = |own: &Lineage, revision, epoch| {
+        own.relate(&Position {
+            epoch,
+            applied: Some(applied()),
+            ..position(revision, &[(1, 1)], None)
+        })
+    };
+    let forked = Relation::Other(Divergence::Entries);
+    assert_eq!(relate(&own, 15, Some(epoch(1, 10, 15))), Relation::Past);
+    assert_eq!(relate(&own, 22, Some(epoch(1, 10, 20))), Relation::Likely);
+    assert_eq!(relate(&own, 22, Some(epoch(1, 10, 22))), forked);
+    assert_eq!(relate(&own, 30, Some(epoch(3, 25, 30))), forked);
+    assert_eq!(relate(&own, 30, None), forked, "it was not upgraded");
+    assert_eq!(relate(&own, 5, None), Relation::Likely);
+    assert_eq!(relate(&own, 5, Some(epoch(9, 1, 5))), Relation::Likely);
+    own.has_all_epochs = true;
+    assert_eq!(relate(&own, 5, Some(epoch(9, 1, 5))), forked);
+}
+
+#[test]
+fn a_position_has_its_golden_bytes() {
+    let full = Position {
+        applied: Some(applied()),
+        chain: Some(ChainHash::new(4)),
+        epoch: Some(epoch(1, 10, 30)),
+        ..position(30, &[(1, 1), (101, 2)], Some((7, 1_000)))
+    };
+    golden::check("position.bin", &full.encode());
+    for position in [full, position(0, &[], None)] {
+        let bytes = position.encode();
+        assert!((0..bytes.len()).all(|end| Position::decode(&bytes[..end]).is_err()));
+        assert_eq!(Position::decode(&bytes), Ok(position));
+    }
 }

@@ -99,6 +99,8 @@ opcodes! {
     SLOT_RULE = 0x59, "slot_rule";
     /// A step of a split, or a copy of what all shards share.
     SHARD = 0x5A, "shard";
+    /// Begins an epoch with this entry.
+    BEGIN_EPOCH = 0x5B, "begin_epoch";
 }
 
 impl CommandOpcode {

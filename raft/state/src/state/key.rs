@@ -17,6 +17,8 @@ pub(crate) const META: u8 = 0x00;
 /// The bytes after [`META`] in the keys of per-node records.
 const META_NODE_DIRECTORY: u8 = 9;
 const META_MACHINE_CLOCK: u8 = 11;
+/// The byte after [`META`] in the keys of epochs.
+const META_EPOCH: u8 = 14;
 /// The prefix of users' records; the database follows.
 pub(crate) const RECORD: u8 = 0x01;
 pub(crate) const EXPIRY: u8 = 0x02;
@@ -190,6 +192,11 @@ pub enum StateKey {
         /// Its user.
         user: UserId,
     },
+    /// An epoch.
+    Epoch {
+        /// How many came before it.
+        number: u64,
+    },
 }
 
 impl StateKey {
@@ -205,6 +212,10 @@ impl StateKey {
             Self::MachineClock { node } => {
                 out.put_slice(&[META, META_MACHINE_CLOCK]);
                 out.put_u16(node.get());
+            }
+            Self::Epoch { number } => {
+                out.put_slice(&[META, META_EPOCH]);
+                out.put_u64(*number);
             }
             Self::Record { database, key } => put_record_key(*database, key, &mut out),
             Self::Expiry { at, database, key } => {
@@ -256,6 +267,9 @@ impl StateKey {
                 },
                 META_MACHINE_CLOCK => Self::MachineClock {
                     node: NodeId::new(reader.u16()?),
+                },
+                META_EPOCH => Self::Epoch {
+                    number: reader.u64()?,
                 },
                 number => {
                     let key = MetaKey::ALL.into_iter().find(|key| *key as u8 == number);

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_seams::mutant;
 use kelp_storage::{
     Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, ReadView, StorageError,
 };
@@ -340,6 +341,9 @@ impl StateView {
             let StateKey::NodeDirectory { node } = StateKey::decode(&key).map_err(corrupt)? else {
                 return Err(corrupt(DecodeError::malformed("directory key")));
             };
+            if node.get() > 9 && mutant!("only_small_node_ids") {
+                break;
+            }
             directories.insert(node, decode_directory(&value).map_err(corrupt)?);
         }
         Ok(directories)

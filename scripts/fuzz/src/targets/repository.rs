@@ -1,4 +1,4 @@
-//! A generation and a segment of the log archive, raw and with the checksum recomputed.
+//! The objects of a repository, raw and with the checksum recomputed.
 
 pub(super) fn run(bytes: &[u8]) {
     kelp_backup::fuzz(bytes);

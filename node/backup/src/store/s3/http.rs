@@ -43,8 +43,10 @@ pub(super) struct Request<'a> {
     verb: &'static str,
     /// The `s3://` URL, for messages.
     object: String,
-    header: Option<(&'static str, &'a str)>,
-    body: &'a [u8],
+    headers: Vec<(&'static str, &'a str)>,
+    /// Whether the caller handles a failed condition, and a server without conditions.
+    is_conditional: bool,
+    pub(super) body: &'a [u8],
     /// Set if the reply is an object's bytes, and the object may be absent.
     object_bytes_max: Option<usize>,
     pauses: &'static [Duration],
@@ -65,7 +67,7 @@ impl Http {
         mut action: A,
         request: &Request<'a>,
     ) -> Result<Reply> {
-        if let Some((name, value)) = request.header {
+        for &(name, value) in &request.headers {
             action.headers_mut().insert(name, value);
         }
         let mut pauses = request.pauses.iter();
@@ -85,7 +87,7 @@ impl Http {
             match pauses.next() {
                 Some(pause) if matches!(failure, RepositoryError::Unavailable(_)) => {
                     tracing::debug!(%failure, "repeating a request to S3");
-                    crate::repository::pause(*pause);
+                    self.clock.sleep(*pause);
                 }
                 _ => return Err(failure),
             }
@@ -99,7 +101,7 @@ impl Http {
         request: &Request<'_>,
     ) -> std::result::Result<Reply, ureq::Error> {
         let mut built = http::Request::builder().method(method).uri(url);
-        if let Some((name, value)) = request.header {
+        for &(name, value) in &request.headers {
             built = built.header(name, value);
         }
         let mut response = match method {
@@ -136,6 +138,10 @@ impl Http {
         let code = element(error, "Code");
         // The completion of an upload can fail after its status 200 was sent.
         if (is_success && code.is_empty()) || (is_object && status == 404 && code == "NoSuchKey") {
+            return None;
+        }
+        let lacks_conditions = status == 501 || (status == 400 && code == "NotImplemented");
+        if request.is_conditional && (matches!(status, 409 | 412) || lacks_conditions) {
             return None;
         }
         let advice = match code {
@@ -183,7 +189,8 @@ impl<'a> Request<'a> {
         Self {
             verb,
             object,
-            header: None,
+            headers: Vec::new(),
+            is_conditional: false,
             body: &[],
             object_bytes_max: None,
             pauses: &PAUSES,
@@ -191,8 +198,13 @@ impl<'a> Request<'a> {
     }
 
     pub(super) fn with_header(mut self, name: &'static str, value: &'a str) -> Self {
-        self.header = Some((name, value));
+        self.headers.push((name, value));
         self
+    }
+
+    pub(super) fn if_absent(mut self) -> Self {
+        self.is_conditional = true;
+        self.with_header("if-none-match", "*")
     }
 
     pub(super) fn with_body(self, body: &'a [u8]) -> Self {

@@ -8,12 +8,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kelp_backup::parse_until;
+use kelp_backup::Goal;
 use kelp_command::interruption::BlockingPool;
 use kelp_command::{Environment, Exit, Failure, block_on, terminal};
-use kelp_raft::{NodeId, Until};
+use kelp_raft::NodeId;
 use kelp_server::config::MemberSettings;
-use kelp_server::ports::administration::{AccessRequest, NodeStanding};
+use kelp_server::ports::administration::{AccessRequest, NodeStanding, Related};
 use kelp_server::ports::members::{RequestedChange, RequestedMember};
 use kelp_server::process::founding::{FoundingSignal, PORT_DISTANCE};
 use kelp_server::process::{origin, removal};
@@ -21,7 +21,7 @@ use kelp_server::process::{origin, removal};
 use super::shards::Stage;
 use super::volume::{self, Identity};
 use super::{NodeArgs, Pod, RETRY_PAUSE, Waiting, until_signal};
-use crate::access::request::call;
+use crate::access::request::{call, send};
 use crate::base::connection::Target;
 use crate::cluster::member::request_change;
 use crate::host::restore::{self, RestoreArgs};
@@ -38,8 +38,8 @@ pub(super) struct PrepareArgs {
     #[arg(long, value_name = "BACKUP")]
     restore_from: Option<PathBuf>,
     /// The last change of the backup to keep
-    #[arg(long, value_name = "TIME|REVISION", value_parser = parse_until, requires = "restore_from")]
-    until: Option<Until>,
+    #[arg(long, value_name = "TIME|REVISION", requires = "restore_from")]
+    until: Option<Goal>,
     /// The cluster of the backup may have had several shards
     #[arg(long, requires = "restore_from")]
     sharded: bool,
@@ -69,7 +69,7 @@ pub(super) fn run(args: &PrepareArgs, environment: Environment<'_>) -> Result<Ex
         dir: directory.clone(),
         certs: certs.clone(),
         name: Some(own.name.clone()),
-        until: args.until,
+        until: args.until.clone(),
         without_users: false,
         shard: (args.sharded || pod.shard > 0).then_some(pod.shard),
         is_lost: false,
@@ -144,11 +144,42 @@ fn is_removed(pod: &Pod, node: NodeId) -> bool {
         return false;
     };
     let answer = ask_own_shard(pod, &pod.target.within(3 * RETRY_PAUSE), node.get());
-    answer.is_ok_and(|(standing, _)| {
-        standing.shard == Some(pod.shard)
-            && !standing.is_member
-            && standing.directory == Some(*own.as_bytes())
-    })
+    answer.is_ok_and(|(standing, _)| standing.has_removed(pod.shard, own))
+}
+
+/// Lets the data from before the removal be deleted only if it is the past of the shard at `node`.
+fn check_set_aside(pod: &Pod, node: &Target, standing: &NodeStanding) -> Result<(), Failure> {
+    let directory = &pod.settings.node.directory;
+    let Some(aside) = standing
+        .directory
+        .and_then(|id| volume::kept(directory, id))
+    else {
+        return Ok(());
+    };
+    let cause = match volume::position(aside.path()) {
+        _ if standing.shard.is_none() => {
+            "the node that has answered runs an older release".to_owned()
+        }
+        Ok(position) => {
+            let request = AccessRequest::Relate {
+                position: position.encode().into(),
+            };
+            match send(node, &request)? {
+                Related::Continued => return Ok(()),
+                Related::Other(cause) => cause,
+                _ => "it has later writes than the cluster".to_owned(),
+            }
+        }
+        Err(failure) => failure.message,
+    };
+    let kept = aside
+        .keep_for_good()
+        .map_err(|error| Failure::directory(aside.path(), &error))?;
+    terminal::message(format!(
+        "the data from before the removal may have writes that the cluster lacks, and stays in {} until you delete it: {cause}",
+        kept.display()
+    ));
+    Ok(())
 }
 
 /// The first answer that is not of another shard, and the connection to its node. The name of a pod
@@ -159,7 +190,7 @@ fn ask_own_shard(pod: &Pod, nodes: &Target, id: u16) -> Result<(NodeStanding, Ta
         node.endpoints = vec![endpoint.clone()];
         let (standing, _) = call::<NodeStanding>(&node, &AccessRequest::Standing { id }).await?;
         match standing.shard {
-            Some(other) if other != pod.shard => Err(Failure::unavailable(format!(
+            Some(other) if !standing.may_be_of(pod.shard) => Err(Failure::unavailable(format!(
                 "{endpoint} leads to shard {other}"
             ))),
             _ => Ok((standing, node)),
@@ -232,6 +263,7 @@ fn admit(pod: &Pod, own: &MemberSettings) -> Result<Option<Identity>, Failure> {
         };
         return request_change(&node, change, None).map(|_| None);
     }
+    check_set_aside(pod, &node, &standing)?;
     let change = RequestedChange::Renew {
         id,
         directory: standing.directory.unwrap_or_default(),

@@ -5,14 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kelp_command::{Exit, Failure, files, terminal};
-use kelp_raft::{Boot, DatabaseId, NodeId, Term, vote_for_leader};
+use kelp_raft::{Boot, DatabaseId, NodeId, Position, Term, committed_position, vote_for_leader};
 use kelp_seams::SystemClock;
 use kelp_server::node::GROUP;
 use kelp_server::ports::administration::NodeStanding;
 use kelp_server::process::set_aside::SetAside;
 use kelp_server::process::{IDENTITY_FILE, removal, seams};
-use kelp_server::replica::features::readable_by_all;
-use kelp_storage::{DatabaseOptions, Inspection, RealFs, Renewal};
+use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_storage::{Database, DatabaseOptions, Inspection, RealFs, Renewal};
 
 use crate::host::restore::directory::{UNFINISHED, move_into_place};
 
@@ -69,6 +69,22 @@ pub(super) fn set_aside(directory: &Path) -> Result<(), Failure> {
         aside.path().display()
     ));
     Ok(())
+}
+
+/// The data with this id that was set aside, if there is any.
+pub(super) fn kept(directory: &Path, id: [u8; 16]) -> Option<SetAside> {
+    let aside = SetAside::of(directory, DatabaseId::from_bytes(id));
+    files::exists(aside.path()).then_some(aside)
+}
+
+/// The end of what the node of a directory knew to be committed.
+pub(super) fn position(directory: &Path) -> Result<Position, Failure> {
+    let options = readable_by_all(&DatabaseOptions::default());
+    let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
+    let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+    let position = committed_position(&database, GROUP, KNOWN_FEATURES);
+    database.close();
+    position.map_err(|error| Failure::caused(Exit::Refused, &error))
 }
 
 /// Deletes the data that was set aside if it leaves no space for the copy. The cluster has just

@@ -4,21 +4,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_backup::Plan;
-use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, files, terminal};
-use kelp_raft::{
-    ClusterId, Member, NewCluster, NodeId, Restoration, RestoreAs, RestoreError, Revision,
-};
+use kelp_command::{Environment, Exit, Failure, files};
+use kelp_raft::{ClusterId, Member, NewCluster, NodeId, Restoration, RestoreError, Revision};
 use kelp_seams::{Clock, SystemClock};
 use kelp_server::node::GROUP;
-use kelp_server::process::{IDENTITY_FILE, identity, seams};
-use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
-use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
+use kelp_server::process::{IDENTITY_FILE, identity};
+use kelp_server::replica::restored;
+use kelp_storage::{RealFs, Vfs};
 
 use super::RestoreArgs;
-use crate::transfer::backup::place::{self, Place};
-use crate::transfer::backup::{backup_failure, generations, with_progress};
+use super::origin::{Origin, failure};
+use crate::transfer::backup::place::Place;
 
 /// The staging folder. It is inside the data directory because a mount point cannot be renamed.
 pub(crate) const UNFINISHED: &str = "restoring";
@@ -32,23 +28,17 @@ pub(crate) struct Restored {
     pub(crate) reached: Option<(Revision, u64)>,
 }
 
-/// What is restored.
-enum Origin {
-    Single(BackupFolder, Backup),
-    Generations(Box<Plan>),
-}
-
 /// Creates the data directory, which becomes usable only once it is complete.
 pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Restored, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    let (_, node, cluster) = identity(&args.certs, Arc::clone(&clock))?;
+    let (_, node, cluster) = identity(&args.certs, clock)?;
     let vfs: Arc<dyn Vfs> = Arc::new(RealFs);
     // Strip any trailing slash.
     let directory: PathBuf = args.dir.components().collect();
     let directory = &*directory;
     check_empty(&*vfs, directory)?;
     // Read the backup before writing anything: a wrong path is the most common mistake.
-    let origin = Origin::find(args, environment)?;
+    let origin = find(args, environment)?;
     Restoration::check(origin.backup(), cluster, args.role()).map_err(|error| match error {
         RestoreError::SameCluster(_) if args.shard.is_some() => {
             Failure::caused(Exit::Refused, &error).hint(
@@ -67,108 +57,29 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Re
             ..Member::default()
         },
     };
-    let options = readable_by_all(&DatabaseOptions::default());
-    let database = Database::open(&unfinished, options, seams(clock)?);
-    let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let restored = origin.restore(&database, &new, args.role(), !args.without_users);
-    database.close();
-    drop(database);
+    let restored = origin.restore(&unfinished, &new, args.role(), !args.without_users);
     let restored = restored
         .map_err(|failure| failure.hint(format!("{} can be removed", unfinished.display())))?;
-    move_into_place(&*vfs, &unfinished, directory)
-        .map_err(|error| Failure::directory(directory, &error))?;
+    let placed = restored::mark(&*vfs, &unfinished)
+        .and_then(|()| move_into_place(&*vfs, &unfinished, directory));
+    placed.map_err(|error| Failure::directory(directory, &error))?;
     Ok(restored)
 }
 
-impl Origin {
-    fn find(args: &RestoreArgs, environment: Environment<'_>) -> Result<Self, Failure> {
-        let place = Place::open(&args.backup, false, environment)?;
-        // Before a split, the cluster of an earlier time had one shard.
-        if args.shard.is_none() && args.until.is_none() {
-            let shards = place.shards()?;
-            if shards.len() > 1 {
-                return Err(failure(&RestoreError::Sharded(shards)));
-            }
-        }
-        let folder = match place.of_shard(args.role().shard()) {
-            Place::Single(path) => place::folder(&path),
-            Place::Generations(repository) => {
-                let plan = repository
-                    .plan(args.until)
-                    .map_err(|error| generations::failure(&error))?;
-                return Ok(Self::Generations(Box::new(plan)));
-            }
-        };
-        let backup = folder.read().map_err(|error| backup_failure(&error))?;
-        let own = kelp_raft::Until::Revision(Revision::new(backup.revision));
-        if args.until.is_some_and(|until| until != own) {
-            return Err(Failure::refused(format!(
-                "{} is a single backup, which has only revision {}: leave out --until",
-                args.backup.display(),
-                backup.revision
-            )));
-        }
-        Ok(Self::Single(folder, backup))
-    }
-
-    fn backup(&self) -> &Backup {
-        match self {
-            Self::Single(_, backup) => backup,
-            Self::Generations(plan) => &plan.generation.backup,
+fn find(args: &RestoreArgs, environment: Environment<'_>) -> Result<Origin, Failure> {
+    let place = Place::open(&args.backup, false, environment)?;
+    // Before a split, the cluster of an earlier time had one shard.
+    if args.shard.is_none() && args.until.is_none() {
+        let shards = place.shards()?;
+        if shards.len() > 1 {
+            return Err(failure(&RestoreError::Sharded(shards)));
         }
     }
-
-    fn restore(
-        self,
-        database: &Database,
-        new: &NewCluster,
-        role: RestoreAs,
-        keeps_users: bool,
-    ) -> Result<Restored, Failure> {
-        let (revision, reached) = match self {
-            Self::Single(folder, backup) => {
-                let folder = with_progress(folder, &backup, "restoring");
-                let restored = Restoration::begin(database, &backup, new, role)
-                    .and_then(|begun| begun.finish_from(&folder, &backup, keeps_users));
-                (restored.map_err(|error| failure(&error))?, None)
-            }
-            Self::Generations(plan) => {
-                let files = plan.generation.files().ok();
-                let total = files.map(|files| files.iter().map(|file| file.bytes).sum());
-                let progress = Progress::start("restoring", Measure::Bytes(total));
-                let on_read = |bytes| progress.advance(bytes);
-                let restored = plan.restore_checked(
-                    database,
-                    new,
-                    role,
-                    KNOWN_FEATURES,
-                    keeps_users,
-                    &on_read,
-                );
-                let (restored, confirmed) =
-                    restored.map_err(|error| generations::failure(&error))?;
-                drop(progress);
-                if confirmed < restored.reached {
-                    terminal::message(format!(
-                        "the changes after revision {confirmed} could not be checked: no hash of the old cluster was reached"
-                    ));
-                }
-                (
-                    restored.revision,
-                    Some((restored.reached, restored.time_ms)),
-                )
-            }
-        };
-        Ok(Restored {
-            node: new.node,
-            cluster: new.cluster,
-            revision,
-            reached,
-        })
-    }
+    let shard = args.role().shard();
+    Origin::find(place.of_shard(shard), shard, args.until.as_ref())
 }
 
-fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
+pub(super) fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
     let names = match vfs.list(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         names => names.map_err(|error| Failure::directory(directory, &error))?,
@@ -199,13 +110,4 @@ pub(crate) fn move_into_place(
     move_file(IDENTITY_FILE)?;
     files::remove_directory(unfinished)?;
     vfs.sync_dir(directory)
-}
-
-fn failure(error: &RestoreError) -> Failure {
-    match error {
-        RestoreError::Backup(error) => backup_failure(error),
-        RestoreError::SameCluster(_) => Failure::caused(Exit::Refused, error)
-            .hint("a restored cluster needs certificates of its own: `kelp certs init`"),
-        error => Failure::caused(Exit::Refused, error),
-    }
 }

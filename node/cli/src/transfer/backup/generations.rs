@@ -1,32 +1,29 @@
-//! `kelp backup` with a target that keeps generations: adds one, or lists them.
+//! `kelp backup` with a target that keeps generations: opens, prunes, lists and verifies it.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::time::Duration;
+use std::sync::Arc;
 
-use bytes::Bytes;
 use indicatif::HumanBytes;
 use kelp_backup::{
-    Added, Generation, Repository, RepositoryError, Source, Target, check_reach, check_relation,
-    time_text,
+    AsyncRepository, Point, RepositoryError, Retention, Scope, Span, Target, Writer, time_text,
 };
-use kelp_client::Client;
-use kelp_command::interruption::BlockingPool;
 use kelp_command::progress::{Measure, Progress};
-use kelp_command::{Environment, Exit, Failure, terminal};
-use kelp_raft::{ClusterId, Position, Revision};
+use kelp_command::{Environment, Exit, Failure, block_on, terminal};
 use kelp_seams::SystemClock;
-use kelp_server::ports::backup::{RemoteCopy, TakeError, Wanted};
 use kelp_server::process::{backups, seams};
 use serde::Serialize;
 
 use super::BackupSummary;
 use crate::base::output::table;
 
-/// The node is reminded of the copy this often while the target is slow.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(10);
-/// After a quarter of an hour the target hangs, and the node may release its files.
-const REMINDERS_MAX: u32 = 90;
+/// States that can be restored, in the JSON of `kelp backup verify`.
+#[derive(Debug, Serialize)]
+pub(super) struct Restorable {
+    from_revision: u64,
+    from_ms: u64,
+    until_revision: u64,
+    until_ms: u64,
+}
 
 /// A row of `kelp backup list`.
 #[derive(Debug, Serialize)]
@@ -45,13 +42,13 @@ pub(crate) fn open(
     target: Target,
     is_demanded: bool,
     environment: Environment<'_>,
-) -> Result<Option<Repository>, Failure> {
+) -> Result<Option<AsyncRepository>, Failure> {
     let is_bucket = matches!(target, Target::Bucket { .. });
     let seams = seams(Arc::new(SystemClock::new()))?;
     let repository = backups::repository(target, environment, &seams)?;
     let is_used = is_demanded
         || is_bucket
-        || match repository.exists() {
+        || match block_on(async { Ok(repository.exists().await) })? {
             // The code for a single backup says what is wrong with the directory.
             Err(RepositoryError::Refused(_)) => false,
             exists => exists.map_err(|error| failure(&error))?,
@@ -59,64 +56,18 @@ pub(crate) fn open(
     Ok(is_used.then_some(repository))
 }
 
-/// Adds the state of the single node of `client` to a repository, whose shard 0 is prepared.
-pub(super) async fn add(
-    client: &Client,
-    repository: &Repository,
-    wanted: Wanted,
-    progress: Progress,
-) -> Result<(Generation, Added), TakeError> {
-    // Before the state is pinned, so that a concurrent backup cannot be the newer one.
-    let newest = repository.newest()?;
-    let newest = newest.map(|own| repository.position(&own)).transpose()?;
-    let after = newest.as_ref().map_or(Revision::ABSENT, |own| own.revision);
-    // A stale copy may be behind the archive of its own history.
-    let archived = match wanted.stale {
-        None => repository.highest_revision(after)?,
-        Some(_) => after,
-    };
-    let copy = RemoteCopy::begin(client, wanted).await?;
-    let added = async {
-        let (backup, history) = (copy.backup.clone(), copy.history().await?);
-        let generation = Generation { backup, history };
-        let cluster = ClusterId::new(generation.backup.owner);
-        if wanted.part.is_some() {
-            repository.check_cluster(cluster)?;
-            repository.prepare()?;
-        }
-        let (repository, own) = (repository.clone(), generation.clone());
-        let added = with_tables(&copy, progress, move |tables| {
-            add_after(&repository, newest.as_ref(), archived, &own, tables)
-        })
-        .await?;
-        Ok((generation, added))
-    };
-    let added = added.await;
-    copy.end(added.is_ok()).await;
-    added
-}
-
-/// Adds `generation` if it continues `newest` and reaches `archived`. Otherwise nothing is written.
-fn add_after(
-    repository: &Repository,
-    newest: Option<&Position>,
-    archived: Revision,
-    generation: &Generation,
-    mut tables: NodeTables,
-) -> Result<Added, RepositoryError> {
-    if let Some(newest) = newest {
-        let link = Arc::clone(&tables.link);
-        let lineage = generation.lineage(move |file, offset| link.read(file, offset))?;
-        check_relation(newest, lineage.relate(newest))?;
-    }
-    check_reach(archived, generation.name().revision)?;
-    repository.add(generation, &mut tables)
+/// Runs a call of a repository to its end.
+pub(crate) fn wait<T>(
+    call: impl Future<Output = Result<T, RepositoryError>>,
+) -> Result<T, Failure> {
+    block_on(async { call.await.map_err(|error| failure(&error)) })
 }
 
 /// Removes all but the newest `keep` generations.
-pub(super) fn prune(repository: &Repository, keep: NonZeroUsize) -> Result<(), Failure> {
-    let removed = repository.prune(keep).map_err(|error| {
-        failure(&error).hint("the new backup is complete; the next one removes the old ones")
+pub(super) fn prune(writer: &Writer, keep: NonZeroUsize) -> Result<(), Failure> {
+    let removed = wait(writer.prune(Retention { keep, every: None }));
+    let removed = removed.map_err(|failure| {
+        failure.hint("the new backup is complete; the next one removes the old ones")
     })?;
     if removed > 0 {
         terminal::message(format!("old generations removed: {removed}"));
@@ -124,20 +75,86 @@ pub(super) fn prune(repository: &Repository, keep: NonZeroUsize) -> Result<(), F
     Ok(())
 }
 
-pub(super) fn list(repository: &Repository) -> Result<Vec<Listed>, Failure> {
-    let mut listed = Vec::new();
-    for reach in repository.reaches().map_err(|error| failure(&error))? {
-        let generation = repository.generation(reach.generation);
-        if let Some(generation) = generation.map_err(|error| failure(&error))? {
+pub(super) fn list(repository: &AsyncRepository) -> Result<Vec<Listed>, Failure> {
+    let inventory = wait(repository.inventory(Scope::All))?;
+    inventory
+        .coverage()
+        .faults
+        .into_iter()
+        .for_each(terminal::message);
+    let (reaches, mut listed) = (inventory.reaches(), Vec::new());
+    for generation in inventory.generations() {
+        if let Ok(at) = reaches.binary_search_by_key(&generation.name(), |reach| reach.generation) {
             listed.push(Listed {
                 backup: BackupSummary::of(&generation.backup)?,
-                until_revision: reach.revision.get(),
-                until_ms: reach.time_ms,
-                gap: reach.has_gap,
+                until_revision: reaches[at].revision.get(),
+                until_ms: reaches[at].time_ms,
+                gap: reaches[at].has_gap,
             });
         }
     }
     Ok(listed)
+}
+
+/// Succeeds only if a plain restore would, no object is damaged, and the archive has no gap.
+pub(super) fn verify(repository: &AsyncRepository) -> Result<BackupSummary, Failure> {
+    let progress = Progress::start("verifying", Measure::Bytes(None));
+    let inventory = wait(repository.verify(&|bytes| progress.advance(bytes)))?;
+    drop(progress);
+    let (plan, mut coverage) = (inventory.plan(None), inventory.coverage());
+    let (first, hint) = match (plan, coverage.faults.first()) {
+        (Ok(plan), None) => {
+            let restorable = coverage.spans.iter().map(Restorable::of).collect();
+            return Ok(BackupSummary {
+                restorable,
+                ..BackupSummary::of(&plan.generation().backup)?
+            });
+        }
+        (Ok(_), Some(_)) => (
+            Failure::refused(coverage.faults.remove(0)),
+            "the newest state can be restored; this fault ends when its generation is pruned",
+        ),
+        (Err(error), _) => (failure(&error), "a restore needs --until; take a backup"),
+    };
+    coverage
+        .faults
+        .retain(|fault| !first.message.contains(fault));
+    coverage.faults.into_iter().for_each(terminal::message);
+    for span in &coverage.spans {
+        terminal::message(Restorable::of(span).text());
+    }
+    Err(if coverage.spans.is_empty() {
+        first
+    } else {
+        first.hint(hint)
+    })
+}
+
+impl Restorable {
+    fn of(Span { from, to }: &Span) -> Self {
+        Self {
+            from_revision: from.revision.get(),
+            from_ms: from.time_ms,
+            until_revision: to.revision.get(),
+            until_ms: to.time_ms,
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let point = |revision, time_ms| Point {
+            revision: kelp_raft::Revision::new(revision),
+            time_ms,
+        };
+        let (from, to) = (
+            point(self.from_revision, self.from_ms),
+            point(self.until_revision, self.until_ms),
+        );
+        if from == to {
+            format!("restorable: {from}")
+        } else {
+            format!("restorable: from {from} to {to}")
+        }
+    }
 }
 
 /// A table for each shard.
@@ -174,76 +191,14 @@ fn table_of(listed: &[Listed]) -> String {
 pub(crate) fn failure(error: &RepositoryError) -> Failure {
     match error {
         RepositoryError::Configuration(_) => Failure::caused(Exit::Usage, error),
-        RepositoryError::Unavailable(_) => Failure::caused(Exit::Unavailable, error),
+        RepositoryError::Unavailable(_) | RepositoryError::Changed(_) => {
+            Failure::caused(Exit::Unavailable, error)
+        }
         RepositoryError::OtherHistory(_) => {
             Failure::caused(Exit::Refused, error).hint("name another directory or prefix")
         }
         RepositoryError::NotCovered(_) => Failure::caused(Exit::Refused, error)
             .hint("`kelp backup list TARGET` shows what can be restored"),
         _ => Failure::caused(Exit::Refused, error),
-    }
-}
-
-/// The repository blocks, so it runs on a thread and asks this task for each piece.
-async fn with_tables(
-    copy: &RemoteCopy<'_>,
-    progress: Progress,
-    add: impl FnOnce(NodeTables) -> Result<Added, RepositoryError> + Send + 'static,
-) -> Result<Added, TakeError> {
-    let (requests, mut requested) = tokio::sync::mpsc::channel(1);
-    let (send_piece, pieces) = mpsc::channel();
-    let pieces = Mutex::new(pieces);
-    let link = Arc::new(Link { requests, pieces });
-    let pool = BlockingPool::default();
-    let added = pool.run(move || add(NodeTables { link, progress }));
-    let serve = async move {
-        let mut reminders = 0;
-        loop {
-            reminders += 1;
-            match tokio::time::timeout(REMINDER_INTERVAL, requested.recv()).await {
-                Ok(Some((file, offset))) => {
-                    reminders = 0;
-                    drop(send_piece.send(copy.read(file, offset).await?));
-                }
-                Ok(None) => return Ok::<_, TakeError>(()),
-                Err(_) if reminders > REMINDERS_MAX => {}
-                Err(_) => drop(copy.read(0, 0).await),
-            }
-        }
-    };
-    // After a failed read the upload is still aborted in order.
-    let (served, added) = tokio::join!(serve, added);
-    served?;
-    Ok(added.map_err(|failure| RepositoryError::Source(failure.message))??)
-}
-
-struct NodeTables {
-    link: Arc<Link>,
-    progress: Progress,
-}
-
-/// The thread's end of the connection to the task.
-struct Link {
-    requests: tokio::sync::mpsc::Sender<(usize, u64)>,
-    pieces: Mutex<mpsc::Receiver<Bytes>>,
-}
-
-impl Link {
-    fn read(&self, file: usize, offset: u64) -> Result<Bytes, String> {
-        let pieces = self.pieces.lock().unwrap_or_else(PoisonError::into_inner);
-        let sent = self.requests.blocking_send((file, offset)).ok();
-        let piece = sent.and_then(|()| pieces.recv().ok());
-        piece.ok_or_else(|| "the node does not send the table".to_owned())
-    }
-}
-
-impl Source for NodeTables {
-    fn read(&mut self, file: usize, offset: u64) -> Result<Bytes, String> {
-        self.link.read(file, offset)
-    }
-
-    fn reached(&mut self, bytes: u64, total_bytes: u64) {
-        let measure = Measure::Bytes(Some(total_bytes));
-        self.progress.stage("copying", measure, bytes);
     }
 }

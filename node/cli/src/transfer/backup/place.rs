@@ -3,19 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_backup::{Repository, Target, is_shard_folder, shard_path};
-use kelp_command::progress::{Measure, Progress};
+use kelp_backup::{AsyncRepository, Target, is_shard_folder, shard_path};
 use kelp_command::{Environment, Failure, terminal};
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, StateError, StateView};
-use kelp_storage::{Backup, BackupFolder, RealFs};
+use kelp_storage::{BackupFolder, RealFs};
 
 use super::generations::{self, Listed};
 use super::{BackupSummary, backup_failure, with_progress};
 
 pub(crate) enum Place {
     Single(PathBuf),
-    Generations(Repository),
+    Generations(AsyncRepository),
 }
 
 /// The single backup in a directory, which may have those of other shards within it.
@@ -53,11 +52,7 @@ impl Place {
     pub(crate) fn shards(&self) -> Result<Vec<GroupId>, Failure> {
         let folder = match self {
             Self::Single(path) => folder(path),
-            Self::Generations(repository) => {
-                return repository
-                    .shards()
-                    .map_err(|error| generations::failure(&error));
-            }
+            Self::Generations(repository) => return generations::wait(repository.shards()),
         };
         let backup = folder.read().map_err(|error| backup_failure(&error))?;
         let state = folder.view(&backup).map_err(StateError::from);
@@ -76,26 +71,22 @@ impl Place {
         match self {
             Self::Single(path) => folder(path).read().is_ok(),
             Self::Generations(repository) => {
-                repository.generations().is_ok_and(|all| !all.is_empty())
+                generations::wait(repository.generations()).is_ok_and(|all| !all.is_empty())
             }
         }
     }
 
     /// Reads all of one shard's files. Returns its newest backup.
-    pub(super) fn verify(&self) -> Result<Backup, Failure> {
+    pub(super) fn verify(&self) -> Result<BackupSummary, Failure> {
         match self {
             Self::Single(path) => {
                 let backup = folder(path)
                     .read()
                     .map_err(|error| backup_failure(&error))?;
                 let verified = with_progress(folder(path), &backup, "verifying").verify();
-                verified.map_err(|error| backup_failure(&error))
+                BackupSummary::of(&verified.map_err(|error| backup_failure(&error))?)
             }
-            Self::Generations(repository) => {
-                let progress = Progress::start("verifying", Measure::Bytes(None));
-                let newest = repository.verify(&|bytes| progress.advance(bytes));
-                Ok(newest.map_err(|error| generations::failure(&error))?.backup)
-            }
+            Self::Generations(repository) => generations::verify(repository),
         }
     }
 

@@ -1,8 +1,10 @@
 //! `kelp backup` for each shard in turn. A cluster that was never split has one.
 
+use std::path::Path;
+
 use kelp_client::ClientError;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_raft::GroupId;
+use kelp_raft::{GroupId, Revision};
 use kelp_server::ports::backup::{ExpectedShard, RemoteCopy, TakeError, Wanted};
 use serde_json::json;
 
@@ -13,6 +15,7 @@ use crate::base::OutputFormat;
 use crate::base::connection::Target;
 use crate::base::output::print;
 use crate::cluster::shard::routing::{Routing, ShardChoice};
+use crate::host::restore::trial;
 
 /// Calls `take` with the nodes and the place of the chosen shard, or of each.
 ///
@@ -81,11 +84,16 @@ pub(in crate::transfer) async fn find(target: &Target) -> Result<Routing, Failur
     Routing::find_by(target, &ask).await
 }
 
-pub(super) fn verify(place: &Place) -> Result<Vec<BackupSummary>, Failure> {
+/// With `scratch`, each shard is also restored there.
+pub(super) fn verify(place: &Place, scratch: Option<&Path>) -> Result<Vec<BackupSummary>, Failure> {
+    scratch.map(trial::check_scratch).transpose()?;
     let verify = |(shard, part): (_, Place)| {
+        let summary = part.verify()?;
+        let replayed = scratch.map(|scratch| trial::run(part, shard, scratch));
         Ok(BackupSummary {
             shard,
-            ..BackupSummary::of(&part.verify()?)?
+            replayed_revision: replayed.transpose()?.map(Revision::get),
+            ..summary
         })
     };
     let all: Vec<_> = parts(place)?

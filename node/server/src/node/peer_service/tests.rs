@@ -73,6 +73,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
     let node = NodeId::new(1);
     let proposer = Arc::new(Proposer::new(node, Boot::new(1), OutboxLimits::default()));
     let raft = start_raft(&database, &seams, proposer.clone()).await;
+    let restored = RestoreCheck::open(raft.clone(), seams.clone(), "/data".as_ref()).unwrap();
     let disks = exchange(&database, &raft, &seams, gate);
     let (packer, packing) = Packer::new(
         raft.clone(),
@@ -103,6 +104,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
         alarms: Arc::new(Alarms::new(node)),
         certificates,
         backups: Backups::new(None),
+        restored,
         hold: UpgradeHold::default(),
         boot: Boot::new(1),
         clock,

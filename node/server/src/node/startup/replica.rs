@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use kelp_raft::{ApplyObserver, CHANGES_BYTES_MAX, Raft, RaftOptions, RaftParts};
-use kelp_storage::{Database, Seams};
+use kelp_storage::{Database, Seams, StorageError};
 
 use super::StartedParts;
 use crate::base::memory_plan::MemoryPlan;
 use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::replica::proposer::Proposer;
+use crate::replica::restored::RestoreCheck;
 use crate::replica::rollback::{Exchange, ExchangeParts, GatedBus, PeerPositions, RaftGate};
 use crate::replica::shard::{Host, Shards};
 
@@ -64,6 +65,14 @@ pub(in crate::node) fn exchange(
     let exchange = Arc::new(exchange);
     vitals.spawn("positions of disks", Arc::clone(&exchange).run());
     Ok(exchange)
+}
+
+/// Finds out whether a restore has made the data directory.
+pub(in crate::node) fn restore_check(
+    started: &StartedParts<'_>,
+) -> Result<Arc<RestoreCheck>, StorageError> {
+    let (raft, seams) = (started.raft.clone(), started.seams.clone());
+    Ok(RestoreCheck::open(raft, seams, &started.options.directory)?)
 }
 
 /// Prepares this node's part among shards.

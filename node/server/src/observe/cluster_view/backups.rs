@@ -6,11 +6,14 @@ use super::Answer;
 use crate::observe::status_report::ReportedBackups;
 use crate::security::certs::expiry::in_words;
 
-/// The leader's report, or else that of any node with a schedule.
+/// The leader's report, or else that of any node with a schedule, with what a follower has found.
 pub(super) fn combined(answers: &[Answer], leader: Option<u16>) -> Option<ReportedBackups> {
     let scheduled = answers.iter().filter(|answer| answer.backups.is_some());
     let chosen = scheduled.max_by_key(|answer| Some(answer.member.id) == leader)?;
-    chosen.backups.clone()
+    let mut report = chosen.backups.clone()?;
+    let mut all = answers.iter().filter_map(|answer| answer.backups.as_ref());
+    report.unshared = all.find_map(|own| own.unshared.clone());
+    Some(report)
 }
 
 pub(super) fn note(backups: &ReportedBackups) -> String {
@@ -26,6 +29,24 @@ pub(super) fn note(backups: &ReportedBackups) -> String {
     parts.extend(backups.is_running.then(|| "one is running".to_owned()));
     let archived = backups.archived_ms.map(age);
     parts.extend(archived.map(|age| format!("the log was archived {age} ago")));
+    parts.extend(
+        backups
+            .restorable_ms
+            .map(|at_ms| match backups.restorable_since_ms {
+                Some(since_ms) => format!(
+                    "any time from {} to {} ago can be restored",
+                    age(since_ms),
+                    age(at_ms)
+                ),
+                None => format!("the state of {} ago can be restored", age(at_ms)),
+            }),
+    );
+    parts.extend(
+        backups
+            .missing
+            .as_ref()
+            .map(|cause| format!("some earlier states are lost ({cause})")),
+    );
     let problem = backups
         .problem()
         .map(|cause| format!("; they FAIL: {cause}"));
@@ -66,5 +87,17 @@ mod tests {
              they FAIL: no space\n"
         );
         assert_eq!(view(&answers).health(), Health::Healthy);
+        answers[0].backups = Some(ReportedBackups {
+            restorable_since_ms: Some(9_700_000),
+            restorable_ms: Some(9_960_000),
+            target: "b".to_owned(),
+            ..answers[2].backups.clone().unwrap()
+        });
+        answers[2].backups.as_mut().unwrap().unshared = Some("not shared".to_owned());
+        assert_eq!(
+            view(&answers).notes(),
+            "backups to b: none is known, any time from 5 minutes to 40 seconds ago can be restored; \
+             they FAIL: not shared\n"
+        );
     }
 }

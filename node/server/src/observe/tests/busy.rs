@@ -172,6 +172,7 @@ impl Sources for Busy {
     fn backups(&self) -> Option<(ReportedBackups, u64)> {
         let report = ReportedBackups {
             archived_ms: Some(1_796_083_195_000),
+            restorable_ms: Some(1_000),
             ..ReportedBackups::default()
         };
         Some((report, 1))

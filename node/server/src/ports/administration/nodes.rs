@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use kelp_raft::{NodeId, Operation, StateError};
+use kelp_raft::{NodeId, Operation, Position, Raft, Relation, StateError};
 use kelp_redis::acl::{Action, Rights};
 
-use super::NodeStanding;
+use super::{NodeStanding, Related};
 use crate::access::{Access, AccessError, Actor};
 use crate::replica::features;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -58,6 +58,55 @@ pub(super) async fn standing(access: &Access, id: u16) -> Result<NodeStanding, A
         })
     };
     read().map_err(|error| unavailable(&error))
+}
+
+pub(super) async fn position(access: &Access) -> Result<Vec<u8>, AccessError> {
+    let cluster = access.cluster();
+    let mut position = on_disk(access, move |raft| {
+        Position::of(cluster, &raft.state().view())
+    })
+    .await?;
+    position.newest_audit_record = None;
+    Ok(position.encode().into())
+}
+
+pub(super) async fn relate(access: &Access, position: &[u8]) -> Result<Related, AccessError> {
+    let position =
+        Position::decode(position).map_err(|error| AccessError::Invalid(error.to_string()))?;
+    let (raft, cluster) = (&access.replica_and_links().0.raft, access.cluster());
+    let relate = |position: Position| on_disk(access, move |raft| raft.relate(cluster, &position));
+    let mut relation = relate(position.clone()).await?;
+    if matches!(relation, Relation::Ahead(_)) {
+        let current = async {
+            let point = raft.read_index(CLUSTER_TIME_MAX).await?;
+            raft.wait_applied(point.index, CLUSTER_TIME_MAX).await
+        };
+        current
+            .await
+            .map_err(|error| AccessError::Unavailable(error.to_string()))?;
+        relation = relate(position).await?;
+    }
+    Ok(match relation {
+        Relation::Past | Relation::Likely => Related::Continued,
+        Relation::Ahead(_) => Related::Ahead,
+        Relation::Other(cause) => Related::Other(cause.to_string()),
+    })
+}
+
+async fn on_disk<T: Send + 'static, E: ToString>(
+    access: &Access,
+    read: impl FnOnce(&Raft) -> Result<T, E> + Send + 'static,
+) -> Result<T, AccessError> {
+    let raft = access.replica_and_links().0.raft.clone();
+    let read = kelp_seams::blocking(access.executor(), move || {
+        read(&raft).map_err(|error| error.to_string())
+    });
+    let read = tokio::time::timeout(CLUSTER_TIME_MAX, read)
+        .await
+        .ok()
+        .and_then(Result::ok);
+    read.unwrap_or_else(|| Err("the state was not read in time".to_owned()))
+        .map_err(AccessError::Unavailable)
 }
 
 fn no_leader() -> AccessError {

@@ -1,6 +1,8 @@
 //! The JSON of requests about users, and of their replies. Format: `docs/formats/access.md`.
 
+use kelp_raft::DatabaseId;
 use kelp_raft::access::{AccessTable, User};
+use kelp_seams::mutant;
 use serde::{Deserialize, Serialize};
 
 /// A request. It has no `Debug`, because rules hold passwords.
@@ -63,6 +65,13 @@ pub enum AccessRequest {
     Shard(super::ShardRequest),
     /// Lists or splits shards.
     Shards(super::SplitRequest),
+    /// Returns the bytes of the node's position, without an audit record.
+    Position,
+    /// Returns how the position with these bytes is [`Related`] to the node's history.
+    Relate {
+        /// An encoded position.
+        position: Vec<u8>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -166,6 +175,33 @@ pub struct NodeStanding {
     /// The shard that has answered. Absent before release 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<u32>,
+}
+
+impl NodeStanding {
+    /// Whether it may be the answer of `shard`. The name of a pod can still lead to its former
+    /// address, which a pod of another shard has now.
+    pub fn may_be_of(&self, shard: u32) -> bool {
+        self.shard.is_none_or(|own| own == shard) || mutant!("standing_of_any_shard")
+    }
+
+    /// Whether `shard` has known this very directory, and has removed its node.
+    pub fn has_removed(&self, shard: u32, directory: DatabaseId) -> bool {
+        let is_own = self.shard.is_some() && self.may_be_of(shard);
+        is_own && !self.is_member && self.directory == Some(*directory.as_bytes())
+    }
+}
+
+/// Whether a position is the past of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Related {
+    /// It is, or nothing speaks against it.
+    Continued,
+    /// It is beyond all that the node's shard has committed.
+    Ahead,
+    /// It is of another history, for this cause.
+    Other(String),
 }
 
 /// The reply to a change.

@@ -1,7 +1,6 @@
 //! A client's view of a state that a node keeps pinned for it.
 
 use bytes::{Buf, Bytes};
-use kelp_backup::History;
 use kelp_client::{Client, ClientError, Status};
 use kelp_storage::Backup;
 use serde::Serialize;
@@ -53,16 +52,6 @@ impl<'a> RemoteCopy<'a> {
     pub async fn read(&self, file: usize, offset: u64) -> Result<Bytes, ClientError> {
         let copy = self.copy;
         request(self.client, BackupStep::Read { copy, file, offset }).await
-    }
-
-    /// Empty if the node is too old to report it.
-    pub async fn history(&self) -> Result<History, TakeError> {
-        let step = CopyStep::History { copy: self.copy };
-        let Some(json) = if_known(request(self.client, step).await)? else {
-            return Ok(History::default());
-        };
-        let decoded = serde_json::from_slice(&json).map(History);
-        decoded.map_err(|_| TakeError::NotUnderstood("the history of the cluster"))
     }
 
     /// The piece of an RDB file with this 0-based number; `None` if the node is too old for that.

@@ -22,6 +22,7 @@ use super::execute::Call;
 use super::key_count::KeyCount;
 use super::read::{Access, KeyFilter, keys};
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
+use crate::access::Actor;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage, Tried};
@@ -246,6 +247,20 @@ impl Part<'_> {
     /// afterwards were among them.
     async fn write_to_all_slots(&self, command: &Command) -> Result<Bytes> {
         self.checked_view(Some(command)).await?;
+        if let Some(id) = self.query.flush {
+            let actor = Actor {
+                credential: self.origin.credential,
+                address: Some(self.origin.address),
+            };
+            let flush = if command.is(Property::ClearsDatabase) {
+                format!("{} in database {}", command.name, self.query.database)
+            } else {
+                command.name.to_owned()
+            };
+            self.port
+                .access
+                .note_deletion(actor, &format!("{flush}, id {id:016x}"));
+        }
         let reply = self.write().await?;
         let is_known = self.view().await.is_ok();
         match self.served() {

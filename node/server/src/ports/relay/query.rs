@@ -23,6 +23,8 @@ pub(crate) struct Query {
     /// Each shard keeps its own reply under it.
     pub(crate) identity: Option<CommandIdentity>,
     pub(crate) page: Option<PageQuery>,
+    /// Each shard writes an audit record of the flush, with this id.
+    pub(crate) flush: Option<u64>,
     /// The Redis command; empty for a scan of the client port. SCAN has a key as its cursor.
     pub(crate) words: Vec<Bytes>,
 }
@@ -126,7 +128,9 @@ impl Query {
         let mut out = BytesMut::new();
         out.put_u16(self.slots.start);
         out.put_u16(self.slots.end);
-        out.put_slice(&[self.database, self.identity.is_some().into()]);
+        let flags = u8::from(self.identity.is_some()) | u8::from(self.flush.is_some()) << 1;
+        out.put_slice(&[self.database, flags]);
+        self.flush.inspect(|id| out.put_u64(*id));
         if let Some(own) = &self.identity {
             for number in [own.session.get(), own.sequence, own.floor] {
                 out.put_u64(number);
@@ -161,7 +165,11 @@ impl Query {
             database: input.try_get_u8().ok()?,
             ..Self::default()
         };
-        if flag(input)? {
+        let flags = input.try_get_u8().ok()?;
+        if flags & 2 != 0 {
+            query.flush = Some(number(input)?);
+        }
+        if flags & 1 != 0 {
             query.identity = Some(CommandIdentity {
                 session: SessionId::new(number(input)?),
                 sequence: number(input)?,

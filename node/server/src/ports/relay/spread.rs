@@ -50,6 +50,11 @@ pub(crate) fn is_spread(database: u8, command: &Command, words: &[Bytes]) -> boo
             || words[2..].iter().any(|key| slot(key) != slot(&words[1])))
 }
 
+/// Whether it is FLUSHALL or FLUSHDB.
+pub(crate) fn is_flush(command: &Command) -> bool {
+    command.is(Property::ClearsAllDatabases) || command.is(Property::ClearsDatabase)
+}
+
 impl Spread {
     /// Executes a Redis command other than SCAN.
     pub(crate) async fn command(
@@ -61,9 +66,16 @@ impl Spread {
         if !command.is(Property::AtomicPerSlot) {
             // A second SCRIPT LOAD does no harm.
             let is_write = command.has(Flag::Write);
-            let parts = self
-                .cover(is_write, &|slots| Some(self.query(slots, words.to_vec())))
-                .await?;
+            let flush = is_flush(command)
+                .then(|| self.port.access.new_flush_id())
+                .flatten();
+            let query = |slots| {
+                Some(Query {
+                    flush,
+                    ..self.query(slots, words.to_vec())
+                })
+            };
+            let parts = self.cover(is_write, &query).await?;
             let seed = self.port.clock.monotonic().as_nanos();
             return joined
                 .join(replies(parts)?, seed)
@@ -264,6 +276,7 @@ impl Spread {
             database: self.database,
             identity: self.identity,
             page: None,
+            flush: None,
             words,
         }
     }

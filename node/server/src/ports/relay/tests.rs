@@ -179,8 +179,15 @@ fn messages_round_trip_and_keep_their_bytes() {
         database: 1,
         identity,
         page: Some(page),
+        flush: None,
         words: vec!["dbsize".into()],
     };
+    let flush = Query {
+        flush: Some(7),
+        ..query.clone()
+    };
+    golden::check("relay_flush.bin", &flush.encode());
+    assert_eq!(Query::decode(flush.encode().freeze()), Some(flush));
     all.extend_from_slice(&query.encode());
     assert_eq!(Query::decode(query.encode().freeze()), Some(query));
     golden::check("relay.bin", &all);

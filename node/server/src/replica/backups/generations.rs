@@ -1,19 +1,19 @@
-//! Adds a generation when one is due or requested, and removes the oldest.
+//! Adds a generation when one is due or requested, and removes old ones.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::FutureExt;
-use kelp_backup::{Generation, History, Source, check_relation};
-use kelp_raft::StateView;
+use kelp_backup::{GenerationName, NewGeneration, RepositoryError, Retention, Writer};
+use kelp_raft::{Position, StateView};
 use kelp_storage::{Backup, PinnedVersion};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::leader::{CLUSTER_TIME_MAX, Failure, Leader};
-use super::survey::refusal;
+use super::leader::{CLUSTER_TIME_MAX, Failure, Leader, Part};
+use super::survey::text_of;
 use crate::base::lock::lock;
+use crate::replica::epochs;
 
 /// The pause after a failure doubles between these. Each try that reaches the target flushes.
 const PAUSE_FIRST: Duration = Duration::from_secs(2);
@@ -25,27 +25,152 @@ const STALL_TIME_MAX: Duration = Duration::from_mins(15);
 /// The most that one read of a table returns.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// The tables of a generation that is being copied.
-struct PinnedTables {
-    /// The task owns them, so a copy that hangs or outlives its term pins no file.
-    files: Weak<PinnedVersion>,
-    reads: Arc<AtomicU64>,
-}
-
 impl Leader<'_> {
     /// Never ends.
     pub(super) async fn take_generations(&self) {
-        let (backups, mut pause) = (&self.task.backups, None);
+        let (backups, mut admitted) = (&self.task.backups, self.is_admitted.subscribe());
+        // After a failure: the pause, and the writer if only the pruning has failed.
+        let (mut pause, mut unpruned) = (None::<Duration>, None::<Writer>);
         loop {
-            let wait = pause.unwrap_or_else(|| self.time_until_due());
-            let _is_due = timeout(wait, backups.wanted.notified()).await;
-            // This generation also serves a request that came with the end of the wait.
-            backups.wanted.notified().now_or_never();
-            backups.update(|progress| progress.is_running = true);
-            pause = self.take_generation().await.err().map(|failure| {
-                self.note_failure(failure);
-                pause.map_or(PAUSE_FIRST, |pause: Duration| PAUSE_MAX.min(2 * pause))
+            drop(admitted.wait_for(|is_admitted| *is_admitted).await);
+            let due = self.time_until_due();
+            let is_wanted = timeout(pause.unwrap_or(due), backups.wanted.notified())
+                .await
+                .is_ok();
+            let writer = match unpruned.take() {
+                Some(writer) if !is_wanted && !self.time_until_due().is_zero() => Some(writer),
+                _ => {
+                    // This generation also serves a request that came with the end of the wait.
+                    backups.wanted.notified().now_or_never();
+                    backups.update(|progress| progress.is_running = true);
+                    let taken = self.take_generation().await;
+                    self.note(Part::Generation, taken.as_ref().err().cloned());
+                    taken.ok()
+                }
+            };
+            let mut has_failed = true;
+            if let Some(writer) = writer {
+                has_failed = !self.prune(&writer).await;
+                unpruned = has_failed.then_some(writer);
+            }
+            backups.update(|progress| progress.is_running = false);
+            self.check_due.notify_one();
+            pause = has_failed.then(|| pause.map_or(PAUSE_FIRST, |pause| PAUSE_MAX.min(2 * pause)));
+        }
+    }
+
+    pub(super) async fn take_generation(&self) -> Result<Writer, Failure> {
+        let (task, raft) = (self.task, &self.task.replica.raft);
+        // First, so that a target that is down costs no flush.
+        let end = self.read_end().await?;
+        let pinned = if self.is_stopping {
+            raft.pin_applied_state(CLUSTER_TIME_MAX).await
+        } else if epochs::begin(&task.replica, &*task.rng).await {
+            raft.pin_state(CLUSTER_TIME_MAX).await
+        } else {
+            return Err("no majority commits the start of the backup".to_owned());
+        };
+        let pinned = pinned.map_err(|error| error.to_string())?;
+        let (revision, files) = (pinned.revision, Arc::new(pinned.files));
+        let backup = Backup {
+            owner: task.cluster.get(),
+            taken: task.replica.clock.wall(),
+            revision: revision.get(),
+            description: files.description(),
+        };
+        let name = GenerationName {
+            revision,
+            taken_ms: backup.taken.get(),
+        };
+        let (cluster, view) = (task.cluster, StateView::new(files.view()));
+        let position = self.blocking(move |_| Position::of(cluster, &view)).await?;
+        let writer = self.admit(end).await?.admission.open().await;
+        let writer = writer.map_err(|error| text_of(&error))?;
+        // The copy may take longer than the log is kept, so the archive begins beside it.
+        self.state().copying = Some(revision);
+        lock(&task.backups.progress)
+            .archived_revision
+            .get_or_insert(revision.get());
+        self.archive_due.notify_one();
+        let added = self
+            .copy(
+                &writer,
+                NewGeneration {
+                    backup,
+                    position,
+                    is_archived: true,
+                },
+                files,
+            )
+            .await;
+        self.state().copying = None;
+        if added.is_err() {
+            // The target may be full. Its own failure is the one that is reported.
+            drop(writer.prune(self.retention()).await);
+        }
+        tracing::info!(%revision, copied_bytes = added?, "a backup is complete");
+        {
+            let mut state = self.state();
+            (state.newest, state.added_count) = (Some(name), state.added_count + 1);
+        }
+        // The archive may have broken off again, behind this generation.
+        if self.archived().is_some() {
+            self.note(Part::Gap, None);
+        }
+        task.backups
+            .update(|progress| progress.last_ms = Some(name.taken_ms));
+        self.archive_due.notify_one();
+        Ok(writer)
+    }
+
+    /// Returns the bytes that the target has lacked.
+    async fn copy(
+        &self,
+        writer: &Writer,
+        new: NewGeneration,
+        files: Arc<PinnedVersion>,
+    ) -> Result<u64, Failure> {
+        let reads = AtomicU64::new(0);
+        let read = |file, offset| {
+            reads.fetch_add(1, Ordering::Relaxed);
+            // A read that waits for a thread must not pin the tables.
+            let files = Arc::downgrade(&files);
+            let piece = self.blocking(move |_| {
+                let files = files.upgrade().ok_or("the backup was given up")?;
+                let piece = files.read(file, offset, READ_BYTES_MAX);
+                piece.map_err(|error| format!("a table cannot be read: {error}"))
             });
+            piece.map(|piece| piece.map_err(RepositoryError::Source))
+        };
+        tokio::select! {
+            biased;
+            added = writer.add(new, read, |_, _| {}) => {
+                added.map(|added| added.copied_bytes).map_err(|error| error.to_string())
+            }
+            failure = self.stalled(&reads) => Err(failure),
+        }
+    }
+
+    /// Returns false if it is to be tried again.
+    async fn prune(&self, writer: &Writer) -> bool {
+        let failure = match writer.prune(self.retention()).await {
+            // The health names the object. Its tables stay until it is old itself.
+            Ok(_) | Err(RepositoryError::Damaged { .. }) => None,
+            Err(RepositoryError::Changed(cause)) => {
+                tracing::info!(cause, "old generations stay until the next backup");
+                None
+            }
+            Err(error) => Some(format!("old generations stay: {error}")),
+        };
+        let is_done = failure.is_none();
+        self.note(Part::Pruning, failure);
+        is_done
+    }
+
+    fn retention(&self) -> Retention {
+        Retention {
+            keep: self.schedule.keep,
+            every: Some(self.schedule.every),
         }
     }
 
@@ -71,87 +196,5 @@ impl Leader<'_> {
             sleep(super::POLL_INTERVAL).await;
         }
         "the disk of the leader is full".to_owned()
-    }
-
-    async fn take_generation(&self) -> Result<(), Failure> {
-        let (task, keep) = (self.task, self.schedule.keep);
-        // First, so that a target that is down costs no flush.
-        let newest = self.blocking(|repository, _| {
-            let newest = repository.newest()?;
-            newest.map(|own| repository.position(&own)).transpose()
-        });
-        let newest = newest.await?;
-        let pinned = task.replica.raft.pin_state(CLUSTER_TIME_MAX).await;
-        let pinned = pinned.map_err(|error| error.to_string())?;
-        let (revision, files) = (pinned.revision, Arc::new(pinned.files));
-        let backup = Backup {
-            owner: task.cluster.get(),
-            taken: task.replica.clock.wall(),
-            revision: revision.get(),
-            description: files.description(),
-        };
-        let (taken_ms, view) = (backup.taken.get(), StateView::new(files.view()));
-        let history = self.blocking(move |_, _| History::of(&view)).await?;
-        if let Some(newest) = newest {
-            let cluster = task.cluster;
-            let checked = self.blocking(move |_, raft| {
-                let relation = raft.relate(cluster, &newest);
-                relation.map(|relation| check_relation(&newest, relation))
-            });
-            checked.await?.map_err(|error| refusal(&error))?;
-        }
-        // The copy may take longer than the log is kept, so the archive begins beside it.
-        let archived = &task.backups.progress;
-        lock(archived)
-            .archived_revision
-            .get_or_insert(revision.get());
-        let gap_before = lock(&self.gap).clone();
-        self.pinned.notify_one();
-        let mut tables = PinnedTables {
-            files: Arc::downgrade(&files),
-            reads: Arc::default(),
-        };
-        let (generation, reads) = (Generation { backup, history }, Arc::clone(&tables.reads));
-        let name = generation.name();
-        let added = self.blocking(move |repository, _| repository.add(&generation, &mut tables));
-        let added = tokio::select! {
-            biased;
-            added = added => added,
-            failure = self.stalled(&reads) => Err(failure),
-        };
-        drop(files);
-        if added.is_err() {
-            // The target may be full. Its own failure is the one that is reported.
-            drop(
-                self.blocking(move |repository, _| repository.prune(keep))
-                    .await,
-            );
-        }
-        let copied_bytes = added?.copied_bytes;
-        *lock(&self.newest) = Some(name);
-        tracing::info!(%revision, copied_bytes, "a backup is complete");
-        lock(&self.gap).take_if(|gap| Some(&*gap) == gap_before.as_ref());
-        self.pinned.notify_one();
-        task.backups
-            .update(|progress| progress.last_ms = Some(taken_ms));
-        let pruned = self.blocking(move |repository, _| repository.prune(keep));
-        let failure = pruned.await.err();
-        // The backup is good, so the next one is not taken early.
-        match failure {
-            Some(cause) => self.note_failure(format!("old generations stay: {cause}")),
-            None => task.backups.update(|progress| {
-                (progress.failure, progress.is_running) = (None, false);
-            }),
-        }
-        Ok(())
-    }
-}
-
-impl Source for PinnedTables {
-    fn read(&mut self, file: usize, offset: u64) -> Result<Bytes, String> {
-        self.reads.fetch_add(1, Ordering::Relaxed);
-        let files = self.files.upgrade().ok_or("the backup was given up")?;
-        let piece = files.read(file, offset, READ_BYTES_MAX);
-        piece.map_err(|error| format!("a table cannot be read: {error}"))
     }
 }

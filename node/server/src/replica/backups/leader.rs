@@ -1,26 +1,24 @@
-//! The backups of one term: finds out what the target has, and continues from there.
+//! The backups of one term: what its three loops share, and what they report.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kelp_backup::{GenerationName, Repository};
-use kelp_raft::Raft;
-use kelp_raft::shard::ShardState;
-use tokio::sync::Notify;
+use kelp_backup::{AsyncRepository, GenerationName};
+use kelp_raft::{Raft, Revision};
+use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
-use super::survey::{Continuation, Found, refusal};
 use super::{BackupSchedule, BackupTask};
 use crate::base::lock::lock;
 
-/// The pause before a target that has failed is surveyed again.
-const SURVEY_PAUSE: Duration = Duration::from_secs(2);
-
 /// How often the first leader of a cluster looks for the announcement of its directory.
-const ANNOUNCEMENT_POLL: Duration = Duration::from_millis(50);
+const READINESS_POLL: Duration = Duration::from_millis(50);
 
 /// The time for a majority to confirm the leader, and for the flush of a generation.
 pub(super) const CLUSTER_TIME_MAX: Duration = Duration::from_mins(1);
+
+/// Several nodes may stop at once, and each changes the target under the others.
+const LAST_TRIES_MAX: usize = 3;
 
 /// Why a step has failed, for the operator.
 pub(super) type Failure = String;
@@ -29,13 +27,55 @@ pub(super) struct Leader<'a> {
     pub(super) task: &'a BackupTask,
     pub(super) schedule: &'a BackupSchedule,
     /// That of this shard.
-    repository: Repository,
-    /// Why the archive continues no generation, until one has been added.
-    pub(super) gap: Mutex<Option<Failure>>,
+    pub(super) repository: AsyncRepository,
+    /// A stopping node uses what it has applied, and asks no majority.
+    pub(super) is_stopping: bool,
+    state: Mutex<State>,
+    /// Whether the last survey has admitted this cluster.
+    pub(super) is_admitted: watch::Sender<bool>,
+    pub(super) archive_due: Notify,
+    pub(super) check_due: Notify,
+}
+
+#[derive(Default)]
+pub(super) struct State {
     /// The newest generation that the target is known to have.
-    pub(super) newest: Mutex<Option<GenerationName>>,
-    /// Tells the archive that it can begin.
-    pub(super) pinned: Notify,
+    pub(super) newest: Option<GenerationName>,
+    /// Whether the archive continues that of a parent.
+    pub(super) has_origin: bool,
+    /// The revision of the generation that is being copied.
+    pub(super) copying: Option<Revision>,
+    /// What was read of the target is outdated if this has changed meanwhile.
+    pub(super) added_count: u64,
+    pub(super) needs_survey: bool,
+    problems: [Option<Failure>; Part::COUNT],
+}
+
+/// What can fail. The first four are reported as `failure`, and the others as `archive_failure`.
+#[derive(Clone, Copy)]
+pub(super) enum Part {
+    Survey,
+    Generation,
+    Plan,
+    Pruning,
+    Archive,
+    /// The archive continues no generation, until one has been added.
+    Gap,
+}
+
+impl Part {
+    const COUNT: usize = Self::Gap as usize + 1;
+}
+
+impl State {
+    pub(super) fn problem(&self, part: Part) -> Option<&Failure> {
+        self.problems[part as usize].as_ref()
+    }
+
+    /// Whether the archive has something to continue.
+    pub(super) fn has_base(&self) -> bool {
+        (self.newest.is_some() || self.has_origin) && self.problem(Part::Gap).is_none()
+    }
 }
 
 impl<'a> Leader<'a> {
@@ -44,121 +84,129 @@ impl<'a> Leader<'a> {
             task,
             schedule,
             repository: schedule.repository.of_shard(task.replica.raft.group()),
-            gap: Mutex::default(),
-            newest: Mutex::default(),
-            pinned: Notify::new(),
+            is_stopping: false,
+            state: Mutex::default(),
+            is_admitted: watch::Sender::new(false),
+            archive_due: Notify::new(),
+            check_due: Notify::new(),
+        }
+    }
+
+    pub(super) fn stopping(self) -> Self {
+        Self {
+            is_stopping: true,
+            ..self
         }
     }
 
     /// Never ends.
     pub(super) async fn run(self) {
-        let (backups, node) = (&self.task.backups, self.task.replica.raft.status().node);
-        backups.update(|progress| {
+        let node = self.task.replica.raft.status().node;
+        self.task.backups.update(|progress| {
             progress.target = self.repository.target().to_string();
             (progress.node, progress.is_running) = (Some(node.get()), false);
         });
         loop {
-            match self.survey().await {
-                Ok(()) => tokio::select! {
-                    biased;
-                    () = self.archive() => backups.update(|progress| progress.is_running = false),
-                    () = self.take_generations() => return,
-                },
-                Err(failure) => self.note_failure(failure),
+            match self.is_ready().await {
+                Ok(true) => break,
+                Ok(false) => {}
+                Err(failure) => self.note(Part::Survey, Some(failure)),
             }
-            sleep(SURVEY_PAUSE).await;
+            sleep(READINESS_POLL).await;
         }
+        tokio::join!(self.archive(), self.take_generations(), self.check_health());
     }
 
-    /// Runs `work` on a thread that may hang.
+    /// Brings all that is applied into the target, by a generation if the archive cannot.
+    pub(super) async fn finish(self) -> Result<(), Failure> {
+        let mut finished = Ok(());
+        for _ in 0..LAST_TRIES_MAX {
+            finished = self.try_finish().await;
+            if finished.is_ok() {
+                break;
+            }
+        }
+        finished
+    }
+
+    async fn try_finish(&self) -> Result<(), Failure> {
+        if !self.is_ready().await? {
+            return Ok(());
+        }
+        let end = self.read_end().await?;
+        if end.newest().is_some() && end.highest() >= self.revision().await? {
+            return Ok(());
+        }
+        let added_count = self.state().added_count;
+        if let Some(mut writer) = self.survey(end, added_count).await? {
+            self.catch_up(&mut writer)
+                .await
+                .map_err(|error| error.to_string())?;
+        }
+        let has_base = self.state().has_base();
+        if !has_base {
+            self.take_generation().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// Runs a read of the replica on a thread that may block.
     pub(super) async fn blocking<T: Send + 'static, E: ToString>(
         &self,
-        work: impl FnOnce(&Repository, &Raft) -> Result<T, E> + Send + 'static,
+        work: impl FnOnce(&Raft) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Failure> {
-        let repository = self.repository.clone();
         let raft = self.task.replica.raft.clone();
-        let work = move || work(&repository, &raft).map_err(|error| error.to_string());
+        let work = move || work(&raft).map_err(|error| error.to_string());
         let done = kelp_seams::blocking(&*self.schedule.executor, work).await;
         done.map_err(|_| "the node stops".to_owned())?
     }
 
-    /// Records that no generation is being taken, and logs a cause that is new.
-    pub(super) fn note_failure(&self, failure: Failure) {
-        self.task.backups.update(|progress| {
-            if progress.failure.as_ref() != Some(&failure) {
-                tracing::error!(cause = failure, "backups fail");
-            }
-            (progress.failure, progress.is_running) = (Some(failure), false);
-        });
+    pub(super) async fn revision(&self) -> Result<Revision, Failure> {
+        self.blocking(|raft| raft.state().view().revision()).await
     }
 
-    /// Checks that the target holds the past of this cluster, and finds the end of its archive.
-    async fn survey(&self) -> Result<(), Failure> {
-        self.wait_until_announced().await?;
-        let (cluster, mut states) = (self.task.cluster, self.task.replica.raft.shard_watch());
-        let serves = |own: &ShardState| !own.is_undecided() && !own.is_rejoining;
-        drop(
-            states
-                .wait_for(|own| own.as_deref().is_none_or(serves))
-                .await,
-        );
-        let found =
-            self.blocking(move |repository, raft| Found::in_target(repository, raft, cluster));
-        let found = found.await?;
-        let (name, end) = (
-            found.as_ref().map(Found::name),
-            found.as_ref().map(Found::end),
-        );
-        if let Some((refused, cause)) = &*lock(&self.task.backups.refused)
-            && Some(*refused) == end
+    /// Records why a part fails, or that it works. Logs a cause that is new.
+    pub(super) fn note(&self, part: Part, problem: Option<Failure>) {
+        let mut state = self.state();
+        if let Some(cause) = problem
+            .as_ref()
+            .filter(|own| state.problem(part) != Some(own))
         {
-            return Err(cause.clone());
+            tracing::error!(cause, "backups fail");
         }
-        // After the listing, so that the state has all that an earlier leader has archived.
-        self.wait_until_current().await?;
-        let continuation = self.blocking(move |repository, raft| match found {
-            Some(found) => found.continuation(raft, cluster),
-            None => Continuation::of_origin(repository, raft),
-        });
-        let archived = match continuation.await? {
-            Continuation::After(revision) => Some(revision.get()),
-            Continuation::WithGeneration => None,
-            Continuation::Refused(error) => {
-                let cause = refusal(&error);
-                *lock(&self.task.backups.refused) = end.map(|end| (end, cause.clone()));
-                return Err(cause);
-            }
-        };
-        let known = std::mem::replace(&mut *lock(&self.newest), name);
-        *lock(&self.gap) = None;
-        if let Some(lost) = name.or(known).filter(|_| archived.is_none()) {
-            self.break_off(lost.revision);
-        }
-        let last_ms = name.map(|name| name.taken_ms);
+        state.problems[part as usize] = problem;
+        let (others, of_archive) = state.problems.split_at(Part::Archive as usize);
+        let first = |problems: &[Option<Failure>]| problems.iter().flatten().next().cloned();
         self.task.backups.update(|progress| {
-            (progress.last_ms, progress.archived_revision) = (last_ms, archived);
-            progress.failure = None;
+            (progress.failure, progress.archive_failure) = (first(others), first(of_archive));
         });
-        Ok(())
     }
 
-    /// Only the announced directories tell a cluster from one that has started again on empty
-    /// disks. Any later cluster could continue a generation that has none.
-    async fn wait_until_announced(&self) -> Result<(), Failure> {
-        let directory =
-            |_: &Repository, raft: &Raft| raft.state().view().directory_of(raft.status().node);
-        while self.blocking(directory).await?.is_none() {
-            sleep(ANNOUNCEMENT_POLL).await;
-        }
-        Ok(())
-    }
-
-    async fn wait_until_current(&self) -> Result<(), Failure> {
+    /// Waits until this node has applied all that is committed.
+    pub(super) async fn wait_until_current(&self) -> Result<(), Failure> {
         let raft = &self.task.replica.raft;
+        if self.is_stopping {
+            return Ok(());
+        }
         let current = async {
             let point = raft.read_index(CLUSTER_TIME_MAX).await?;
             raft.wait_applied(point.index, CLUSTER_TIME_MAX).await
         };
         current.await.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Without epochs, only the announced directories tell a cluster from one that has started again on
+    /// empty disks. And a shard that does not serve yet may still be given up.
+    async fn is_ready(&self) -> Result<bool, Failure> {
+        let shard = self.task.replica.raft.shard_state();
+        if shard.is_some_and(|own| own.is_undecided() || own.is_rejoining) {
+            return Ok(false);
+        }
+        let directory = self.blocking(|raft| raft.state().view().directory_of(raft.status().node));
+        Ok(directory.await?.is_some())
     }
 }

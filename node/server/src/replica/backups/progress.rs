@@ -21,6 +21,16 @@ pub struct ReportedBackups {
     pub archived_ms: Option<u64>,
     /// Why the archive is not continued.
     pub archive_failure: Option<String>,
+    /// The last revision that a restore reaches, by the leader's last plan; `None` if it would fail.
+    pub restorable_revision: Option<u64>,
+    /// The time up to which that restore has all writes.
+    pub restorable_ms: Option<u64>,
+    /// Any time from this one up to that can be restored.
+    pub restorable_since_ms: Option<u64>,
+    /// Why earlier states cannot be restored, although they should.
+    pub missing: Option<String>,
+    /// Why a follower does not find the leader's backups.
+    pub unshared: Option<String>,
     /// The time of this report.
     pub reported_ms: u64,
 }
@@ -28,6 +38,7 @@ pub struct ReportedBackups {
 impl ReportedBackups {
     /// Why generations or the archive fail, if they do.
     pub fn problem(&self) -> Option<&str> {
-        self.failure.as_deref().or(self.archive_failure.as_deref())
+        let causes = [&self.failure, &self.archive_failure, &self.unshared];
+        causes.into_iter().find_map(Option::as_deref)
     }
 }

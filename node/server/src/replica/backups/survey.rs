@@ -1,133 +1,150 @@
-//! Reads how the target ends, and decides whether this cluster continues it (ADR 70). All calls block.
+//! Reads how the target ends, and finds out whether and where this cluster continues it (ADR 71).
 
-use std::error::Error;
+use kelp_backup::{Admission, GenerationName, RepositoryError, TargetEnd, Writer};
+use kelp_raft::{ArchiveEnd, ArchivedEntries, ClusterId, Position, Raft, Revision};
 
-use kelp_backup::{GenerationName, Repository, RepositoryError, check_reach, check_relation};
-use kelp_raft::shard::FIRST_SHARD;
-use kelp_raft::{ArchiveEnd, ArchivedEntries, ClusterId, Position, Raft, Relation, Revision};
+use super::leader::{Failure, Leader, Part};
+use crate::base::lock::lock;
 
-/// The newest generation of a target, and the highest revision of its archive.
-pub(super) type TargetEnd = (GenerationName, Revision);
-
-/// The newest generation, and what follows it.
-pub(super) struct Found {
-    name: GenerationName,
-    position: Position,
-    tail: Tail,
-    /// The highest revision in the target, also behind a gap.
-    highest: Revision,
-}
-
-/// The last segment that continues a generation.
-enum Tail {
-    None,
-    Segment(ArchivedEntries),
-    Damaged,
-}
+/// The newest generation of a target, and its highest revision.
+pub(super) type EndMark = (Option<GenerationName>, Revision);
 
 /// How a cluster continues its target.
-pub(super) enum Continuation {
-    /// The archive ends with this revision of its own history.
-    After(Revision),
-    /// The archive begins again with a generation, because nothing proves that its end is the own.
-    WithGeneration,
-    /// The target holds another history. Nothing is written or removed.
-    Refused(RepositoryError),
+pub(super) struct Continuation {
+    pub(super) admission: Admission,
+    /// The archive ends with this revision of its own history. With `None`, nothing proves that, and
+    /// it begins again with a generation.
+    archived: Option<Revision>,
 }
 
-impl Found {
-    /// Prepares the target. `None` if it has no generation.
-    pub(super) fn in_target(
-        repository: &Repository,
-        raft: &Raft,
-        cluster: ClusterId,
-    ) -> Result<Option<Self>, RepositoryError> {
-        if raft.group() != FIRST_SHARD {
-            repository.check_cluster(cluster)?;
-        }
-        repository.prepare()?;
-        let Some(newest) = repository.newest()? else {
-            return Ok(None);
-        };
-        let name = newest.name();
-        let (tail, highest) = match repository.archive_end(name) {
-            Ok((last, highest)) => (last.map_or(Tail::None, Tail::Segment), highest),
-            Err(error @ RepositoryError::Damaged { .. }) => {
-                tracing::error!(%error, "the archive cannot be continued");
-                (Tail::Damaged, repository.highest_revision(name.revision)?)
-            }
-            Err(error) => return Err(error),
-        };
-        Ok(Some(Self {
-            name,
-            position: repository.position(&newest)?,
-            tail,
-            highest,
-        }))
+impl Leader<'_> {
+    pub(super) async fn read_end(&self) -> Result<TargetEnd, Failure> {
+        let origin = self
+            .task
+            .replica
+            .raft
+            .shard_state()
+            .and_then(|state| state.origin);
+        let end = self
+            .repository
+            .end(origin.map(|origin| origin.revision))
+            .await;
+        end.map_err(|error| text_of(&error))
     }
 
-    pub(super) fn name(&self) -> GenerationName {
-        self.name
-    }
-
-    pub(super) fn end(&self) -> TargetEnd {
-        (self.name, self.highest)
-    }
-
-    /// The replica must have applied all that was committed when the target was read.
-    pub(super) fn continuation(
+    /// Makes the archive continue the target. Nothing is written to one with another history.
+    /// Returns `None` if this leader has added a generation since it had `added_count`, before `end`.
+    pub(super) async fn survey(
         &self,
-        raft: &Raft,
-        cluster: ClusterId,
-    ) -> Result<Continuation, Box<dyn Error>> {
-        let relation = raft.relate(cluster, &self.position)?;
-        let revision = raft.state().view().revision()?;
-        let checked = check_relation(&self.position, relation);
-        if let Err(error) = checked.and_then(|()| check_reach(self.highest, revision)) {
-            return Ok(Continuation::Refused(error));
+        end: TargetEnd,
+        added_count: u64,
+    ) -> Result<Option<Writer>, Failure> {
+        let (newest, raft) = (end.newest(), &self.task.replica.raft);
+        // After the listing, so that the state has all that an earlier leader has archived.
+        self.wait_until_current().await?;
+        let Continuation {
+            admission,
+            mut archived,
+        } = self.admit(end).await?;
+        let origin = raft
+            .shard_state()
+            .and_then(|state| state.origin)
+            .filter(|_| newest.is_none());
+        if let Some(origin) = origin {
+            // A child that still has its log since the split continues the archive of its parent.
+            let end = archived.or((!admission.has_tail()).then_some(origin.revision));
+            let has_log = move |raft: &Raft| {
+                Ok::<_, Failure>(end.filter(|end| raft.entries_after(*end, 0).is_ok()))
+            };
+            archived = self.blocking(has_log).await?;
         }
-        let refused = |text| Continuation::Refused(RepositoryError::OtherHistory(text));
-        Ok(match &self.tail {
-            Tail::Segment(last) => match raft.compare_archive(last)? {
-                ArchiveEnd::Own => Continuation::After(last.through()),
-                ArchiveEnd::Broken => Continuation::WithGeneration,
-                ArchiveEnd::Forked => refused(format!(
-                    "the archive has other changes up to revision {} than the cluster: its disks went back in time",
-                    last.through()
-                )),
-            },
-            Tail::None if relation == Relation::Past => Continuation::After(self.name.revision),
-            Tail::None | Tail::Damaged => Continuation::WithGeneration,
-        })
-    }
-}
-
-impl Continuation {
-    /// For a shard without a generation. A child that still has its log since the split continues
-    /// the archive of its parent.
-    pub(super) fn of_origin(repository: &Repository, raft: &Raft) -> Result<Self, Box<dyn Error>> {
-        // Segments are written while a first generation is copied. They would follow the new one.
-        let revision = raft.state().view().revision()?;
-        if let Err(error) = check_reach(repository.highest_revision(revision)?, revision) {
-            return Ok(Self::Refused(error));
+        let writer = admission.open().await.map_err(|error| text_of(&error))?;
+        let origin = origin.filter(|_| archived.is_some());
+        if let Some(origin) = origin {
+            writer
+                .continue_parent(origin)
+                .await
+                .map_err(|error| error.to_string())?;
         }
-        let Some(origin) = raft.shard_state().and_then(|state| state.origin) else {
-            return Ok(Self::WithGeneration);
+        let (known, copying) = {
+            let mut state = self.state();
+            if state.added_count != added_count {
+                return Ok(None);
+            }
+            (state.has_origin, state.needs_survey) = (origin.is_some(), false);
+            (std::mem::replace(&mut state.newest, newest), state.copying)
         };
-        let (last, _) = repository.archive_end(origin.into())?;
-        let end = last
-            .as_ref()
-            .map_or(origin.revision, ArchivedEntries::through);
-        let compared = last.map_or(Ok(ArchiveEnd::Own), |last| raft.compare_archive(&last))?;
-        if compared != ArchiveEnd::Own || raft.entries_after(end, 0).is_err() {
-            return Ok(Self::WithGeneration);
+        self.task.backups.update(|progress| {
+            progress.last_ms = newest.map(|name| name.taken_ms);
+            progress.archived_revision = archived.or(copying).map(Revision::get);
+        });
+        match newest.or(known).filter(|_| archived.is_none()) {
+            Some(lost) => self.break_off(lost.revision),
+            None => self.note(Part::Gap, None),
         }
-        repository.continue_parent(origin)?;
-        Ok(Self::After(end))
+        Ok(Some(writer))
+    }
+
+    /// The replica must have applied all that was committed when `end` was read.
+    pub(super) async fn admit(&self, end: TargetEnd) -> Result<Continuation, Failure> {
+        let (backups, cluster) = (&self.task.backups, self.task.cluster);
+        let mark = (end.newest(), end.highest());
+        let known = lock(&backups.refused).clone();
+        let cause = match known.filter(|(refused, _)| *refused == mark && mark.0.is_some()) {
+            Some((_, cause)) => cause,
+            None => match self
+                .blocking(move |raft| Ok::<_, Failure>(continuation(raft, cluster, end)))
+                .await?
+            {
+                Err(error @ RepositoryError::OtherHistory(_)) => text_of(&error),
+                found => return found.map_err(|error| error.to_string()),
+            },
+        };
+        *lock(&backups.refused) = Some((mark, cause.clone()));
+        backups.update(|progress| {
+            (progress.restorable_revision, progress.restorable_ms) = (None, None);
+            (progress.restorable_since_ms, progress.missing) = (None, None);
+        });
+        Err(cause)
     }
 }
 
-/// The text of a target with another history, and the way out.
-pub(super) fn refusal(error: &RepositoryError) -> String {
-    format!("{error}; set backup_to to another directory or prefix")
+fn continuation(
+    raft: &Raft,
+    cluster: ClusterId,
+    end: TargetEnd,
+) -> Result<Continuation, RepositoryError> {
+    let unreadable = |error: &dyn std::error::Error| RepositoryError::Source(error.to_string());
+    let own = Position::of(cluster, &raft.state().view()).map_err(|error| unreadable(&error))?;
+    let relate = |position: &Position| {
+        raft.relate(cluster, position)
+            .map_err(|error| unreadable(&error))
+    };
+    let admission = end.admit(own, false, relate)?;
+    let is_own = |last: &ArchivedEntries| match raft
+        .compare_archive(last)
+        .map_err(|error| unreadable(&error))?
+    {
+        ArchiveEnd::Own => Ok(true),
+        ArchiveEnd::Broken => Ok(false),
+        ArchiveEnd::Forked => Err(RepositoryError::OtherHistory(format!(
+            "the archive has other changes up to revision {} than the cluster: its disks went back in time",
+            last.through()
+        ))),
+    };
+    let archived = admission.archived(is_own)?;
+    Ok(Continuation {
+        admission,
+        archived,
+    })
+}
+
+/// For a target with another history, the text has the way out.
+pub(super) fn text_of(error: &RepositoryError) -> Failure {
+    match error {
+        RepositoryError::OtherHistory(_) => {
+            format!("{error}; set backup_to to another directory or prefix")
+        }
+        _ => error.to_string(),
+    }
 }

@@ -43,16 +43,16 @@ async fn found(database: &Database, seams: &Seams) -> Arc<Replica> {
 async fn the_first_generation_has_the_directory_of_a_leader_that_announces_late() {
     let (vfs, clock) = (Arc::new(MemFs::new()), Arc::new(SystemClock::new()));
     let seams = Seams {
-        vfs: vfs.clone(),
+        vfs,
         clock: clock.clone(),
         rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::new(ThreadExecutor::new(clock.clone())),
+        executor: Arc::new(ThreadExecutor::new(clock)),
     };
     let options = DatabaseOptions::for_tests();
     let database = Database::open(Path::new("/data"), options, seams.clone()).unwrap();
     let replica = found(&database, &seams).await;
     let target = Target::parse(Path::new("/backups")).unwrap();
-    let repository = Repository::new(target, &|_| None, vfs, clock, seams.rng).unwrap();
+    let repository = AsyncRepository::open(target, &|_| None, &seams).unwrap();
     let backups = Backups::new(Some(BackupSchedule {
         repository: repository.clone(),
         executor: seams.executor,
@@ -65,6 +65,7 @@ async fn the_first_generation_has_the_directory_of_a_leader_that_announces_late(
         replica: Arc::clone(&replica),
         bus: Arc::new(NoPeers),
         disk_space: Arc::default(),
+        rng: seams.rng,
     };
     tokio::spawn(task.run());
 
@@ -79,6 +80,7 @@ async fn the_first_generation_has_the_directory_of_a_leader_that_announces_late(
     tokio::time::timeout(Duration::from_mins(1), backed_up())
         .await
         .unwrap();
-    let history = repository.newest().unwrap().unwrap().history;
+    let name = repository.generations().await.unwrap()[0];
+    let history = repository.generation(name).await.unwrap().unwrap().history;
     assert_eq!(history.0, [(1, *database.id().as_bytes())].into());
 }

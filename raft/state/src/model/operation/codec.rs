@@ -48,6 +48,7 @@ impl<'a> OperationRef<'a> {
             Self::SetUnixOffset { .. } => CommandOpcode::SET_UNIX_OFFSET,
             Self::NoteMachine { .. } => CommandOpcode::NOTE_MACHINE,
             Self::SlotRule { .. } => CommandOpcode::SLOT_RULE,
+            Self::BeginEpoch { .. } => CommandOpcode::BEGIN_EPOCH,
             Self::Shard { .. } => CommandOpcode::SHARD,
         }
     }
@@ -103,6 +104,7 @@ impl<'a> OperationRef<'a> {
             Self::Announce { directory } => directory.as_bytes().len(),
             Self::NoteMachine { .. } => MachineClock::BYTES,
             Self::SlotRule { .. } => RuleChange::BYTES,
+            Self::BeginEpoch { random } => random.len(),
         };
         self.expiry().encoded_bytes() + body_bytes
     }
@@ -170,6 +172,7 @@ impl<'a> OperationRef<'a> {
             Self::SetUnixOffset { millis } => out.put_i64(*millis),
             Self::NoteMachine { clock } => clock.encode_into(out),
             Self::SlotRule { change } => change.encode_into(out),
+            Self::BeginEpoch { random } => out.put_slice(random),
         }
     }
 
@@ -227,6 +230,9 @@ impl<'a> OperationRef<'a> {
             },
             CommandOpcode::ANNOUNCE => Self::Announce {
                 directory: DatabaseId::from_bytes(exactly(body)?),
+            },
+            CommandOpcode::BEGIN_EPOCH => Self::BeginEpoch {
+                random: exactly(body)?,
             },
             CommandOpcode::SET_UNIX_OFFSET => Self::SetUnixOffset {
                 millis: i64::from_be_bytes(exactly(body)?),

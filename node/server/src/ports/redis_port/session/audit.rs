@@ -21,11 +21,25 @@ pub(super) fn audit_deletion(
     key_count: usize,
     database: u8,
 ) {
+    let description = log_deletion(login, command, key_count, database);
+    context
+        .port
+        .access
+        .note_deletion(login.gate.actor(), &description);
+}
+
+/// Logs a bulk delete on this node, and returns the text of its record.
+pub(super) fn log_deletion(
+    login: &Login,
+    command: &Command,
+    key_count: usize,
+    database: u8,
+) -> String {
     let (by, name) = (&login.caller, command.name);
     let log_cleared = |database: u8, database_last: u8| {
         tracing::info!(target: AUDIT_TARGET, %by, database, database_last, "a client clears databases");
     };
-    let description = if command.is(Property::ClearsAllDatabases) {
+    if command.is(Property::ClearsAllDatabases) {
         log_cleared(0, DATABASE_COUNT - 1);
         name.to_owned()
     } else if command.is(Property::ClearsDatabase) {
@@ -36,9 +50,7 @@ pub(super) fn audit_deletion(
         format!("{name} of {key_count} keys in database {database}")
     } else {
         name.to_owned()
-    };
-    let access = &context.port.access;
-    access.note_deletion(login.gate.actor(), &description);
+    }
 }
 
 /// Records a command of the node if it affects other clients or erases a record.

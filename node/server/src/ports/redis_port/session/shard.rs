@@ -16,10 +16,11 @@ use kelp_redis::route::{DirectCommand, NodeCommand, Route, ServerCommand};
 use kelp_redis::shard::has_only_one_key;
 use kelp_wire::RespArguments;
 
-use super::audit::audit_deletion;
+use super::audit::{audit_deletion, log_deletion};
 use super::dispatch::copied;
 use super::{Mark, Session};
 use crate::ports::redis_port::read::Read;
+use crate::ports::relay::is_flush;
 use crate::ports::shard::{self, Placement, SHARED_ALONE, Way, check_read, is_shared};
 
 impl Session {
@@ -173,7 +174,12 @@ impl Session {
     }
 
     fn admit_audited(&mut self, mark: Mark, command: &'static Command, words: Vec<Bytes>) {
-        if mark.is_major && !self.transaction.is_open() {
+        let is_audited = mark.is_major && !self.transaction.is_open();
+        let has_parts = || is_flush(command) && self.way_of(command, &words) == Way::Spread;
+        if is_audited && has_parts() && self.context.port.access.has_flush_ids() {
+            // Each shard writes its record.
+            log_deletion(&self.login, command, words.len() - 1, self.database);
+        } else if is_audited {
             audit_deletion(
                 &self.context,
                 &self.login,

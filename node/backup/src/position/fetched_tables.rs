@@ -1,5 +1,6 @@
-//! Presents the tables of a generation, in a store or on a node, as a read-only folder.
+//! Presents the pieces that were fetched of a generation's tables as a read-only folder.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,42 +8,37 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use kelp_storage::{BackupFile, Vfs, VfsFile, VfsLock};
 
-use crate::error::{RepositoryError, Result};
-
-/// Takes the 0-based index of a table, an offset and the count of wanted bytes. Returns any count,
-/// and none only at the end of the table or if that is missing.
-pub(super) type ReadPiece = Box<dyn Fn(usize, u64, usize) -> Result<Bytes> + Send + Sync>;
-
 #[derive(Clone)]
-pub(super) struct RemoteTables(Arc<Shared>);
+pub(super) struct FetchedTables(Arc<Shared>);
 
 struct Shared {
     files: Vec<BackupFile>,
-    read: ReadPiece,
-    /// The last piece, with its table and offset.
-    last: Mutex<(usize, u64, Bytes)>,
-    /// The engine would report it as a damaged table.
-    failure: Mutex<Option<RepositoryError>>,
+    /// By the 0-based index of their table and their offset. An empty one is the end of its table.
+    pieces: Mutex<BTreeMap<(usize, u64), Bytes>>,
+    /// The first read that has lacked its piece: table, offset and length.
+    lacking: Mutex<Option<(usize, u64, usize)>>,
 }
 
-struct RemoteTable {
+struct FetchedTable {
     shared: Arc<Shared>,
     file: usize,
 }
 
-impl RemoteTables {
-    pub(super) fn new(files: Vec<BackupFile>, read: ReadPiece) -> Self {
+impl FetchedTables {
+    pub(super) fn new(files: Vec<BackupFile>) -> Self {
         Self(Arc::new(Shared {
             files,
-            read,
-            last: Mutex::default(),
-            failure: Mutex::default(),
+            pieces: Mutex::default(),
+            lacking: Mutex::default(),
         }))
     }
 
-    /// Why a piece was not fetched, if one was not.
-    pub(super) fn take_failure(&self) -> Option<RepositoryError> {
-        lock(&self.0.failure).take()
+    pub(super) fn take_lacking(&self) -> Option<(usize, u64, usize)> {
+        lock(&self.0.lacking).take()
+    }
+
+    pub(super) fn add(&self, file: usize, offset: u64, piece: Bytes) {
+        lock(&self.0.pieces).insert((file, offset), piece);
     }
 
     fn find(&self, path: &Path) -> Option<usize> {
@@ -51,32 +47,27 @@ impl RemoteTables {
     }
 }
 
-impl RemoteTable {
+impl FetchedTable {
     /// Some bytes from `offset` on.
     fn piece(&self, offset: u64, wanted_bytes: usize) -> io::Result<Bytes> {
-        let (file, start, last) = lock(&self.shared.last).clone();
-        let skipped = offset.checked_sub(start).map(usize::try_from);
-        if let Some(Ok(skipped)) = skipped
-            && file == self.file
-            && skipped < last.len()
-        {
-            return Ok(last.slice(skipped..));
-        }
-        let piece = (self.shared.read)(self.file, offset, wanted_bytes).map_err(|error| {
-            let text = error.to_string();
-            *lock(&self.shared.failure) = Some(error);
-            io::Error::other(text)
-        })?;
-        *lock(&self.shared.last) = (self.file, offset, piece.clone());
-        Ok(piece)
+        let pieces = lock(&self.shared.pieces);
+        let mut before = pieces.range((self.file, 0)..=(self.file, offset)).rev();
+        let found = before.find_map(|((_, start), piece)| {
+            let skipped = usize::try_from(offset - start).ok()?;
+            (skipped == 0 || skipped < piece.len()).then(|| piece.slice(skipped..))
+        });
+        found.ok_or_else(|| {
+            lock(&self.shared.lacking).get_or_insert((self.file, offset, wanted_bytes));
+            io::Error::other("the piece is not fetched yet")
+        })
     }
 }
 
-impl Vfs for RemoteTables {
+impl Vfs for FetchedTables {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         let (file, shared) = (self.find(path), Arc::clone(&self.0));
         let file = file.ok_or(ErrorKind::NotFound)?;
-        Ok(Arc::new(RemoteTable { shared, file }))
+        Ok(Arc::new(FetchedTable { shared, file }))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -116,7 +107,7 @@ impl Vfs for RemoteTables {
     }
 }
 
-impl VfsFile for RemoteTable {
+impl VfsFile for FetchedTable {
     fn read_at(&self, out: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut filled = 0;
         while filled < out.len() {

@@ -1,0 +1,105 @@
+//! The run `backups`: splits, and then what an operator and a pod learn of each shard.
+
+use kelp_raft::{GroupId, NodeId, RestoreAs, Revision, StateView, Until};
+use kelp_seams::Clock;
+use kelp_server::administration::{AccessRequest, NodeStanding};
+
+use super::driver::Driver;
+use super::scripts;
+use crate::sim::backups::offline::{self, Restore};
+use crate::sim::scenario::demand;
+use crate::sim::states::{Held, difference, records};
+use crate::sim::{Failure, lock};
+
+pub(super) fn split(driver: &mut Driver) -> Result<(), Failure> {
+    scripts::split(driver)?;
+    for shard in driver.shards() {
+        check_restore(driver, shard)?;
+        for node in driver.members(shard) {
+            check_pod(driver, shard, node)?;
+        }
+    }
+    Ok(())
+}
+
+/// The backups of a shard become healthy, and a restore gives the keys that it has.
+fn check_restore(driver: &mut Driver, shard: GroupId) -> Result<(), Failure> {
+    let members = driver.members(shard);
+    let view = driver.wait(|driver| {
+        let raft = driver.cluster.node(members[0]).replica();
+        Ok(raft
+            .map(|raft| raft.state().view())
+            .ok_or(format!("shard {shard} does not run")))
+    })?;
+    let revision = view
+        .revision()
+        .map_err(|error| Failure::Demand(error.to_string()))?;
+    driver.wait(|driver| {
+        let report_of = |node: &NodeId| {
+            driver
+                .cluster
+                .node(*node)
+                .observe(|inside| (inside.backups)())?
+        };
+        let reports: Vec<_> = members.iter().filter_map(report_of).collect();
+        let is_healthy = reports.iter().all(|own| {
+            own.problem().is_none()
+                && own.restorable_ms.is_some()
+                && own.archived_revision.map(Revision::new) >= Some(revision)
+        });
+        Ok((is_healthy && !reports.is_empty())
+            .then_some(())
+            .ok_or(format!("the backups of shard {shard}: {reports:?}")))
+    })?;
+    let bucket = lock(&driver.cluster.setup().backups)
+        .clone()
+        .expect("this run has a schedule")
+        .bucket;
+    let failed = |error| Failure::Demand(format!("the healthy backups of shard {shard}: {error}"));
+    let obstacle = offline::verify(bucket.frozen(), shard)
+        .map_err(failed)?
+        .obstacle;
+    demand(obstacle.is_none(), || {
+        format!("verify of shard {shard} says {obstacle:?}")
+    })?;
+    let restore = Restore {
+        role: RestoreAs::NewShard(shard),
+        until: Some(Until::Revision(revision)),
+        node: NodeId::new(1),
+        now: driver.cluster.clock().wall(),
+    };
+    let (_, restored, _) = restore.run(bucket.frozen(), keys_of).map_err(failed)?;
+    let difference = difference(&keys_of(&view), &restored);
+    demand(difference.is_none(), || {
+        format!("the restore of shard {shard} differs: {difference:?}")
+    })?;
+    driver.board.count("shards restored");
+    Ok(())
+}
+
+fn keys_of(view: &StateView) -> Vec<Held> {
+    let mut all = records(view).expect("the faults have ended");
+    all.retain(|held| matches!(held, Held::Record(..)));
+    all
+}
+
+/// The name of a pod may lead to any shard. None of them makes a member give up its data.
+fn check_pod(driver: &mut Driver, own: GroupId, node: NodeId) -> Result<(), Failure> {
+    let request = AccessRequest::Standing { id: node.get() }.encode();
+    let directory = driver.wait(|driver| {
+        Ok(driver
+            .cluster
+            .node(node)
+            .observe(|inside| inside.database.id())
+            .ok_or(format!("node {node} does not run")))
+    })?;
+    for shard in driver.shards() {
+        let answer = driver.wait(|driver| driver.ask(shard, request.clone()))?;
+        let standing: NodeStanding =
+            serde_json::from_str(&answer).map_err(|error| Failure::Demand(error.to_string()))?;
+        demand(!standing.has_removed(own.get(), directory), || {
+            format!("node {node} of shard {own} counts as removed, by the word of shard {shard}")
+        })?;
+    }
+    Ok(())
+}

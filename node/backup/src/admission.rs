@@ -1,0 +1,251 @@
+//! Decides whether a state continues its target. One target holds one history (ADR 71).
+//!
+//! New generations in time displace the old ones, which may be the only copy of the data. So a
+//! [`Writer`] is made only from an [`Admission`], and that only from the answers of `relate`.
+
+use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::{ArchivedEntries, Divergence, Position, Relation, Revision};
+
+use crate::error::{RepositoryError, Result};
+use crate::generation::GenerationName;
+use crate::marker::VERSION_WITH_EPOCHS;
+use crate::owner::Owner;
+use crate::repository::{AsyncRepository, IDLE, unless_damaged};
+use crate::segment::{self, SegmentName};
+use crate::writer::Writer;
+
+/// The last segments that are compared. Writers that do not know of each other overlap by one or two.
+const COMPARED_SEGMENTS: usize = 4;
+
+/// How a target ends.
+pub struct TargetEnd {
+    repository: AsyncRepository,
+    owner: Owner,
+    /// For a child: the owner of the whole target.
+    first_owner: Option<Owner>,
+    /// The newest generation whose history is known.
+    generation: Option<(GenerationName, Position)>,
+    /// Its revision, and the segments after that.
+    segments: (Revision, Vec<SegmentName>),
+    /// The last segment that follows it without a gap; `Err` if that is damaged.
+    tail: Option<std::result::Result<(Position, ArchivedEntries), ()>>,
+    /// The ends of the last segments, and of an idle archive.
+    later: Vec<Position>,
+    highest: Revision,
+}
+
+/// The proof that a state continues a target.
+pub struct Admission {
+    end: TargetEnd,
+    own: Position,
+    /// Whether the newest generation, and the tail, are proved to be the past of the state.
+    is_past: (bool, bool),
+}
+
+impl AsyncRepository {
+    /// Reads how the target ends. Without a generation, its archive may continue `origin`. The state
+    /// that is compared must be read afterwards, so that it has all that others have added.
+    pub async fn end(&self, origin: Option<Revision>) -> Result<TargetEnd> {
+        self.marker().await?;
+        let (owner, names) = (self.owner().await?, self.generations().await?);
+        let mut generation = None;
+        for name in names.iter().rev() {
+            generation = self
+                .position(*name)
+                .await?
+                .map(|position| (*name, position));
+            if generation.is_some() {
+                break;
+            }
+        }
+        let base = generation
+            .as_ref()
+            .map(|(name, _)| name.revision)
+            .or(origin);
+        let idle = self.intact_note(IDLE).await?;
+        let mut later = Vec::from_iter(idle.map(|idle| idle.position));
+        let segments = self.segments_after(base.unwrap_or_default()).await?;
+        let last = base.and_then(|base| segment::chain(base, &segments).last());
+        let compared = segments.iter().rev().take(COMPARED_SEGMENTS).copied();
+        for name in compared
+            .filter(|name| Some(*name) != last)
+            .collect::<Vec<_>>()
+        {
+            let segment = unless_damaged(self.segment(name).await)?;
+            later.extend(segment.map(|own| own.position(self.shard())));
+        }
+        let mut tail = None;
+        if let Some(name) = last {
+            let segment = unless_damaged(self.segment(name).await)?;
+            tail = Some(
+                segment
+                    .map(|own| (own.position(self.shard()), own.archived))
+                    .ok_or(()),
+            );
+        }
+        let ends = later.iter().map(|position| position.revision);
+        let ends = ends.chain(names.last().map(|name| name.revision));
+        let highest = ends.chain(segments.last().map(|name| name.through)).max();
+        Ok(TargetEnd {
+            repository: self.clone(),
+            first_owner: self.first_owner().await?,
+            highest: highest.unwrap_or_default(),
+            owner,
+            generation,
+            segments: (base.unwrap_or_default(), segments),
+            tail,
+            later,
+        })
+    }
+
+    /// Generations count before `OWNER`, which release 0.3.0 has not written.
+    async fn first_owner(&self) -> Result<Option<Owner>> {
+        if self.shard() == FIRST_SHARD {
+            return Ok(None);
+        }
+        let first = self.of_shard(FIRST_SHARD);
+        let Some(newest) = first.newest().await? else {
+            return first.owner().await.map(Some);
+        };
+        let mut position = newest.listed_position(FIRST_SHARD);
+        position.revision = Revision::ABSENT;
+        Ok(Some(Owner::Known(Box::new(position))))
+    }
+}
+
+impl TargetEnd {
+    /// The newest generation whose history is known.
+    pub fn newest(&self) -> Option<GenerationName> {
+        self.generation.as_ref().map(|(name, _)| *name)
+    }
+
+    /// The highest revision in the target, also behind a gap.
+    pub fn highest(&self) -> Revision {
+        self.highest
+    }
+
+    /// Admits the state that ends with `own`, whose lineage `relate` asks. A stale copy `may_lag`
+    /// behind the archive of its own history.
+    ///
+    /// # Errors
+    /// [`RepositoryError::OtherHistory`], or those of `relate`.
+    pub fn admit(
+        self,
+        own: Position,
+        may_lag: bool,
+        relate: impl Fn(&Position) -> Result<Relation>,
+    ) -> Result<Admission> {
+        self.first_owner
+            .as_ref()
+            .map(|first| first.check(&own))
+            .transpose()?;
+        let mut is_past = (false, false);
+        if let Some((_, position)) = &self.generation {
+            let relation = relate(position)?;
+            check_relation(position, relation)?;
+            is_past.0 = relation == Relation::Past;
+        } else {
+            self.owner.check(&own)?;
+        }
+        if self.highest > own.revision && !may_lag {
+            return Err(RepositoryError::OtherHistory(format!(
+                "the archive reaches revision {}, and the cluster only {}: it has lost data",
+                self.highest, own.revision
+            )));
+        }
+        let is_archived_past = |position: &Position| match relate(position)? {
+            // A segment of version 1 has only a hash, which a node soon forgets.
+            Relation::Other(cause) if cause != Divergence::NoEvidence => {
+                Err(RepositoryError::OtherHistory(format!(
+                    "the archive has other changes up to revision {} than the cluster: {cause}",
+                    position.revision
+                )))
+            }
+            relation => Ok(relation == Relation::Past),
+        };
+        for position in &self.later {
+            is_archived_past(position)?;
+        }
+        if let Some(Ok((position, _))) = &self.tail {
+            is_past.1 = is_archived_past(position)?;
+        }
+        Ok(Admission {
+            end: self,
+            own,
+            is_past,
+        })
+    }
+}
+
+impl Admission {
+    /// The revision up to which the target is proved to have this history without a gap, from its
+    /// newest generation on. Without a proof for the last segment, `is_own` is asked about its entries.
+    pub fn archived<E>(
+        &self,
+        is_own: impl FnOnce(&ArchivedEntries) -> std::result::Result<bool, E>,
+    ) -> std::result::Result<Option<Revision>, E> {
+        Ok(match &self.end.tail {
+            Some(Ok((_, last))) => (self.is_past.1 || is_own(last)?).then(|| last.through()),
+            Some(Err(())) => None,
+            None => self
+                .end
+                .newest()
+                .filter(|_| self.is_past.0)
+                .map(|name| name.revision),
+        })
+    }
+
+    /// Whether any segment follows the newest generation or the origin.
+    pub fn has_tail(&self) -> bool {
+        self.end.tail.is_some()
+    }
+
+    /// Makes the target a repository with this owner, unless it is one.
+    pub async fn open(self) -> Result<Writer> {
+        let (Self { end, own, .. }, version) = (&self, self.version());
+        let repository = &end.repository;
+        if let Some(owner) = &end.first_owner {
+            let first = repository.of_shard(FIRST_SHARD);
+            first.mark(1).await?;
+            if !owner.check(own)? {
+                first.claim(own).await?;
+            }
+            repository.register().await?;
+        }
+        repository.mark(version).await?;
+        match end.owner.check(own) {
+            Ok(true) => {}
+            _ if end.generation.is_some() => repository.replace_owner(own).await?,
+            _ => repository.claim(own).await?,
+        }
+        Ok(Writer::new(
+            self.end.repository,
+            Some(self.own),
+            self.end.segments,
+        ))
+    }
+
+    /// A lost marker is written again, and the repository may have segments with epochs.
+    fn version(&self) -> u16 {
+        let tail = self.end.tail.iter().flatten().map(|(position, _)| position);
+        let has_epochs = tail
+            .chain(&self.end.later)
+            .any(|position| position.epoch.is_some());
+        if has_epochs { VERSION_WITH_EPOCHS } else { 1 }
+    }
+}
+
+/// Refuses a state that has `relation` to the newest generation, unless it continues that.
+pub(crate) fn check_relation(generation: &Position, relation: Relation) -> Result<()> {
+    Err(RepositoryError::OtherHistory(match relation {
+        Relation::Past | Relation::Likely => return Ok(()),
+        Relation::Ahead(own) => format!(
+            "they reach revision {}, and the node only {own}: it has lost data, or is behind",
+            generation.revision
+        ),
+        Relation::Other(cause @ Divergence::Cluster(_)) => {
+            format!("they are of cluster {}, and {cause}", generation.cluster)
+        }
+        Relation::Other(cause) => format!("the cluster does not continue their history: {cause}"),
+    }))
+}

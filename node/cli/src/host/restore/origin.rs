@@ -1,0 +1,133 @@
+//! Restores a backup of either kind into a new database.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kelp_backup::{AsyncRepository, Destination, Goal, RestorePlan};
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Exit, Failure, terminal};
+use kelp_raft::{GroupId, NewCluster, Restoration, RestoreAs, RestoreError, Revision, Until};
+use kelp_seams::SystemClock;
+use kelp_server::process::seams;
+use kelp_server::replica::features::{KNOWN_FEATURES, readable_by_all};
+use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions};
+
+use super::directory::Restored;
+use crate::transfer::backup::place::{self, Place};
+use crate::transfer::backup::{backup_failure, generations, with_progress};
+
+/// What is restored.
+pub(super) enum Origin {
+    Single(BackupFolder, Backup),
+    Generations(Box<(AsyncRepository, RestorePlan)>),
+}
+
+impl Origin {
+    /// `place` is that of `shard`.
+    pub(super) fn find(place: Place, shard: GroupId, goal: Option<&Goal>) -> Result<Self, Failure> {
+        let path = match place {
+            Place::Single(path) => path,
+            Place::Generations(repository) => {
+                let plan = generations::wait(repository.plan(goal))?;
+                return Ok(Self::Generations(Box::new((repository, plan))));
+            }
+        };
+        let folder = place::folder(&path);
+        let backup = folder.read().map_err(|error| backup_failure(&error))?;
+        let until = goal
+            .map(|goal| goal.of_shard(shard))
+            .transpose()
+            .map_err(Failure::usage)?;
+        if until.is_some_and(|until| until != Until::Revision(Revision::new(backup.revision))) {
+            return Err(Failure::refused(format!(
+                "{} is a single backup, which has only revision {}: leave out --until",
+                path.display(),
+                backup.revision
+            )));
+        }
+        Ok(Self::Single(folder, backup))
+    }
+
+    pub(super) fn backup(&self) -> &Backup {
+        match self {
+            Self::Single(_, backup) => backup,
+            Self::Generations(planned) => &planned.1.generation().backup,
+        }
+    }
+
+    /// Creates a database in `directory`, and closes it.
+    pub(super) fn restore(
+        self,
+        directory: &Path,
+        new: &NewCluster,
+        role: RestoreAs,
+        keeps_users: bool,
+    ) -> Result<Restored, Failure> {
+        let options = readable_by_all(&DatabaseOptions::default());
+        let database = Database::open(directory, options, seams(Arc::new(SystemClock::new()))?);
+        let database = &database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
+        let ends = match self {
+            Self::Single(folder, backup) => {
+                let folder = with_progress(folder, &backup, "restoring");
+                let restored = Restoration::begin(database, &backup, new, role)
+                    .and_then(|begun| begun.finish_from(&folder, &backup, keeps_users));
+                restored
+                    .map(|revision| (revision, None))
+                    .map_err(|error| failure(&error))
+            }
+            Self::Generations(planned) => {
+                let into = Destination {
+                    database,
+                    new,
+                    role,
+                    known: KNOWN_FEATURES,
+                    keeps_users,
+                };
+                replay(&planned.0, planned.1, into)
+                    .map(|own| (own.revision, Some((own.reached, own.time_ms))))
+            }
+        };
+        database.close();
+        let (revision, reached) = ends?;
+        Ok(Restored {
+            node: new.node,
+            cluster: new.cluster,
+            revision,
+            reached,
+        })
+    }
+}
+
+fn replay(
+    repository: &AsyncRepository,
+    plan: RestorePlan,
+    into: Destination<'_>,
+) -> Result<kelp_backup::Restored, Failure> {
+    let files = plan.generation().files().ok();
+    let total = files.map(|files| files.iter().map(|file| file.bytes).sum());
+    let progress = Progress::start("restoring", Measure::Bytes(total));
+    let outcome =
+        generations::wait(repository.restore(plan, into, &|bytes| progress.advance(bytes)))?;
+    drop(progress);
+    if let Some(damage) = &outcome.passed_over {
+        terminal::message(format!(
+            "{damage}; an earlier generation and the archive have made up for it"
+        ));
+    }
+    if outcome.confirmed < outcome.restored.reached {
+        terminal::message(format!(
+            "the changes after revision {} could not be checked: no hash of the old cluster was reached",
+            outcome.confirmed
+        ));
+    }
+    Ok(outcome.restored)
+}
+
+pub(super) fn failure(error: &RestoreError) -> Failure {
+    match error {
+        RestoreError::Backup(error) => backup_failure(error),
+        RestoreError::SameCluster(_) => Failure::caused(Exit::Refused, error)
+            .hint("a restored cluster needs certificates of its own: `kelp certs init`"),
+        error => Failure::caused(Exit::Refused, error),
+    }
+}
