@@ -42,6 +42,7 @@ declare -rA part_inputs=(
     ['planted-bugs']="$simulator $checks/planted-bugs"
     ['fuzz']="$program scripts/fuzz $checks/fuzz"
     ['upgrade']="$program $checks/upgrade $checks/support"
+    ['backup-seeds']="$simulator $checks/backup-seeds $checks/simulator"
     ['shard-seeds']="$simulator $checks/shard-seeds $checks/simulator"
     ['shards']="$program $checks/shards $checks/clients $checks/support"
     ['members']="$simulator scripts/chaos"

@@ -293,7 +293,8 @@ async fn backups_resume_after_a_failed_target_and_their_time_survives_a_restart(
         wait_until(async || redis("BGSAVE") == "+Background saving started").await;
         wait_until(async || newest()["revision"].as_u64() >= Some(revision)).await;
     }
-    wait_until(async || files_in(&kelp, "store/generations").len() == 2).await;
+    // The first generation holds the promised time.
+    wait_until(async || files_in(&kelp, "store/generations").len() == 3).await;
     let taken = newest()["taken_ms"].as_u64().unwrap() / 1_000;
 
     cluster.kill(&[1, 2, 3]).await.unwrap();

@@ -475,6 +475,9 @@ groups:
           or time() - min by (job) (max by (job, group) (
             kelp_backup_archive_timestamp_seconds * on (job, instance) group_left (group) (kelp_raft_term ^ 0)
           )) > 300
+          or time() - min by (job) (max by (job, group) (
+            kelp_backup_restorable_timestamp_seconds * on (job, instance) group_left (group) (kelp_raft_term ^ 0)
+          )) > 600
           or sum by (job) (increase(kelp_backup_archive_breaks_total[15m])) > 0
         for: 2m
         labels: { severity: warning }

@@ -3,7 +3,7 @@
 //! New generations in time displace the old ones, which may be the only copy of the data. So a
 //! [`Writer`] is made only from an [`Admission`], and that only from the answers of `relate`.
 
-use kelp_raft::shard::FIRST_SHARD;
+use kelp_raft::shard::{FIRST_SHARD, Origin};
 use kelp_raft::{ArchivedEntries, Divergence, Position, Relation, Revision};
 
 use crate::error::{RepositoryError, Result};
@@ -16,6 +16,18 @@ use crate::writer::Writer;
 
 /// The last segments that are compared. Writers that do not know of each other overlap by one or two.
 const COMPARED_SEGMENTS: usize = 4;
+
+/// The generations before the newest that the archive may not have reached either.
+const UNREACHED_GENERATIONS_MAX: usize = 4;
+
+/// Where an archive ends that has not reached the newest generation.
+#[derive(Debug, PartialEq, Eq)]
+pub enum EarlierEnd {
+    /// With a segment, or with an earlier generation.
+    Position(Box<Position>),
+    /// A child has archived nothing since its split.
+    Origin(Origin),
+}
 
 /// How a target ends.
 pub struct TargetEnd {
@@ -96,6 +108,33 @@ impl AsyncRepository {
             tail,
             later,
         })
+    }
+
+    /// Reads where the archive ends, if that is before the generation at `newest`. A leader that still has
+    /// the entries in between archives them, so that a change of leader leaves no gap.
+    pub async fn end_before(&self, newest: Revision) -> Result<Option<EarlierEnd>> {
+        let mut earlier = self.generations().await?;
+        earlier.retain(|name| name.revision < newest);
+        let older_count = earlier.len().saturating_sub(UNREACHED_GENERATIONS_MAX);
+        let first = earlier.get(older_count).copied();
+        let floor = first.filter(|_| older_count > 0).map(|name| name.revision);
+        let segments = self.segments_after(floor.unwrap_or_default()).await?;
+        let position = match (segments.last(), self.origin().await?, first) {
+            (Some(last), _, _) => {
+                unless_damaged(self.segment(*last).await)?.map(|own| own.position(self.shard()))
+            }
+            (None, Some(origin), _) if floor.is_none() => {
+                return Ok(Some(EarlierEnd::Origin(origin)));
+            }
+            (None, _, Some(first)) => self
+                .note_of(first)
+                .await?
+                .filter(|note| note.is_archived)
+                .map(|note| note.position),
+            (None, _, None) => None,
+        };
+        let position = position.filter(|own| own.revision < newest);
+        Ok(position.map(|own| EarlierEnd::Position(Box::new(own))))
     }
 
     /// Generations count before `OWNER`, which release 0.3.0 has not written.

@@ -215,7 +215,7 @@ impl Repository {
         now(self.inner.origin())
     }
 
-    fn writer(&self) -> Writer {
+    pub(crate) fn writer(&self) -> Writer {
         Writer::new(self.inner.clone(), None, Default::default())
     }
 }

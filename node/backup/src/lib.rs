@@ -40,7 +40,7 @@ mod writer;
 // Only its version matters; Cargo.toml says why.
 use idna_adapter as _;
 
-pub use admission::{Admission, TargetEnd};
+pub use admission::{Admission, EarlierEnd, TargetEnd};
 pub use blocking::{Plan, Repository, Source};
 pub use error::{RepositoryError, time_text};
 pub use generation::{Generation, GenerationName, History};

@@ -261,7 +261,7 @@ impl Inventory {
     }
 
     /// Whether the archive should have continued `span` up to the generation at `next`. It has not
-    /// between those that only a client has taken, and it may still be on its way to the newest.
+    /// between those that only a client has taken, and it may not have reached the newest yet.
     fn was_promised(&self, span: Span, next: Revision) -> bool {
         let is_stranded = |own: &SegmentName| own.after < next && own.through > span.to.revision;
         let was_archived = span.to.revision > span.from.revision

@@ -142,11 +142,16 @@ impl Writer {
         let repository = &self.repository;
         let marker = format!("{PRUNING}/{:016x}", repository.rng.next_u64());
         let end = repository.clock.monotonic() + LEASE;
+        let mut is_removing = false;
         let removed = async {
             repository.put(&marker, "\n").await?;
             for (count, name) in self.unused_tables(used).await?.iter().enumerate() {
                 match repository.clock.monotonic() {
-                    now if now < end => repository.remove(&format!("{TABLES}/{name}")).await?,
+                    now if now < end => {
+                        is_removing = true;
+                        repository.remove(&format!("{TABLES}/{name}")).await?;
+                        is_removing = false;
+                    }
                     _ if count > 0 => return Ok(false),
                     _ => {
                         let text = format!(
@@ -160,7 +165,10 @@ impl Writer {
             Ok(true)
         };
         let removed = removed.await;
-        repository.remove(&marker).await?;
+        // A removal without an answer may still happen, so backups must wait for the end of the lease.
+        if !(is_removing && matches!(removed, Err(RepositoryError::Unavailable(_)))) {
+            repository.remove(&marker).await?;
+        }
         removed
     }
 

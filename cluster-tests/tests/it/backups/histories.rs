@@ -236,3 +236,60 @@ async fn a_mistyped_bucket_becomes_no_directory_and_an_existing_one_stays_in_use
     until_archived(&kelp, 0).await;
     kelp.check("backup verify s3:/bucket/shop", 0, "all whole");
 }
+
+#[tokio::test]
+async fn verify_says_what_a_restore_does_after_a_clean_stop_and_after_each_loss() {
+    let mut node = Single::new();
+    node.start(1, "--backup-to store");
+    let older = node.save(node.pass("old", 0).await).await;
+    node.save(node.pass("saved", older).await).await;
+    let last = put(&node.kelp, "last");
+    node.stop();
+    let (kelp, all) = (&node.kelp, ["last", "old", "saved"]);
+    let verified = json(kelp, "backup verify store --replay scratch");
+    assert!(
+        verified["replayed_revision"].as_u64() >= Some(last),
+        "{verified}"
+    );
+    assert_eq!(
+        verified["restorable"][0]["until_revision"],
+        verified["replayed_revision"]
+    );
+    assert_eq!(files_in(kelp, "scratch").len(), 0);
+    kelp.check("backup verify store --replay ca", 5, "is not empty");
+
+    fs::remove_file(kelp.path("store/KELP-BACKUPS")).unwrap();
+    kelp.check("backup verify store", 0, "restorable: from revision");
+    fs::write(
+        files_in(kelp, "store/generations").pop().unwrap(),
+        "damaged",
+    )
+    .unwrap();
+    kelp.check("backup verify store", 5, "the newest state can be restored");
+    kelp.check("backup list store", 0, "is damaged");
+    assert_eq!(restored_keys(kelp, "").await, all);
+    let now = verified["taken_ms"].as_u64().unwrap() / 1_000;
+    refuses_restore(kelp, &format!("--until {now}"), "is a Unix time, write");
+
+    fs::remove_dir_all(kelp.path("store/log")).unwrap();
+    kelp.check("backup verify store", 5, "a restore needs --until");
+    refuses_restore(kelp, "", &format!("--until revision:{older}"));
+    assert_eq!(
+        restored_keys(kelp, &format!("--until revision:{older}")).await,
+        ["old"]
+    );
+}
+
+#[tokio::test]
+async fn a_target_without_a_generation_has_an_owner_too() {
+    let (mut first, mut second) = (Single::new(), Single::new());
+    first.start(1, "");
+    first.kelp.succeeds("backup store --keep 1");
+    let store = first.kelp.path("store");
+    fs::remove_dir_all(store.join("generations")).unwrap();
+    let before = objects(&first.kelp);
+    second.start(1, &format!("--backup-to {}", store.display()));
+    second.fails_with("they are of cluster").await;
+    second.stop();
+    assert_eq!(objects(&first.kelp), before);
+}

@@ -1,5 +1,6 @@
 //! Backup, restore and recovery with two shards. The key `bar` stays in shard 0, and `foo` leaves it.
 
+mod histories;
 mod pods;
 
 use std::collections::BTreeMap;
@@ -75,8 +76,10 @@ impl Hosts {
     fn start(&mut self, id: u16, join: &[u16]) {
         let [client, peer, http] = [3, 2, 1].map(|below| address(self.port + 3 * id - below));
         let (files, join) = (self.files(id), self.peers(join));
-        let line =
-            format!("start {files} --client {client} --peer {peer} --http {http} --join {join}");
+        let mut line = format!("start {files} --client {client} --peer {peer} --http {http}");
+        if !join.is_empty() {
+            line = format!("{line} --join {join}");
+        }
         let log = fs::File::options()
             .create(true)
             .append(true)

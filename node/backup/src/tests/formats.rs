@@ -29,7 +29,7 @@ pub(super) fn generation() -> Generation {
     }
 }
 
-fn entries(after: u64, payloads: Vec<Vec<u8>>) -> ArchivedEntries {
+pub(super) fn entries(after: u64, payloads: Vec<Vec<u8>>) -> ArchivedEntries {
     let entry = |(index, payload): (u64, Vec<u8>)| LogEntry {
         index: LogIndex::new(index),
         term: EntryTerm { term: 3, leader: 2 },

@@ -113,7 +113,7 @@ fn a_gap_between_generations_is_a_fault_only_where_the_log_was_archived() {
     );
     assert!(
         !has_fault(&[10, 20], &[(10, 15)]),
-        "the archive is on its way"
+        "the archive has not reached it yet"
     );
     assert!(has_fault(&[10, 20], &[(10, 15), (20, 25)]));
     assert!(has_fault(&[10, 20], &[(15, 18)]));

@@ -1,10 +1,11 @@
 use std::num::NonZeroUsize;
 
 use kelp_raft::shard::{FIRST_SHARD, Origin};
-use kelp_raft::{ClusterId, GroupId, Revision};
+use kelp_raft::{ClusterId, ENTRY_REVISIONS, GroupId, Revision};
 
 use super::{repository, state};
-use crate::{Repository, shard};
+use crate::blocking::now;
+use crate::{EarlierEnd, Repository, shard};
 
 const ORIGIN: Origin = Origin {
     parent: FIRST_SHARD,
@@ -58,4 +59,27 @@ fn a_parent_keeps_the_generation_that_a_descendant_without_one_builds_on() {
         grandchild.plan(None).unwrap().generation.backup.revision,
         50
     );
+}
+
+#[test]
+fn an_archive_that_has_not_reached_the_newest_generation_ends_before_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = repository(folder.path().join("b").to_str().unwrap(), &[]).unwrap();
+    let child = first.of_shard(GroupId::new(1));
+    let end_before = |newest| now(child.inner.end_before(Revision::new(newest))).unwrap();
+    child.prepare().unwrap();
+    assert_eq!(end_before(1 << 20), None);
+    child.continue_parent(ORIGIN).unwrap();
+    assert_eq!(end_before(1 << 20), Some(EarlierEnd::Origin(ORIGIN)));
+
+    let entries = super::formats::entries(ENTRY_REVISIONS - 1, vec![Vec::new()]);
+    let through = entries.through();
+    now(child
+        .writer()
+        .archive(ClusterId::new([7; 16]), entries, None))
+    .unwrap();
+    assert!(
+        matches!(end_before(1 << 20), Some(EarlierEnd::Position(end)) if end.revision == through)
+    );
+    assert_eq!(end_before(through.get()), None);
 }

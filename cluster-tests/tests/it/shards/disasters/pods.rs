@@ -68,3 +68,26 @@ async fn a_removed_pod_keeps_its_data_until_it_has_caught_up() {
     wait_until(async || hosts.folders_set_aside().is_empty()).await;
     hosts.at(3).check("get key", 0, "later");
 }
+
+#[tokio::test]
+async fn a_pod_keeps_for_good_the_writes_that_a_recovery_has_lost() {
+    let mut hosts = Hosts::new(&program(), "old");
+    for id in 1..=2 {
+        hosts.start(id, &[1, 2]);
+    }
+    hosts.at(2).succeeds("put key kept");
+    hosts.copy_aside(1, &[1, 2]);
+    for value in ["lost", "lost-too"] {
+        wait_for_output(&hosts.at(2), &format!("put key {value}"), 0, "").await;
+    }
+    hosts.recover(1, 2);
+    hosts.at(1).check("get key", 0, "kept");
+    hosts.kelp.check(
+        &hosts.prepare(2, &[(1, 1), (2, 2)]),
+        0,
+        "until you delete it",
+    );
+    hosts.start(2, &[1, 2]);
+    wait_for_output(&hosts.at(2), "get key", 0, "kept").await;
+    assert!(hosts.kelp.path("old/d2.other-history-1/IDENTITY").exists());
+}

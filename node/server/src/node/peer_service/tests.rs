@@ -112,7 +112,7 @@ async fn service_behind(gate: Arc<RaftGate>) -> PeerService {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removed_node_gets_no_answer_but_that_to_its_search() {
+async fn a_removed_node_gets_no_answer_but_those_to_its_search() {
     let service = service().await;
     let answer = async |kind| send(&service, kind, Bytes::new()).await.unwrap();
     assert!(!answer(features::FEATURES).await.is_empty());
@@ -120,8 +120,8 @@ async fn a_removed_node_gets_no_answer_but_that_to_its_search() {
         removed: (1..10).map(NodeId::new).collect(),
         ..before.clone()
     });
-    for kind in (0..=u8::MAX).filter(|kind| ![discovery::DISCOVER, forward::FORWARD].contains(kind))
-    {
+    let answered = [discovery::DISCOVER, RESTORED, forward::FORWARD];
+    for kind in (0..=u8::MAX).filter(|kind| !answered.contains(kind)) {
         assert!(answer(kind).await.is_empty(), "{kind}");
     }
     let refusal = Err(SubmitError::NotLeader { leader: None });

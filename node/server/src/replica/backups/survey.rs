@@ -1,7 +1,7 @@
 //! Reads how the target ends, and finds out whether and where this cluster continues it (ADR 71).
 
-use kelp_backup::{Admission, GenerationName, RepositoryError, TargetEnd, Writer};
-use kelp_raft::{ArchiveEnd, ArchivedEntries, ClusterId, Position, Raft, Revision};
+use kelp_backup::{Admission, EarlierEnd, GenerationName, RepositoryError, TargetEnd, Writer};
+use kelp_raft::{ArchiveEnd, ArchivedEntries, ClusterId, Position, Raft, Relation, Revision};
 
 use super::leader::{Failure, Leader, Part};
 use crate::base::lock::lock;
@@ -58,6 +58,9 @@ impl Leader<'_> {
             };
             archived = self.blocking(has_log).await?;
         }
+        if let Some(newest) = archived.filter(|_| newest.is_some() && !admission.has_tail()) {
+            archived = Some(self.resumed_before(newest).await?.unwrap_or(newest));
+        }
         let writer = admission.open().await.map_err(|error| text_of(&error))?;
         let origin = origin.filter(|_| archived.is_some());
         if let Some(origin) = origin {
@@ -83,6 +86,33 @@ impl Leader<'_> {
             None => self.note(Part::Gap, None),
         }
         Ok(Some(writer))
+    }
+
+    /// The end of an archive of this history that has not reached the generation at `newest`, if the log
+    /// still continues it.
+    async fn resumed_before(&self, newest: Revision) -> Result<Option<Revision>, Failure> {
+        let (end, cluster) = (self.repository.end_before(newest).await, self.task.cluster);
+        let Some(end) = end.map_err(|error| text_of(&error))? else {
+            return Ok(None);
+        };
+        self.blocking(move |raft| {
+            let (revision, is_own) = match end {
+                EarlierEnd::Position(position) => {
+                    let relation = raft
+                        .relate(cluster, &position)
+                        .map_err(|error| error.to_string())?;
+                    (position.revision, relation == Relation::Past)
+                }
+                EarlierEnd::Origin(origin) => (
+                    origin.revision,
+                    raft.shard_state().and_then(|state| state.origin) == Some(origin),
+                ),
+            };
+            Ok::<_, Failure>(
+                (is_own && raft.entries_after(revision, 0).is_ok()).then_some(revision),
+            )
+        })
+        .await
     }
 
     /// The replica must have applied all that was committed when `end` was read.
