@@ -64,6 +64,7 @@ pub fn fuzz(bytes: &[u8]) {
         drop((segment::Segment::decode(bytes), shard::decode(bytes)));
     }
     drop(String::from_utf8_lossy(bytes).parse::<Goal>());
+    store::s3::fuzz(bytes);
 }
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ targets! {
     redis_request: [Lines("raft/redis/testdata/examples*.txt")],
     redis_rows: [Lines("raft/redis/testdata/fixture.txt")],
     redis_script: [Files("raft/redis/testdata/script_seed.lua")],
-    repository: [Files("node/backup/testdata/v1/*.bin")],
+    repository: [Files("node/backup/testdata/v1/*.bin"), Files("node/backup/testdata/s3/*")],
     shell_line: [Files("node/testdata/v1/shell_history.txt")],
     sstable: [Files("storage/testdata/v1/*.sst")],
     tree_store: [

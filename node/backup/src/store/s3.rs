@@ -5,12 +5,13 @@
 
 mod config;
 mod http;
+mod replies;
+mod xml;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
-use rusty_s3::actions::{CompleteMultipartUploadResponse, CreateMultipartUpload, ListObjectsV2};
 use rusty_s3::{Bucket, Credentials};
 
 use super::threads::BlockingStore;
@@ -72,10 +73,18 @@ impl S3 {
         let body = action.clone().body();
         let request = self.request("write", key).with_body(body.as_bytes());
         let reply = self.http.call(action, &request)?;
-        request
-            .parsed(CompleteMultipartUploadResponse::parse(&reply.text()))
-            .map(drop)
+        request.parsed(replies::completion(&reply.text()))
     }
+}
+
+/// Decodes any bytes as each kind of text that comes from outside.
+pub(crate) fn fuzz(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    drop((
+        replies::page(&text),
+        replies::upload_id(&text),
+        replies::completion(&text),
+    ));
 }
 
 impl BlockingStore for S3 {
@@ -92,19 +101,19 @@ impl BlockingStore for S3 {
                 action.with_start_after(format!("{prefix}{after}"));
             }
             let reply = self.http.call(action, &request)?;
-            let page = request.parsed(ListObjectsV2::parse_response(&reply.text()))?;
-            objects.extend(page.contents.into_iter().filter_map(|listed| {
+            let page = request.parsed(replies::page(&reply.text()))?;
+            objects.extend(page.objects.into_iter().filter_map(|listed| {
                 let name = listed
-                    .key
+                    .name
                     .strip_prefix(&prefix)
                     .filter(|name| *name > after)?;
                 Some(Object {
                     name: name.to_owned(),
-                    bytes: listed.size?,
+                    bytes: listed.bytes,
                 })
             }));
             // A page may be short, or empty, and still not be the last.
-            let Some(next) = page.next_continuation_token else {
+            let Some(next) = page.next else {
                 // Not every kind of bucket lists in order.
                 objects.sort_by(|one, other| one.name.cmp(&other.name));
                 return Ok(objects);
@@ -149,9 +158,7 @@ impl BlockingStore for S3 {
             Change::BeginUpload => {
                 let action = self.bucket.create_multipart_upload(login, &key);
                 let reply = self.http.call(action, &request)?;
-                let created =
-                    request.parsed(CreateMultipartUpload::parse_response(&reply.text()))?;
-                return Ok(created.upload_id().to_owned());
+                return request.parsed(replies::upload_id(&reply.text()));
             }
             Change::UploadPart {
                 upload,

@@ -1,13 +1,13 @@
 //! Replies that S3 documents and a local server seldom gives. `scripts/checks/backups` has a real one.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
-use std::thread;
+mod documents;
+mod mock;
 
 use super::repository;
 use crate::blocking::now;
 use crate::error::Result;
 use crate::{AsyncRepository, Change, RepositoryError};
+use mock::Mock;
 
 const SECRETS: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "the-key-id"),
@@ -15,37 +15,17 @@ const SECRETS: [(&str, &str); 3] = [
     ("AWS_SESSION_TOKEN", "the/token"),
 ];
 
-/// Runs `work` against a server on loopback that gives these replies. Returns the first line and the
+/// Runs `work` against a server on loopback that gives these replies. Returns the head and the
 /// body's length of each request.
 fn with_replies<T>(
     replies: &[(u16, String)],
     work: impl FnOnce(&AsyncRepository) -> Result<T>,
 ) -> (Result<T>, Vec<(String, usize)>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let endpoint = format!("http://{}", listener.local_addr().unwrap());
-    let variables = [&SECRETS[..], &[("AWS_ENDPOINT_URL", &*endpoint)]].concat();
-    let store = repository("s3://bucket/p", &variables).unwrap().inner;
-    let answer = |(status, body): &(u16, String)| {
-        let mut stream = BufReader::new(listener.accept().unwrap().0);
-        let lines = stream.by_ref().lines().map(|line| line.unwrap());
-        let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-        let length = head
-            .iter()
-            .find_map(|line| line.strip_prefix("content-length: "));
-        let mut sent = vec![0; length.map_or(0, |length| length.parse().unwrap())];
-        stream.read_exact(&mut sent).unwrap();
-        let headers = format!("connection: close\r\netag: \"e\"\r\nlocation: {endpoint}/other");
-        let reply = format!(
-            "HTTP/1.1 {status} X\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.get_mut().write_all(reply.as_bytes()).unwrap();
-        (head[0].clone(), sent.len())
-    };
-    thread::scope(|scope| {
-        let server = scope.spawn(|| replies.iter().map(answer).collect());
-        (work(&store), server.join().unwrap())
-    })
+    let mock = Mock::start();
+    let store = mock.open(&SECRETS).unwrap();
+    let (result, requests) = mock.answer(replies, || work(&store));
+    let requests = requests.into_iter().map(|own| (own.head, own.body.len()));
+    (result, requests.collect())
 }
 
 fn document(root: &str, body: &str) -> (u16, String) {

@@ -230,9 +230,8 @@ impl<'a> Request<'a> {
     }
 
     /// The result of parsing the reply.
-    pub(super) fn parsed<T, E>(&self, parsed: std::result::Result<T, E>) -> Result<T> {
-        let cause = "the reply is not that of S3; check AWS_ENDPOINT_URL";
-        parsed.map_err(|_| RepositoryError::Refused(self.failed(cause)))
+    pub(super) fn parsed<T>(&self, parsed: std::result::Result<T, &str>) -> Result<T> {
+        parsed.map_err(|cause| RepositoryError::Refused(self.failed(cause)))
     }
 }
 
