@@ -150,8 +150,7 @@ impl BlockingStore for S3 {
             Change::Put(body) => drop(self.send(request.with_body(&body), &key, None)?),
             Change::PutIfAbsent(body) => drop(self.put_if_absent(&key, &body)?),
             Change::Remove => {
-                // A repetition could arrive after the lease of a pruning has ended.
-                let request = self.request("remove", &key).for_object(0).once();
+                let request = self.request("remove", &key).for_object(0).removal();
                 self.http
                     .call(self.bucket.delete_object(login, &key), &request)?;
             }
@@ -172,7 +171,7 @@ impl BlockingStore for S3 {
             Change::FinishUpload(upload, etags) => self.finish_upload(&key, &upload, &etags)?,
             Change::AbortUpload(upload) => {
                 let action = self.bucket.abort_multipart_upload(login, &key, &upload);
-                self.http.call(action, &request.once())?;
+                self.http.call(action, &request.removal())?;
             }
         }
         Ok(String::new())

@@ -2,6 +2,7 @@
 
 mod documents;
 mod mock;
+mod repetitions;
 
 use super::repository;
 use crate::blocking::now;

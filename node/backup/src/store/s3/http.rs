@@ -21,6 +21,10 @@ const PAUSES: [Duration; 3] = [
     Duration::from_secs(2),
 ];
 
+/// A removal is sent only within this time, which covers [`PAUSES`]. With the timeouts of the last
+/// attempt, that fits into the 40 s that the lease of a pruning leaves to its last removal.
+const REMOVAL_TIME_MAX: Duration = Duration::from_secs(5);
+
 /// How long a signature is valid. It allows for a clock that is a little behind.
 const SIGNATURE_TIME: Duration = Duration::from_mins(15);
 
@@ -49,7 +53,7 @@ pub(super) struct Request<'a> {
     pub(super) body: &'a [u8],
     /// Set if the reply is an object's bytes, and the object may be absent.
     object_bytes_max: Option<usize>,
-    pauses: &'static [Duration],
+    is_removal: bool,
 }
 
 pub(super) struct Reply {
@@ -61,7 +65,7 @@ pub(super) struct Reply {
 }
 
 impl Http {
-    /// Every request of a repository may be repeated.
+    /// Every request of a repository may be repeated; [`Request::removal`] limits that.
     pub(super) fn call<'a, A: S3Action<'a>>(
         &self,
         mut action: A,
@@ -70,22 +74,27 @@ impl Http {
         for &(name, value) in &request.headers {
             action.headers_mut().insert(name, value);
         }
-        let mut pauses = request.pauses.iter();
+        let mut pauses = PAUSES.iter();
+        let end = self.clock.monotonic() + REMOVAL_TIME_MAX;
+        let is_late = |pause| request.is_removal && self.clock.monotonic() + pause > end;
         loop {
             let now = Timestamp::from_millisecond(self.clock.wall().get().cast_signed());
             let url = action.sign_with_time(SIGNATURE_TIME, &now.unwrap_or(Timestamp::MAX));
-            let failure = match self.send(A::METHOD.to_str(), url.as_str(), request) {
+            let (failure, is_declined) = match self.send(A::METHOD.to_str(), url.as_str(), request)
+            {
                 Ok(reply) => match self.refusal(&reply, request) {
-                    Some(refusal) => refusal,
+                    Some(refusal) => (refusal, reply.is_declined()),
                     None => return Ok(reply),
                 },
                 Err(error) => {
                     let cause = format!("{}: {}", self.host, self.shown(&cause_of(&error)));
-                    RepositoryError::Unavailable(request.failed(&cause))
+                    (RepositoryError::Unavailable(request.failed(&cause)), false)
                 }
             };
+            let may_repeat = matches!(failure, RepositoryError::Unavailable(_))
+                && (is_declined || !request.is_removal);
             match pauses.next() {
-                Some(pause) if matches!(failure, RepositoryError::Unavailable(_)) => {
+                Some(pause) if may_repeat && !is_late(*pause) => {
                     tracing::debug!(%failure, "repeating a request to S3");
                     self.clock.sleep(*pause);
                 }
@@ -193,7 +202,7 @@ impl<'a> Request<'a> {
             is_conditional: false,
             body: &[],
             object_bytes_max: None,
-            pauses: &PAUSES,
+            is_removal: false,
         }
     }
 
@@ -217,12 +226,11 @@ impl<'a> Request<'a> {
         self
     }
 
-    /// It is not repeated.
-    pub(super) fn once(self) -> Self {
-        Self {
-            pauses: &[],
-            ..self
-        }
+    /// It must not arrive late. So it is repeated only for a short time, and only if the server
+    /// has declined it: after a timeout or a broken connection, it may still be in flight.
+    pub(super) fn removal(mut self) -> Self {
+        self.is_removal = true;
+        self
     }
 
     pub(super) fn failed(&self, cause: &str) -> String {
@@ -236,6 +244,11 @@ impl<'a> Request<'a> {
 }
 
 impl Reply {
+    /// Whether a failed request is over. A timeout or an error of a gateway leaves that open.
+    fn is_declined(&self) -> bool {
+        matches!(self.status, 429 | 500 | 503)
+    }
+
     pub(super) fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
     }
