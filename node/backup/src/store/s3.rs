@@ -4,6 +4,7 @@
 //! writes where the server has them.
 
 mod config;
+mod endpoint;
 mod http;
 mod replies;
 mod xml;

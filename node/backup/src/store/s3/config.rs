@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::Clock;
-use rusty_s3::{Bucket, Credentials, UrlStyle};
+use rusty_s3::{Bucket, Credentials};
 use ureq::Agent;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
-use super::S3;
 use super::http::Http;
+use super::{S3, endpoint};
 use crate::error::{RepositoryError, Result};
 
-/// The region that other stores than Amazon's expect.
-const REGION: &str = "us-east-1";
+/// The value of a variable without white space around it, unless that is empty.
+pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// The time in which a transfer must make progress.
@@ -47,28 +47,7 @@ pub(crate) fn connect(
         Some(token) => Credentials::new_with_token(key, secret, token),
         None => Credentials::new(key, secret),
     };
-    let region = read("AWS_REGION").or_else(|| read("AWS_DEFAULT_REGION"));
-    let region = region.unwrap_or_else(|| REGION.to_owned());
-    if !region
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-    {
-        return Err(invalid(format!("AWS_REGION: '{region}' is not a region")));
-    }
-    let given = read("AWS_ENDPOINT_URL_S3").or_else(|| read("AWS_ENDPOINT_URL"));
-    // Amazon's certificates do not cover a bucket with a dot as a host name.
-    let style = if given.is_some() || bucket.contains('.') {
-        UrlStyle::Path
-    } else {
-        UrlStyle::VirtualHost
-    };
-    let endpoint = given.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
-    // The text is not quoted: a URL may hold a password.
-    let opened = endpoint.parse().ok();
-    let opened = opened.and_then(|url| Bucket::new(url, style, bucket.to_owned(), region).ok());
-    let bucket = opened.ok_or_else(|| {
-        invalid("AWS_ENDPOINT_URL is not a URL such as https://s3.example:9000".to_owned())
-    })?;
+    let bucket = endpoint::bucket(bucket, &read)?;
     let agent = agent(&bucket, read("AWS_CA_BUNDLE"))?;
     let host = bucket.base_url().authority().to_owned();
     Ok(S3 {
