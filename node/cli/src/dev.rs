@@ -66,6 +66,10 @@ pub(super) struct DevArgs {
     /// [default: none; with --shards 7000, or free ports with --base-port 0]
     #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
     resp_cluster_port: Option<u16>,
+    /// First port for Redis Sentinel clients: node 1 uses PORT, node 2 uses PORT+1, and so on
+    /// [default: none]
+    #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
+    resp_sentinel_port: Option<u16>,
     /// Keep the temporary directory on exit
     #[arg(long)]
     keep: bool,
@@ -183,6 +187,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
             TopologyOptions {
                 shards: args.shards,
                 cluster_port: args.resp_cluster_port,
+                sentinel_port: args.resp_sentinel_port,
             },
         )),
     }

@@ -127,6 +127,8 @@ pub struct NodeOptions {
 pub struct NodeExtras {
     /// A port for clients of Redis Cluster.
     pub resp_cluster: Option<RedisListener>,
+    /// A port for clients of Redis Sentinel, which sends them to [`NodeOptions::resp`].
+    pub resp_sentinel: Option<RedisListener>,
     /// A Unix socket for Redis clients.
     pub resp_socket: Option<RedisListener>,
     /// Where clients of Sentinel are sent, if that is not [`NodeOptions::resp`].

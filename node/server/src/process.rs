@@ -183,6 +183,7 @@ async fn serve(
     let health = ports::open_health(process.health).await?;
     let extras = NodeExtras {
         resp_cluster: ports::open_cluster_port(process, &options.material).await?,
+        resp_sentinel: ports::open_sentinel_port(process, &options.material).await?,
         resp_socket: ports::open_socket(process, &options.material).await?,
         resp_announce: process.redis.announce.clone(),
         sentinel_names: process.redis.sentinel_names.clone(),

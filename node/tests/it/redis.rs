@@ -27,6 +27,7 @@ mod pubsub;
 mod replicated;
 mod scan;
 mod sentinel;
+mod sentinel_port;
 mod shards;
 mod sizes;
 mod slot_rule;

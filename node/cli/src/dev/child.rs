@@ -13,12 +13,14 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, timeout_at};
 
 /// Environment variables that would conflict with the supervisor's arguments, or between nodes.
-const VARIABLES_WITHHELD: [&str; 6] = [
+const VARIABLES_WITHHELD: [&str; 8] = [
     "KELP_CONFIG",
     "KELP_JOIN",
     "KELP_MEMBER",
     "KELP_RESP_ANNOUNCE",
     "KELP_RESP_CLUSTER_ANNOUNCE",
+    "KELP_RESP_SENTINEL",
+    "KELP_RESP_SENTINEL_ANNOUNCE",
     "KELP_RESP_SOCKET",
 ];
 

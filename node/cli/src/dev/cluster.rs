@@ -435,6 +435,9 @@ pub(crate) fn arguments(
     if let Some(address) = topology.cluster_address(node) {
         add("resp-cluster", address);
     }
+    if let Some(address) = topology.sentinel_address(node) {
+        add("resp-sentinel", address);
+    }
     if cluster.nodes.len() > 1 {
         add("workers", workers_per_node(cluster.nodes.len()).to_string());
     }

@@ -164,6 +164,14 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "resp-sentinel",
+        value: "ADDR",
+        help: "Address for Redis Sentinel clients, with the TLS rules of --resp. Disabled by \
+               default; usually 127.0.0.1:26379",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "resp-socket",
         value: "PATH",
         help: "Unix socket for Redis clients on this host, open to the user and the group of \
@@ -183,6 +191,14 @@ pub const OPTIONS: &[OptionSpec] = &[
         name: "resp-cluster-announce",
         value: "HOST:PORT",
         help: "Address to which cluster mode sends clients, if it is not that of --resp-cluster",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "resp-sentinel-announce",
+        value: "HOST:PORT",
+        help: "Address at which other nodes list this Sentinel, if it is not that of \
+               --resp-sentinel",
         default: None,
         shape: Shape::Single,
     },

@@ -333,7 +333,12 @@ impl Core {
                 RedisListener::standalone(listener, options.resp_tls, address)
                     .announcing(extras.resp_announce)
             });
-        let resp = [resp, extras.resp_cluster, extras.resp_socket];
+        let resp = [
+            resp,
+            extras.resp_cluster,
+            extras.resp_socket,
+            extras.resp_sentinel,
+        ];
         let client_ports = ClientPorts {
             client: (self.client, options.client_tls),
             resp: resp.into_iter().flatten().collect(),

@@ -95,7 +95,7 @@ pub(crate) use registry::Registry;
 pub(crate) use sentinel::check_master_name;
 
 use answer::FULL;
-use listener::{PORT, PortMode};
+use listener::{PORT, PortMode, ServerKind};
 use session::Session;
 
 /// Timeout for the first byte and the TLS handshake on a TLS-only port.
@@ -255,17 +255,18 @@ pub(crate) async fn run(
     services.spawn(task::boxed(shard::follow_slots(Arc::clone(&context))));
     services.spawn(task::boxed(samples::report(Arc::clone(&context))));
     services.spawn(task::boxed(info::sample_rates(Arc::clone(&context))));
-    let announced = |is_cluster: bool| {
-        let mut ports = listeners
-            .iter()
-            .filter(|port| port.mode.is_cluster == is_cluster);
+    let announced = |kind: ServerKind| {
+        let mut ports = listeners.iter().filter(|port| port.mode.kind == kind);
         ports.find_map(|port| Some((port.mode.address, port.endpoint.clone()?)))
     };
-    if let Some(own) = announced(true) {
+    if let Some(own) = announced(ServerKind::Cluster) {
         context.registry().topology.own.get_or_init(|| own);
         services.spawn(task::boxed(cluster::follow_peers(Arc::clone(&context))));
     }
-    let endpoint = announced(false).map(|(_, endpoint)| endpoint);
+    if let Some(own) = announced(ServerKind::Sentinel) {
+        context.registry().sentinel.port.get_or_init(|| own);
+    }
+    let endpoint = announced(ServerKind::Standalone).map(|(_, endpoint)| endpoint);
     let sentinel = sentinel::run(Arc::clone(&context), endpoint, stop.clone());
     services.spawn(task::boxed(sentinel));
     let ports = listeners

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use kelp_client::{TokioTransport, Transport};
+use kelp_client::{Listener, TokioTransport, Transport};
 use kelp_command::{Exit, Failure};
 
 use super::failure::listen_failure;
@@ -30,18 +30,38 @@ pub(super) async fn open_cluster_port(
     settings: &StartSettings,
     material: &TlsMaterial,
 ) -> Result<Option<RedisListener>, Failure> {
-    let Some(address) = settings.resp_cluster else {
+    let (address, open) = (settings.resp_cluster, RedisListener::cluster_mode);
+    let port = open_redis_port(settings, material, "resp-cluster", address, open).await?;
+    Ok(port.map(|port| port.announcing(settings.redis.cluster_announce.clone())))
+}
+
+/// Opens the port for clients of Redis Sentinel, if one is configured.
+pub(super) async fn open_sentinel_port(
+    settings: &StartSettings,
+    material: &TlsMaterial,
+) -> Result<Option<RedisListener>, Failure> {
+    let (address, open) = (settings.redis.sentinel, RedisListener::sentinel_mode);
+    let port = open_redis_port(settings, material, "resp-sentinel", address, open).await?;
+    Ok(port.map(|port| port.announcing(settings.redis.sentinel_announce.clone())))
+}
+
+async fn open_redis_port(
+    settings: &StartSettings,
+    material: &TlsMaterial,
+    option: &'static str,
+    address: Option<SocketAddr>,
+    open: fn(Box<dyn Listener>, PortTls) -> io::Result<RedisListener>,
+) -> Result<Option<RedisListener>, Failure> {
+    let Some(address) = address else {
         return Ok(None);
     };
     let tls = port_tls(&settings.node, material, address, &[])?.with_tls12();
     let listener = TokioTransport.listen(address).await;
-    listener
-        .and_then(|listener| RedisListener::cluster_mode(listener, tls))
-        .map(|port| Some(port.announcing(settings.redis.cluster_announce.clone())))
-        .map_err(|error| {
-            let named = io::Error::other(format!("cannot listen on {address}: {error}"));
-            listen_failure("resp-cluster", error.kind(), &named)
-        })
+    let port = listener.and_then(|listener| open(listener, tls));
+    port.map(Some).map_err(|error| {
+        let named = io::Error::other(format!("cannot listen on {address}: {error}"));
+        listen_failure(option, error.kind(), &named)
+    })
 }
 
 /// Opens the Unix socket for Redis clients, if one is configured. It has the rules of loopback.

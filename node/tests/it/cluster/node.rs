@@ -41,6 +41,8 @@ pub(crate) struct TestNode {
     pub(crate) resp: String,
     /// The address for Redis Cluster clients.
     pub(crate) resp_cluster: Option<SocketAddr>,
+    /// The address for Redis Sentinel clients.
+    pub(crate) resp_sentinel: Option<SocketAddr>,
     /// Overrides the advertised client address.
     pub(super) advertised_client: Option<String>,
     /// Seed addresses, used instead of a list of initial members.
@@ -63,6 +65,7 @@ impl TestNode {
             transport,
             resp: free_address().to_string(),
             resp_cluster: (id.get() <= options.cluster_port_count).then(free_address),
+            resp_sentinel: (id.get() <= options.sentinel_port_count).then(free_address),
             advertised_client: None,
             seeds: None,
             disk: LimitedFs::default(),
@@ -87,11 +90,17 @@ impl TestNode {
     ) -> Result<(), StartError> {
         let runtime = runtime();
         let network = NodeNetwork::new(Arc::new(self.transport.clone()));
-        extras.resp_cluster = self.resp_cluster.map(|address| {
+        let listen = |address| {
             let listener = runtime.block_on(async { self.transport.listen(address).await });
-            let tls = options.resp_tls.clone();
-            RedisListener::cluster_mode(listener.expect("the port is free"), tls).unwrap()
-        });
+            listener.expect("the port is free")
+        };
+        let tls = || options.resp_tls.clone();
+        extras.resp_cluster = self
+            .resp_cluster
+            .map(|address| RedisListener::cluster_mode(listen(address), tls()).unwrap());
+        extras.resp_sentinel = self
+            .resp_sentinel
+            .map(|address| RedisListener::sentinel_mode(listen(address), tls()).unwrap());
         let mut seams = self.seams();
         if let Some(executor) = &self.executor {
             seams.executor = Arc::clone(executor) as _;

@@ -32,6 +32,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) hidden: Option<u16>,
     /// The nodes up to this id have a port for Redis Cluster clients.
     pub(crate) cluster_port_count: u16,
+    /// The nodes up to this id have a port for Redis Sentinel clients.
+    pub(crate) sentinel_port_count: u16,
     pub(crate) resp_outage: kelp_node::node::RespOutage,
     /// Overrides the feature versions that the nodes support.
     pub(crate) features: Option<kelp_raft::KnownFeatures>,

@@ -75,6 +75,7 @@ fn a_node_announces_other_addresses_and_serves_a_unix_socket() {
         ("--resp-socket redis.sock", 3, "in use"),
         ("--resp-socket ca1/ca.crt", 2, "is not a socket"),
         ("--resp-announce a:1", 2, "set resp too"),
+        ("--resp-sentinel 127.0.0.1:1", 2, "set resp too"),
         ("--resp 127.0.0.1:1 --resp-announce a", 2, "not HOST:PORT"),
         (
             "--resp 127.0.0.1:1 --resp-announce 0.0.0.0:1",

@@ -13,7 +13,7 @@ fn named(cluster: &TestCluster, wire: &mut Wire) -> Option<usize> {
 }
 
 /// Waits until all of `wires` name one node.
-fn agreed(cluster: &TestCluster, wires: &mut [Wire]) -> usize {
+pub(super) fn agreed(cluster: &TestCluster, wires: &mut [Wire]) -> usize {
     eventually(|| {
         let mut all = wires.iter_mut().map(|wire| named(cluster, wire));
         let first = all.next().flatten()?;
@@ -71,10 +71,47 @@ fn a_node_that_was_just_cut_off_does_not_name_itself() {
 }
 
 #[test]
+fn no_user_can_send_an_event() {
+    let (_cluster, [mut user, mut direct, mut by_pattern]) = three();
+    let subscribed = "[subscribe +switch-master :1]; [subscribe +49 :2]";
+    direct.check("SUBSCRIBE +switch-master +49", subscribed);
+    by_pattern.check("PSUBSCRIBE *", "[psubscribe * :1]");
+    let script = "return(redis.call('publish',ARGV[1],ARGV[2]))";
+    for channel in ["+switch-master", "+sdown", "+odown"] {
+        let refusal = format!("-ERR the channel '{channel}' is reserved");
+        user.check_start(&format!("SPUBLISH {channel} forged"), &refusal);
+        user.check_start(&format!("PUBLISH {channel} forged"), &refusal);
+        user.check("MULTI", "OK");
+        user.check_start(&format!("PUBLISH {channel} forged"), &refusal);
+        user.check_start("EXEC", "-EXECABORT");
+        user.check_start(&format!("EVAL {script} 0 {channel} forged"), ":");
+    }
+    // The log delivers in order, so a forged event would come first.
+    user.check_start(&format!("EVAL {script} 0 +49 last"), ":");
+    direct.expect("[message +49 last]");
+    by_pattern.expect("[pmessage * +49 last]");
+}
+
+#[test]
+fn a_subscriber_of_events_gets_no_redirected_invalidation() {
+    let (cluster, mut user) = alone();
+    let mut follower = cluster.wire(0);
+    let id = follower.ask("CLIENT ID").replace(':', "");
+    let subscribed = "[subscribe +switch-master :1]; [subscribe other :2]";
+    follower.check("SUBSCRIBE +switch-master other", subscribed);
+    user.check(&format!("CLIENT TRACKING ON REDIRECT {id} BCAST"), "OK");
+    user.check("SET forged value", "OK");
+    user.check("GET forged", "value");
+    user.check("PUBLISH other last", ":1");
+    follower.expect("[message other last]");
+}
+
+#[test]
 fn a_name_must_fit_into_a_message() {
     let (_cluster, mut wire) = alone();
     for name in ["a\nb", &"n".repeat(201)] {
-        wire.check_start(&format!("SENTINEL MASTER {name}"), "-ERR a master name has");
+        wire.send_words(&[b"SENTINEL", b"MASTER", name.as_bytes()]);
+        wire.expect_start("-ERR a master name has");
     }
     wire.check_start("SENTINEL FAILOVER any", "-ERR unknown subcommand");
 }

@@ -21,7 +21,7 @@ def round_robin(*_):
     return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", address) for address in addresses]
 
 
-if way == "sentinel":
+if way in ("sentinel", "sentinel-port"):
     client = Sentinel(addresses, sentinel_kwargs=options, **options).master_for("mymaster")
 elif way == "cluster":
     client = RedisCluster(startup_nodes=[ClusterNode(*address) for address in addresses], **options)

@@ -76,6 +76,7 @@ fn a_cluster_is_resumed_only_with_all_of_its_shards() {
     let wanted = |shards| TopologyOptions {
         shards,
         cluster_port: None,
+        sentinel_port: None,
     };
     let (cluster, topology) = wanted(Some(5)).create(&layout, &options).unwrap();
     let mut shards = topology.shards.unwrap();

@@ -1,4 +1,5 @@
-//! Creates or resumes a cluster with the options `--shards` and `--resp-cluster-port`.
+//! Creates or resumes a cluster with the options `--shards`, `--resp-cluster-port` and
+//! `--resp-sentinel-port`.
 
 use kelp_command::{Failure, files};
 
@@ -15,6 +16,7 @@ use crate::dev::shards::{CLUSTER_PORT, DevShards, SHARDED_NODES_MAX};
 pub(crate) struct TopologyOptions {
     pub(crate) shards: Option<u16>,
     pub(crate) cluster_port: Option<u16>,
+    pub(crate) sentinel_port: Option<u16>,
 }
 
 /// What the nodes' arguments depend on, beside `cluster.json`.
@@ -23,6 +25,8 @@ pub(crate) struct Topology {
     pub(crate) shards: Option<DevShards>,
     /// The first port for clients of Redis Cluster.
     cluster_port: Option<u16>,
+    /// The first port for clients of Redis Sentinel.
+    sentinel_port: Option<u16>,
 }
 
 impl TopologyOptions {
@@ -95,6 +99,7 @@ impl TopologyOptions {
         Topology {
             shards,
             cluster_port,
+            sentinel_port: self.sentinel_port,
         }
     }
 }
@@ -111,13 +116,24 @@ impl Topology {
         Self {
             shards: Some(shards),
             cluster_port: None,
+            sentinel_port: None,
         }
     }
 
     /// The address of a node's cluster-mode port, if it has one.
     pub(super) fn cluster_address(self, node: &ClusterNode) -> Option<String> {
-        // The node refuses a number that is too large for a port.
-        let port = u32::from(self.cluster_port?) + u32::from(node.id) - 1;
-        Some(format!("127.0.0.1:{port}"))
+        Some(address_from(self.cluster_port?, node))
     }
+
+    /// The address of a node's Sentinel port, if it has one.
+    pub(super) fn sentinel_address(self, node: &ClusterNode) -> Option<String> {
+        Some(address_from(self.sentinel_port?, node))
+    }
+}
+
+/// The address of a node, if node 1 has the port `first` and the others follow.
+fn address_from(first: u16, node: &ClusterNode) -> String {
+    // The node refuses a number that is too large for a port.
+    let port = u32::from(first) + u32::from(node.id) - 1;
+    format!("127.0.0.1:{port}")
 }

@@ -1,5 +1,6 @@
-//! Reads how Redis clients find a node, beyond its listen addresses.
+//! Reads how Redis clients find a node, beyond the listen addresses for data.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use super::ValueReader;
@@ -19,6 +20,10 @@ pub struct RedisSettings {
     pub announce: Option<Endpoint>,
     /// The same for the cluster-mode port.
     pub cluster_announce: Option<Endpoint>,
+    /// The listener for clients of Redis Sentinel.
+    pub sentinel: Option<SocketAddr>,
+    /// What the other nodes list in place of that address.
+    pub sentinel_announce: Option<Endpoint>,
     /// The names that SENTINEL MASTERS lists.
     pub sentinel_names: Vec<String>,
 }
@@ -29,6 +34,8 @@ impl Default for RedisSettings {
             socket: None,
             announce: None,
             cluster_announce: None,
+            sentinel: None,
+            sentinel_announce: None,
             sentinel_names: vec![MASTER_NAME.to_owned()],
         }
     }
@@ -41,10 +48,17 @@ pub(super) fn read(values: &mut ValueReader<'_>) -> RedisSettings {
             values.problem("sentinel-names", message);
         }
     }
+    let sentinel = values.address("resp-sentinel");
+    if sentinel.is_some() && values.text("resp").is_none() {
+        let message = "Sentinel sends clients to the Redis port: set resp too";
+        values.problem("resp-sentinel", message);
+    }
     RedisSettings {
         socket: values.text("resp-socket").map(PathBuf::from),
         announce: announced(values, "resp-announce", "resp"),
         cluster_announce: announced(values, "resp-cluster-announce", "resp-cluster"),
+        sentinel,
+        sentinel_announce: announced(values, "resp-sentinel-announce", "resp-sentinel"),
         sentinel_names,
     }
 }

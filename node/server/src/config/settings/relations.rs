@@ -23,6 +23,8 @@ pub(super) fn check_addresses(values: &mut ValueReader<'_>, settings: &StartSett
             .resp_cluster
             .map(|address| ("resp-cluster", address)),
     );
+    let sentinel = settings.redis.sentinel;
+    listeners.extend(sentinel.map(|address| ("resp-sentinel", address)));
     listeners.extend(health.map(|address| ("health", address)));
     for (index, (option, address)) in listeners.iter().enumerate() {
         let same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;

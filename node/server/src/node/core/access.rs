@@ -25,8 +25,8 @@ impl Core {
             (options.http, &options.http_tls),
         ];
         let resp = options.resp.map(|address| (address, &options.resp_tls));
-        let resp_cluster = extras.resp_cluster.as_ref();
-        let resp_cluster = resp_cluster.map(|port| (port.mode.address, &port.tls));
+        let further = extras.resp_cluster.iter().chain(&extras.resp_sentinel);
+        let further = further.map(|port| (port.mode.address, &port.tls));
         let access = Access::new(AccessParts {
             cluster: options.cluster,
             replica: Arc::clone(&self.replica),
@@ -37,7 +37,7 @@ impl Core {
             certificates: Arc::clone(&self.certificates),
             clock: Arc::clone(&seams.clock),
             metrics: Arc::clone(observer.connections().access()),
-            exposure: Exposure::of(ports.into_iter().chain(resp).chain(resp_cluster)),
+            exposure: Exposure::of(ports.into_iter().chain(resp).chain(further)),
             is_required: extras.is_auth_required,
         });
         let logging = access::log_records(Arc::clone(&access));

@@ -3,6 +3,7 @@
 mod counts;
 mod process;
 
+use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -33,7 +34,9 @@ type Section = (&'static str, fn(&RedisContext) -> Vec<String>);
 
 /// Keyspace, which depends on the user, follows them.
 const SECTIONS: [Section; 13] = [
-    ("Server", server),
+    ("Server", |context| {
+        server(context, "standalone", context.address)
+    }),
     ("Clients", clients),
     ("Memory", memory),
     ("Persistence", persistence),
@@ -48,34 +51,48 @@ const SECTIONS: [Section; 13] = [
     ("Kelp", kelp),
 ];
 
+/// The sections of the Sentinel port. It has no role in replication.
+const SENTINEL_SECTIONS: [Section; 5] = [
+    ("Server", |context| {
+        let port = context.registry().sentinel.port.get();
+        server(
+            context,
+            "sentinel",
+            port.map_or(context.address, |own| own.0),
+        )
+    }),
+    ("Clients", clients),
+    ("Stats", stats),
+    ("CPU", |_| process::cpu()),
+    ("Sentinel", RedisContext::sentinel_lines),
+];
+
 impl RedisContext {
     /// The named sections, or the default ones. Unknown names are ignored.
     pub(super) async fn info(&self, credential: Credential, names: &[Bytes]) -> Result<Reply> {
-        let has = |word: &str| names.iter().any(|name| is(name, word));
-        let (has_all, has_default) = (
-            has("all") || has("everything"),
-            names.is_empty() || has("default"),
-        );
-        let wants =
-            |title: &str| has_all || (has_default && !LONG_SECTIONS.contains(&title)) || has(title);
+        let wants = |title: &str| is_selected(title, names);
         if wants("Memory") || wants("Keyspace") {
             self.wait_for_estimate().await;
         }
-        let mut sections: Vec<_> = SECTIONS
-            .iter()
-            .filter(|(title, _)| wants(title))
-            .map(|(title, lines)| (*title, lines(self)))
-            .collect();
+        let mut sections = self.texts_of(&SECTIONS, names);
         if wants("Keyspace") {
             let rights = self.rights_of(credential)?;
-            sections.push(("Keyspace", self.keyspace_lines(&rights)));
+            sections.push(section_text("Keyspace", &self.keyspace_lines(&rights)));
         }
-        let sections = sections.into_iter().map(|(title, lines)| {
-            lines
-                .iter()
-                .fold(format!("# {title}\r\n"), |text, line| text + line + "\r\n")
-        });
-        Ok(Reply::text(sections.collect::<Vec<_>>().join("\r\n")))
+        Ok(Reply::text(sections.join("\r\n")))
+    }
+
+    /// Like `info`, on the Sentinel port.
+    pub(super) fn sentinel_info(&self, names: &[Bytes]) -> Reply {
+        Reply::text(self.texts_of(&SENTINEL_SECTIONS, names).join("\r\n"))
+    }
+
+    fn texts_of(&self, sections: &[Section], names: &[Bytes]) -> Vec<String> {
+        sections
+            .iter()
+            .filter(|(title, _)| is_selected(title, names))
+            .map(|(title, lines)| section_text(title, &lines(self)))
+            .collect()
     }
 
     /// The live bytes. Until the node has read its state, the size of the engine's data stands in.
@@ -106,7 +123,22 @@ impl RedisContext {
     }
 }
 
-fn server(context: &RedisContext) -> Vec<String> {
+fn is_selected(title: &str, names: &[Bytes]) -> bool {
+    let has = |word: &str| names.iter().any(|name| is(name, word));
+    let has_default = names.is_empty() || has("default");
+    has("all")
+        || has("everything")
+        || has(title)
+        || (has_default && !LONG_SECTIONS.contains(&title))
+}
+
+fn section_text(title: &str, lines: &[String]) -> String {
+    lines
+        .iter()
+        .fold(format!("# {title}\r\n"), |text, line| text + line + "\r\n")
+}
+
+fn server(context: &RedisContext, mode: &str, listener: SocketAddr) -> Vec<String> {
     let port = &context.port;
     let uptime = port
         .clock
@@ -123,13 +155,13 @@ fn server(context: &RedisContext) -> Vec<String> {
         redis_version: REDIS_VERSION,
         redis_git_sha1: "00000000",
         redis_git_dirty: 0,
-        redis_mode: "standalone",
+        redis_mode: mode,
         kelp_version: env!("CARGO_PKG_VERSION"),
         os: std::env::consts::OS,
         arch_bits: usize::BITS,
         process_id: std::process::id(),
         run_id: &format!("{run:x}")[..40],
-        tcp_port: context.address.port(),
+        tcp_port: listener.port(),
         server_time_usec: port.clock.wall().get().saturating_mul(1_000),
         uptime_in_seconds: uptime,
         uptime_in_days: uptime / 86_400,

@@ -26,7 +26,15 @@ pub struct RedisListener {
 #[derive(Clone, Copy)]
 pub(crate) struct PortMode {
     pub(crate) address: SocketAddr,
-    pub(crate) is_cluster: bool,
+    pub(crate) kind: ServerKind,
+}
+
+/// The kind of Redis server as which a port answers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ServerKind {
+    Standalone,
+    Cluster,
+    Sentinel,
 }
 
 impl RedisListener {
@@ -35,16 +43,17 @@ impl RedisListener {
     /// # Errors
     /// If the listener has no address.
     pub fn cluster_mode(listener: Box<dyn Listener>, tls: PortTls) -> io::Result<Self> {
-        let mode = PortMode {
-            address: listener.local_addr()?,
-            is_cluster: true,
-        };
-        Ok(Self {
-            listener,
-            tls,
-            mode,
-            endpoint: Some(mode.address.into()),
-        })
+        let (address, kind) = (listener.local_addr()?, ServerKind::Cluster);
+        Ok(Self::new(listener, tls, PortMode { address, kind }))
+    }
+
+    /// A port that answers only as Redis Sentinel does.
+    ///
+    /// # Errors
+    /// If the listener has no address.
+    pub fn sentinel_mode(listener: Box<dyn Listener>, tls: PortTls) -> io::Result<Self> {
+        let (address, kind) = (listener.local_addr()?, ServerKind::Sentinel);
+        Ok(Self::new(listener, tls, PortMode { address, kind }))
     }
 
     /// A Unix socket with the commands of the ordinary port.
@@ -72,14 +81,16 @@ impl RedisListener {
         tls: PortTls,
         address: SocketAddr,
     ) -> Self {
+        let kind = ServerKind::Standalone;
+        Self::new(listener, tls, PortMode { address, kind })
+    }
+
+    fn new(listener: Box<dyn Listener>, tls: PortTls, mode: PortMode) -> Self {
         Self {
             listener,
             tls,
-            mode: PortMode {
-                address,
-                is_cluster: false,
-            },
-            endpoint: Some(address.into()),
+            mode,
+            endpoint: Some(mode.address.into()),
         }
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct NodeCall {
     pub(super) actor: Actor,
     /// Whether it came through the cluster-mode port.
     pub(super) is_cluster: bool,
+    /// Whether it came through the Sentinel port.
+    pub(super) is_sentinel: bool,
     pub(super) command: &'static Command,
     /// The name comes first.
     pub(super) arguments: Vec<Bytes>,
@@ -44,6 +46,7 @@ impl NodeCall {
     pub(super) async fn server(self, command: ServerCommand) -> Result<Reply> {
         let (context, rest) = (&self.context, self.after_subcommand());
         Ok(match command {
+            ServerCommand::Info if self.is_sentinel => context.sentinel_info(&self.arguments[1..]),
             ServerCommand::Info => {
                 let info = context
                     .info(self.actor.credential, &self.arguments[1..])
@@ -88,6 +91,10 @@ impl NodeCall {
                     .zip(context.memory_use().map(Reply::count)),
             ),
             ServerCommand::ModuleList => Reply::Array(Vec::new()),
+            ServerCommand::Role if self.is_sentinel => Reply::Array(vec![
+                Reply::bulk("sentinel"),
+                Reply::bulks(context.master_names.iter().cloned().map(Bytes::from)),
+            ]),
             ServerCommand::Role => role(context),
             ServerCommand::Wait => copies(context, &self.arguments[1..])?,
         })

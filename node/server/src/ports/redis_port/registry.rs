@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kelp_raft::{Boot, Change, ChangeListener, NodeId};
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::Command;
-use kelp_redis::route::{AllNodesCommand, DirectCommand, NodeCommand, Route};
+use kelp_redis::route::{AllNodesCommand, DirectCommand, NodeCommand, Route, SentinelCommand};
 use kelp_redis::subscribers::Topic;
 use kelp_redis::{Error, Event, Reply, Result};
 use kelp_seams::{Clock, Monotonic};
@@ -96,6 +96,9 @@ impl Registry {
         let command = match Command::resolve(arguments)?.route {
             Route::Node(NodeCommand::AllNodes(command)) => command,
             Route::Direct(DirectCommand::ObjectFrequency) => return self.use_count(&rest[0]),
+            Route::Node(NodeCommand::Sentinel(SentinelCommand::Sentinels)) => {
+                return Ok(self.sentinel.own_endpoint());
+            }
             // A newer node may ask about more commands.
             _ => return Err(Error::syntax()),
         };

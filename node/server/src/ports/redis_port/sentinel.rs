@@ -2,18 +2,21 @@
 //!
 //! Every node takes writes, so the "master" is only a recommendation, and no read or write depends
 //! on it. The nodes exchange reports about themselves, and `choice` picks one node from them.
-//! Nothing is sent before a client's first SENTINEL command to some node.
+//! Nothing is sent before a client's first SENTINEL command to some node, unless a node has the
+//! Sentinel port. That port and the ordinary one both name an ordinary port as the master.
 //!
 //! With shards, all nodes name one of shard 0, which has the databases besides 0.
 
 mod choice;
 mod commands;
+mod events;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
+use futures_util::future::join;
 use kelp_raft::{NodeId, OPERATION_FEATURES};
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
@@ -21,14 +24,17 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::subscriptions::Message;
+use super::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
 use super::{Endpoint, RedisContext};
 use crate::base::lock::lock;
 use crate::replica::leadership::Route;
 use crate::replica::shard::first_shard_nodes;
 use choice::{Health, Report, View};
+use events::Switch;
 
+pub(super) use commands::NO_MASTER;
 pub(crate) use commands::check_master_name;
+pub(super) use events::{EVENT_CHANNELS, event_refusal, is_event_channel};
 
 /// The interval of the reports. A dead node is noticed within it, if no client asks earlier.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -39,10 +45,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// A node keeps its health through a fault of this length, which an election does not exceed.
 const GRACE: Duration = Duration::from_millis(750);
 
-/// The channel on which Sentinel reports a new master.
-const SWITCH_CHANNEL: &str = "+switch-master";
-
 pub(crate) struct Sentinel {
+    /// The listen address of this node's Sentinel port, and what it announces.
+    pub(super) port: OnceLock<(SocketAddr, Endpoint)>,
+    /// The subscribers on that port. Only events are delivered to them.
+    pub(super) subscriptions: Mutex<Subscriptions>,
     view: Mutex<View>,
     /// The names that clients have asked for, newest last.
     asked_names: Mutex<Vec<String>>,
@@ -55,6 +62,8 @@ pub(crate) struct Sentinel {
 impl Sentinel {
     pub(super) fn new(node: NodeId) -> Self {
         Self {
+            port: OnceLock::new(),
+            subscriptions: Mutex::default(),
             view: Mutex::new(View::new(node)),
             asked_names: Mutex::default(),
             wanted: Notify::new(),
@@ -70,6 +79,16 @@ impl Sentinel {
         }
         Some(view.report().encode())
     }
+
+    /// This node's part of SENTINEL SENTINELS, for a peer: its Sentinel port, or null.
+    pub(super) fn own_endpoint(&self) -> Reply {
+        Endpoint::to_reply(self.port.get().map(|(_, endpoint)| endpoint))
+    }
+
+    /// Whether this node has no leader or stops, so that clients should ask another.
+    pub(super) fn is_down(&self) -> bool {
+        lock(&self.view).is_down()
+    }
 }
 
 /// Exchanges reports until the port closes. `endpoint` is that of the ordinary port.
@@ -79,7 +98,10 @@ pub(super) async fn run(
     stop: watch::Receiver<bool>,
 ) {
     let sentinel = &context.registry().sentinel;
-    sentinel.wanted.notified().await;
+    // Some clients subscribe at a Sentinel that they never ask.
+    if sentinel.port.get().is_none() {
+        sentinel.wanted.notified().await;
+    }
     let mut monitor = Monitor {
         context: &context,
         endpoint,
@@ -117,13 +139,29 @@ async fn call(context: Arc<RedisContext>, node: NodeId) -> NodeId {
         lock(view).report().encode(),
     ]);
     let asked = context.port.clock.monotonic();
-    let answer = context.call_since(OPERATION_FEATURES, node, &body).await;
+    let answer = context.call_since(OPERATION_FEATURES, node, &body);
+    let (answer, port) = join(answer, ask_for_port(&context, node)).await;
     let now = context.port.clock.monotonic();
+    if let Some(port) = port {
+        lock(view).hear_sentinel_port(node, Endpoint::from_reply(&port).ok().flatten());
+    }
     match answer.ok().and_then(|answer| Report::decode(&answer)) {
         Some(report) => lock(view).hear_answer(node, report, asked, now),
         None => lock(view).miss(node, now),
     }
     node
+}
+
+/// Asks a peer for its Sentinel port, if this node has one on which to list it.
+///
+/// This is no part of the report, because release 0.3.0 refuses a longer one. It answers this
+/// question with an error, which counts as no port.
+async fn ask_for_port(context: &RedisContext, node: NodeId) -> Option<Reply> {
+    context.registry().sentinel.port.get()?;
+    let command = Reply::bulks(["sentinel", "sentinels", "any"].map(Into::into));
+    let body = Reply::Array(vec![Reply::simple("ask"), Reply::Integer(0), command]);
+    let answer = context.call_since(OPERATION_FEATURES, node, &body).await;
+    answer.ok()
 }
 
 /// Keeps this node's report current, and acts on a change of the chosen node.
@@ -196,18 +234,22 @@ impl Monitor<'_> {
     }
 
     /// Only to this node's subscribers: each node reports a change once, as each sentinel does.
+    /// The view already has the new choice, so a client that asks after an event never gets `old`.
     fn publish_switch(&self, old: &Endpoint, new: &Endpoint) {
         let registry = self.context.registry();
         let mut names = BTreeSet::from_iter(lock(&registry.sentinel.asked_names).clone());
         names.extend(self.context.master_names.iter().cloned());
-        for name in names {
-            let text = format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port);
-            lock(&registry.subscriptions).deliver(&Message {
-                channel: Bytes::from_static(SWITCH_CHANNEL.as_bytes()),
-                payload: text.into(),
-                is_sharded: false,
-                sent: registry.clock.monotonic(),
-            });
+        // Clients would take the further words of a name, which any user may choose, for addresses.
+        names.retain(|name| !name.contains(char::is_whitespace));
+        let quorum = self.context.quorum();
+        let (switch, now) = (Switch { old, new, quorum }, registry.clock.monotonic());
+        for subscriptions in [&registry.sentinel.subscriptions, &registry.subscriptions] {
+            for name in &names {
+                let mut steps = MATCH_STEPS_MAX;
+                for event in switch.events(name, now) {
+                    lock(subscriptions).deliver_trusted(&event, &mut steps);
+                }
+            }
         }
     }
 }

@@ -38,6 +38,7 @@ mod requests;
 mod rights;
 mod scan;
 mod scripts;
+mod sentinel_mode;
 mod server;
 mod shard;
 mod sizes;
@@ -60,7 +61,7 @@ use kelp_wire::{RespError, RespLimits, RespParser, RespStep, RespVersion};
 
 use super::RedisContext;
 use super::clients::{Addresses, Client};
-use super::listener::PortMode;
+use super::listener::{PortMode, ServerKind};
 use super::read::Read;
 use super::state::{ChunkedDelete, Pipeline, ReplyClock, ReplyOrder, Transaction};
 use crate::access::AccessGate;
@@ -105,6 +106,8 @@ pub(super) struct Session {
     client: Arc<Client>,
     /// Whether it came through the cluster-mode port.
     is_cluster: bool,
+    /// Whether it came through the Sentinel port.
+    is_sentinel: bool,
     parser: RespParser,
     /// While it is set, the input belongs to a command that is refused for its size.
     oversized: Option<Box<sizes::Oversized>>,
@@ -292,6 +295,10 @@ impl ProtocolSession for Session {
             }) => {
                 self.pass.begin_command(consumed, input.len());
                 let flow = match arguments.get(0) {
+                    Some(name) if self.is_sentinel && sentinel_mode::lacks(name) => {
+                        let error = sentinel_mode::unknown_command(name);
+                        Some(self.reject_unopened(None, arguments, consumed, error))
+                    }
                     Some(name) => copy_step(consumed, || self.command(name, arguments, consumed)),
                     None => Some(Flow::Continue),
                 };
@@ -413,8 +420,10 @@ impl Session {
         let mailbox = Arc::clone(lane.mailbox());
         let (id, now) = (context.next_client(), port.clock.monotonic());
         let client = context.registry().clients.add(id, addresses, now, mailbox);
+        let is_sentinel = mode.kind == ServerKind::Sentinel;
         let session = Self {
-            is_cluster: mode.is_cluster,
+            is_cluster: mode.kind == ServerKind::Cluster,
+            is_sentinel,
             parser: RespParser::new(RespLimits::LARGE),
             oversized: None,
             input: Input::Open,
@@ -435,7 +444,7 @@ impl Session {
             stores: stores::Stores::default(),
             tasks: tasks::Tasks::new(),
             transaction: Transaction::default(),
-            recipient: Recipient::new(&context, &client),
+            recipient: Recipient::new(&context, &client, is_sentinel),
             messages: messages::Messages::default(),
             recorder: Recorder::default(),
             login: Login::new(caller, gate, client_slot),

@@ -9,6 +9,7 @@ use kelp_redis::{Error, Glob, Reply, Result};
 use kelp_seams::Monotonic;
 
 use super::clients::{Client, Delivery, SharedMessage};
+use super::sentinel::is_event_channel;
 
 /// Matching steps for one log entry, message or listing: about half a second.
 pub(super) const MATCH_STEPS_MAX: u64 = 256 << 20;
@@ -60,8 +61,18 @@ impl Subscriptions {
         self.deliver_within(message, &mut { MATCH_STEPS_MAX })
     }
 
-    /// If `steps` run out, the subscribers of the patterns that were not tried are closed.
+    /// Every message of a user passes here, from any node. One that poses as an event of Sentinel
+    /// is dropped.
     pub(super) fn deliver_within(&mut self, message: &Message, steps: &mut u64) -> usize {
+        if is_event_channel(&message.channel) {
+            return 0;
+        }
+        self.deliver_trusted(message, steps)
+    }
+
+    /// Delivers on any channel. If `steps` run out, the subscribers of the patterns that were not
+    /// tried are closed.
+    pub(super) fn deliver_trusted(&mut self, message: &Message, steps: &mut u64) -> usize {
         let (topic, name) = if message.is_sharded {
             (Topic::Shard, "smessage")
         } else {

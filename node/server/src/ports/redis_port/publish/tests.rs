@@ -78,6 +78,19 @@ fn a_dropped_message_closes_the_subscribers() {
 }
 
 #[test]
+fn an_event_of_sentinel_from_another_node_is_dropped() {
+    let ((registry, client), mut stream) = (subscribed(), Stream::default());
+    let channel = Bytes::from("+switch-master");
+    lock(&registry.subscriptions).add(Topic::Channel, channel.clone(), &client, START);
+    stream.push(Message {
+        channel,
+        ..message(1)
+    });
+    exchange(&mut stream, &registry);
+    assert!(stream.queue.is_empty() && client.next_delivery().is_none());
+}
+
+#[test]
 fn a_cut_batch_is_refused() {
     let ((registry, _), mut stream) = (subscribed(), Stream::default());
     stream.push(message(1));

@@ -53,6 +53,7 @@ struct Peer {
     /// The start of the last call that it has answered. A report that arrives now may be much older.
     alive_at: Option<Monotonic>,
     failing_since: Option<Monotonic>,
+    sentinel_port: Option<Endpoint>,
 }
 
 /// What one node knows.
@@ -109,6 +110,7 @@ impl View {
             heard: Some(now),
             alive_at: peer.alive_at,
             failing_since: None,
+            sentinel_port: peer.sentinel_port.take(),
         };
         is_news
     }
@@ -123,6 +125,11 @@ impl View {
     ) {
         self.hear(node, report, now);
         self.peers.entry(node).or_default().alive_at = Some(asked);
+    }
+
+    /// Notes the Sentinel port of a peer, or that it has none.
+    pub(super) fn hear_sentinel_port(&mut self, node: NodeId, port: Option<Endpoint>) {
+        self.peers.entry(node).or_default().sentinel_port = port;
     }
 
     /// Notes a call without an answer.
@@ -185,6 +192,12 @@ impl View {
         let up =
             |node: &NodeId| Some((*node, self.endpoint_of(*node, Health::Behind, now)?.clone()));
         self.peers.keys().filter_map(up).collect()
+    }
+
+    /// Like `others`, for those with a Sentinel port, and with that port.
+    pub(super) fn other_sentinel_ports(&self, now: Monotonic) -> Vec<(NodeId, Endpoint)> {
+        let port = |(node, _)| Some((node, self.peers.get(&node)?.sentinel_port.clone()?));
+        self.others(now).into_iter().filter_map(port).collect()
     }
 
     /// How often a node was chosen.

@@ -1,4 +1,4 @@
-//! The replies to the subcommands of SENTINEL.
+//! The replies to the subcommands of SENTINEL, and the same facts for INFO.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use crate::base::lock::lock;
 use crate::ports::redis_port::node_call::NodeCall;
 use crate::ports::redis_port::{Endpoint, RedisContext};
+use crate::replica::shard::all_nodes;
 
 /// How long a command waits for a node that can serve: longer than it takes to replace a frozen one.
 const WAIT_MAX: Duration = Duration::from_millis(1_500);
@@ -21,6 +22,10 @@ const ASK_INTERVAL: Duration = Duration::from_millis(50);
 const ASKED_NAMES_MAX: usize = 256;
 
 const NAME_BYTES_MAX: usize = 200;
+
+/// Clients take `LOADING` for a failed connection, and ask the next Sentinel.
+pub(in crate::ports::redis_port) const NO_MASTER: &str =
+    "LOADING this node knows no master that can serve; ask another Sentinel";
 
 /// Checks a master name. As in Redis, it must fit into the line of a message.
 pub(crate) fn check_master_name(name: &[u8]) -> std::result::Result<&str, String> {
@@ -45,17 +50,17 @@ impl NodeCall {
             .map_err(|text| Error::new(format!("ERR {text}")))?;
         name.inspect(|name| context.remember_name(name));
         let named = context.named_node().await;
-        let view = lock(&context.registry().sentinel.view);
-        let (others, number) = (
-            view.others(context.port.clock.monotonic()),
-            view.choice_number(),
-        );
-        drop(view);
+        let others = context.other_sentinels(self.is_sentinel);
+        let number = lock(&context.registry().sentinel.view).choice_number();
         let master = |name: &str| context.describe_master(name, named.as_ref(), &others, number);
         Ok(match command {
             SentinelCommand::MasterAddress => named.map_or(Reply::NullArray, |(_, endpoint)| {
                 Reply::bulks([endpoint.host.into(), endpoint.port.to_string().into()])
             }),
+            // After a master that is flagged as down, node-redis asks the same Sentinel again.
+            SentinelCommand::Master if self.is_sentinel && named.is_none() => {
+                return Err(Error::of(NO_MASTER));
+            }
             SentinelCommand::Master => master(name.unwrap_or_default()),
             SentinelCommand::Masters => Reply::Array(
                 context
@@ -77,6 +82,44 @@ impl NodeCall {
 }
 
 impl RedisContext {
+    /// The section Sentinel of INFO. It does not wait for reports.
+    pub(in crate::ports::redis_port) fn sentinel_lines(&self) -> Vec<String> {
+        let named = lock(&self.registry().sentinel.view).named(self.port.clock.monotonic());
+        let state = named.map_or_else(
+            || "status=odown,address=0.0.0.0:0".to_owned(),
+            |(_, Endpoint { host, port })| format!("status=ok,address={host}:{port}"),
+        );
+        let count = self.other_sentinels(true).len() + 1;
+        let mut lines = vec![
+            format!("sentinel_masters:{}", self.master_names.len()),
+            "sentinel_tilt:0".to_owned(),
+        ];
+        lines.extend(self.master_names.iter().enumerate().map(|(at, name)| {
+            format!("master{at}:name={name},{state},slaves=0,sentinels={count}")
+        }));
+        lines
+    }
+
+    /// A majority of the voters.
+    pub(super) fn quorum(&self) -> usize {
+        let members = self.replica().raft.status().members;
+        members.values().filter(|member| member.voter).count() / 2 + 1
+    }
+
+    /// The ports of the other nodes, of the kind that the client has reached. `StackExchange.Redis`
+    /// fails if one of its Sentinels has another mode.
+    fn other_sentinels(&self, is_sentinel_port: bool) -> Vec<(NodeId, Endpoint)> {
+        let (view, now) = (&self.registry().sentinel.view, self.port.clock.monotonic());
+        if !is_sentinel_port {
+            return lock(view).others(now);
+        }
+        let members = all_nodes(&self.replica().raft);
+        let ports = lock(view).other_sentinel_ports(now).into_iter();
+        ports
+            .map(|(node, port)| (node, port.reaching(members.get(&node))))
+            .collect()
+    }
+
     /// The chosen node, once it has shown that it is alive. A client that has just lost its
     /// connection must not be sent back to the same node.
     async fn named_node(&self) -> Option<(NodeId, Endpoint)> {
@@ -101,8 +144,8 @@ impl RedisContext {
                     // This node may be cut off, and not know it yet.
                     tokio::select! {
                         biased;
-                        () = self.reach_majority() => return named,
                         _ = updates.wait_for(|()| answer().as_ref() != Some(&named)) => {}
+                        () = self.reach_majority() => return named,
                     }
                 }
             }
@@ -134,15 +177,13 @@ impl RedisContext {
         choice_number: u32,
     ) -> Reply {
         let flags = named.map_or("s_down,o_down,master,disconnected", |_| "master");
-        let members = self.replica().raft.status().members;
-        let voter_count = members.values().filter(|member| member.voter).count();
         let mut fields = self.describe(name, named, flags);
         fields.extend([
             ("role-reported", "master".to_owned()),
             ("config-epoch", choice_number.to_string()),
             ("num-slaves", "0".to_owned()),
             ("num-other-sentinels", others.len().to_string()),
-            ("quorum", (voter_count / 2 + 1).to_string()),
+            ("quorum", self.quorum().to_string()),
         ]);
         texts(fields)
     }

@@ -27,6 +27,7 @@ use super::audit::audit_deletion;
 use super::cluster_mode::{change_libraries, cluster_refusal};
 use super::command_memory::memory_of;
 use super::recorder::is_observed;
+use super::sentinel_mode::sentinel_refusal;
 use super::touch::touches;
 use super::trailing::may_trail;
 use super::upgrade::upgrade_refusal;
@@ -38,6 +39,7 @@ use crate::ports::connections::connection::Flow;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::node_call::encoded;
 use crate::ports::redis_port::read::Read;
+use crate::ports::redis_port::sentinel::event_refusal;
 
 impl Session {
     /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
@@ -242,12 +244,14 @@ impl Session {
             return Some(error);
         }
         let (inner, inner_arguments) = command.innermost(arguments);
-        if self.is_cluster
-            && let Some(error) = cluster_refusal(inner, inner_arguments)
-        {
-            return Some(error);
-        }
-        upgrade_refusal(&self.context, command, arguments)
+        let of_port = if self.is_cluster {
+            cluster_refusal(inner, inner_arguments)
+        } else {
+            self.is_sentinel.then(|| sentinel_refusal(inner)).flatten()
+        };
+        of_port
+            .or_else(|| event_refusal(inner, inner_arguments))
+            .or_else(|| upgrade_refusal(&self.context, command, arguments))
     }
 
     pub(super) fn queue_or_run(

@@ -13,6 +13,7 @@ use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::connections::connection::Frame;
 use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::info::REDIS_VERSION;
+use crate::ports::redis_port::sentinel::NO_MASTER;
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
                            default user. Are you sure your configuration is correct?";
@@ -60,25 +61,34 @@ impl Session {
 
     pub(super) fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply> {
         let hello = Hello::parse(arguments)?;
+        // Lettuce stays with the first Sentinel whose handshake succeeds.
+        if self.is_sentinel && self.context.registry().sentinel.is_down() {
+            return Err(Error::of(NO_MASTER));
+        }
         if let Some(name) = hello.name {
             self.client.details().name = name;
         }
         self.version = hello.version.unwrap_or(self.version);
         let mode = if self.is_cluster {
             "cluster"
+        } else if self.is_sentinel {
+            "sentinel"
         } else {
             "standalone"
         };
-        Ok(Reply::fields([
+        let mut fields = vec![
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk(REDIS_VERSION)),
             ("proto", Reply::Integer(self.version.number())),
             ("id", Reply::count(self.client.id)),
-            // Every node accepts every command, so each appears as a master.
             ("mode", Reply::bulk(mode)),
-            ("role", Reply::bulk("master")),
-            ("modules", Reply::Array(Vec::new())),
-        ]))
+        ];
+        if !self.is_sentinel {
+            // Every node accepts every command, so each appears as a master.
+            fields.push(("role", Reply::bulk("master")));
+        }
+        fields.push(("modules", Reply::Array(Vec::new())));
+        Ok(Reply::fields(fields))
     }
 
     /// Returns to the state of a new connection, except for its user.

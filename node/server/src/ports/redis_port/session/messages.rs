@@ -109,6 +109,9 @@ impl Session {
             Some(Delivery::Change(key, revision)) => {
                 self.recipient.route_change(key, revision, login, version)
             }
+            // Any user can redirect to it, and a library that ignores the channel of a message
+            // would take the name of a key for an event.
+            Some(Delivery::Redirected(_)) if self.recipient.follows_sentinel() => None,
             Some(Delivery::Redirected(keys)) => self.recipient.invalidation(keys, login, version),
         };
         if let Some(message) = made {

@@ -15,7 +15,9 @@ impl Session {
         let is_write =
             counts_as_write(command) || (command.is_exec() && self.transaction.may_write());
         let unpause = Route::Node(NodeCommand::AllNodes(AllNodesCommand::ClientUnpause));
-        self.context.registry().pause_left(is_write).is_some() && command.route != unpause
+        self.context.registry().pause_left(is_write).is_some()
+            && command.route != unpause
+            && !self.is_sentinel
     }
 
     /// If the client leaves or the node stops meanwhile, the command is not executed.

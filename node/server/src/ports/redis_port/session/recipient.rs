@@ -1,7 +1,7 @@
 //! A connection as a recipient of messages: its subscriptions, its tracking and MONITOR.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::Revision;
@@ -18,7 +18,9 @@ use crate::base::lock::lock;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::clients::{Client, Delivery};
 use crate::ports::redis_port::parameters::Local;
+use crate::ports::redis_port::sentinel::EVENT_CHANNELS;
 use crate::ports::redis_port::state::{Subscribed, Tracking, TrackingOptions};
+use crate::ports::redis_port::subscriptions::Subscriptions;
 
 /// Invariants:
 /// - The registry and CLIENT LIST have exactly these subscriptions and this tracking.
@@ -26,16 +28,23 @@ use crate::ports::redis_port::state::{Subscribed, Tracking, TrackingOptions};
 pub(super) struct Recipient {
     context: Arc<RedisContext>,
     client: Arc<Client>,
+    /// On the Sentinel port it receives only events, and PUBLISH and PUBSUB do not count it.
+    is_sentinel: bool,
     subscribed: Subscribed,
     /// Only this type turns it on and off.
     pub(super) tracking: Tracking,
 }
 
 impl Recipient {
-    pub(super) fn new(context: &Arc<RedisContext>, client: &Arc<Client>) -> Self {
+    pub(super) fn new(
+        context: &Arc<RedisContext>,
+        client: &Arc<Client>,
+        is_sentinel: bool,
+    ) -> Self {
         Self {
             context: Arc::clone(context),
             client: Arc::clone(client),
+            is_sentinel,
             subscribed: Subscribed::default(),
             tracking: Tracking::default(),
         }
@@ -104,8 +113,10 @@ impl Recipient {
             // The copy does not keep the command's other arguments in memory.
             let own = Bytes::copy_from_slice(name);
             if self.subscribed.add(topic, &own) {
-                registry.subscriber_counts.add(topic, &own);
-                lock(&registry.subscriptions).add(topic, own, &self.client, now);
+                if !self.is_sentinel {
+                    registry.subscriber_counts.add(topic, &own);
+                }
+                lock(self.subscriptions()).add(topic, own, &self.client, now);
             }
             let reply = self.confirm(command, topic, Some(name.clone()));
             reply.encode_into(version, &mut out);
@@ -149,10 +160,30 @@ impl Recipient {
 
     fn remove_subscription(&mut self, topic: Topic, name: &Bytes) {
         if self.subscribed.remove(topic, name) {
-            let registry = self.context.registry();
-            lock(&registry.subscriptions).remove(topic, name, self.client.id);
-            registry.subscriber_counts.remove(topic, name);
+            lock(self.subscriptions()).remove(topic, name, self.client.id);
+            if !self.is_sentinel {
+                self.context
+                    .registry()
+                    .subscriber_counts
+                    .remove(topic, name);
+            }
         }
+    }
+
+    /// The subscribers among which it is.
+    fn subscriptions(&self) -> &Mutex<Subscriptions> {
+        let registry = self.context.registry();
+        if self.is_sentinel {
+            &registry.sentinel.subscriptions
+        } else {
+            &registry.subscriptions
+        }
+    }
+
+    /// Whether it is on the Sentinel port, or has subscribed to a channel of events by its name.
+    pub(super) fn follows_sentinel(&self) -> bool {
+        let has = |channel: &&str| self.subscribed.has(Topic::Channel, channel.as_bytes());
+        self.is_sentinel || (self.is_subscribed() && EVENT_CHANNELS.iter().any(has))
     }
 
     pub(super) fn start_tracking(&mut self, options: TrackingOptions) {

@@ -31,7 +31,7 @@ use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
-use crate::ports::redis_port::listener::PortMode;
+use crate::ports::redis_port::listener::{PortMode, ServerKind};
 use crate::ports::redis_port::relay::{PREAMBLE, Relayed};
 use crate::ports::redis_port::state::{Queued, SentScripts, WatchedKeys};
 use crate::ports::relay::{Origin, is_spread};
@@ -101,7 +101,7 @@ impl Session {
     ) -> Self {
         let mode = PortMode {
             address: context.address,
-            is_cluster: false,
+            kind: ServerKind::Standalone,
         };
         let mut session = Self::new(context, Caller::at(origin.address), gate, Some(slot), mode);
         session.relay.hops = origin.hops;

@@ -106,6 +106,7 @@ impl Session {
             by: self.login.caller.to_string(),
             actor: self.login.gate.actor(),
             is_cluster: self.is_cluster,
+            is_sentinel: self.is_sentinel,
             command,
             arguments,
         }

@@ -93,7 +93,8 @@ impl Session {
     /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the
     /// connection is closed after the error, because it may already have received messages.
     pub(super) fn once_counted(&self, replies: BytesMut) -> BoxFuture<'static, BytesMut> {
-        let Some(logged) = self.context.subscriptions_logged() else {
+        let logged = (!self.is_sentinel).then(|| self.context.subscriptions_logged());
+        let Some(logged) = logged.flatten() else {
             return std::future::ready(replies).boxed();
         };
         let (client, version) = (Arc::clone(&self.client), self.version);

@@ -50,6 +50,10 @@ impl Subscribed {
         was_there
     }
 
+    pub(crate) fn has(&self, topic: Topic, name: &[u8]) -> bool {
+        self.names[topic as usize].contains(name)
+    }
+
     pub(crate) fn names(&self, topic: Topic) -> Vec<Bytes> {
         self.names[topic as usize].iter().cloned().collect()
     }

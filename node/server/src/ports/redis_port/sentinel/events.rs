@@ -1,0 +1,84 @@
+//! The events by which Sentinel reports a new master, and the channels that are reserved for them.
+//!
+//! Clients connect, with their passwords, to the address in an event. So each node makes the
+//! events for its own subscribers, and drops all other messages on these channels.
+
+use bytes::Bytes;
+use kelp_redis::Error;
+use kelp_redis::arguments::shown;
+use kelp_redis::command::Command;
+use kelp_redis::route::{DirectCommand, Route};
+use kelp_seams::Monotonic;
+
+use crate::ports::redis_port::Endpoint;
+use crate::ports::redis_port::subscriptions::Message;
+
+/// The channels of Redis Sentinel on which client libraries act. Other names with a sign, such as
+/// phone numbers, belong to applications.
+pub(in crate::ports::redis_port) const EVENT_CHANNELS: [&str; 16] = [
+    "+switch-master",
+    "+sdown",
+    "-sdown",
+    "+odown",
+    "-odown",
+    "+convert-to-slave",
+    "+elected-leader",
+    "+failover-end",
+    "+failover-end-for-timeout",
+    "+fix-slave-config",
+    "+replica-reconf-done",
+    "+reset-master",
+    "+role-change",
+    "+sentinel",
+    "+slave",
+    "+slave-reconf-done",
+];
+
+/// A change of the node that clients are sent to.
+pub(super) struct Switch<'a> {
+    pub(super) old: &'a Endpoint,
+    pub(super) new: &'a Endpoint,
+    pub(super) quorum: usize,
+}
+
+impl Switch<'_> {
+    /// The events for one master name, which is one word, in the order of Redis Sentinel.
+    ///
+    /// The old node is reported as down even if it lives: node-redis ignores `+switch-master`.
+    pub(super) fn events(&self, name: &str, sent: Monotonic) -> [Message; 3] {
+        let Self { old, new, quorum } = self;
+        let old = format!("{name} {} {}", old.host, old.port);
+        [
+            ("+sdown", format!("master {old}")),
+            ("+odown", format!("master {old} #quorum {quorum}/{quorum}")),
+            ("+switch-master", format!("{old} {} {}", new.host, new.port)),
+        ]
+        .map(|(channel, payload)| Message {
+            channel: channel.into(),
+            payload: payload.into(),
+            is_sharded: false,
+            sent,
+        })
+    }
+}
+
+pub(in crate::ports::redis_port) fn is_event_channel(channel: &[u8]) -> bool {
+    matches!(channel.first(), Some(b'+' | b'-'))
+        && EVENT_CHANNELS.iter().any(|own| own.as_bytes() == channel)
+}
+
+/// The error for PUBLISH or SPUBLISH on such a channel. The arity was checked.
+///
+/// A script gets no error, because its replies are part of the log format. Its message is dropped.
+pub(in crate::ports::redis_port) fn event_refusal(
+    command: &Command,
+    arguments: &[Bytes],
+) -> Option<Error> {
+    let is_publish = matches!(command.route, Route::Direct(DirectCommand::Publish(_)));
+    (is_publish && is_event_channel(&arguments[1])).then(|| {
+        Error::new(format!(
+            "ERR the channel '{}' is reserved for the events of Sentinel",
+            shown(&arguments[1])
+        ))
+    })
+}
