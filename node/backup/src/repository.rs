@@ -79,12 +79,9 @@ impl AsyncRepository {
                 path: path.clone(),
                 near_miss: target.near_miss(),
             }),
-            Target::Bucket { bucket, prefix } => Arc::new(s3::connect(
-                bucket,
-                prefix,
-                environment,
-                Arc::clone(&seams.clock),
-            )?),
+            Target::Bucket { bucket, prefix } => {
+                Arc::new(s3::connect(bucket, prefix, environment, seams)?)
+            }
         };
         let (executor, clock) = (Arc::clone(&seams.executor), Arc::clone(&seams.clock));
         Ok(Self::over(

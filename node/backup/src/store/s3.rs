@@ -3,7 +3,9 @@
 //! It needs listings that show all finished writes, which S3 has had since 2020. It uses conditional
 //! writes where the server has them.
 
+mod agent;
 mod config;
+mod credentials;
 mod endpoint;
 mod http;
 mod replies;
@@ -13,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
-use rusty_s3::{Bucket, Credentials};
+use rusty_s3::Bucket;
 
 use super::threads::BlockingStore;
 use super::{Change, Object};
@@ -27,7 +29,6 @@ const LISTED_COUNT_MAX: usize = 20_000_000;
 
 pub(crate) struct S3 {
     bucket: Bucket,
-    credentials: Credentials,
     /// Empty, or it ends with a slash.
     prefix: String,
     http: Http,
@@ -46,14 +47,15 @@ impl S3 {
     fn send(&self, request: Request<'_>, key: &str, part: Option<(u16, &str)>) -> Result<Reply> {
         let digest = STANDARD.encode(Md5::digest(request.body));
         let request = request.with_header("content-md5", &digest);
-        let login = Some(&self.credentials);
-        match part {
+        self.http.call(&request, |signer| match part {
             Some((number, upload)) => {
-                let action = self.bucket.upload_part(login, key, number, upload);
-                self.http.call(action, &request)
+                signer.sign(
+                    self.bucket
+                        .upload_part(Some(signer.credentials), key, number, upload),
+                )
             }
-            None => self.http.call(self.bucket.put_object(login, key), &request),
-        }
+            None => signer.sign(self.bucket.put_object(Some(signer.credentials), key)),
+        })
     }
 
     /// Amazon answers 412 if the object exists, and 409 during another write. Backblaze has no conditions.
@@ -67,19 +69,26 @@ impl S3 {
     }
 
     fn finish_upload(&self, key: &str, upload: &str, etags: &[String]) -> Result<()> {
-        let (login, etags) = (Some(&self.credentials), etags.iter().map(String::as_str));
-        let action = self
+        let etags = || etags.iter().map(String::as_str);
+        let body = self
             .bucket
-            .complete_multipart_upload(login, key, upload, etags);
-        let body = action.clone().body();
+            .complete_multipart_upload(None, key, upload, etags())
+            .body();
         let request = self.request("write", key).with_body(body.as_bytes());
-        let reply = self.http.call(action, &request)?;
+        let reply = self.http.call(&request, |signer| {
+            let login = Some(signer.credentials);
+            signer.sign(
+                self.bucket
+                    .complete_multipart_upload(login, key, upload, etags()),
+            )
+        })?;
         request.parsed(replies::completion(&reply.text()))
     }
 }
 
 /// Decodes any bytes as each kind of text that comes from outside.
 pub(crate) fn fuzz(bytes: &[u8]) {
+    credentials::fuzz(bytes);
     let text = String::from_utf8_lossy(bytes);
     drop((
         replies::page(&text),
@@ -94,14 +103,16 @@ impl BlockingStore for S3 {
         let request = self.request("list", &prefix);
         let (mut objects, mut token) = (Vec::new(), None::<String>);
         loop {
-            let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
-            action.with_prefix(&prefix);
-            if let Some(token) = &token {
-                action.with_continuation_token(token.clone());
-            } else if !after.is_empty() {
-                action.with_start_after(format!("{prefix}{after}"));
-            }
-            let reply = self.http.call(action, &request)?;
+            let reply = self.http.call(&request, |signer| {
+                let mut action = self.bucket.list_objects_v2(Some(signer.credentials));
+                action.with_prefix(&prefix);
+                if let Some(token) = &token {
+                    action.with_continuation_token(token.clone());
+                } else if !after.is_empty() {
+                    action.with_start_after(format!("{prefix}{after}"));
+                }
+                signer.sign(action)
+            })?;
             let page = request.parsed(replies::page(&reply.text()))?;
             objects.extend(page.objects.into_iter().filter_map(|listed| {
                 let name = listed
@@ -132,8 +143,10 @@ impl BlockingStore for S3 {
         let range = format!("bytes={offset}-{last}");
         let request = self.request("read", &key).with_header("range", &range);
         let request = request.for_object(bytes_max);
-        let action = self.bucket.get_object(Some(&self.credentials), &key);
-        match self.http.call(action, &request)? {
+        let reply = self.http.call(&request, |signer| {
+            signer.sign(self.bucket.get_object(Some(signer.credentials), &key))
+        });
+        match reply? {
             Reply { status: 404, .. } => Ok(None),
             // The offset is the end of the object.
             Reply { status: 416, .. } => Ok(Some(Bytes::new())),
@@ -145,19 +158,22 @@ impl BlockingStore for S3 {
     }
 
     fn change(&self, name: &str, change: Change) -> Result<String> {
-        let (key, login) = (self.key(name), Some(&self.credentials));
+        let key = self.key(name);
         let request = self.request("write", &key);
         match change {
             Change::Put(body) => drop(self.send(request.with_body(&body), &key, None)?),
             Change::PutIfAbsent(body) => drop(self.put_if_absent(&key, &body)?),
             Change::Remove => {
                 let request = self.request("remove", &key).for_object(0).removal();
-                self.http
-                    .call(self.bucket.delete_object(login, &key), &request)?;
+                self.http.call(&request, |signer| {
+                    signer.sign(self.bucket.delete_object(Some(signer.credentials), &key))
+                })?;
             }
             Change::BeginUpload => {
-                let action = self.bucket.create_multipart_upload(login, &key);
-                let reply = self.http.call(action, &request)?;
+                let reply = self.http.call(&request, |signer| {
+                    let login = Some(signer.credentials);
+                    signer.sign(self.bucket.create_multipart_upload(login, &key))
+                })?;
                 return request.parsed(replies::upload_id(&reply.text()));
             }
             Change::UploadPart {
@@ -171,8 +187,10 @@ impl BlockingStore for S3 {
             }
             Change::FinishUpload(upload, etags) => self.finish_upload(&key, &upload, &etags)?,
             Change::AbortUpload(upload) => {
-                let action = self.bucket.abort_multipart_upload(login, &key, &upload);
-                self.http.call(action, &request.removal())?;
+                self.http.call(&request.removal(), |signer| {
+                    let login = Some(signer.credentials);
+                    signer.sign(self.bucket.abort_multipart_upload(login, &key, &upload))
+                })?;
             }
         }
         Ok(String::new())

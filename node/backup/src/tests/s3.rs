@@ -1,5 +1,6 @@
 //! Replies that S3 documents and a local server seldom gives. `scripts/checks/backups` has a real one.
 
+mod credentials;
 mod documents;
 mod mock;
 mod repetitions;

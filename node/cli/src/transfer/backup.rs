@@ -39,8 +39,9 @@ A backup of another cluster, or of one that has lost its data, is refused with e
 The user needs the role backup. Each shard besides 0 gets a folder shard-N within the target.
 
 With --keep, and always in s3://BUCKET/PREFIX, each backup is a generation of its own, and
-unchanged files are stored once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and takes
-AWS_REGION and AWS_ENDPOINT_URL. With `kelp start --backup-to`, the cluster does this itself.
+unchanged files are stored once. With `kelp start --backup-to`, the cluster does this itself.
+S3 takes AWS_REGION and AWS_ENDPOINT_URL. It needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY,
+a credentials file (AWS_PROFILE, AWS_SHARED_CREDENTIALS_FILE), or the variables of EKS or ECS.
 
 Examples:
   kelp backup backup               create or update a backup

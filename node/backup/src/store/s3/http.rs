@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use kelp_seams::Clock;
-use rusty_s3::S3Action;
+use kelp_seams::{Clock, Monotonic};
+use rusty_s3::{Credentials, S3Action};
 use ureq::{Agent, http};
 
+use super::agent::cause_of;
+use super::credentials::CredentialCache;
 use crate::error::{RepositoryError, Result};
 
 /// The pauses before the repetitions of a request.
@@ -39,8 +41,7 @@ pub(super) struct Http {
     pub(super) clock: Arc<dyn Clock>,
     /// The server, for messages.
     pub(super) host: String,
-    /// What no message may contain.
-    pub(super) secrets: Vec<String>,
+    pub(super) credentials: CredentialCache,
 }
 
 pub(super) struct Request<'a> {
@@ -64,42 +65,105 @@ pub(super) struct Reply {
     region: String,
 }
 
+/// Signs one attempt. The next one may have other credentials.
+pub(super) struct Signer<'a> {
+    pub(super) credentials: &'a Credentials,
+    headers: &'a [(&'static str, &'a str)],
+    time: Timestamp,
+}
+
+pub(super) struct Signed {
+    method: &'static str,
+    url: String,
+}
+
+/// A failed attempt.
+struct Failure {
+    error: RepositoryError,
+    may_be_in_flight: bool,
+    /// The credentials, if the server has not accepted them.
+    rejected: Option<Arc<Credentials>>,
+}
+
 impl Http {
     /// Every request of a repository may be repeated; [`Request::removal`] limits that.
-    pub(super) fn call<'a, A: S3Action<'a>>(
+    pub(super) fn call(
         &self,
-        mut action: A,
-        request: &Request<'a>,
+        request: &Request<'_>,
+        sign: impl Fn(&Signer<'_>) -> Signed,
     ) -> Result<Reply> {
-        for &(name, value) in &request.headers {
-            action.headers_mut().insert(name, value);
-        }
-        let mut pauses = PAUSES.iter();
-        let end = self.clock.monotonic() + REMOVAL_TIME_MAX;
-        let is_late = |pause| request.is_removal && self.clock.monotonic() + pause > end;
+        let deadline = request
+            .is_removal
+            .then(|| self.clock.monotonic() + REMOVAL_TIME_MAX);
+        let (mut pauses, mut has_replaced) = (PAUSES.iter(), false);
         loop {
-            let now = Timestamp::from_millisecond(self.clock.wall().get().cast_signed());
-            let url = action.sign_with_time(SIGNATURE_TIME, &now.unwrap_or(Timestamp::MAX));
-            let (failure, is_declined) = match self.send(A::METHOD.to_str(), url.as_str(), request)
-            {
-                Ok(reply) => match self.refusal(&reply, request) {
-                    Some(refusal) => (refusal, reply.is_declined()),
-                    None => return Ok(reply),
-                },
-                Err(error) => {
-                    let cause = format!("{}: {}", self.host, self.shown(&cause_of(&error)));
-                    (RepositoryError::Unavailable(request.failed(&cause)), false)
-                }
+            let mut failure = match self.attempt(request, &sign, deadline) {
+                Ok(reply) => return Ok(reply),
+                Err(failure) => failure,
             };
-            let may_repeat = matches!(failure, RepositoryError::Unavailable(_))
-                && (is_declined || !request.is_removal);
+            if let Some(rejected) = failure.rejected.filter(|_| !has_replaced) {
+                match self.credentials.replace(&rejected) {
+                    Ok(true) => {
+                        has_replaced = true;
+                        continue;
+                    }
+                    Ok(false) => {}
+                    Err(error) => failure.error = error,
+                }
+            }
+            let may_repeat = matches!(failure.error, RepositoryError::Unavailable(_))
+                && !(request.is_removal && failure.may_be_in_flight);
+            let is_in_time =
+                |pause| deadline.is_none_or(|end| self.clock.monotonic() + pause <= end);
             match pauses.next() {
-                Some(pause) if may_repeat && !is_late(*pause) => {
-                    tracing::debug!(%failure, "repeating a request to S3");
+                Some(pause) if may_repeat && is_in_time(*pause) => {
+                    tracing::debug!(failure = %failure.error, "repeating a request to S3");
                     self.clock.sleep(*pause);
                 }
-                _ => return Err(failure),
+                _ => return Err(failure.error),
             }
+        }
+    }
+
+    /// Sends the request once, but not after `deadline`.
+    fn attempt(
+        &self,
+        request: &Request<'_>,
+        sign: &dyn Fn(&Signer<'_>) -> Signed,
+        deadline: Option<Monotonic>,
+    ) -> std::result::Result<Reply, Failure> {
+        let credentials = match deadline {
+            Some(_) => self.credentials.without_delay(),
+            None => self.credentials.current(),
+        };
+        let credentials = credentials.map_err(Failure::unsent)?;
+        if deadline.is_some_and(|end| self.clock.monotonic() > end) {
+            let text = request.failed("the request was not ready in time");
+            return Err(Failure::unsent(RepositoryError::Unavailable(text)));
+        }
+        let time = Timestamp::from_millisecond(self.clock.wall().get().cast_signed());
+        let signed = sign(&Signer {
+            credentials: &credentials,
+            headers: &request.headers,
+            time: time.unwrap_or(Timestamp::MAX),
+        });
+        let reply = self
+            .send(signed.method, &signed.url, request)
+            .map_err(|error| {
+                let cause = format!("{}: {}", self.host, shown(&cause_of(&error), &credentials));
+                Failure {
+                    error: RepositoryError::Unavailable(request.failed(&cause)),
+                    may_be_in_flight: true,
+                    rejected: None,
+                }
+            })?;
+        match self.refusal(&reply, request, &credentials) {
+            None => Ok(reply),
+            Some(error) => Err(Failure {
+                error,
+                may_be_in_flight: !reply.is_declined(),
+                rejected: reply.rejects_credentials().then_some(credentials),
+            }),
         }
     }
 
@@ -136,7 +200,12 @@ impl Http {
     }
 
     /// The failure that a reply reports, if any.
-    fn refusal(&self, reply: &Reply, request: &Request<'_>) -> Option<RepositoryError> {
+    fn refusal(
+        &self,
+        reply: &Reply,
+        request: &Request<'_>,
+        credentials: &Credentials,
+    ) -> Option<RepositoryError> {
         let (status, is_object) = (reply.status, request.object_bytes_max.is_some());
         let is_success = (200..300).contains(&status);
         if is_object && (is_success || status == 416) {
@@ -155,7 +224,10 @@ impl Http {
         }
         let advice = match code {
             _ if (300..400).contains(&status) || code.starts_with("Authorization") => {
-                let region = self.shown(&[&reply.region, element(error, "Region")].concat());
+                let region = shown(
+                    &[&reply.region, element(error, "Region")].concat(),
+                    credentials,
+                );
                 format!("; check AWS_REGION and AWS_ENDPOINT_URL {region}")
             }
             "NoSuchBucket" => "; create the bucket, or correct its name".to_owned(),
@@ -165,7 +237,10 @@ impl Http {
             "" => "; is AWS_ENDPOINT_URL an S3 server?".to_owned(),
             _ => String::new(),
         };
-        let said = self.shown(&format!("{status} {code} {}", element(error, "Message")));
+        let said = shown(
+            &format!("{status} {code} {}", element(error, "Message")),
+            credentials,
+        );
         let cause = format!("{} answers {said}{}", self.host, advice.trim_end());
         let may_pass = matches!(status, 408 | 429 | 500 | 502..=504)
             || matches!(
@@ -178,18 +253,27 @@ impl Http {
             RepositoryError::Refused(request.failed(&cause))
         })
     }
+}
 
-    /// A text from outside as one short line, without credentials.
-    fn shown(&self, text: &str) -> String {
-        let hidden = |text: String, secret: &String| text.replace(secret, "***");
-        let text = self.secrets.iter().fold(text.to_owned(), hidden);
-        // A server may quote the query, in which the token is encoded.
-        let text = text.split("X-Amz-").next().unwrap_or_default();
-        let printable = text
-            .trim_end()
-            .chars()
-            .filter(|letter| !letter.is_control());
-        printable.take(MESSAGE_LENGTH_MAX).collect()
+impl Signer<'_> {
+    pub(super) fn sign<'a, A: S3Action<'a>>(&'a self, mut action: A) -> Signed {
+        for &(name, value) in self.headers {
+            action.headers_mut().insert(name, value);
+        }
+        Signed {
+            method: A::METHOD.to_str(),
+            url: action.sign_with_time(SIGNATURE_TIME, &self.time).into(),
+        }
+    }
+}
+
+impl Failure {
+    fn unsent(error: RepositoryError) -> Self {
+        Self {
+            error,
+            may_be_in_flight: false,
+            rejected: None,
+        }
     }
 }
 
@@ -246,12 +330,41 @@ impl<'a> Request<'a> {
 impl Reply {
     /// Whether a failed request is over. A timeout or an error of a gateway leaves that open.
     fn is_declined(&self) -> bool {
-        matches!(self.status, 429 | 500 | 503)
+        matches!(self.status, 429 | 500 | 503) || self.rejects_credentials()
+    }
+
+    /// Whether newer credentials could succeed: these have expired, or were revoked.
+    fn rejects_credentials(&self) -> bool {
+        matches!(
+            element(&self.text(), "Code"),
+            "ExpiredToken"
+                | "TokenRefreshRequired"
+                | "InvalidToken"
+                | "InvalidAccessKeyId"
+                | "SignatureDoesNotMatch"
+        )
     }
 
     pub(super) fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
     }
+}
+
+/// A text from outside as one short line, without credentials.
+fn shown(text: &str, credentials: &Credentials) -> String {
+    // The token comes first, because it may contain the key.
+    let secrets = credentials
+        .token()
+        .into_iter()
+        .chain([credentials.secret(), credentials.key()]);
+    let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***"));
+    // A server may quote the query, in which the token is encoded.
+    let text = text.split("X-Amz-").next().unwrap_or_default();
+    let printable = text
+        .trim_end()
+        .chars()
+        .filter(|letter| !letter.is_control());
+    printable.take(MESSAGE_LENGTH_MAX).collect()
 }
 
 /// The text of the first XML element with this name; empty if there is none.
@@ -260,12 +373,4 @@ fn element<'a>(xml: &'a str, name: &str) -> &'a str {
         .split_once(&format!("<{name}>"))
         .map_or("", |(_, rest)| rest);
     rest.split('<').next().unwrap_or_default()
-}
-
-fn cause_of(error: &ureq::Error) -> String {
-    match error {
-        ureq::Error::Io(error) => error.to_string(),
-        ureq::Error::BadUri(_) | ureq::Error::RequireHttpsOnly(_) => "invalid URL".to_owned(),
-        error => error.to_string(),
-    }
 }
