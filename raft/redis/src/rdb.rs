@@ -36,6 +36,7 @@ pub use payload::encode_payload;
 pub use value::Format;
 pub use writer::{Dialect, RdbTotals, RdbWriter};
 
+pub(crate) use listpack::SizeForm;
 pub(crate) use parts::{PAGE_COUNT, PIECE_BYTES};
 pub(crate) use payload::{NODE_ENTRIES_MAX, put_id, put_node, put_raw_id};
 

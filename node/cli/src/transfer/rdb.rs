@@ -26,6 +26,9 @@ pub(super) enum RdbReader {
     /// Not Valkey
     #[value(name = "redis-7.4")]
     Redis,
+    /// Not Valkey. For the rare streams that Redis 8.8 encodes differently
+    #[value(name = "redis-8.8")]
+    Redis8_8,
     /// Not Redis
     #[value(name = "valkey-9")]
     Valkey,
@@ -54,6 +57,7 @@ pub(super) fn run(
     let dialect = match reader {
         RdbReader::Common => RdbDialect::Common,
         RdbReader::Redis => RdbDialect::Redis,
+        RdbReader::Redis8_8 => RdbDialect::Redis8_8,
         RdbReader::Valkey => RdbDialect::Valkey,
     };
     let output = RawOutput::open(file)?;
@@ -79,12 +83,28 @@ pub(super) fn run(
     file.output.complete()?;
     let (keys, bytes) = (HumanCount(totals.keys), HumanBytes(bytes));
     terminal::message(format!("exported {source}: {keys} keys, {bytes}"));
+    if totals.has_version_specific_stream {
+        terminal::message(format!(
+            "a stream has a string of 16,378 or 2,097,146 bytes, so {}",
+            unable_servers(reader)
+        ));
+    }
     if totals.lost_field_ttls == 0 {
         return Ok(Exit::Done);
     }
     let lost = HumanCount(totals.lost_field_ttls);
     let text = format!("Redis 7.2 has no TTL for hash fields: {lost} are written without it");
     Err(Failure::new(Exit::Negative, text).hint("--rdb-for redis-7.4 or valkey-9 keeps it"))
+}
+
+/// The servers that cannot read a version-specific stream of this file, and what they need.
+fn unable_servers(reader: RdbReader) -> &'static str {
+    match reader {
+        RdbReader::Common => "Redis 8.8 and Valkey 9.1 need --rdb-for redis-8.8 or valkey-9",
+        RdbReader::Redis => "Redis 8.8 and later need --rdb-for redis-8.8",
+        RdbReader::Redis8_8 => "Redis before 8.8 needs --rdb-for redis-7.4",
+        RdbReader::Valkey => "Valkey before 9.1 needs --rdb-for redis-7.2",
+    }
 }
 
 impl File {
@@ -108,6 +128,7 @@ impl File {
                     .await?;
                 all.totals.keys += own.totals.keys;
                 all.totals.lost_field_ttls += own.totals.lost_field_ttls;
+                all.totals.has_version_specific_stream |= own.totals.has_version_specific_stream;
                 all.bytes += own.bytes;
             }
             all.source = format!("{shard_count} shards");

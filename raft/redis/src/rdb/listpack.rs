@@ -10,14 +10,37 @@ const FRAME_BYTES: u64 = 7;
 /// Five groups of 7 bits hold any 32-bit size.
 const SIZE_BYTES_MAX: usize = 5;
 
+/// How the sizes 2^14 - 1, 2^21 - 1 and 2^28 - 1 are written after an item.
+///
+/// A server computes the width of a size instead of reading it, so it reads only its own form, and
+/// may abort on the other one. A stream has no encoding that avoids these sizes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SizeForm {
+    /// With a group of zeros first. This is the form of DUMP, and so a part of the log format.
+    #[default]
+    Padded,
+    /// Like every other size, from Redis 8.8 and Valkey 9.1 on.
+    Shortest,
+}
+
 /// A listpack that is being written.
 #[derive(Default)]
 pub(super) struct Listpack {
     items: Vec<u8>,
     count: u16,
+    form: SizeForm,
+    /// Whether the other form would give other bytes.
+    pub(super) depends_on_form: bool,
 }
 
 impl Listpack {
+    pub(super) fn new(form: SizeForm) -> Self {
+        Self {
+            form,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn push_integer(&mut self, number: u64) {
         let start = self.items.len();
         match number {
@@ -54,12 +77,10 @@ impl Listpack {
 
     fn end_item(&mut self, start: usize) {
         let size = self.items.len() - start;
-        // Redis uses one group more than needed for 2^14 - 1, 2^21 - 1 and 2^28 - 1.
-        let highest = if size < 0x80 {
-            0
-        } else {
-            (size + 1).ilog2() / 7
-        };
+        let depends_on_form = matches!(size, 0x3FFF | 0x1F_FFFF | 0xFFF_FFFF);
+        self.depends_on_form |= depends_on_form;
+        let is_padded = depends_on_form && self.form == SizeForm::Padded;
+        let highest = size.ilog2() / 7 + u32::from(is_padded);
         for group in (0..=highest).rev() {
             let bits = (size >> (7 * group)).to_le_bytes()[0];
             self.items
@@ -69,6 +90,7 @@ impl Listpack {
     }
 }
 
+/// Reads an item with its size in either form.
 pub(super) fn take_item(rest: &mut Bytes) -> Option<Bytes> {
     let before = rest.len();
     let item = match rest.try_get_u8().ok()? {
@@ -99,3 +121,6 @@ pub(super) fn take_item(rest: &mut Bytes) -> Option<Bytes> {
     }
     None
 }
+
+#[cfg(test)]
+mod tests;

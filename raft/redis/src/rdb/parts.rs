@@ -96,7 +96,7 @@ impl Parts {
                 *position = next;
                 Ok(next != 0)
             }
-            Rest::Stream(stream) => stream.write_next(context, out),
+            Rest::Stream(stream) => stream.write_next(context, out, totals),
         }
     }
 
@@ -128,7 +128,8 @@ impl Parts {
             }
             Kind::Stream => {
                 self.put_key(21, out, totals);
-                self.rest = Rest::Stream(Box::new(StreamExport::new(collection)?));
+                let stream = StreamExport::new(collection, self.dialect.size_form())?;
+                self.rest = Rest::Stream(Box::new(stream));
                 return Ok(());
             }
             Kind::List => (1, Rest::List(collection, 0, PAGE_COUNT)),
@@ -228,7 +229,7 @@ fn put_field(
     base: Option<u64>,
     dialect: Dialect,
 ) {
-    if let (Some(base), Dialect::Redis) = (base, dialect) {
+    if let (Some(base), Dialect::Redis | Dialect::Redis8_8) = (base, dialect) {
         put_length(out, expiry.map_or(0, |time| time - base + 1));
     }
     put_string(out, name);

@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes};
 
 use super::Element;
 use super::encoder::{put_length, put_string, seal, seal_as};
-use super::listpack::Listpack;
+use super::listpack::{Listpack, SizeForm};
 use super::stream::FLAG_SAME_FIELDS;
 use crate::{Kind, StreamId};
 
@@ -68,15 +68,19 @@ fn put_entries(out: &mut Vec<u8>, elements: &[Element]) {
     let entries: Vec<_> = entries.collect();
     put_length(out, entries.len().div_ceil(NODE_ENTRIES_MAX) as u64);
     for node in entries.chunks(NODE_ENTRIES_MAX) {
-        put_node(out, node);
+        put_node(out, node, SizeForm::Padded);
     }
     put_length(out, entries.len() as u64);
 }
 
-/// Appends a node of a stream. It has at least one entry.
-pub(crate) fn put_node(out: &mut Vec<u8>, node: &[(StreamId, &Vec<Bytes>)]) {
+/// Appends a node of a stream. It has at least one entry. Returns whether `form` made a difference.
+pub(crate) fn put_node(
+    out: &mut Vec<u8>,
+    node: &[(StreamId, &Vec<Bytes>)],
+    form: SizeForm,
+) -> bool {
     let (base, names) = (node[0].0, node[0].1.iter().step_by(2));
-    let mut items = Listpack::default();
+    let mut items = Listpack::new(form);
     for count in [node.len(), 0, names.len()] {
         items.push_integer(count as u64);
     }
@@ -103,7 +107,9 @@ pub(crate) fn put_node(out: &mut Vec<u8>, node: &[(StreamId, &Vec<Bytes>)]) {
     }
     put_length(out, 16);
     put_raw_id(out, base);
+    let depends_on_form = items.depends_on_form;
     items.finish(out);
+    depends_on_form
 }
 
 /// Appends an element that follows a stream's entries, with the number of its own parts.

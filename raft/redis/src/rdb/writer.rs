@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes};
 use super::checksum::crc64;
 use super::file::{OPCODE_DATABASE, OPCODE_END, OPCODE_EXPIRY_MILLIS, OPCODE_PROPERTY};
 use super::parts::{PIECE_BYTES, Parts};
-use super::{put_length, put_string};
+use super::{SizeForm, put_length, put_string};
 use crate::layout::{join, prefix_span, record_key};
 use crate::shard::Served;
 use crate::stored::Stored;
@@ -22,7 +22,8 @@ use crate::{
 const RECORDS_MAX: usize = 512;
 const STEPS_MAX: usize = 4_096;
 
-/// The servers for which a file is written. They differ in hash fields with a TTL.
+/// The servers for which a file is written. They differ in hash fields with a TTL, and in
+/// [some streams](RdbTotals::has_version_specific_stream).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {
     /// Version 11, for Redis 7.2 and later and for Valkey. Fields lose their TTL.
@@ -32,6 +33,17 @@ pub enum Dialect {
     Redis,
     /// Version 80, for Valkey 9 and later.
     Valkey,
+    /// Version 12, for Redis 8.8 and later.
+    Redis8_8,
+}
+
+impl Dialect {
+    pub(super) fn size_form(self) -> SizeForm {
+        match self {
+            Self::Common | Self::Redis => SizeForm::Padded,
+            Self::Valkey | Self::Redis8_8 => SizeForm::Shortest,
+        }
+    }
 }
 
 /// What a file has so far.
@@ -41,6 +53,9 @@ pub struct RdbTotals {
     pub keys: u64,
     /// The hash fields that were written without their TTL.
     pub lost_field_ttls: u64,
+    /// Whether a stream has a string of 16,378 or 2,097,146 bytes. Redis 8.8, Valkey 9.1 and later
+    /// releases then need [`Dialect::Redis8_8`] or [`Dialect::Valkey`], and earlier ones another.
+    pub has_version_specific_stream: bool,
 }
 
 /// An RDB file that is being written.
@@ -185,7 +200,7 @@ impl RdbWriter {
     fn write_header(&self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<()> {
         out.put_slice(match self.dialect {
             Dialect::Common => b"REDIS0011",
-            Dialect::Redis => b"REDIS0012",
+            Dialect::Redis | Dialect::Redis8_8 => b"REDIS0012",
             Dialect::Valkey => b"VALKEY080",
         });
         let now = context.unix_of(crate::Deadline::Clock(context.environment.clock));

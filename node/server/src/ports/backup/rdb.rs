@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::PIECE_BYTES_MAX;
 use crate::ports::shard::rdb_part;
 
+/// A flag in the first byte of a piece. Only the last piece has it, because older clients take any
+/// bit for the end.
+const VERSION_SPECIFIC_STREAM: u8 = 2;
+
 /// The version of an RDB file, as a request names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -15,6 +19,8 @@ pub enum RdbDialect {
     Common,
     Redis,
     Valkey,
+    #[serde(rename = "redis_8_8")]
+    Redis8_8,
 }
 
 /// A part of the file. It may be empty although more follows.
@@ -41,6 +47,7 @@ impl RdbFile {
             RdbDialect::Common => Dialect::Common,
             RdbDialect::Redis => Dialect::Redis,
             RdbDialect::Valkey => Dialect::Valkey,
+            RdbDialect::Redis8_8 => Dialect::Redis8_8,
         });
         Self {
             state,
@@ -86,7 +93,11 @@ impl RdbFile {
 impl RdbPiece {
     pub(super) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(17 + self.bytes.len());
-        out.put_u8(self.is_last.into());
+        out.put_u8(if self.is_last && self.totals.has_version_specific_stream {
+            1 | VERSION_SPECIFIC_STREAM
+        } else {
+            self.is_last.into()
+        });
         out.put_u64(self.totals.keys);
         out.put_u64(self.totals.lost_field_ttls);
         out.put_slice(&self.bytes);
@@ -95,15 +106,30 @@ impl RdbPiece {
 
     /// Reads the reply to [`CopyStep::Rdb`](super::CopyStep::Rdb).
     pub fn decode(mut bytes: Bytes) -> Option<Self> {
-        let is_last = bytes.try_get_u8().ok()? != 0;
+        let flags = bytes.try_get_u8().ok()?;
         let totals = RdbTotals {
             keys: bytes.try_get_u64().ok()?,
             lost_field_ttls: bytes.try_get_u64().ok()?,
+            has_version_specific_stream: flags & VERSION_SPECIFIC_STREAM != 0,
         };
         Some(Self {
             bytes,
-            is_last,
+            is_last: flags != 0,
             totals,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_piece_reports_a_version_specific_stream() {
+        let mut piece = RdbPiece::default();
+        piece.totals.has_version_specific_stream = true;
+        assert_eq!(piece.encode()[0], 0);
+        piece.is_last = true;
+        assert_eq!(RdbPiece::decode(piece.encode()), Some(piece));
     }
 }

@@ -89,6 +89,7 @@ fn every_type_is_written_in_each_layout_and_dialect() {
         ));
         run_all(&mut server, FIELD_TTLS);
         check(&mut server, Dialect::Redis);
+        check(&mut server, Dialect::Redis8_8);
         check(&mut server, Dialect::Valkey);
     }
 }
@@ -142,4 +143,28 @@ fn the_common_dialect_counts_the_field_ttls_that_it_drops() {
     let field = Element::Field(Bytes::from("a"), Bytes::from("1"), None);
     assert_eq!(format.kind, Kind::Hash);
     assert_eq!(elements(file.decoder(), format).unwrap(), [field]);
+}
+
+#[test]
+fn a_stream_has_the_sizes_of_its_dialect_and_dump_keeps_the_padded_ones() {
+    let (padded, shortest) = (&b"x\x00\xFF\xFF"[..], &b"x\x7F\xFF"[..]);
+    let has = |bytes: &[u8], end: &[u8]| bytes.windows(end.len()).any(|part| part == end);
+    let mut server = Server::new();
+    server.call_with("xadd s 1 f", vec![b'x'; 16_379]);
+    let (_, totals, _) = written(&server, Dialect::Common);
+    assert!(!totals.has_version_specific_stream);
+    server.call_with("xadd s 2 f", vec![b'x'; 16_378]);
+    for (dialect, end) in [
+        (Dialect::Common, padded),
+        (Dialect::Redis, padded),
+        (Dialect::Redis8_8, shortest),
+        (Dialect::Valkey, shortest),
+    ] {
+        let (file, totals, _) = written(&server, dialect);
+        assert!(has(&file, end), "{dialect:?}");
+        assert!(totals.has_version_specific_stream);
+        check(&mut server, dialect);
+    }
+    server.database = 0;
+    assert!(has(&server.bulk("dump s"), padded));
 }

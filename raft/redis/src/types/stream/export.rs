@@ -1,4 +1,5 @@
-//! Writes a stream into an RDB file, a page at a time. The result is that of DUMP.
+//! Writes a stream into an RDB file, a page at a time. The result is that of DUMP, but for
+//! the [`SizeForm`].
 
 use std::collections::VecDeque;
 
@@ -9,12 +10,14 @@ use super::id::{ALL, Ids};
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::rdb::{
-    NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, put_id, put_length, put_node, put_raw_id, put_string,
+    NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, RdbTotals, SizeForm, put_id, put_length, put_node,
+    put_raw_id, put_string,
 };
 use crate::{Context, Direction, Result, StreamId};
 
 pub(crate) struct StreamExport {
     stream: Stream,
+    form: SizeForm,
     stage: Stage,
     /// The ids that the stage has not visited.
     ids: Ids,
@@ -38,9 +41,10 @@ enum Stage {
 }
 
 impl StreamExport {
-    pub(crate) fn new(collection: Collection) -> Result<Self> {
+    pub(crate) fn new(collection: Collection, form: SizeForm) -> Result<Self> {
         Ok(Self {
             stream: Stream::decode(collection)?,
+            form,
             stage: Stage::CountNodes(0),
             ids: ALL,
             groups: VecDeque::new(),
@@ -50,7 +54,12 @@ impl StreamExport {
     }
 
     /// Returns whether more follows.
-    pub(crate) fn write_next(&mut self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<bool> {
+    pub(crate) fn write_next(
+        &mut self,
+        context: &Context<'_>,
+        out: &mut Vec<u8>,
+        totals: &mut RdbTotals,
+    ) -> Result<bool> {
         let stage = self.stage;
         let next = match stage {
             Stage::CountNodes(count) if self.next_node(context)?.is_empty() => {
@@ -61,7 +70,7 @@ impl StreamExport {
                 self.stage = Stage::CountNodes(count + 1);
                 None
             }
-            Stage::Nodes => self.write_node(context, out)?,
+            Stage::Nodes => self.write_node(context, out, totals)?,
             Stage::Group => {
                 let Some(group) = self.groups.front() else {
                     return Ok(false);
@@ -102,14 +111,19 @@ impl StreamExport {
         Ok(true)
     }
 
-    fn write_node(&mut self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<Option<Stage>> {
+    fn write_node(
+        &mut self,
+        context: &Context<'_>,
+        out: &mut Vec<u8>,
+        totals: &mut RdbTotals,
+    ) -> Result<Option<Stage>> {
         let mut entries = Vec::new();
         for (id, value) in self.next_node(context)? {
             entries.push((id, decode_fields(context, value)?));
         }
         if !entries.is_empty() {
             let node: Vec<_> = entries.iter().map(|(id, fields)| (*id, fields)).collect();
-            put_node(out, &node);
+            totals.has_version_specific_stream |= put_node(out, &node, self.form);
             return Ok(None);
         }
         let stream = &self.stream;

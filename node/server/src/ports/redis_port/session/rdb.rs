@@ -125,6 +125,11 @@ impl Session {
                 "hash fields have no TTL in this RDB file; `kelp export --rdb-for` keeps them"
             );
         }
+        if piece.totals.has_version_specific_stream {
+            tracing::warn!(
+                "Redis 8.8 and Valkey 9.1 cannot read a stream of this RDB file; use `kelp export --rdb-for`"
+            );
+        }
         self.tasks.is_running = false;
         self.answer_copy(transfer.mark, transfer.copy.end_mark().as_bytes());
         self.client.quit();
