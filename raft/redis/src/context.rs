@@ -22,7 +22,8 @@ use crate::script::RecentPrograms;
 use crate::shard::SlotCheck;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request, Result, Store,
+    Class, Deadline, EPOCH_FEATURES, Error, Event, OWN_COMMANDS_FEATURES, Overlay, Reply, Request,
+    Result, Store,
 };
 
 use budget::Budget;
@@ -94,7 +95,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
-            features: OWN_COMMANDS_FEATURES,
+            features: EPOCH_FEATURES,
             user_id: 0,
             database,
             version: RespVersion::V2,

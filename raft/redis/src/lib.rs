@@ -104,3 +104,6 @@ pub const SIZES_FEATURES: u32 = 12;
 
 /// The feature version that adds KELP.GET, KELP.ONCE and conditions on a revision.
 pub const OWN_COMMANDS_FEATURES: u32 = 13;
+
+/// The feature version that adds epochs, and the option DELETED of XCLAIM.
+pub const EPOCH_FEATURES: u32 = 17;

@@ -31,7 +31,7 @@ pub const WHOLE_BYTES_MAX: usize = 64 << 10;
 pub const SHORT_KEY_BYTES_MAX: usize = 1 << 10;
 
 /// 2^32 bits, as in Redis.
-const LENGTH_MAX: usize = 512 << 20;
+pub const LENGTH_MAX: usize = 512 << 20;
 
 /// The table of the rows.
 const SEGMENTS: u8 = 1;

@@ -128,7 +128,7 @@ pub const SLOT_RULE_FEATURES: u32 = 15;
 pub const SHARD_FEATURES: u32 = 16;
 
 /// The feature version that adds epochs.
-pub const EPOCH_FEATURES: u32 = 17;
+pub const EPOCH_FEATURES: u32 = kelp_redis::EPOCH_FEATURES;
 
 /// The longest value that may be written at this feature version.
 pub const fn value_bytes_max(features: u32) -> usize {

@@ -7,7 +7,7 @@ use super::record::{Stream, entry_reply};
 use crate::arguments::{keyword, next};
 use crate::layout::join;
 use crate::number::parse_integer;
-use crate::{Context, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
+use crate::{Context, EPOCH_FEATURES, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
 
 /// The default and the largest COUNT of XAUTOCLAIM, as in Redis.
 const DEFAULT_COUNT: u64 = 100;
@@ -25,6 +25,7 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         .collect();
     let (mut claim, now) = (Claim::new(context, &arguments[3]), context.unix_millis());
     let (mut is_forced, mut last_id, mut at) = (false, StreamId::MIN, None);
+    let mut claims_deleted = false;
     let mut rest = arguments[5 + ids.len()..].iter();
     while let Some(name) = rest.next() {
         let unknown = || Error::new(join(&[b"ERR Unrecognized XCLAIM option '", name, b"'"]));
@@ -32,6 +33,10 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         match &keyword(name)[..] {
             b"force" => is_forced = true,
             b"justid" => claim.is_id_only = true,
+            // Kelp's own, for imports: no command of Redis makes the id of a deleted entry pending.
+            b"deleted" if context.has_features(EPOCH_FEATURES) => {
+                (claims_deleted, claim.is_id_only) = (true, true);
+            }
             b"idle" => at = now.checked_sub(number(value()?, "IDLE option")?.max(0).unsigned_abs()),
             b"time" => at = number(value()?, "TIME option")?.try_into().ok(),
             b"retrycount" => claim.count = number(value()?, "RETRYCOUNT option")?.try_into().ok(),
@@ -48,7 +53,9 @@ pub(super) fn xclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         let is_due = old
             .as_ref()
             .map_or(is_forced, |old| old.idle_millis(context) >= idle_min);
-        match (stream.entries.get(context, id)?, old.as_ref()) {
+        let is_claimable = claims_deleted && id <= stream.last_id;
+        let value = stream.entries.get(context, id)?;
+        match (value.or(is_claimable.then(Bytes::new)), old.as_ref()) {
             (Some(value), old) if is_due => {
                 claimed.push(claim.transfer(context, &mut group, old, id, value)?);
             }
