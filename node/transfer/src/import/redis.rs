@@ -22,6 +22,7 @@ mod replay;
 mod replica;
 mod resp;
 mod server;
+mod sizes;
 mod snapshot;
 
 use std::pin::pin;

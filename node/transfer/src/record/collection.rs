@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kelp_client::CollectionType;
 use kelp_command::json_bytes::JsonBytes;
+use kelp_wire::LARGE_VALUE_BYTES_MAX;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,9 @@ use super::{Record, RecordError, escape};
 
 /// The strings of one element. For a stream, the first says what the others are.
 pub(crate) type Element = Vec<Bytes>;
+
+/// The most bytes of those strings together: the limit of a row in the cluster.
+pub(crate) const ELEMENT_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (1 << 20);
 
 /// The type of the parts of a string.
 const STRING: &str = "string";

@@ -4,9 +4,7 @@
 
 use std::io::{self, BufRead};
 
-use kelp_wire::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
-
-use super::collection::PartOrder;
+use super::collection::{ELEMENT_BYTES_MAX, PartOrder};
 use super::{Record, RecordError, decode_tsv};
 
 mod counted;
@@ -22,8 +20,9 @@ use objects::Objects;
 use spreadsheet::{Sign, SpreadsheetSigns};
 use table::Table;
 
-/// The longest text of a record within the limits: JSON needs up to six characters for a byte.
-pub(crate) const LINE_BYTES_MAX: usize = 6 * (KEY_BYTES_MAX + LARGE_VALUE_BYTES_MAX) + 64;
+/// The longest text of a record within the limits: JSON needs up to six characters for a byte,
+/// and up to 32 around each of the million strings of a stream entry.
+pub(crate) const LINE_BYTES_MAX: usize = 6 * ELEMENT_BYTES_MAX + (32 << 20);
 
 /// Why reading stopped. Lines are counted from 1, from the start of the input. A record of several
 /// lines is named by its first.

@@ -9,6 +9,9 @@ use kelp_redis::{Kind, hyperloglog_registers};
 /// How far an expiry time may be off if it was computed from a TTL.
 const TOLERANCE_MILLIS: u64 = 5_000;
 
+/// A string is read and summed in pages of this size, because GET refuses the longest ones.
+pub(super) const STRING_PAGE_BYTES: usize = 1 << 20;
+
 /// The default is an absent key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
@@ -28,7 +31,11 @@ impl Fingerprint {
     pub(super) fn add_element(&mut self, kind: Kind, element: &Element, owner: &mut [Bytes; 2]) {
         self.kind = Some(kind);
         match element {
-            Element::Plain(text) if kind == Kind::String => self.add_string(text),
+            Element::Plain(text) if kind == Kind::String => {
+                for page in text.chunks(STRING_PAGE_BYTES) {
+                    self.add_string_page(page);
+                }
+            }
             Element::Plain(text) => self.add(text, &[]),
             Element::Scored(member, score) => self.add_scored(member, *score),
             Element::Field(name, value, expiry) => {
@@ -51,13 +58,16 @@ impl Fingerprint {
     }
 
     pub(super) fn add(&mut self, name: &[u8], values: &[Bytes]) {
-        let index = (self.kind == Some(Kind::List)).then_some(self.count);
+        let index = matches!(self.kind, Some(Kind::List | Kind::String)).then_some(self.count);
         self.contents = self.contents.wrapping_add(hash((index, name, values)));
         self.count += 1;
     }
 
-    pub(super) fn add_string(&mut self, text: &[u8]) {
-        self.add(hyperloglog_registers(text).as_deref().unwrap_or(text), &[]);
+    /// Adds the next page of a string. An empty one is behind its end.
+    pub(super) fn add_string_page(&mut self, page: &[u8]) {
+        if !page.is_empty() {
+            self.add(hyperloglog_registers(page).as_deref().unwrap_or(page), &[]);
+        }
     }
 
     pub(super) fn add_scored(&mut self, member: &[u8], score: f64) {
@@ -99,7 +109,9 @@ impl Fingerprint {
             (Some(_), None) => "it is missing in Kelp",
             (None, Some(_)) => "it is missing in the source",
             (one, other) if one != other => "the type differs",
-            _ if self.count != copy.count => "the number of elements differs",
+            _ if self.count != copy.count && self.kind != Some(Kind::String) => {
+                "the number of elements differs"
+            }
             _ if self.contents != copy.contents => "the value differs",
             _ if self.groups != copy.groups => {
                 "the last id, the consumer groups or the pending entries differ"

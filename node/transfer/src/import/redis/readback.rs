@@ -9,7 +9,7 @@ use kelp_redis::{Kind, Reply};
 
 use super::Result;
 use super::expiry::Hold;
-use super::fingerprint::{Fingerprint, hash};
+use super::fingerprint::{Fingerprint, STRING_PAGE_BYTES, hash};
 use super::server::{
     BATCH_BYTES, Command, Server, command, is_unknown_command, labelled, number, string, strings,
     unexpected, unsigned,
@@ -104,13 +104,13 @@ fn read(server: &mut dyn Server, database: u8, keys: &[Bytes]) -> Result<Vec<Rea
     }
 }
 
-/// The next read of a key. Pages have their cursor or first id.
+/// The next read of a key. Pages have their offset, cursor or first id.
 enum Step {
     ExpiryTime,
     /// For servers before Redis 7.
     Ttl,
     Type,
-    String,
+    String(usize),
     List,
     Scan(&'static str, Bytes),
     FieldExpiries(Vec<Bytes>),
@@ -139,7 +139,10 @@ impl Reader {
             Step::ExpiryTime => command!["PEXPIRETIME", key],
             Step::Ttl => command!["PTTL", key],
             Step::Type => command!["TYPE", key],
-            Step::String => command!["GET", key],
+            Step::String(first) => {
+                let last = first + STRING_PAGE_BYTES - 1;
+                command!["GETRANGE", key, first.to_string(), last.to_string()]
+            }
             Step::List => {
                 let (first, last) = (self.found.count, self.found.count + self.page_count - 1);
                 command!["LRANGE", key, first.to_string(), last.to_string()]
@@ -173,8 +176,13 @@ impl Reader {
                     matches!(reply, Reply::Integer(_)).then(|| unsigned(reply))?;
             }
             Step::Type => self.accept_type(string(reply)?),
-            Step::String if *reply == Reply::Null => self.found.kind = None,
-            Step::String => self.found.add_string(string(reply)?),
+            Step::String(first) => {
+                let page = string(reply)?;
+                self.found.add_string_page(page);
+                let next = Step::String(first + STRING_PAGE_BYTES);
+                self.steps
+                    .extend((page.len() == STRING_PAGE_BYTES).then_some(next));
+            }
             Step::List => {
                 for element in strings(reply)? {
                     self.found.add(&element, &[]);
@@ -230,7 +238,7 @@ impl Reader {
             .find(|kind| kind.name() == name);
         self.steps = match self.found.kind {
             None => Vec::new(),
-            Some(Kind::String) => vec![Step::String],
+            Some(Kind::String) => vec![Step::String(0)],
             Some(Kind::List) => vec![Step::List],
             Some(Kind::Hash) => vec![Step::Scan("HSCAN", "0".into())],
             Some(Kind::Set) => vec![Step::Scan("SSCAN", "0".into())],

@@ -6,12 +6,12 @@ use kelp_redis::DATABASE_COUNT;
 use kelp_redis::arguments::{is, keyword, shown};
 use kelp_redis::rdb::ARRAY_TYPE_NAME;
 use kelp_redis::table::{self, Flag};
-use kelp_wire::LARGE_VALUE_BYTES_MAX;
 
 use super::Result;
 use super::importer::Importer;
 use super::server::{BATCH_BYTES, Command, command, number, weight};
-use super::snapshot::{COMMAND_BYTES_MAX, Destination};
+use super::sizes::{command_excess, string_pieces};
+use super::snapshot::Destination;
 
 /// A transaction is held in memory until its EXEC. Redis limits a client's input to this size.
 const TRANSACTION_BYTES_MAX: usize = 1 << 30;
@@ -172,10 +172,7 @@ impl Importer<'_> {
         }
         self.delay_command(spec.name, &mut command);
         for piece in pieces(spec.name, command) {
-            let is_too_large = |argument: &Bytes| argument.len() > LARGE_VALUE_BYTES_MAX;
-            if weight(&piece) > COMMAND_BYTES_MAX || piece.iter().any(is_too_large) {
-                let name = spec.name.to_uppercase();
-                let cause = format!("{name} has more than {LARGE_VALUE_BYTES_MAX} bytes");
+            if let Some(cause) = command_excess(&piece) {
                 let key = keys.first().ok_or_else(|| Failure::usage(&cause))?;
                 return self.skip(database, key, &cause);
             }
@@ -286,7 +283,9 @@ fn pieces(name: &str, command: Command) -> Vec<Command> {
             let is_option = |word: &&Bytes| number::<f64>(word).is_none();
             (2 + command[2..].iter().take_while(is_option).count(), 2)
         }
-        _ => return vec![command],
+        // They were rewritten with their TTL.
+        "setex" | "psetex" if is(&command[0], "set") => return string_pieces("set", command),
+        _ => return string_pieces(name, command),
     };
     let (head, elements) = command.split_at(start);
     let (mut pieces, mut piece, mut bytes) = (Vec::new(), head.to_vec(), 0);

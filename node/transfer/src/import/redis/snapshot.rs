@@ -6,17 +6,15 @@ use bytes::Bytes;
 use kelp_redis::rdb::{
     ARRAY_TYPE_NAME, Decoder, Element, Format, RdbFile, Section, encode_payload, unseal,
 };
-use kelp_redis::{Kind, PendingImage};
-use kelp_wire::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use kelp_redis::{Kind, PendingImage, StreamId};
+use kelp_wire::VALUE_BYTES_MAX;
 
 use super::Result;
 use super::expiry::expire_field;
 use super::fingerprint::Fingerprint;
 use super::importer::{Importer, KeyState};
 use super::server::{BATCH_BYTES, Command, command, number};
-
-/// The largest command or element: one string and its names. With a key it fits a request.
-pub(super) const COMMAND_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (256 << 10);
+use super::sizes::{command_excess, element_excess, string_pieces};
 
 /// Where a value is written.
 pub(super) struct Destination {
@@ -119,24 +117,21 @@ impl Importer<'_> {
             is_split: false,
             group: Bytes::new(),
             consumer: Bytes::new(),
+            entry_ids: Vec::new(),
+            excess: None,
         };
-        let (mut owner, mut is_too_large) = (<[Bytes; 2]>::default(), false);
+        let mut owner = <[Bytes; 2]>::default();
         decoder.value(format, &mut |element| {
-            is_too_large |= match &element {
-                Element::Plain(text) => text.len() > LARGE_VALUE_BYTES_MAX,
-                other => other.bytes() > COMMAND_BYTES_MAX,
-            };
-            if is_too_large {
+            if writer.excess.is_some() {
                 return Ok(());
             }
             if !matches!(element, Element::Field(_, _, Some(time)) if time <= now) {
                 fingerprint.add_element(format.kind, &element, &mut owner);
             }
-            writer.push(self, element)
+            writer.push(self, element, &owner)
         })?;
-        if is_too_large {
+        if let Some(cause) = writer.excess.take() {
             self.key_count -= 1;
-            let cause = format!("a string or element has more than {LARGE_VALUE_BYTES_MAX} bytes");
             return self.skip(to.database, &to.key, &cause);
         }
         writer.finish(self)?;
@@ -165,17 +160,35 @@ struct ValueWriter<'a> {
     is_split: bool,
     group: Bytes,
     consumer: Bytes,
+    /// The entries of a stream that were written, in order.
+    entry_ids: Vec<StreamId>,
+    /// Why Kelp cannot hold the value.
+    excess: Option<String>,
 }
 
 impl ValueWriter<'_> {
-    fn push(&mut self, importer: &mut Importer<'_>, element: Element) -> Result<()> {
+    /// `owner` has the names of the current group and consumer of a stream.
+    fn push(
+        &mut self,
+        importer: &mut Importer<'_>,
+        element: Element,
+        owner: &[Bytes],
+    ) -> Result<()> {
+        if let (Kind::String, Element::Plain(text)) = (self.kind, &element) {
+            return self.write_string(importer, text.clone());
+        }
+        self.excess = element_excess(&element);
+        if self.excess.is_some() {
+            return Ok(());
+        }
         let bytes_max = if self.kind == Kind::Stream {
             VALUE_BYTES_MAX
         } else {
             BATCH_BYTES
         };
-        // The row of each element repeats the key, and the work budget counts that.
-        let bytes = element.bytes() + self.to.key.len();
+        // The row of each element repeats the key and its owner, and the work budget counts that.
+        let owner_bytes: usize = owner.iter().map(Bytes::len).sum();
+        let bytes = element.bytes() + self.to.key.len() + owner_bytes;
         if self.piece_bytes + bytes > bytes_max && !self.piece.is_empty() {
             self.write_piece(importer)?;
         }
@@ -184,11 +197,22 @@ impl ValueWriter<'_> {
         Ok(())
     }
 
+    fn write_string(&mut self, importer: &mut Importer<'_>, text: Bytes) -> Result<()> {
+        for piece in string_pieces("set", command!["SET", self.to.key.clone(), text]) {
+            self.excess = command_excess(&piece);
+            if self.excess.is_some() {
+                break;
+            }
+            importer.write(self.to.database, piece)?;
+        }
+        Ok(())
+    }
+
     fn finish(&mut self, importer: &mut Importer<'_>) -> Result<()> {
         if self.kind != Kind::Stream || self.is_split {
             return self.write_piece(importer);
         }
-        // Only RESTORE can set the times of consumers, and pending entries that were deleted.
+        // Only RESTORE can set the times of consumers.
         let payload = encode_payload(self.kind, &self.piece);
         let restore = command!["RESTORE", self.to.key.clone(), "0", payload, "REPLACE"];
         importer.write(self.to.database, restore)
@@ -196,7 +220,7 @@ impl ValueWriter<'_> {
 
     fn write_piece(&mut self, importer: &mut Importer<'_>) -> Result<()> {
         let name = match self.kind {
-            Kind::String => "SET",
+            Kind::String => return Ok(()),
             Kind::Hash => "HSET",
             Kind::List => "RPUSH",
             Kind::Set => "SADD",
@@ -216,6 +240,7 @@ impl ValueWriter<'_> {
                     add.extend([field, value]);
                 }
                 Element::Entry(id, fields) => {
+                    self.entry_ids.push(id);
                     others.push([command![name, key(), id.to_string()], fields].concat());
                 }
                 Element::Counters {
@@ -278,7 +303,12 @@ impl ValueWriter<'_> {
                 "RETRYCOUNT",
                 delivery_count.to_string(),
                 "FORCE",
-                "JUSTID",
+                // A cluster below feature version 17 refuses DELETED.
+                if self.entry_ids.binary_search(&id).is_ok() {
+                    "JUSTID"
+                } else {
+                    "DELETED"
+                },
             ],
             _ => return None,
         })

@@ -1,6 +1,7 @@
 //! Imports into a store in memory.
 
 mod files;
+mod large;
 mod servers;
 
 use std::io::Cursor;

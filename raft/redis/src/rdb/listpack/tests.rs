@@ -48,7 +48,7 @@ fn an_integer_is_read_back_as_signed() {
 
 #[test]
 fn the_header_counts_up_to_65_534_items() {
-    for count in [65_534, 65_535, 65_536] {
+    for count in [65_534_u64, 65_535, 65_536] {
         let (mut list, mut out) = (Listpack::default(), Vec::new());
         (0..count).for_each(|number| list.push_integer(number));
         list.finish(&mut out);

@@ -5,12 +5,13 @@ use std::io::Write;
 use kelp_command::files::write_atomically;
 use kelp_redis::rdb::{Element, encode_payload, put_string, unseal};
 use kelp_redis::{Kind, PendingImage, StreamId};
-use kelp_wire::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
+use kelp_wire::KEY_BYTES_MAX;
 
 use super::*;
+use crate::record::collection::ELEMENT_BYTES_MAX;
 
 /// An RDB file without a checksum.
-fn snapshot(values: &[(&str, Kind, Vec<Element>)]) -> Vec<u8> {
+pub(super) fn snapshot(values: &[(&str, Kind, Vec<Element>)]) -> Vec<u8> {
     let mut file = b"REDIS0004\xFE\0".to_vec();
     for (key, kind, elements) in values {
         let payload = encode_payload(*kind, elements);
@@ -262,7 +263,7 @@ fn large_values_and_commands_are_written_in_pieces() {
 #[test]
 fn what_kelp_cannot_hold_is_reported_and_the_rest_is_imported() {
     let plain = |bytes| Element::Plain(vec![b'x'; bytes].into());
-    let big = vec![plain(1 << 20), plain(1), plain(LARGE_VALUE_BYTES_MAX + 1)];
+    let big = vec![plain(1 << 20), plain(1), plain(ELEMENT_BYTES_MAX + 1)];
     let file = snapshot(&[
         ("", Kind::String, vec![plain(1)]),
         (&"k".repeat(KEY_BYTES_MAX + 1), Kind::String, vec![plain(1)]),
