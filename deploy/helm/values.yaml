@@ -81,6 +81,10 @@ monitoring:
   # The labels by which Prometheus selects monitors and rules.
   labels: {}
 
+# strict: a pod waits for a drained host, or another free one. Hosts with other taints count as drained.
+# loose: it joins another pod of its shard, and stays there. Empty is strict, unless a loose release has pods that share a host.
+spread: ""
+
 clusterDomain: cluster.local
 podAnnotations: {}
 nodeSelector: {}

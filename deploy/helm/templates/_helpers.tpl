@@ -106,6 +106,20 @@ id=1,peer={{ include "kelp.host" (list (omit . "shard") 0) }}:4801
 - { name: certificates, mountPath: /etc/kelp/certs, readOnly: true }
 {{- end }}
 
+{{/* `strict` or `loose`, for a shard. Pods that share a host may have no other, so an upgrade does not make them strict. */}}
+{{- define "kelp.spread" -}}
+{{- $hosts := list }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kelp.set" .) }}
+{{- range dig "spec" "template" "spec" "topologySpreadConstraints" list $running }}
+{{- if and (not $.Values.spread) (eq .topologyKey "kubernetes.io/hostname") (eq (toString .nodeTaintsPolicy) "Honor") }}
+{{- range (lookup "v1" "Pod" $.Release.Namespace "").items }}
+{{- if regexMatch (printf "^%s-[0-8]$" $running.metadata.name) .metadata.name }}{{ $hosts = append $hosts .spec.nodeName | compact }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- .Values.spread | default (ternary "strict" "loose" (eq (len $hosts) (len (uniq $hosts)))) }}
+{{- end }}
+
 {{/* What all pods have. */}}
 {{- define "kelp.pod" -}}
 # A service named kelp would set variables that begin with KELP_.

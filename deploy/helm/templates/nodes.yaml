@@ -96,7 +96,8 @@ spec:
         - topologyKey: {{ $key }}
           maxSkew: 1
           whenUnsatisfiable: {{ $otherwise }}
-          nodeTaintsPolicy: Honor
+          {{- /* With Honor a cordoned host does not count, so its pod joins another one, and nothing moves it back. */}}
+          nodeTaintsPolicy: {{ ternary "Ignore" "Honor" (and (eq $otherwise "DoNotSchedule") (eq (include "kelp.spread" $) "strict")) }}
           labelSelector:
             matchLabels: {{- include "kelp.nodeLabels" $ | nindent 14 }}
         {{- end }}
