@@ -10,6 +10,8 @@ image:
   repository: kelp
   # Empty for the version of the chart.
   tag: ""
+  # sha256:..., which takes the place of the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -53,7 +55,7 @@ backups:
   to: ""
   every: 6h
   keep: 28
-  # A secret whose keys are the AWS_ variables. A restore uses it too.
+  # A secret whose keys are the AWS_ variables. A restore uses it too. Web identity, through serviceAccount, needs none.
   secretName: ""
 
 # Founds the cluster from a backup.
@@ -73,6 +75,13 @@ service:
   type: ClusterIP
   annotations: {}
 
+serviceAccount:
+  create: false
+  # Empty for the name of the StatefulSet if it is created, else for the default account.
+  name: ""
+  # For web identity on EKS: eks.amazonaws.com/role-arn.
+  annotations: {}
+
 # These need the Prometheus operator, and for the dashboards the sidecar of Grafana's chart.
 monitoring:
   serviceMonitor: false
@@ -87,6 +96,11 @@ spread: ""
 
 clusterDomain: cluster.local
 podAnnotations: {}
+podLabels: {}
+# Its fields replace those of the chart, which runs as user and group 65532. null removes one.
+podSecurityContext: {}
+# Jobs get only its nodeAffinity.
+affinity: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

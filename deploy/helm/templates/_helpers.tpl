@@ -120,18 +120,42 @@ id=1,peer={{ include "kelp.host" (list (omit . "shard") 0) }}:4801
 {{- .Values.spread | default (ternary "strict" "loose" (eq (len $hosts) (len (uniq $hosts)))) }}
 {{- end }}
 
-{{/* What all pods have. */}}
+{{/* The name of the service account. After --reuse-values, a value that the earlier chart lacked is absent. */}}
+{{- define "kelp.account" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- $account.name | default (ternary (include "kelp.name" .) "default" (not (empty $account.create))) }}
+{{- end }}
+
+{{/* The operator's labels, as further lines of a pod's labels. */}}
+{{- define "kelp.podLabels" -}}
+{{- range $key, $value := .Values.podLabels }}
+{{- if hasKey (include "kelp.nodeLabels" $ | fromYaml) $key }}
+{{- fail (printf "podLabels must not set %s: the chart selects its pods by it" $key) }}
+{{- end }}
+{{ toJson $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+
+{{/* What the pods of jobs have. A rule that keeps the nodes apart could leave no host for them. */}}
+{{- define "kelp.jobPod" -}}
+{{ include "kelp.pod" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+affinity: { nodeAffinity: {{ toJson . }} }
+{{- end }}
+{{- end }}
+
+{{/* What all pods have. The root may have another `account`. */}}
 {{- define "kelp.pod" -}}
+{{- $security := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- range $field, $value := .Values.podSecurityContext }}
+{{- $_ := set $security $field $value }}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $security $field }}{{ end }}
+{{- end -}}
 # A service named kelp would set variables that begin with KELP_.
 enableServiceLinks: false
 automountServiceAccountToken: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+serviceAccountName: {{ .account | default (include "kelp.account" .) | quote }}
+securityContext: {{ toJson $security }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
@@ -140,7 +164,9 @@ priorityClassName: {{ .Values.priorityClassName | quote }}
 
 {{/* What all containers have. */}}
 {{- define "kelp.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $version := printf ":%s" (.Values.image.tag | default .Chart.AppVersion) }}
+{{- with .Values.image.digest }}{{ $version = printf "@%s" . }}{{ end -}}
+image: {{ print .Values.image.repository $version | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 command: [kelp]
 terminationMessagePolicy: FallbackToLogsOnError

@@ -6,9 +6,9 @@
 backoffLimit: {{ last . }}
 template:
   metadata:
-    labels: {{- include "kelp.labels" $root | nindent 6 }}
+    labels: {{- print (include "kelp.labels" $root) (include "kelp.podLabels" $root) | nindent 6 }}
   spec:
-    {{- include "kelp.pod" $root | nindent 4 }}
+    {{- include "kelp.jobPod" $root | nindent 4 }}
     restartPolicy: OnFailure
     containers:
       - name: {{ first $words }}
@@ -86,7 +86,9 @@ metadata:
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec: {{- include "kelp.membersJob" (list . "shrink" 3) | nindent 2 }}
+{{- /* The hook runs before this upgrade creates a service account. */}}
+{{- $hook := set (omit . "account") "account" (dig "spec" "template" "spec" "serviceAccountName" "default" $running) }}
+spec: {{- include "kelp.membersJob" (list $hook "shrink" 3) | nindent 2 }}
 {{- end }}
 {{- if .Release.IsUpgrade }}
 ---

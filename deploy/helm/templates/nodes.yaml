@@ -86,11 +86,14 @@ spec:
     matchLabels: {{- include "kelp.nodeLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "kelp.nodeLabels" . | nindent 8 }}
+      labels: {{- print (include "kelp.nodeLabels" .) (include "kelp.podLabels" .) | nindent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "kelp.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       topologySpreadConstraints:
         {{- range $key, $otherwise := dict "kubernetes.io/hostname" "DoNotSchedule" "topology.kubernetes.io/zone" "ScheduleAnyway" }}
         - topologyKey: {{ $key }}

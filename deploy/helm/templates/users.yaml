@@ -30,9 +30,9 @@ spec:
   backoffLimit: 20
   template:
     metadata:
-      labels: {{- include "kelp.labels" . | nindent 8 }}
+      labels: {{- print (include "kelp.labels" .) (include "kelp.podLabels" .) | nindent 8 }}
     spec:
-      {{- include "kelp.pod" . | nindent 6 }}
+      {{- include "kelp.jobPod" . | nindent 6 }}
       restartPolicy: OnFailure
       # As the first process of a container, `kelp user` ignores SIGTERM.
       terminationGracePeriodSeconds: 1
