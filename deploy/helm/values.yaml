@@ -71,9 +71,14 @@ found: ""
 # Starts nodes on volumes that are copies, because the originals will never run again.
 acceptCopy: false
 
+# The nodes listen on IPv6 and IPv4. false is IPv4 alone, for hosts whose kernel has no IPv6.
+ipv6: true
+
 service:
   type: ClusterIP
   annotations: {}
+  # Of all services. Empty for the cluster's first family; PreferDualStack for both.
+  ipFamilyPolicy: ""
 
 serviceAccount:
   create: false

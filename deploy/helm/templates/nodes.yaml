@@ -19,11 +19,13 @@ env:
   # The root of a volume may hold lost+found.
   - { name: KELP_DIR, value: /var/lib/kelp/data }
   - { name: KELP_CERTS, value: /etc/kelp/certs/$(POD) }
+  {{- /* A pod's socket on [::] accepts IPv4 too. */}}
+  {{- $any := ternary "0.0.0.0" "[::]" (eq (toString .Values.ipv6) "false") }}
   {{- range $option, $port := dict "HEALTH" 4799 "CLIENT" 4800 "PEER" 4801 "HTTP" 4802 "RESP" 6379 }}
-  - { name: KELP_{{ $option }}, value: "0.0.0.0:{{ $port }}" }
+  - { name: KELP_{{ $option }}, value: "{{ $any }}:{{ $port }}" }
   {{- end }}
   {{- $options := deepCopy .Values.config }}
-  {{- if .Values.shards }}{{ $_ := set $options "resp_cluster" "0.0.0.0:7000" }}{{ end }}
+  {{- if .Values.shards }}{{ $_ := set $options "resp_cluster" (print $any ":7000") }}{{ end }}
   {{- with .Values.backups }}{{ if .to }}
   {{- $options = merge $options (dict "backup_to" .to "backup_every" .every "backup_keep" .keep) }}
   {{- end }}{{ end }}

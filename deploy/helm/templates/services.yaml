@@ -8,6 +8,9 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector: {{- include "kelp.nodeLabels" . | nindent 4 }}
   ports:
     - { name: client, port: 4800 }
@@ -26,6 +29,9 @@ metadata:
   labels: {{- include "kelp.nodeLabels" $ | nindent 4 }}
 spec:
   clusterIP: None
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector: {{- include "kelp.nodeLabels" . | nindent 4 }}
   ports:

@@ -24,6 +24,7 @@ from support.programs import output, require, run
 
 Json = Any
 NETWORK = "10.88"
+NETWORK_IPV6 = "fd00:88:"
 DOMAIN = "default.svc.cluster.local"
 
 
@@ -56,6 +57,10 @@ class Pod:
     def __init__(self, kubelet: "Kubelet", name: str, template: Json, number: int) -> None:
         self.kubelet, self.name, self.template, self.spec = kubelet, name, template, template["spec"]
         self.address, self.namespace = f"{NETWORK}.{number // 250}.{number % 250 + 2}", f"pod{number}"
+        self.host, prefix = self.address, "16"
+        if kubelet.is_ipv6:
+            self.address, prefix = f"{NETWORK_IPV6}:{number + 2:x}", "64 nodad"
+            self.host = f"[{self.address}]"
         self.folder = kubelet.folder / f"pods/{name}.{number}"
         self.folder.mkdir(parents=True)
         self.log = self.folder / "log"
@@ -65,7 +70,7 @@ class Pod:
         self.processes: list[subprocess.Popen[bytes]] = []
         outside = [f"netns add {self.namespace}", f"link add {self.namespace} type veth peer name eth0 netns {self.namespace}"]
         output(["ip", "-batch", "-"], text="\n".join([*outside, f"link set {self.namespace} master pods up"]))
-        inside = f"address add {self.address}/16 dev eth0\nlink set eth0 up\nlink set lo up"
+        inside = f"address add {self.address}/{prefix} dev eth0\nlink set eth0 up\nlink set lo up"
         output(["ip", "-netns", self.namespace, "-batch", "-"], text=inside)
         self.volumes = {volume["name"]: self.volume(volume) for volume in self.spec["volumes"]}
         self.thread = threading.Thread(target=self.live, daemon=True)
@@ -148,7 +153,7 @@ class Pod:
         request = container[kind]["httpGet"]
         port = next(port["containerPort"] for port in container["ports"] if port["name"] == request["port"])
         try:
-            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.address}:{port}{request['path']}", None, 1).close()
+            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.host}:{port}{request['path']}", None, 1).close()
         except OSError:
             return False
         return True
@@ -174,11 +179,12 @@ class Pod:
 
 
 class Kubelet:
-    """Hold `lock` to keep pods from being started."""
+    """Hold `lock` to keep pods from being started. While `is_ipv6` is set, new pods have only an IPv6 address."""
 
     def __init__(self, api: Api, program: Path, folder: Path) -> None:
         self.api, self.program, self.folder = api, program, folder
         self.pods: dict[str, Pod] = {}
+        self.is_ipv6 = False
         self.lock, self.numbers = threading.RLock(), itertools.count()
         (folder / "nsswitch.conf").write_text("hosts: files\n")
         (folder / "hosts").touch()
