@@ -51,7 +51,7 @@ users:
     roles: [write]
 
 backups:
-  # s3://BUCKET/PREFIX, or a directory in extraVolumeMounts that all nodes share.
+  # s3://BUCKET/PREFIX, or a directory in extraVolumeMounts that all nodes share. The data volume is refused.
   to: ""
   every: 6h
   keep: 28
