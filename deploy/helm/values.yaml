@@ -61,7 +61,7 @@ backups:
 # Founds the cluster from a backup.
 restore:
   from: ""
-  # A revision or a time, in quotes.
+  # In quotes: a time, "revision:123", or a revision for each shard, as in "0:123,1:456".
   until: ""
   # Another one for some shards, by their numbers. Empty for all that the shard has archived.
   shardUntil: {}

@@ -11,8 +11,8 @@
 {{- if $shards }}
 {{- if gt (int .Values.replicas) 8 }}
 {{- fail "with shards, replicas is at most 8" }}
-{{- else if regexMatch "^[0-9]+$" .Values.restore.until }}
-{{- fail "a revision applies to one shard: give restore.until a time, or use restore.shardUntil" }}
+{{- else if regexMatch "^(revision:)?[0-9]+$" (trim .Values.restore.until) }}
+{{- fail "a revision applies to one shard: give restore.until a time or a revision for each shard, as in 0:123,1:456, or use restore.shardUntil" }}
 {{- else if hasKey .Values.config "resp_cluster" }}
 {{- fail "with shards, config.resp_cluster is set by the chart" }}
 {{- end }}
