@@ -80,6 +80,10 @@ service:
   # Of all services. Empty for the cluster's first family; PreferDualStack for both.
   ipFamilyPolicy: ""
 
+# Opens port 26379, which answers as a Redis Sentinel.
+sentinel:
+  enabled: false
+
 serviceAccount:
   create: false
   # Empty for the name of the StatefulSet if it is created, else for the default account.

@@ -1,6 +1,7 @@
 {{- range $option := list "dir" "certs" "name" "join" "member" "client" "peer" "http" "health" "resp" "backup_to" "backup_every" "backup_keep" }}
 {{- if hasKey $.Values.config $option }}{{ fail (printf "config.%s is set by the chart" $option) }}{{ end }}
 {{- end }}
+{{- if hasKey .Values.config "resp_sentinel" }}{{ fail "config.resp_sentinel is set by the chart: use sentinel.enabled=true" }}{{ end }}
 {{- if and (or .Values.restore.until .Values.restore.shardUntil) (not .Values.restore.from) }}{{ fail "restore.until needs restore.from" }}{{ end }}
 {{- if and .Values.restore.from (eq .Values.restore.from .Values.backups.to) }}
 {{- fail "backups.to must differ from restore.from: the restored cluster is another one" }}
@@ -26,6 +27,7 @@ env:
   {{- end }}
   {{- $options := deepCopy .Values.config }}
   {{- if .Values.shards }}{{ $_ := set $options "resp_cluster" (print $any ":7000") }}{{ end }}
+  {{- if (.Values.sentinel).enabled }}{{ $_ := set $options "resp_sentinel" (print $any ":26379") }}{{ end }}
   {{- with .Values.backups }}{{ if .to }}
   {{- $options = merge $options (dict "backup_to" .to "backup_every" .every "backup_keep" .keep) }}
   {{- end }}{{ end }}
@@ -138,6 +140,9 @@ spec:
             - { name: redis, containerPort: 6379 }
             {{- if .Values.shards }}
             - { name: redis-cluster, containerPort: 7000 }
+            {{- end }}
+            {{- if (.Values.sentinel).enabled }}
+            - { name: sentinel, containerPort: 26379 }
             {{- end }}
           readinessProbe:
             httpGet: { port: health, path: /readyz }

@@ -18,6 +18,9 @@ spec:
     {{- if .Values.shards }}
     - { name: redis-cluster, port: 7000 }
     {{- end }}
+    {{- if (.Values.sentinel).enabled }}
+    - { name: sentinel, port: 26379 }
+    {{- end }}
 {{- range include "kelp.shards" . | fromJsonArray }}{{ with (set (omit $ "shard") "shard" (int .)) }}
 ---
 # A name for each node, which the others need before it is ready.
@@ -39,4 +42,7 @@ spec:
     - { name: peer, port: 4801 }
     - { name: https, port: 4802 }
     - { name: redis, port: 6379 }
+    {{- if (.Values.sentinel).enabled }}
+    - { name: sentinel, port: 26379 }
+    {{- end }}
 {{- end }}{{ end }}
