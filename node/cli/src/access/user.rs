@@ -220,9 +220,14 @@ fn replace(args: AddArgs, context: Context<'_>) -> Result<Exit, Failure> {
                 login,
                 ..target.clone()
             };
-            send::<UserInfo>(&target, &AccessRequest::WhoAmI).is_ok()
+            // Without an answer, a new password would close the user's connections for nothing.
+            match send::<UserInfo>(&target, &AccessRequest::WhoAmI) {
+                Err(failure) if failure.exit != Exit::Refused => Err(failure),
+                answer => Ok(answer.is_ok()),
+            }
         };
-        let is_kept = former.passwords.len() == 1 && password.is_some_and(logs_in);
+        let password = password.filter(|_| former.passwords.len() == 1);
+        let is_kept = password.map(logs_in).transpose()? == Some(true);
         rules.retain(|rule| !(is_kept && rule.starts_with('>')));
         let dropped = former.certificates.iter();
         let dropped = dropped.filter(|own| !rules.contains(&format!("cert={own}")));
