@@ -139,3 +139,34 @@ impl SetAside {
         Ok(())
     }
 }
+
+#[cfg(test)]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the free space is that of a real disk"
+)]
+mod tests {
+    use std::fs::{self, OpenOptions};
+
+    use super::*;
+
+    #[test]
+    fn kept_data_is_deleted_early_only_if_a_copy_would_not_fit() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = folder.path().join("data");
+        let aside = SetAside::of(&directory, DatabaseId::from_bytes([1; 16]));
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("table"), "rows").unwrap();
+        aside.keep().unwrap();
+        assert!(!aside.delete_if_space_is_short().unwrap());
+
+        // The file is sparse, so it takes no space.
+        let table = OpenOptions::new()
+            .write(true)
+            .open(aside.path().join("table"));
+        let free_bytes = RealFs.free_space(folder.path()).unwrap();
+        table.unwrap().set_len(free_bytes + (64 << 30)).unwrap();
+        assert!(aside.delete_if_space_is_short().unwrap());
+        assert_eq!(files::list(folder.path()).unwrap().len(), 0);
+    }
+}
