@@ -169,5 +169,31 @@ fn if_present<T>(result: io::Result<T>, path: &Path) -> Result<Option<T>> {
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> RepositoryError {
-    move |error| RepositoryError::Refused(format!("{}: {error}", path.display()))
+    move |error| {
+        let is_full = matches!(
+            error.kind(),
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+        );
+        let way_out = if is_full {
+            "; give the target more space, or keep fewer generations"
+        } else {
+            ""
+        };
+        RepositoryError::Refused(format!("{}: {error}{way_out}", path.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_full_disk_gets_the_advice_to_free_space() {
+        let has_advice = |kind: ErrorKind| {
+            let error = at(Path::new("backups"))(kind.into());
+            error.to_string().contains("more space")
+        };
+        assert!(has_advice(ErrorKind::StorageFull));
+        assert!(!has_advice(ErrorKind::PermissionDenied));
+    }
 }

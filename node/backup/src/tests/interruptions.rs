@@ -146,3 +146,26 @@ fn failed_tries_leave_one_marker_and_a_damaged_list_keeps_no_backup_out() {
     store.prune(NonZeroUsize::MAX).unwrap_err();
     assert_eq!(now(store.inner.list(TABLES, "")).unwrap().len(), 4);
 }
+
+#[test]
+fn a_removal_without_an_answer_leaves_the_marker_of_its_pruning() {
+    let folder = tempfile::tempdir().unwrap();
+    let [(_a, old, old_tables), (_b, new, new_tables)] = [1, 2].map(|at| state(folder.path(), at));
+    let mut guarded_count = 0;
+    for step in 0.. {
+        let store = repository(&format!("{}/{step}", folder.path().display()), &[]).unwrap();
+        store.prepare().unwrap();
+        store.add(&old, &mut old_tables.clone()).unwrap();
+        store.add(&new, &mut new_tables.clone()).unwrap();
+        let late = || RepositoryError::Unavailable("no answer".to_owned());
+        let fail = move |call| (call != step).then_some(()).ok_or_else(late);
+        let (failing, calls) = Hooked::over(&store, Box::new(fail));
+        drop(failing.prune(NonZeroUsize::MIN));
+        let count = |folder| now(store.inner.list(folder, "")).unwrap().len();
+        guarded_count += usize::from(count(PRUNING) == 1 && count(TABLES) > 2);
+        if calls.2.load(Ordering::Relaxed) <= step {
+            break;
+        }
+    }
+    assert_eq!(guarded_count, 2, "one step for each old table");
+}
