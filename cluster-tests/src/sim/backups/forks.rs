@@ -170,7 +170,9 @@ pub(super) fn second_cluster(driver: &mut Driver) -> Result<(), Failure> {
     if is_race {
         driver.site.kill(Death::Process);
         driver.change_target();
-        driver.site.schedule.bucket.contents().delay_max = Duration::from_millis(400);
+        let mut contents = driver.site.schedule.bucket.contents();
+        contents.delay_max = Duration::from_millis(400);
+        contents.owner_delay = Duration::from_secs(*driver.rng.pick(&[0, 3, 15]));
     }
     let knobs = Knobs {
         cluster: ClusterId::new([8; 16]),
@@ -204,7 +206,7 @@ pub(super) fn second_cluster(driver: &mut Driver) -> Result<(), Failure> {
     })?;
     let writer_count = driver.site.schedule.bucket.contents().writers.len();
     demand(writer_count == 1, || {
-        format!("{writer_count} clusters have copied tables into one target")
+        format!("{writer_count} clusters have taken one target")
     })?;
     let has_lost = match (own, other) {
         (Health::Restorable(revision), Health::Refused(_)) => {

@@ -107,7 +107,7 @@ impl Driver {
         let (writer_count, has_landed_late) = (contents.writers.len(), contents.has_landed_late);
         drop(contents);
         demand(writer_count <= 1, || {
-            "two clusters have copied tables into one target".to_owned()
+            "two clusters have taken one target".to_owned()
         })?;
         // A node that was rebuilt from a snapshot lacks the log, and its archive begins again.
         let purges = self.plan.knobs.retention != kelp_raft::LogRetention::default();

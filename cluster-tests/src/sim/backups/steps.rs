@@ -129,6 +129,8 @@ fn store_faults(driver: &mut Driver) -> Result<(), Failure> {
 
 /// The store loses an object, or cuts it short. The leader notices, and mends the target.
 fn lost_object(driver: &mut Driver) -> Result<(), Failure> {
+    // The next scheduled generation would hide a leader that notices nothing.
+    let every = reschedule(driver, Duration::from_hours(1))?;
     let (name, bytes) = choose_object(driver)?;
     let mut contents = driver.site.schedule.bucket.contents();
     // A listing does not show that a segment is too short.
@@ -142,7 +144,17 @@ fn lost_object(driver: &mut Driver) -> Result<(), Failure> {
     drop(contents);
     drop(driver.check_target()?);
     driver.pass(PLAN_TIME)?;
-    driver.expect_health()
+    driver.expect_health()?;
+    reschedule(driver, every).map(drop)
+}
+
+/// Restarts the nodes with another `backup_every`, and returns the former one.
+fn reschedule(driver: &mut Driver, every: Duration) -> Result<Duration, Failure> {
+    let former = std::mem::replace(&mut driver.site.schedule.every, every);
+    driver.record.is_disturbed = true;
+    driver.site.kill(Death::Process);
+    driver.site.start(true);
+    driver.expect_health().map(|()| former)
 }
 
 /// Only verify and a restore notice this, so the operator names another target.

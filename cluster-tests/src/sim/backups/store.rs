@@ -27,12 +27,14 @@ pub(in crate::sim) struct Contents {
     pub(super) faults: StoreFaults,
     /// The time of a request, and of its reply.
     pub(super) delay_max: Duration,
+    /// What the next change of `OWNER` takes in addition.
+    pub(super) owner_delay: Duration,
     pub(super) has_conditions: bool,
     /// Changes whose requests have timed out, with the time until they take effect.
     late: Vec<(Duration, String, Change)>,
     /// Whether there were any.
     pub(super) has_landed_late: bool,
-    /// The clusters that have copied tables.
+    /// The clusters that have copied tables, or written `OWNER`.
     pub(super) writers: BTreeSet<[u8; 16]>,
     rng: SimRng,
 }
@@ -63,6 +65,7 @@ impl Bucket {
             objects: Objects::new(),
             faults: StoreFaults::default(),
             delay_max: Duration::from_millis(*rng.pick(&[2, 20, 100])),
+            owner_delay: Duration::ZERO,
             has_conditions: rng.chance(500),
             late: Vec::new(),
             has_landed_late: false,
@@ -128,9 +131,15 @@ impl Connection {
             let contents = bucket.contents();
             (contents.faults, contents.delay_max, contents.rng.clone())
         };
+        let extra_delay = match &late {
+            Some((name, _)) if name == "OWNER" => {
+                std::mem::take(&mut bucket.contents().owner_delay)
+            }
+            _ => Duration::ZERO,
+        };
         let failed = |cause: &str| RepositoryError::Unavailable(format!("the bucket {cause}"));
         let request = tokio::spawn(async move {
-            sleep(rng.duration(Duration::ZERO, delay_max)).await;
+            sleep(extra_delay + rng.duration(Duration::ZERO, delay_max)).await;
             if rng.chance(faults.refused_permille) {
                 return Err(failed("answers 503"));
             }
@@ -174,7 +183,7 @@ impl Store for Connection {
     fn change(&self, name: String, change: Change) -> Pending<String> {
         let cluster = self.1;
         self.send(Some((name.clone(), change.clone())), move |contents| {
-            if name.starts_with("tables/") {
+            if name.starts_with("tables/") || name == "OWNER" {
                 contents.writers.insert(cluster.get());
             }
             contents.apply(name, change)

@@ -10,7 +10,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         place: "node/backup/src/owner.rs",
         bug: "A cluster takes an empty target although another one has claimed it.",
         needs: Backups,
-        finder: "two clusters copy tables into one target",
+        finder: "two clusters take one target",
     },
     Mutant {
         name: "health_by_last_upload",

@@ -48,14 +48,15 @@ impl<'a> Written<'a> {
         })
     }
 
-    /// Writes the history of the run and its HTML timeline.
+    /// Writes the history of the run and its HTML timeline. Runs with backups, and those that have
+    /// panicked, have no history.
     pub(super) fn history(&self, history: &str, failure: Option<&Failure>) -> anyhow::Result<()> {
         if let Some(path) = self.path(self.options.history.as_ref(), HISTORY) {
             let mut file = BufWriter::new(File::create(path)?);
             file.write_all(history.as_bytes())?;
             file.flush()?;
         }
-        if let Some(folder) = &self.options.into {
+        if let Some(folder) = self.options.into.as_ref().filter(|_| !history.is_empty()) {
             let refused = match failure {
                 Some(Failure::Answer(refused)) => Some(refused.as_ref()),
                 _ => None,
