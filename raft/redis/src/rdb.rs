@@ -39,6 +39,7 @@ pub use writer::{Dialect, RdbTotals, RdbWriter};
 pub(crate) use listpack::SizeForm;
 pub(crate) use parts::{PAGE_COUNT, PIECE_BYTES};
 pub(crate) use payload::{NODE_ENTRIES_MAX, put_id, put_node, put_raw_id};
+pub(crate) use writer::Tally;
 
 /// The opcode before the source of a function library.
 pub const OPCODE_FUNCTION: u8 = 245;

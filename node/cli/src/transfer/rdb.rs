@@ -44,6 +44,7 @@ struct File {
 #[derive(Default)]
 struct Written {
     totals: RdbTotals,
+    has_version_specific_stream: bool,
     bytes: u64,
     /// The revision, or the number of shards.
     source: String,
@@ -71,6 +72,7 @@ pub(super) fn run(
     };
     let Written {
         totals,
+        has_version_specific_stream,
         bytes,
         source,
     } = match block_on(file.write_all(target)) {
@@ -83,7 +85,7 @@ pub(super) fn run(
     file.output.complete()?;
     let (keys, bytes) = (HumanCount(totals.keys), HumanBytes(bytes));
     terminal::message(format!("exported {source}: {keys} keys, {bytes}"));
-    if totals.has_version_specific_stream {
+    if has_version_specific_stream {
         terminal::message(format!(
             "a stream has a string of 16,378 or 2,097,146 bytes, so {}",
             unable_servers(reader)
@@ -128,7 +130,7 @@ impl File {
                     .await?;
                 all.totals.keys += own.totals.keys;
                 all.totals.lost_field_ttls += own.totals.lost_field_ttls;
-                all.totals.has_version_specific_stream |= own.totals.has_version_specific_stream;
+                all.has_version_specific_stream |= own.has_version_specific_stream;
                 all.bytes += own.bytes;
             }
             all.source = format!("{shard_count} shards");
@@ -172,6 +174,7 @@ impl File {
                 let source = format!("revision {}", copy.backup.revision);
                 return Ok(Written {
                     totals: piece.totals,
+                    has_version_specific_stream: piece.has_version_specific_stream,
                     bytes,
                     source,
                 });

@@ -4,7 +4,8 @@
 
 use bytes::{BufMut, Bytes};
 
-use super::writer::{Dialect, RdbTotals};
+use super::listpack::SizeForm;
+use super::writer::{Dialect, Tally};
 use super::{put_length, put_string};
 use crate::collection::{Collection, cursor};
 use crate::segments::Text;
@@ -27,6 +28,7 @@ pub(super) struct Parts {
     /// The opcode and time of the key's expiry, until the key is begun.
     expiry: Vec<u8>,
     dialect: Dialect,
+    form: SizeForm,
     rest: Rest,
 }
 
@@ -45,11 +47,18 @@ enum Rest {
 }
 
 impl Parts {
-    pub(super) fn new(key: Bytes, stored: Stored, expiry: Vec<u8>, dialect: Dialect) -> Self {
+    pub(super) fn new(
+        key: Bytes,
+        stored: Stored,
+        expiry: Vec<u8>,
+        dialect: Dialect,
+        form: SizeForm,
+    ) -> Self {
         Self {
             key,
             expiry,
             dialect,
+            form,
             rest: Rest::Whole(stored),
         }
     }
@@ -59,7 +68,7 @@ impl Parts {
         &mut self,
         context: &mut Context<'_>,
         out: &mut Vec<u8>,
-        totals: &mut RdbTotals,
+        totals: &mut Tally,
     ) -> Result<bool> {
         match &mut self.rest {
             Rest::Whole(stored) => {
@@ -105,7 +114,7 @@ impl Parts {
         context: &Context<'_>,
         stored: Stored,
         out: &mut Vec<u8>,
-        totals: &mut RdbTotals,
+        totals: &mut Tally,
     ) -> Result<()> {
         if stored.kind == Kind::String {
             self.put_key(0, out, totals);
@@ -128,7 +137,7 @@ impl Parts {
             }
             Kind::Stream => {
                 self.put_key(21, out, totals);
-                let stream = StreamExport::new(collection, self.dialect.size_form())?;
+                let stream = StreamExport::new(collection, self.form)?;
                 self.rest = Rest::Stream(Box::new(stream));
                 return Ok(());
             }
@@ -146,7 +155,7 @@ impl Parts {
         &mut self,
         context: &Context<'_>,
         out: &mut Vec<u8>,
-        totals: &mut RdbTotals,
+        totals: &mut Tally,
     ) -> Result<bool> {
         let Rest::Uncounted(collection, position, count, earliest) = &mut self.rest else {
             return Ok(true);
@@ -173,7 +182,7 @@ impl Parts {
         Ok(true)
     }
 
-    fn put_key(&mut self, type_number: u8, out: &mut Vec<u8>, totals: &mut RdbTotals) {
+    fn put_key(&mut self, type_number: u8, out: &mut Vec<u8>, totals: &mut Tally) {
         out.append(&mut self.expiry);
         out.push(type_number);
         put_string(out, &self.key);
@@ -229,7 +238,7 @@ fn put_field(
     base: Option<u64>,
     dialect: Dialect,
 ) {
-    if let (Some(base), Dialect::Redis | Dialect::Redis8_8) = (base, dialect) {
+    if let (Some(base), Dialect::Redis) = (base, dialect) {
         put_length(out, expiry.map_or(0, |time| time - base + 1));
     }
     put_string(out, name);

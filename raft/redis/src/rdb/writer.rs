@@ -23,7 +23,7 @@ const RECORDS_MAX: usize = 512;
 const STEPS_MAX: usize = 4_096;
 
 /// The servers for which a file is written. They differ in hash fields with a TTL, and in
-/// [some streams](RdbTotals::has_version_specific_stream).
+/// [some streams](RdbWriter::has_version_specific_stream).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {
     /// Version 11, for Redis 7.2 and later and for Valkey. Fields lose their TTL.
@@ -33,17 +33,6 @@ pub enum Dialect {
     Redis,
     /// Version 80, for Valkey 9 and later.
     Valkey,
-    /// Version 12, for Redis 8.8 and later.
-    Redis8_8,
-}
-
-impl Dialect {
-    pub(super) fn size_form(self) -> SizeForm {
-        match self {
-            Self::Common | Self::Redis => SizeForm::Padded,
-            Self::Valkey | Self::Redis8_8 => SizeForm::Shortest,
-        }
-    }
 }
 
 /// What a file has so far.
@@ -53,16 +42,22 @@ pub struct RdbTotals {
     pub keys: u64,
     /// The hash fields that were written without their TTL.
     pub lost_field_ttls: u64,
-    /// Whether a stream has a string of 16,378 or 2,097,146 bytes. Redis 8.8, Valkey 9.1 and later
-    /// releases then need [`Dialect::Redis8_8`] or [`Dialect::Valkey`], and earlier ones another.
-    pub has_version_specific_stream: bool,
+}
+
+/// What the values add to while they are written.
+#[derive(Default)]
+pub(crate) struct Tally {
+    pub(crate) keys: u64,
+    pub(crate) lost_field_ttls: u64,
+    pub(crate) has_version_specific_stream: bool,
 }
 
 /// An RDB file that is being written.
 pub struct RdbWriter {
     dialect: Dialect,
     checksum: u64,
-    totals: RdbTotals,
+    form: SizeForm,
+    totals: Tally,
     stage: Stage,
     /// The database of the last SELECTDB.
     selected: Option<u8>,
@@ -87,12 +82,24 @@ impl RdbWriter {
         Self {
             dialect,
             checksum: 0,
-            totals: RdbTotals::default(),
+            form: match dialect {
+                Dialect::Common | Dialect::Redis => SizeForm::Padded,
+                Dialect::Valkey => SizeForm::Shortest,
+            },
+            totals: Tally::default(),
             stage: Stage::Header,
             selected: None,
             records: VecDeque::new(),
             value: None,
             served: None,
+        }
+    }
+
+    /// A writer of [`Dialect::Redis`] for Redis 8.8 and later.
+    pub fn for_redis_8_8() -> Self {
+        Self {
+            form: SizeForm::Shortest,
+            ..Self::new(Dialect::Redis)
         }
     }
 
@@ -103,7 +110,16 @@ impl RdbWriter {
 
     /// What was written so far.
     pub fn totals(&self) -> RdbTotals {
-        self.totals
+        RdbTotals {
+            keys: self.totals.keys,
+            lost_field_ttls: self.totals.lost_field_ttls,
+        }
+    }
+
+    /// Whether a stream so far has a string of 16,378 or 2,097,146 bytes. Redis 8.8, Valkey 9.1 and later
+    /// releases then need [`Self::for_redis_8_8`] or [`Dialect::Valkey`], and earlier ones another writer.
+    pub fn has_version_specific_stream(&self) -> bool {
+        self.totals.has_version_specific_stream
     }
 
     /// The next bytes, possibly none; `None` after the end. Each call needs the same arguments.
@@ -152,7 +168,7 @@ impl RdbWriter {
                 expiry.push(OPCODE_EXPIRY_MILLIS);
                 expiry.put_u64_le(context.unix_of(deadline).min(i64::MAX.cast_unsigned()));
             }
-            self.value = Some(Parts::new(key, stored, expiry, self.dialect));
+            self.value = Some(Parts::new(key, stored, expiry, self.dialect, self.form));
         } else {
             return self.read_records(context, out);
         }
@@ -200,7 +216,7 @@ impl RdbWriter {
     fn write_header(&self, context: &Context<'_>, out: &mut Vec<u8>) -> Result<()> {
         out.put_slice(match self.dialect {
             Dialect::Common => b"REDIS0011",
-            Dialect::Redis | Dialect::Redis8_8 => b"REDIS0012",
+            Dialect::Redis => b"REDIS0012",
             Dialect::Valkey => b"VALKEY080",
         });
         let now = context.unix_of(crate::Deadline::Clock(context.environment.clock));

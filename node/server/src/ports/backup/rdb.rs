@@ -29,6 +29,8 @@ pub struct RdbPiece {
     pub bytes: Bytes,
     pub is_last: bool,
     pub totals: RdbTotals,
+    /// Whether not all servers can read a stream of the file.
+    pub has_version_specific_stream: bool,
 }
 
 /// A file that is being read.
@@ -43,12 +45,12 @@ pub(super) struct RdbFile {
 
 impl RdbFile {
     pub(super) fn new(state: StateView, dialect: RdbDialect) -> Self {
-        let writer = RdbWriter::new(match dialect {
-            RdbDialect::Common => Dialect::Common,
-            RdbDialect::Redis => Dialect::Redis,
-            RdbDialect::Valkey => Dialect::Valkey,
-            RdbDialect::Redis8_8 => Dialect::Redis8_8,
-        });
+        let writer = match dialect {
+            RdbDialect::Common => RdbWriter::new(Dialect::Common),
+            RdbDialect::Redis => RdbWriter::new(Dialect::Redis),
+            RdbDialect::Valkey => RdbWriter::new(Dialect::Valkey),
+            RdbDialect::Redis8_8 => RdbWriter::for_redis_8_8(),
+        };
         Self {
             state,
             writer,
@@ -84,6 +86,7 @@ impl RdbFile {
             bytes: self.rest.split_to(self.rest.len().min(PIECE_BYTES_MAX)),
             is_last,
             totals: self.writer.totals(),
+            has_version_specific_stream: self.writer.has_version_specific_stream(),
         };
         self.last = Some((number, piece.clone()));
         Ok(piece)
@@ -93,7 +96,7 @@ impl RdbFile {
 impl RdbPiece {
     pub(super) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(17 + self.bytes.len());
-        out.put_u8(if self.is_last && self.totals.has_version_specific_stream {
+        out.put_u8(if self.is_last && self.has_version_specific_stream {
             1 | VERSION_SPECIFIC_STREAM
         } else {
             self.is_last.into()
@@ -110,12 +113,12 @@ impl RdbPiece {
         let totals = RdbTotals {
             keys: bytes.try_get_u64().ok()?,
             lost_field_ttls: bytes.try_get_u64().ok()?,
-            has_version_specific_stream: flags & VERSION_SPECIFIC_STREAM != 0,
         };
         Some(Self {
             bytes,
             is_last: flags != 0,
             totals,
+            has_version_specific_stream: flags & VERSION_SPECIFIC_STREAM != 0,
         })
     }
 }
@@ -126,8 +129,10 @@ mod tests {
 
     #[test]
     fn only_the_last_piece_reports_a_version_specific_stream() {
-        let mut piece = RdbPiece::default();
-        piece.totals.has_version_specific_stream = true;
+        let mut piece = RdbPiece {
+            has_version_specific_stream: true,
+            ..RdbPiece::default()
+        };
         assert_eq!(piece.encode()[0], 0);
         piece.is_last = true;
         assert_eq!(RdbPiece::decode(piece.encode()), Some(piece));

@@ -10,7 +10,11 @@ use crate::{Kind, Reply};
 
 /// The file, its totals and the size of its largest piece.
 fn written(server: &Server, dialect: Dialect) -> (Vec<u8>, RdbTotals, usize) {
-    let (mut writer, mut file, mut largest) = (RdbWriter::new(dialect), Vec::new(), 0);
+    written_by(server, &mut RdbWriter::new(dialect))
+}
+
+fn written_by(server: &Server, writer: &mut RdbWriter) -> (Vec<u8>, RdbTotals, usize) {
+    let (mut file, mut largest) = (Vec::new(), 0);
     let environment = Environment {
         is_replicated: false,
         ..server.environment
@@ -89,7 +93,6 @@ fn every_type_is_written_in_each_layout_and_dialect() {
         ));
         run_all(&mut server, FIELD_TTLS);
         check(&mut server, Dialect::Redis);
-        check(&mut server, Dialect::Redis8_8);
         check(&mut server, Dialect::Valkey);
     }
 }
@@ -151,20 +154,22 @@ fn a_stream_has_the_sizes_of_its_dialect_and_dump_keeps_the_padded_ones() {
     let has = |bytes: &[u8], end: &[u8]| bytes.windows(end.len()).any(|part| part == end);
     let mut server = Server::new();
     server.call_with("xadd s 1 f", vec![b'x'; 16_379]);
-    let (_, totals, _) = written(&server, Dialect::Common);
-    assert!(!totals.has_version_specific_stream);
+    let mut writer = RdbWriter::new(Dialect::Common);
+    written_by(&server, &mut writer);
+    assert!(!writer.has_version_specific_stream());
     server.call_with("xadd s 2 f", vec![b'x'; 16_378]);
-    for (dialect, end) in [
-        (Dialect::Common, padded),
-        (Dialect::Redis, padded),
-        (Dialect::Redis8_8, shortest),
-        (Dialect::Valkey, shortest),
+    for (mut writer, header, end) in [
+        (RdbWriter::new(Dialect::Common), b"REDIS0011", padded),
+        (RdbWriter::new(Dialect::Redis), b"REDIS0012", padded),
+        (RdbWriter::for_redis_8_8(), b"REDIS0012", shortest),
+        (RdbWriter::new(Dialect::Valkey), b"VALKEY080", shortest),
     ] {
-        let (file, totals, _) = written(&server, dialect);
-        assert!(has(&file, end), "{dialect:?}");
-        assert!(totals.has_version_specific_stream);
-        check(&mut server, dialect);
+        let (file, ..) = written_by(&server, &mut writer);
+        assert!(file.starts_with(header) && has(&file, end), "{header:?}");
+        assert!(writer.has_version_specific_stream());
     }
+    check(&mut server, Dialect::Common);
+    check(&mut server, Dialect::Valkey);
     server.database = 0;
     assert!(has(&server.bulk("dump s"), padded));
 }

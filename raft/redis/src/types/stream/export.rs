@@ -10,7 +10,7 @@ use super::id::{ALL, Ids};
 use super::record::{Stream, decode_fields};
 use crate::collection::Collection;
 use crate::rdb::{
-    NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, RdbTotals, SizeForm, put_id, put_length, put_node,
+    NODE_ENTRIES_MAX, PAGE_COUNT, PIECE_BYTES, SizeForm, Tally, put_id, put_length, put_node,
     put_raw_id, put_string,
 };
 use crate::{Context, Direction, Result, StreamId};
@@ -58,7 +58,7 @@ impl StreamExport {
         &mut self,
         context: &Context<'_>,
         out: &mut Vec<u8>,
-        totals: &mut RdbTotals,
+        totals: &mut Tally,
     ) -> Result<bool> {
         let stage = self.stage;
         let next = match stage {
@@ -115,7 +115,7 @@ impl StreamExport {
         &mut self,
         context: &Context<'_>,
         out: &mut Vec<u8>,
-        totals: &mut RdbTotals,
+        totals: &mut Tally,
     ) -> Result<Option<Stage>> {
         let mut entries = Vec::new();
         for (id, value) in self.next_node(context)? {

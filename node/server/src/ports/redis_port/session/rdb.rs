@@ -125,7 +125,7 @@ impl Session {
                 "hash fields have no TTL in this RDB file; `kelp export --rdb-for` keeps them"
             );
         }
-        if piece.totals.has_version_specific_stream {
+        if piece.has_version_specific_stream {
             tracing::warn!(
                 "Redis 8.8 and Valkey 9.1 cannot read a stream of this RDB file; use `kelp export --rdb-for`"
             );
