@@ -308,7 +308,10 @@ fn clean_stop(driver: &mut Driver) -> Result<(), Failure> {
         .map_err(|cause| Failure::Demand(format!("after a clean stop: {cause}")))?
         .1;
     let mut lost = lock(&driver.site.acknowledged).clone();
-    for key in writes.values() {
+    // The reply to a write that a fork has undone may arrive after that fork.
+    let ended = driver.branches.iter().flat_map(|own| own.writes.values());
+    let undone = ended.filter(|key| !driver.site.branch.writes.values().any(|own| own == *key));
+    for key in writes.values().chain(undone) {
         lost.remove(key);
     }
     demand(lost.is_empty(), || {
