@@ -23,8 +23,8 @@ const UNREACHED_GENERATIONS_MAX: usize = 4;
 /// Where an archive ends that has not reached the newest generation.
 #[derive(Debug, PartialEq, Eq)]
 pub enum EarlierEnd {
-    /// With a segment, or with an earlier generation.
-    Position(Box<Position>),
+    /// With a segment and its entries, or with an earlier generation.
+    Position(Box<Position>, Option<ArchivedEntries>),
     /// A child has archived nothing since its split.
     Origin(Origin),
 }
@@ -119,10 +119,9 @@ impl AsyncRepository {
         let first = earlier.get(older_count).copied();
         let floor = first.filter(|_| older_count > 0).map(|name| name.revision);
         let segments = self.segments_after(floor.unwrap_or_default()).await?;
-        let position = match (segments.last(), self.origin().await?, first) {
-            (Some(last), _, _) => {
-                unless_damaged(self.segment(*last).await)?.map(|own| own.position(self.shard()))
-            }
+        let end = match (segments.last(), self.origin().await?, first) {
+            (Some(last), _, _) => unless_damaged(self.segment(*last).await)?
+                .map(|own| (own.position(self.shard()), Some(own.archived))),
             (None, Some(origin), _) if floor.is_none() => {
                 return Ok(Some(EarlierEnd::Origin(origin)));
             }
@@ -130,11 +129,11 @@ impl AsyncRepository {
                 .note_of(first)
                 .await?
                 .filter(|note| note.is_archived)
-                .map(|note| note.position),
+                .map(|note| (note.position, None)),
             (None, _, None) => None,
         };
-        let position = position.filter(|own| own.revision < newest);
-        Ok(position.map(|own| EarlierEnd::Position(Box::new(own))))
+        let end = end.filter(|(position, _)| position.revision < newest);
+        Ok(end.map(|(position, entries)| EarlierEnd::Position(Box::new(position), entries)))
     }
 
     /// Generations count before `OWNER`, which release 0.3.0 has not written.

@@ -79,7 +79,7 @@ fn an_archive_that_has_not_reached_the_newest_generation_ends_before_it() {
         .archive(ClusterId::new([7; 16]), entries, None))
     .unwrap();
     assert!(
-        matches!(end_before(1 << 20), Some(EarlierEnd::Position(end)) if end.revision == through)
+        matches!(end_before(1 << 20), Some(EarlierEnd::Position(end, Some(_))) if end.revision == through)
     );
     assert_eq!(end_before(through.get()), None);
 }

@@ -97,11 +97,17 @@ impl Leader<'_> {
         };
         self.blocking(move |raft| {
             let (revision, is_own) = match end {
-                EarlierEnd::Position(position) => {
+                EarlierEnd::Position(position, entries) => {
                     let relation = raft
                         .relate(cluster, &position)
                         .map_err(|error| error.to_string())?;
-                    (position.revision, relation == Relation::Past)
+                    // Without epochs, only the log proves a segment after a restart.
+                    let compared = entries.map(|own| raft.compare_archive(&own)).transpose();
+                    let is_in_log = matches!(
+                        compared.map_err(|error| error.to_string())?,
+                        Some(ArchiveEnd::Own)
+                    );
+                    (position.revision, relation == Relation::Past || is_in_log)
                 }
                 EarlierEnd::Origin(origin) => (
                     origin.revision,
