@@ -3,8 +3,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
 
 use crate::base::codec::{Codec, CodecError};
@@ -12,8 +11,8 @@ use crate::base::payload;
 use crate::base::type_config::TypeConfig;
 use crate::log::vote_record;
 use crate::rpc::message::{
-    ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind, ReadIndexReply, SnapshotBegin,
-    SnapshotChunk, SnapshotReply, TransferId,
+    AppendReply, Candidacy, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind,
+    ReadIndexReply, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId,
 };
 
 pub use kelp_state::internal::state_records;
@@ -27,7 +26,7 @@ pub fn peer_request(bytes: &Bytes) {
     let body = request.body;
     match RaftKind::from_u8(request.kind) {
         Some(RaftKind::Append) => check_body::<AppendEntriesRequest<TypeConfig>>(body),
-        Some(RaftKind::Vote | RaftKind::PreVote) => check_body::<VoteRequest<TypeConfig>>(body),
+        Some(RaftKind::Vote | RaftKind::PreVote) => check_body::<Candidacy>(body),
         Some(RaftKind::Transfer) => check_body::<TransferLeaderRequest<TypeConfig>>(body),
         Some(RaftKind::SnapshotBegin) => check_body::<SnapshotBegin>(body),
         Some(RaftKind::SnapshotChunk) => check_body::<SnapshotChunk>(body),
@@ -46,7 +45,7 @@ pub fn peer_reply(bytes: &Bytes) {
     assert_eq!(reply.encode(), bytes);
     let body = reply.body;
     match RaftKind::from_u8(reply.kind) {
-        Some(RaftKind::Append) => check_body::<AppendEntriesResponse<TypeConfig>>(body),
+        Some(RaftKind::Append) => check_body::<AppendReply>(body),
         Some(RaftKind::Vote | RaftKind::PreVote) => check_body::<VoteResponse<TypeConfig>>(body),
         Some(RaftKind::Transfer) => check_body::<TransferLeaderResponse<TypeConfig>>(body),
         Some(RaftKind::ReadIndex) => check_body::<ReadIndexReply>(body),

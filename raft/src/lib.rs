@@ -22,7 +22,7 @@
 //! - A vote is durable before it is granted, an entry before it is acknowledged; both go through
 //!   one ordered WAL (`log::store`). Only a group of one member may relax this for entries
 //!   (`log::sync_mode`).
-//! - A restarted leader never resumes its term (`replica::options`): it may have lost entries
+//! - A restarted leader never resumes its term: it may have lost entries
 //!   that it sent.
 //! - Reads depend neither on a lease nor on a disk (`reads`).
 //! - The log is discarded only as far as the state is flushed (`snapshot::retention`). Committed but

@@ -6,4 +6,5 @@ pub(crate) mod sole_voter;
 pub(crate) mod store;
 pub(crate) mod submitted_vote;
 pub(crate) mod sync_mode;
+pub(crate) mod unread;
 pub(crate) mod vote_record;

@@ -6,7 +6,6 @@
 //! preserves call order, so several can be in flight.
 
 mod commit_notice;
-pub(crate) mod early_reply;
 pub(crate) mod election_hold;
 pub(crate) mod failover;
 pub(crate) mod leader_contact;
@@ -22,29 +21,30 @@ use futures_util::Stream;
 use futures_util::future::try_join_all;
 use kelp_state::NodeId;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
 use crate::base::codec::Codec;
-use crate::base::type_config::{MemberNode, TypeConfig, Vote, empty_append, node_of};
+use crate::base::type_config::{LogId, MemberNode, TypeConfig, Vote, empty_append, node_of};
 use crate::log::conflict::TermBoundaries;
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
-use crate::rpc::bus::{BusError, PeerClass};
-use crate::rpc::links::{CallError, Links, decode_reply};
-use crate::rpc::message::{self, ConfirmRequest, RaftKind};
+use crate::rpc::bus::PeerClass;
+use crate::rpc::links::{Links, decode_reply};
+use crate::rpc::message::{self, AppendReply, Candidacy, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 
 use commit_notice::MergedNotices;
 use pipeline::Pipeline;
 use window::Window;
 
-type Probe = BoxFuture<'static, Result<(), RPCError<TypeConfig>>>;
+/// What openraft receives for one append.
+type Appended = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Makes the clients of a replica.
 pub(crate) struct Network {
@@ -73,7 +73,6 @@ impl Network {
             target: node_of(target),
             append_class: class,
             window: Window::default(),
-            unanswered: None,
         }
     }
 }
@@ -102,8 +101,6 @@ pub(crate) struct Client {
     target: NodeId,
     append_class: PeerClass,
     window: Window,
-    /// The vote of an append that timed out, until a [probe](Self::probe) has passed.
-    unanswered: Option<Vote>,
 }
 
 impl Client {
@@ -113,25 +110,6 @@ impl Client {
             PeerClass::Control => self.links.heartbeat_deadline(),
             _ => self.links.append_deadline(bytes),
         }
-    }
-
-    /// Fails if the peer is silent. Other failures are left to the request that follows.
-    ///
-    /// Unlike an append, this does not renew the follower's lease. openraft stops the heartbeats of
-    /// a leader that hears no replies, but its repeated appends would still prevent an election.
-    fn probe(&self, vote: Vote) -> Probe {
-        let (links, target, kind) = (Arc::clone(&self.links), self.target, RaftKind::Confirm);
-        let bytes = message::encode_request(kind, links.group, &ConfirmRequest { round: 0, vote });
-        let deadline = links.append_deadline(0);
-        let call = links.call(target, PeerClass::Control, kind, bytes, deadline);
-        Box::pin(async move {
-            match call.await {
-                Err(error @ CallError::Bus(BusError::Timeout)) => {
-                    Err(links.rpc_error(error, target, RPCTypes::AppendEntries, deadline))
-                }
-                _ => Ok(()),
-            }
-        })
     }
 
     /// Sends each term boundary as the commit index of a heartbeat, which every release accepts.
@@ -171,26 +149,21 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Appended {
         let (links, kind, action) = (&self.links, RaftKind::Append, RPCTypes::AppendEntries);
         let bytes = message::encode_request(kind, links.group, &request);
         let deadline = self.append_deadline(bytes.len());
         let call = links.call(self.target, self.append_class, kind, bytes, deadline);
         let failed = |error| links.rpc_error(error, self.target, action, deadline);
-        decode_reply(call.await.map_err(failed)?)
+        let reply = decode_reply(call.await.map_err(failed)?)?;
+        appended(reply, request.prev_log_id, last_of(&request))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<
-        's,
-        Result<
-            BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
-            RPCError<TypeConfig>,
-        >,
-    >
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Appended>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -203,7 +176,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.control(RaftKind::Vote, RPCTypes::Vote, request).await
+        self.control(RaftKind::Vote, RPCTypes::Vote, Candidacy::of(&request))
+            .await
     }
 
     async fn pre_vote(
@@ -211,8 +185,12 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.control(RaftKind::PreVote, RPCTypes::Vote, request)
-            .await
+        self.control(
+            RaftKind::PreVote,
+            RPCTypes::PreVote,
+            Candidacy::of(&request),
+        )
+        .await
     }
 
     async fn full_snapshot(
@@ -223,7 +201,6 @@ impl RaftNetworkV2<TypeConfig> for Client {
         // Its timeout covers the entire transfer, which is useless for large states.
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        self.probe(vote).await?;
         self.announce_term_boundaries(vote).await?;
         let (links, shipping) = (&self.links, &self.shipping);
         snapshot::send(links, shipping, self.target, vote, snapshot, cancel).await
@@ -237,4 +214,24 @@ impl RaftNetworkV2<TypeConfig> for Client {
         self.control(RaftKind::Transfer, RPCTypes::TransferLeader, request)
             .await
     }
+}
+
+/// Where the follower's log matches if it accepts all of `request`.
+fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    let last = request.entries.last().map(|entry| entry.log_id);
+    last.or(request.prev_log_id)
+}
+
+/// Converts the reply to a request with the entries after `previous` up to `last`.
+fn appended(reply: AppendReply, previous: Option<LogId>, last: Option<LogId>) -> Appended {
+    Ok(match (reply, previous) {
+        (AppendReply::Success, _) => Ok(last),
+        (AppendReply::PartialSuccess(matching), _) => Ok(matching),
+        (AppendReply::Conflict, Some(log_id)) => Err(AppendError::Conflict { log_id, hint: None }),
+        (AppendReply::Conflict, None) => {
+            let error = NetworkError::from_string("conflict before the first entry");
+            return Err(RPCError::Network(error));
+        }
+        (AppendReply::HigherVote(vote), _) => Err(AppendError::HigherVote(vote)),
+    })
 }

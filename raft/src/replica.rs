@@ -3,7 +3,6 @@
 mod access;
 mod archive;
 mod backup;
-mod core_shutdown;
 mod disk_end;
 mod history;
 mod inspect;
@@ -25,11 +24,10 @@ mod status;
 pub(crate) mod survivor;
 mod sync;
 mod throttle;
-mod transfer;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, mutant};
@@ -54,7 +52,7 @@ use crate::rpc::bus::PeerHandler;
 use crate::rpc::links::Links;
 use crate::rpc::message::ReadPoint;
 use crate::snapshot::Shipping;
-use crate::snapshot::state_machine::OpenRaft;
+use crate::snapshot::state_machine::{Ending, OpenRaft};
 
 pub use archive::{ArchiveError, ArchivedEntries, ENTRY_REVISIONS};
 pub use backup::{PinError, PinnedState};
@@ -92,6 +90,7 @@ struct Inner {
     unflushed: Arc<Unflushed>,
     changes: Changes,
     status_changes: watch::Receiver<u64>,
+    ending: Arc<OnceLock<Ending>>,
     time: Arc<ReplicatedClock>,
     /// Reads that came before their entry was applied.
     reads_waited: AtomicU64,
@@ -256,7 +255,7 @@ impl Raft {
         }
         // The transfer stops writes, so it starts only when the target can win at once.
         self.wait_matched(to, deadline).await?;
-        self.start_transfer(to, deadline).await?;
+        self.start_transfer(to).await?;
         let mut metrics = self.inner.raft.server_metrics();
         let own = raft_node(status.node);
         let changed = async {
@@ -271,6 +270,15 @@ impl Raft {
         tokio::time::timeout(deadline, changed)
             .await
             .unwrap_or(Err(RaftError::Timeout(deadline)))
+    }
+
+    /// Asks `to` to take over. If it has not after an election timeout, this node campaigns again.
+    async fn start_transfer(&self, to: NodeId) -> Result<(), RaftError> {
+        let inner = &self.inner;
+        let now = inner.clock.monotonic();
+        inner.contact.note_transfer(inner.links.node, now);
+        let started = inner.raft.trigger().transfer_leader(raft_node(to)).await;
+        started.map_err(|_| RaftError::Stopped)
     }
 
     /// Waits until `to` has acknowledged the last log entry.
@@ -305,9 +313,12 @@ impl Raft {
     /// Waits for a running apply, which blocks forever on a hung disk. Callers that must not block
     /// need a timeout; votes and appends stop before that wait.
     pub async fn shutdown(&self) {
+        self.inner.ending.get_or_init(|| Ending::Shutdown);
         // The core stops first: it must append nothing after the last sync, and it would take a
         // stopped applier for a storage failure.
-        core_shutdown::stop_core(self.inner.raft.clone()).await;
+        if let Err(error) = self.inner.raft.try_shutdown().await {
+            tracing::error!(%error, "raft core did not end cleanly");
+        }
         self.end_relaxed_sync().await;
         let applier = self.inner.applier.clone();
         let stopped = kelp_seams::blocking(&*self.inner.executor, move || applier.stop());

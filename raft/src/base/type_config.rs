@@ -23,10 +23,10 @@ openraft::declare_raft_types!(
 pub(crate) type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
 pub(crate) type Vote = openraft::impls::Vote<LeaderId>;
 pub(crate) type LogId = openraft::LogId<LeaderId>;
-pub(crate) type LogPayload = openraft::EntryPayload<EntryBytes, u64, MemberNode>;
+pub(crate) type LogPayload = openraft::EntryPayload<EntryBytes, Membership>;
 pub(crate) type RaftEntry = openraft::Entry<LeaderId, LogPayload>;
 pub(crate) type Membership = openraft::Membership<u64, MemberNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, MemberNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
 
 /// An encoded [`Entry`](crate::Entry), opaque to openraft.
 #[derive(Clone, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl MemberNode {
     }
 }
 
-/// An id that no node has, below all others.
+/// An id that no node has. A leader of an earlier release voted for it in order to step down.
 pub(crate) const NO_NODE: u64 = 0;
 
 /// An append without entries that matches every log.

@@ -1,16 +1,9 @@
 //! Limits the number of unapplied entries.
 //!
-//! openraft's core blocks while the queue to its state machine is full, and then does not read its
-//! notification queue, where ticks keep arriving (50 per second by default). Once that queue is
-//! full too, the state machine blocks on reporting its progress, and the two deadlock:
-//!
-//! ```text
-//! core --- commands (full) ---> state machine
-//!   ^------ notifications (full) -----'
-//! ```
+//! openraft's core answers no heartbeat and no vote while the queue to its state machine is full.
 //!
 //! An engine without disk space may apply nothing for hours. So a follower refuses new entries
-//! while [`UNAPPLIED_MAX`] are waiting, and both queues have capacity for that many. It still
+//! while [`UNAPPLIED_MAX`] are waiting, and the queue has capacity for that many. It still
 //! answers heartbeats and votes. A leader stops proposing until its entries are applied.
 //!
 //! Entries that overwrite others are accepted, because some waiting entries may never commit.

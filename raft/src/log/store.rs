@@ -33,7 +33,7 @@ use crate::log::conflict::{CommittedElsewhere, TermBoundaries};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::submitted_vote::SubmittedVote;
 use crate::log::sync_mode::{LogSync, SyncMode};
-use crate::log::vote_record;
+use crate::log::{unread, vote_record};
 
 /// Bytes of entries read at once, for replication and for apply. One larger entry is read alone.
 pub(crate) const READ_BYTES_MAX: usize = 2 << 20;
@@ -163,6 +163,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start..end, READ_BYTES_MAX).await
     }
 
+    /// openraft calls this only for the entries that it applies; see [`unread`].
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -175,7 +176,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 }
 
-/// The entries of `range` one by one, read ahead in bounded chunks.
+/// The entries of `range` without their commands, read in bounded chunks.
 fn entries(
     store: LogStore,
     range: Range<u64>,
@@ -184,7 +185,10 @@ fn entries(
     stream::try_unfold(state, |(store, mut range, mut chunk)| async move {
         loop {
             if let Some(entry) = chunk.next() {
-                return Ok(Some((entry, (store, range, chunk))));
+                return Ok(Some((
+                    unread::without_commands(entry),
+                    (store, range, chunk),
+                )));
             }
             if range.is_empty() {
                 return Ok(None);

@@ -17,11 +17,11 @@ use kelp_state::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::election_hold::ElectionHold;
 use crate::base::lock::Lock;
-use crate::base::task;
 use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
@@ -48,8 +48,7 @@ pub(crate) struct Failover {
 }
 
 impl Failover {
-    /// Starts the task, which ends with the core.
-    pub(crate) fn spawn(
+    pub(crate) fn new(
         raft: &OpenRaft,
         hold: Arc<ElectionHold>,
         links: &Arc<Links>,
@@ -57,7 +56,7 @@ impl Failover {
         store: &LogStore,
         clock: &Arc<dyn Clock>,
     ) -> Arc<Self> {
-        let failover = Arc::new(Self {
+        Arc::new(Self {
             raft: raft.clone(),
             hold,
             links: Arc::clone(links),
@@ -65,9 +64,7 @@ impl Failover {
             submitted_vote: Arc::clone(&store.submitted_vote),
             clock: Arc::clone(clock),
             ended_lease: Lock::default(),
-        });
-        task::spawn(Arc::clone(&failover).run());
-        failover
+        })
     }
 
     /// The leader's vote, if pre-votes must be refused although its lease was ended: the leader was
@@ -82,8 +79,9 @@ impl Failover {
         (is_revived && self.submitted_vote.get() == Some(vote)).then_some(vote)
     }
 
-    async fn run(self: Arc<Self>) {
-        let mut metrics = self.raft.server_metrics();
+    /// Runs until the core ends.
+    pub(crate) async fn run(self: Arc<Self>, mut status_changes: watch::Receiver<u64>) {
+        let metrics = self.raft.server_metrics();
         let own = raft_node(self.links.node);
         loop {
             let (vote, voters) = {
@@ -104,7 +102,7 @@ impl Failover {
                 .sum();
             tokio::select! {
                 biased;
-                changed = metrics.changed() => if changed.is_err() { return },
+                changed = status_changes.changed() => if changed.is_err() { return },
                 _stopped = self.watch(vote, turn), if follows => return,
             }
         }

@@ -13,7 +13,7 @@
 //! until its reply, openraft sends nothing else and cannot discard the entries it would send next.
 
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,21 +23,18 @@ use futures_util::{FutureExt, Stream, StreamExt};
 use kelp_state::LogIndex;
 use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
-use super::{Client, Probe, Window};
-use crate::base::type_config::{LogId, TypeConfig, Vote};
+use super::{Appended, Client, Window, appended, last_of};
+use crate::base::type_config::{LogId, TypeConfig};
 use crate::rpc::bus::{BusError, PeerClass};
 use crate::rpc::links::{CallError, decode_reply};
 use crate::rpc::message::{self, RaftKind};
 use crate::snapshot::Followers;
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
-
 /// A sent request with its reply.
 struct Sent {
-    vote: Vote,
     previous: Option<LogId>,
     last: Option<LogId>,
     bytes: usize,
@@ -51,8 +48,6 @@ struct Sent {
 /// The stream of replies to a stream of append requests.
 pub(super) struct Pipeline<'a, S> {
     client: &'a mut Client,
-    /// After a timeout, this must pass before anything is sent.
-    probe: Option<Probe>,
     input: S,
     input_ended: bool,
     ended: bool,
@@ -68,7 +63,6 @@ where
 {
     pub(super) fn new(client: &'a mut Client, input: S) -> Self {
         Self {
-            probe: client.unanswered.map(|vote| client.probe(vote)),
             client,
             input,
             input_ended: false,
@@ -101,10 +95,8 @@ where
         let bytes = encoded.len();
         self.in_flight_bytes += bytes;
         let in_flight_bytes = self.in_flight_bytes;
-        let (vote, previous) = (request.vote, request.prev_log_id);
+        let (previous, last) = (request.prev_log_id, last_of(request));
         self.next.get_or_insert_with(|| index_after(previous));
-        let last = request.entries.last().map(|entry| entry.log_id);
-        let last = last.or(previous);
         let target = self.client.target;
         let mut class = self.client.append_class;
         let mut deadline = self.client.append_deadline(self.in_flight_bytes);
@@ -116,7 +108,6 @@ where
         let begun = Instant::now();
         let call = links.call(target, class, RaftKind::Append, encoded, deadline);
         let sent = call.map(move |reply| Sent {
-            vote,
             previous,
             last,
             bytes,
@@ -129,12 +120,9 @@ where
     }
 
     /// Turns a reply into what openraft expects, and ends the stream unless all was accepted.
-    fn receive(&mut self, sent: Sent) -> AppendResult {
+    fn receive(&mut self, sent: Sent) -> Appended {
         self.in_flight_bytes -= sent.bytes;
         self.update_window(&sent);
-        if matches!(sent.reply, Err(CallError::Bus(BusError::Timeout))) && self.sends_entries() {
-            self.client.unanswered = Some(sent.vote);
-        }
         let last = sent.last;
         let result = self.interpret(sent);
         match result {
@@ -194,7 +182,7 @@ where
         !self.input_ended && !followers.may_stream(target, next, context.waker())
     }
 
-    fn interpret(&self, sent: Sent) -> AppendResult {
+    fn interpret(&self, sent: Sent) -> Appended {
         let body = sent.reply.map_err(|error| {
             let deadline = self.client.append_deadline(sent.bytes);
             let action = RPCTypes::AppendEntries;
@@ -202,13 +190,7 @@ where
                 .links
                 .rpc_error(error, self.client.target, action, deadline)
         })?;
-        let reply: AppendEntriesResponse<TypeConfig> = decode_reply(body)?;
-
-        if matches!(reply, AppendEntriesResponse::Conflict) && sent.previous.is_none() {
-            let error = NetworkError::from_string("conflict before the first entry");
-            return Err(RPCError::Network(error));
-        }
-        Ok(reply.into_stream_result(sent.previous, sent.last))
+        appended(decode_reply(body)?, sent.previous, sent.last)
     }
 }
 
@@ -221,22 +203,11 @@ impl<S> Stream for Pipeline<'_, S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
-    type Item = AppendResult;
+    type Item = Appended;
 
-    fn poll_next(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<AppendResult>> {
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Appended>> {
         if self.ended {
             return Poll::Ready(None);
-        }
-        if let Some(probe) = &mut self.probe {
-            if let Err(error) = ready!(probe.poll_unpin(context)) {
-                self.ended = true;
-                return Poll::Ready(Some(Err(error)));
-            }
-            self.probe = None;
-            self.client.unanswered = None;
         }
         self.fill(context);
         match self.in_flight.poll_next_unpin(context) {

@@ -11,22 +11,20 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::Clock;
 use kelp_state::{GroupId, KnownFeatures, NodeId};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteResponse};
 
 use crate::base::codec::Codec;
 use crate::base::type_config::{LogPayload, TypeConfig, Vote, index_of, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::submitted_vote::SubmittedVote;
-use crate::network::early_reply::{self, EarlyReplies};
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
 use crate::reads::read_index::ReadIndex;
 use crate::rpc::bus::{HandleError, PeerClass, PeerHandler};
 use crate::rpc::message::{
-    ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind, SnapshotBegin, SnapshotReply,
+    AppendReply, Candidacy, ConfirmReply, ConfirmRequest, PeerReply, PeerRequest, RaftKind,
+    SnapshotBegin, SnapshotReply,
 };
 use crate::snapshot::Receiver;
 use crate::snapshot::state_machine::OpenRaft;
@@ -43,7 +41,6 @@ pub(crate) struct Server {
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) submitted_vote: Arc<SubmittedVote>,
     pub(crate) failover: Arc<Failover>,
-    pub(crate) early_replies: Arc<EarlyReplies>,
     pub(crate) known: KnownFeatures,
 }
 
@@ -114,12 +111,6 @@ impl Server {
             }
         }
         let committed = request.leader_commit.map(index_of);
-        let (vote, last) = (
-            request.vote,
-            request.entries.last().map(|entry| entry.log_id),
-        );
-        let early_replies = Arc::clone(&self.early_replies);
-        let is_early = last.is_none() && early_replies.allows(vote, previous);
         let raft = self.raft.clone();
         let contact = Arc::clone(&self.contact);
         let clock = Arc::clone(&self.clock);
@@ -128,34 +119,24 @@ impl Server {
             // tokio's cooperative budget. Otherwise a later append could overtake this one, and its
             // conflict would follow this one's acknowledgement, as if the log had shrunk.
             let reply = tokio::task::unconstrained(raft.append_entries(request));
-            let reply = if is_early {
-                let reply = tokio::time::timeout(early_reply::WAIT_MAX, reply).await;
-                reply.unwrap_or(Ok(AppendEntriesResponse::Success))
-            } else {
-                reply.await
+            let reply = match reply.await.map_err(stopped)? {
+                // The leader tries again after a pause.
+                Ok(_) if is_refused => AppendReply::PartialSuccess(previous),
+                Ok(_) => AppendReply::Success,
+                Err(AppendError::Conflict { .. }) => AppendReply::Conflict,
+                Err(AppendError::HigherVote(vote)) => AppendReply::HigherVote(vote),
             };
-            let reply = reply.map_err(stopped)?;
-            if matches!(reply, AppendEntriesResponse::Success) {
-                early_replies.note_success(vote, last.or(previous));
-            }
-            if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+            if !matches!(reply, AppendReply::HigherVote(_)) {
                 contact.note_committed(committed);
                 contact.note(from, clock.monotonic());
             }
-            let reply = match reply {
-                // The leader tries again after a pause.
-                AppendEntriesResponse::Success if is_refused => {
-                    AppendEntriesResponse::PartialSuccess(previous)
-                }
-                reply => reply,
-            };
             Ok(reply.encode())
         };
         Ok(answer.boxed())
     }
 
     fn vote(&self, from: NodeId, kind: RaftKind, body: Bytes) -> Result<Answer, HandleError> {
-        let request = decode::<VoteRequest<TypeConfig>>(body)?;
+        let request = decode::<Candidacy>(body)?.request(self.submitted_vote.get());
         check_sender(from, &request.vote)?;
         let raft = self.raft.clone();
         let revived = self.failover.revived_leader();

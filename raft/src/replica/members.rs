@@ -1,9 +1,6 @@
 //! Membership changes.
 //!
-//! A change of voters is two entries: a joint membership, which needs majorities of both the old and
-//! the new voters, and then the new one alone. If the leader is lost in between, the next one
-//! finishes (`upkeep`). One change is made at a time, and only on the membership that it was checked
-//! against.
+//! One change is made at a time, and only on the membership that it was checked against.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,17 +10,16 @@ use kelp_state::{LogIndex, Member, NodeId};
 use openraft::ChangeMembers;
 use openraft::Instant;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError as OpenraftError};
-use openraft::raft::Precondition;
 
 use super::shard;
 use super::{Raft, RaftStatus, Role};
 use crate::base::error::{RaftError, ReadError};
 use crate::base::payload;
-use crate::base::type_config::{LogId, MemberNode, TypeConfig, node_of, raft_node};
+use crate::base::type_config::{MemberNode, node_of, raft_node};
 use crate::log::sync_mode::SyncMode;
 use crate::replica::member_change::{MemberChange, MemberChanged, MemberError};
 
+mod commit;
 pub(super) mod lag;
 mod renewal;
 pub(super) mod upkeep;
@@ -266,67 +262,33 @@ impl Raft {
         }
     }
 
-    /// Submits a change to the membership at index `found`, and waits for the commit.
-    async fn commit_members(
-        &self,
-        change: Change,
-        found: LogIndex,
-        deadline: Duration,
-    ) -> Result<LogIndex, MemberError> {
-        let metrics = self.inner.raft.metrics();
-        let stored = *metrics.borrow_watched().membership_config.log_id();
-        let Some(last) = stored.filter(|id: &LogId| id.index == found.get()) else {
-            return Err(MemberError::Busy);
-        };
-        let unchanged = Precondition::LastMembershipLogId {
-            last_membership_log_id: Some(last),
-        };
-        // `false`: removed voters are not retained as learners.
-        let raft = &self.inner.raft;
-        let changed = raft.change_membership_if(change, false, [unchanged]);
-        match tokio::time::timeout(deadline, changed).await {
-            Ok(Ok(response)) => Ok(LogIndex::new(response.log_id.index)),
-            Ok(Err(OpenraftError::APIError(error))) => {
-                let refused = refusal(error, deadline);
-                let is_begun = matches!(refused, MemberError::NotLeader { .. })
-                    && self.last_members().await != Some(last);
-                // The first of two steps is in the log, and the next leader may make the second.
-                Err(if is_begun {
-                    MemberError::Unfinished(deadline)
-                } else {
-                    refused
-                })
-            }
-            Ok(Err(OpenraftError::Fatal(_))) => Err(MemberError::Stopped),
-            Err(_) => Err(MemberError::Unfinished(deadline)),
-        }
-    }
-
-    /// The entry with the newest members in this log, committed or not.
-    async fn last_members(&self) -> Option<LogId> {
-        let state = self.inner.raft.with_raft_state(|state| {
-            let effective = state.membership_state.effective();
-            *effective.log_id()
-        });
-        state.await.ok().flatten()
-    }
-
     /// On the leader, the voters that answer its heartbeats, itself included.
     pub fn answering(&self) -> BTreeSet<NodeId> {
         self.answering_within(self.inner.links.timing.election_max * ANSWERS_WITHIN_ELECTIONS)
     }
 
     /// Like `answering`, but counts only heartbeats from now on, to exclude a node that has just
-    /// failed. Returns as soon as all voters have replied.
+    /// failed. A node whose disk hangs still answers them, so its log must also be complete or
+    /// grow. Returns as soon as all voters count.
     async fn answering_now(&self) -> BTreeSet<NodeId> {
-        let begun = tokio::time::Instant::now();
+        let (begun, before) = (tokio::time::Instant::now(), self.status());
+        let counted = |status: &RaftStatus| {
+            let mut answering = self.answering_within(begun.elapsed());
+            answering.retain(|node| {
+                let matched = |status: &RaftStatus| status.replication.get(node).copied().flatten();
+                *node == status.node
+                    || matched(status) >= before.last_log
+                    || matched(status) > matched(&before)
+            });
+            answering
+        };
         let mut metrics = self.inner.raft.metrics();
         let all_answer = async {
             loop {
-                let answering = self.answering_within(begun.elapsed());
-                let members = self.status().members.into_iter();
-                let mut voters = members.filter(|(_, member)| member.voter);
-                if voters.all(|(node, _)| answering.contains(&node)) {
+                let status = self.status();
+                let answering = counted(&status);
+                let mut voters = status.members.iter().filter(|(_, member)| member.voter);
+                if voters.all(|(node, _)| answering.contains(node)) {
                     return;
                 }
                 // If the core has stopped, the change reports it.
@@ -338,7 +300,7 @@ impl Raft {
         let time_max = self.inner.links.timing.election_max * ANSWERS_WITHIN_ELECTIONS;
         // On timeout, the silent voters are left out.
         let _ = tokio::time::timeout(time_max, all_answer).await;
-        self.answering_within(begun.elapsed())
+        counted(&self.status())
     }
 
     fn answering_within(&self, within: Duration) -> BTreeSet<NodeId> {
@@ -350,23 +312,6 @@ impl Raft {
             (age <= within).then(|| node_of(node))
         });
         recent.chain([node_of(metrics.id)]).collect()
-    }
-}
-
-/// Converts openraft's error for a membership change.
-fn refusal(error: ClientWriteError<TypeConfig>, deadline: Duration) -> MemberError {
-    match error {
-        ClientWriteError::ForwardToLeader(forward) => MemberError::NotLeader {
-            leader: forward.leader_id.map(node_of),
-        },
-        ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
-            MemberError::Busy
-        }
-        ClientWriteError::ChangeMembershipError(error) => MemberError::Invalid(error.to_string()),
-        // The joint step may be committed: the second step fails this way after a leader change.
-        ClientWriteError::PreconditionFailed(_) | ClientWriteError::LogEntryDiscarded(_) => {
-            MemberError::Unfinished(deadline)
-        }
     }
 }
 

@@ -77,20 +77,9 @@ pub struct RaftParts {
     pub observer: Arc<dyn ApplyObserver>,
 }
 
-/// Whether a restarted leader may resume without an election. Always `Never` in production.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LeaderRestore {
-    /// A restarted node starts as a follower.
-    Never,
-    /// openraft's default, which loses acknowledged writes; exists to show that the tests notice.
-    #[cfg(test)]
-    Allowed,
-}
-
-/// Options that [`RaftOptions`] lacks. Only tests change the first three.
+/// Options that [`RaftOptions`] lacks. Only tests change the first two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FixedOptions {
-    pub(crate) restore: LeaderRestore,
     /// Entries in the log of a follower that may wait to be applied.
     pub(crate) unapplied_max: u64,
     /// Commands that may wait for the state machine.
@@ -102,7 +91,6 @@ pub(crate) struct FixedOptions {
 impl Default for FixedOptions {
     fn default() -> Self {
         Self {
-            restore: LeaderRestore::Never,
             unapplied_max: UNAPPLIED_MAX,
             apply_queue_max: APPLY_QUEUE_MAX,
             is_archived: false,
@@ -115,7 +103,6 @@ pub(crate) fn raft_config(
     options: &RaftOptions,
     fixed: &FixedOptions,
 ) -> Result<Arc<Config>, StartError> {
-    let restore = fixed.restore;
     let apply_queue_max = if mutant!("wait_for_applier") {
         16
     } else {
@@ -132,13 +119,8 @@ pub(crate) fn raft_config(
         heartbeat_min_interval: Some(0),
         // A node that cannot win must not raise the term of those who follow a healthy leader.
         enable_pre_vote: Some(true),
-        // A restarted leader that resumed its term could have lost entries that followers hold
-        // and would write others in their place.
-        enable_leader_restore: Some(match restore {
-            LeaderRestore::Never => mutant!("leader_restore"),
-            #[cfg(test)]
-            LeaderRestore::Allowed => true,
-        }),
+        // With it, a restarted leader campaigns without a pre-vote, and deposes its successor.
+        enable_leader_restore: Some(false),
         // A voter whose log shrank has lost acknowledged data; it must be replaced, not refilled.
         allow_log_reversion: Some(false),
         // An isolated leader must let a connected majority elect another one.
@@ -151,19 +133,12 @@ pub(crate) fn raft_config(
         state_machine_channel_size: Some(apply_queue_max),
         // The state machine reports each command here, also while the core waits for the disk.
         notification_channel_size: Some(apply_queue_max.saturating_mul(2)),
-        backoff: RECONNECT_BACKOFF.to_string(),
+        backoff: Some(RECONNECT_BACKOFF.to_owned()),
         ..Config::default()
     };
     let config = config
         .validate()
         .map_err(|error| StartError::Timing(error.to_string()))?;
-    if restore == LeaderRestore::Never && !mutant!("leader_restore") {
-        assert_eq!(
-            config.enable_leader_restore,
-            Some(false),
-            "leader restore must be off"
-        );
-    }
     assert_eq!(config.enable_pre_vote, Some(true), "pre-vote must be on");
     Ok(Arc::new(config))
 }

@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use kelp_state::Changes;
 use kelp_storage::{Keyspace, Log, LogNumber};
 use openraft::async_runtime::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 
 use super::members::upkeep;
@@ -19,12 +20,11 @@ use super::{Inner, Raft, shard};
 use crate::applier::Unflushed;
 use crate::base::error::StartError;
 use crate::base::task;
-use crate::base::type_config::raft_node;
+use crate::base::type_config::{TypeConfig, raft_node};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
 use crate::log::store::LogStore;
 use crate::network::Network;
-use crate::network::early_reply::EarlyReplies;
 use crate::network::election_hold::ElectionHold;
 use crate::network::failover::Failover;
 use crate::network::leader_contact::LeaderContact;
@@ -90,20 +90,20 @@ impl Raft {
         enter_shard(&mut options, &mut store)?;
         store.read_ahead = Some(applier.read_ahead.clone());
         store.speculator = Some(applier.speculator.clone());
-        let progress = applier.progress.clone();
-        let keyspace = state.keyspace().clone();
-        let executor = Arc::clone(&parts.seams.executor);
+        let (progress, keyspace) = (applier.progress.clone(), state.keyspace().clone());
         let clock = Arc::clone(&parts.seams.clock);
         let shipping = shipping(&options, &parts, fixed.is_archived.then_some(&log));
         let members = Arc::new(MemberClocks::new(Arc::clone(&clock)));
         let links = links(&options, &parts, &members);
         let machine = StateMachine::new(
             applier.clone(),
+            store.clone(),
             start,
             keyspace.clone(),
             Arc::clone(&shipping),
             Arc::clone(&unflushed),
         );
+        let ending = Arc::clone(&machine.ending);
         let (raft, hold) = open_raft(&options, config, &links, &shipping, &store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
@@ -136,8 +136,7 @@ impl Raft {
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
             submitted_vote: Arc::clone(&store.submitted_vote),
-            failover: Failover::spawn(&raft, hold, &links, &contact, &store, &clock),
-            early_replies: EarlyReplies::new(&store),
+            failover: Failover::new(&raft, hold, &links, &contact, &store, &clock),
             known: options.features,
         });
         let status_changes = watch_status(&raft);
@@ -162,7 +161,7 @@ impl Raft {
             server,
             contact,
             clock,
-            executor,
+            executor: parts.seams.executor,
             state,
             published: Arc::clone(&applier.published),
             applier,
@@ -170,6 +169,7 @@ impl Raft {
             unflushed,
             changes,
             status_changes,
+            ending,
             time,
             known: options.features,
             reads_waited: AtomicU64::new(0),
@@ -184,6 +184,7 @@ impl Raft {
         if self.shard_state().is_some_and(|state| state.is_undecided()) {
             task::spawn(self.clone().campaign());
         }
+        task::spawn(Arc::clone(&self.inner.server.failover).run(self.status_watch()));
         task::spawn(upkeep::run(self.clone()));
         let (reads, time) = (Arc::clone(&self.inner.reads), Arc::clone(&self.inner.time));
         task::spawn(clocks::follow_leader(reads, time, self.status_watch()));
@@ -263,9 +264,22 @@ async fn open_raft(
 fn watch_status(raft: &OpenRaft) -> watch::Receiver<u64> {
     let (sender, receiver) = watch::channel(0);
     let mut metrics = raft.server_metrics();
+    // The time of the last contact is left out: it changes with each append on a follower.
+    let status_of = |metrics: &RaftServerMetrics<TypeConfig>| {
+        let members = [
+            &metrics.membership_config,
+            &metrics.committed_membership_config,
+        ];
+        let members = members.map(|members| *members.log_id());
+        (metrics.vote, metrics.state, metrics.current_leader, members)
+    };
+    let mut known = status_of(&metrics.borrow_watched());
     task::spawn(async move {
         while metrics.changed().await.is_ok() {
-            sender.send_modify(|count| *count += 1);
+            let status = status_of(&metrics.borrow_watched());
+            if std::mem::replace(&mut known, status) != status {
+                sender.send_modify(|count| *count += 1);
+            }
         }
         sender.send_modify(|count| *count += 1);
     });

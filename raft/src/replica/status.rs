@@ -17,6 +17,7 @@ use crate::base::type_config::{
 };
 use crate::log::conflict::COMMITTED_ELSEWHERE;
 use crate::snapshot::SnapshotTransfer;
+use crate::snapshot::state_machine::Ending;
 
 /// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -264,24 +265,25 @@ impl Raft {
         loop {
             let running = metrics.borrow_watched().running_state.clone();
             if let Err(fatal) = running {
-                return stop_reason(&fatal);
+                return stop_reason(&fatal, self.inner.ending.get());
             }
             if status_changes.changed().await.is_err() {
                 // The core has stopped. A panic does not show in the metrics, so query the core.
                 let asked = self.inner.raft.with_raft_state(|_| ()).await;
-                return asked
-                    .err()
-                    .map_or(StopReason::Shutdown, |fatal| stop_reason(&fatal));
+                let fatal = asked.err().unwrap_or(Fatal::Stopped);
+                return stop_reason(&fatal, self.inner.ending.get());
             }
         }
     }
 }
 
-fn stop_reason(fatal: &Fatal<TypeConfig>) -> StopReason {
-    match fatal {
-        Fatal::StorageError(error) => StopReason::of_storage(error.to_string()),
-        Fatal::Panicked => StopReason::Panicked,
-        Fatal::Stopped => StopReason::Shutdown,
+fn stop_reason(fatal: &Fatal<TypeConfig>, ending: Option<&Ending>) -> StopReason {
+    match (fatal, ending) {
+        (Fatal::StorageError(error), _) => StopReason::of_storage(error.to_string()),
+        (Fatal::Stopped, Some(Ending::Shutdown)) => StopReason::Shutdown,
+        (Fatal::Stopped, Some(Ending::Failure(text))) => StopReason::of_storage(text.clone()),
+        // Only a panic ends the state machine without an error.
+        (Fatal::Panicked, _) | (Fatal::Stopped, None) => StopReason::Panicked,
     }
 }
 
@@ -294,4 +296,21 @@ fn members(stored: &StoredMembership) -> BTreeMap<NodeId, Member> {
 
 fn is_joint(stored: &StoredMembership) -> bool {
     stored.membership().get_joint_config().len() > 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_core_that_stops_without_a_cause_has_that_of_the_state_machine() {
+        let reason = |ending| stop_reason(&Fatal::Stopped, ending);
+        let failure = Ending::Failure("no disk".to_owned());
+        assert_eq!(
+            reason(Some(&failure)),
+            StopReason::Storage("no disk".to_owned())
+        );
+        assert_eq!(reason(Some(&Ending::Shutdown)), StopReason::Shutdown);
+        assert_eq!(reason(None), StopReason::Panicked);
+    }
 }

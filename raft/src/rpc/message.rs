@@ -18,6 +18,8 @@ use crate::base::codec::{Codec, CodecError, Reader};
 use crate::base::task::copy_step;
 use crate::base::type_config::{LeaderId, LogId, Vote, node_of, raft_node};
 
+pub(crate) use append::AppendReply;
+pub(crate) use election::Candidacy;
 pub use read::ReadPoint;
 pub(crate) use read::{ConfirmReply, ConfirmRequest, ReadIndexReply};
 pub(crate) use snapshot::{

@@ -20,7 +20,6 @@ use kelp_seams::{Clock, Executor, Monotonic, Rng, WorkLost};
 use kelp_state::{KnownFeatures, NodeId, StateView, UnknownFeatures};
 use kelp_storage::{Database, Keyspace, Staging};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::AppendEntriesResponse;
 use tokio::sync::{Mutex, watch};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -29,7 +28,7 @@ use super::shipping::{GRACE_PERIOD, SnapshotCounters};
 use super::{Image, Shipping, Snapshot, read_meta};
 use crate::base::error::chain;
 use crate::base::task;
-use crate::base::type_config::{Vote, empty_append};
+use crate::base::type_config::Vote;
 use crate::rpc::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId};
 use crate::snapshot::state_machine::OpenRaft;
 
@@ -343,18 +342,7 @@ impl Receiver {
             snapshot: Image::Staged(staged),
         };
         let answer = self.parts.raft.install_full_snapshot(vote, snapshot).await;
-        let answer = answer.map_err(|error| error.to_string())?.vote;
-        // openraft skips a snapshot of entries that are committed here, and then answers although
-        // they may not be durable. The leader would take a later power loss for a disk rollback.
-        // The reply to an append waits for the log.
-        if answer == vote {
-            let flushed = self.parts.raft.append_entries(empty_append(vote, None));
-            let flushed = flushed.await.map_err(|error| error.to_string())?;
-            if let AppendEntriesResponse::HigherVote(higher) = flushed {
-                return Ok(higher);
-            }
-        }
-        Ok(answer)
+        Ok(answer.map_err(|error| error.to_string())?.vote)
     }
 
     /// Drops a transfer on the blocking pool, since that deletes files.

@@ -5,7 +5,7 @@
 //! demand; an incoming one is queued for the applier.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::{Stream, StreamExt};
 use kelp_state::LogIndex;
@@ -16,6 +16,8 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
 use crate::base::payload;
 use crate::base::type_config::{LogId, StoredMembership, TypeConfig};
+use crate::log::store::LogStore;
+use crate::log::unread::Payloads;
 use crate::rpc::message::Meta;
 use crate::snapshot::{self, Image, Shipping, Snapshot, SnapshotCounters};
 
@@ -28,9 +30,18 @@ const CHUNK_ENTRIES_MAX: usize = 64;
 /// Bytes handed to the applier at once; a larger entry goes alone.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
+/// What came first to end the state machine. openraft's core may stop without a cause if it misses
+/// the state machine before it reads its error.
+pub(crate) enum Ending {
+    Shutdown,
+    Failure(String),
+}
+
 /// The state machine that openraft drives.
 pub(crate) struct StateMachine {
     applier: Applier,
+    store: LogStore,
+    pub(crate) ending: Arc<OnceLock<Ending>>,
     /// The state's last log id and membership.
     applied: Meta,
     builder: Builder,
@@ -39,6 +50,7 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     pub(crate) fn new(
         applier: Applier,
+        store: LogStore,
         start: Meta,
         keyspace: Keyspace,
         shipping: Arc<Shipping>,
@@ -46,6 +58,8 @@ impl StateMachine {
     ) -> Self {
         Self {
             applier,
+            store,
+            ending: Arc::default(),
             applied: start,
             builder: Builder {
                 keyspace,
@@ -53,6 +67,30 @@ impl StateMachine {
                 unflushed,
             },
         }
+    }
+
+    fn note_failure(&self, error: &io::Error) {
+        self.ending
+            .get_or_init(|| Ending::Failure(error.to_string()));
+    }
+
+    async fn apply_all<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    where
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin,
+    {
+        let (mut chunk, mut payloads) = (Chunk::default(), Payloads::default());
+        while let Some(entry) = entries.next().await {
+            let (entry, responder) = entry?;
+            let (following, _) = entries.size_hint();
+            let entry = payloads.complete(&self.store, entry, following).await?;
+            let bytes = payload::entry_bytes(&entry.payload);
+            let full = chunk.len() >= CHUNK_ENTRIES_MAX || chunk.bytes() + bytes > CHUNK_BYTES_MAX;
+            if full && chunk.len() > 0 {
+                self.apply_chunk(std::mem::take(&mut chunk)).await?;
+            }
+            chunk.push(entry, bytes, responder);
+        }
+        self.apply_chunk(chunk).await
     }
 
     async fn apply_chunk(&mut self, chunk: Chunk) -> Result<(), io::Error> {
@@ -80,21 +118,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         ))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut chunk = Chunk::default();
-        while let Some(entry) = entries.next().await {
-            let (entry, responder) = entry?;
-            let bytes = payload::entry_bytes(&entry.payload);
-            let full = chunk.len() >= CHUNK_ENTRIES_MAX || chunk.bytes() + bytes > CHUNK_BYTES_MAX;
-            if full && chunk.len() > 0 {
-                self.apply_chunk(std::mem::take(&mut chunk)).await?;
-            }
-            chunk.push(entry, bytes, responder);
-        }
-        self.apply_chunk(chunk).await
+        let applied = self.apply_all(entries).await;
+        applied.inspect_err(|error| self.note_failure(error))
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
@@ -106,7 +135,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let message = "only a staged state can be installed";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         };
-        self.applier.install(staged).await?;
+        let installed = self.applier.install(staged).await;
+        installed.inspect_err(|error| self.note_failure(error))?;
         // The log up to here is purged too. A snapshot that this node sent as a former leader would
         // not help a follower any more, and would be sent again and again.
         if let Some(last) = meta.last_log_id {
@@ -121,7 +151,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if let Some(snapshot) = self.builder.shipping.resumable_snapshot() {
             return Ok(Some(snapshot));
         }
-        self.builder.pinned().await
+        let pinned = self.builder.pinned().await;
+        pinned.inspect_err(|error| self.note_failure(error))
     }
 }
 

@@ -47,7 +47,6 @@ pub const MUTANT_NAMES: &[&str] = &[
     "keep_reserve",
     "keep_wrong_address",
     "late_witness",
-    "leader_restore",
     "leave_joint",
     "list_foreign_keys",
     "lose_dedupe_in_snapshot",

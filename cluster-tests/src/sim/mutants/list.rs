@@ -159,14 +159,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "the scenario `damaged-last-entry`",
     },
     Mutant {
-        name: "leader_restore",
-        place: "raft/src/replica/options.rs",
-        bug: "A leader that restarts keeps leading its term without an election. After a power \
-              cut it may lack entries that its followers have, and writes others in their places.",
-        needs: Faults(&[PowerCut, Blackout, Kill, Restart]),
-        finder: "log matching; one leader per term; a panic of the core",
-    },
-    Mutant {
         name: "leave_joint",
         place: "raft/src/replica/members/upkeep.rs",
         bug: "A change of the voters whose leader was lost between its two halves is left as it \

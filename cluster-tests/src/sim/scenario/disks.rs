@@ -56,8 +56,7 @@ pub(super) const STALLED_LEADER: Scenario = Scenario {
     script: stalled_leader,
 };
 
-/// The disks of all followers stall repeatedly for 500 ms. openraft confirms leadership by replies
-/// that wait for the disk, but reads must not wait.
+/// The disks of all followers stall repeatedly for 500 ms. Reads must not wait for them.
 pub(super) const STALLED_FOLLOWERS: Scenario = Scenario {
     name: "stalled-followers",
     about: "reads must not wait for the disks of followers that stall for half a second",
@@ -208,8 +207,7 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
     for node in &all[..majority] {
         reach_no_space(world, *node)?;
     }
-    // Reads may stop too: openraft answers a heartbeat only after earlier writes, which wait for
-    // disk space, and votes need space as well. Nodes with a reserve continue; see below.
+    // Reads may stop too, because votes need disk space. Nodes with a reserve continue; see below.
     let unacknowledged = world.unacknowledged();
     world.pass(FAULT_TIME)?;
     demand(world.unacknowledged() > unacknowledged, || {

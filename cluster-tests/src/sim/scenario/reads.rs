@@ -57,8 +57,8 @@ pub(super) const LATE_ANSWERS: Scenario = Scenario {
     script: late_answers,
 };
 
-/// A follower's append replies reach the leader after it was replaced. openraft mistakes them for
-/// replies to later requests that end at the same entry, so they must not confirm a read.
+/// A follower's append replies reach the leader after it was replaced. They look like replies to
+/// later requests that end at the same entry, and must not confirm a read.
 pub(super) const LATE_REPLIES: Scenario = Scenario {
     name: "late-replies",
     about: "late replies to appends must not confirm the reads of a replaced leader",

@@ -14,6 +14,7 @@ use openraft::type_config::TypeConfigExt;
 
 use super::*;
 use crate::base::type_config::{EntryBytes, LogPayload};
+use crate::log::unread::Payloads;
 use crate::testing::{log_id, vote};
 
 /// An engine on a disk in memory that a test steps by hand.
@@ -175,10 +176,14 @@ async fn reads_are_cut_by_bytes_but_never_empty() {
     assert!(counts.len() >= 3, "{counts:?}");
     let all = engine.drive(store.try_get_log_entries(0..5)).await.unwrap();
     assert_eq!(all.len(), 5);
-    let mut entries = Box::pin(engine.drive(store.entries_stream(1..5)).await);
-    for index in 1..5 {
-        let entry = engine.drive(entries.next()).await;
-        assert_eq!(entry.unwrap().unwrap().log_id.index, index);
+    let mut reader = store.clone();
+    let mut entries = Box::pin(engine.drive(reader.entries_stream(1..5)).await);
+    let mut payloads = Payloads::default();
+    for (whole, following) in all[1..].iter().zip((0..4).rev()) {
+        let entry = engine.drive(entries.next()).await.unwrap().unwrap();
+        assert_eq!(payload::entry_bytes(&entry.payload), 0, "openraft holds it");
+        let completed = engine.drive(payloads.complete(&store, entry, following));
+        assert_eq!(&completed.await.unwrap(), whole);
     }
 }
 

@@ -4,7 +4,7 @@ mod cut_off;
 mod late_learner;
 
 use super::*;
-use crate::testing::{Cluster, ClusterOptions, member, until};
+use crate::testing::{Cluster, ClusterOptions, Part, member, until};
 
 const DEADLINE: Duration = Duration::from_secs(5);
 
@@ -266,4 +266,22 @@ async fn nodes_that_exchanged_their_addresses_say_so_one_after_the_other() {
     let members = cluster.status(cluster.leader().await).members;
     assert_eq!(members[&node(2)].peer, member(3).peer);
     assert_eq!(members[&node(3)].peer, member(2).peer);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_whose_disk_hangs_does_not_count_for_the_quorum_after_a_removal() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
+    let followers = cluster.followers(cluster.leader().await);
+    let (hung, healthy) = (followers[0], followers[1]);
+    cluster.pause(hung, Part::Disk, true);
+    cluster.put("key", "value").await;
+    let expected = MemberError::LosesQuorum {
+        node: healthy,
+        voters: 2,
+        needed: 2,
+        answering: 1,
+    };
+    assert_eq!(change(&cluster, remove(healthy)).await, Err(expected));
+    cluster.pause(hung, Part::Disk, false);
+    change(&cluster, remove(healthy)).await.unwrap();
 }

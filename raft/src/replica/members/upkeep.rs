@@ -1,13 +1,12 @@
 //! Automatic membership maintenance on the leader: finishes an earlier leader's change, promotes
 //! learners that have caught up, and removes learners that never started.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kelp_seams::mutant;
 use kelp_state::{LogIndex, NodeId, StampMillis};
-use openraft::ChangeMembers;
 
+use super::commit::leave_joint;
 use super::lag::caught_up;
 use crate::replica::member_change::{MemberChange, MemberError};
 use crate::replica::{Raft, RaftStatus, Role};
@@ -111,9 +110,9 @@ impl Raft {
         let turn = self.inner.changing_members.try_lock();
         // An operator's change is between its two halves.
         let _turn = turn.map_err(|_| MemberError::Busy)?;
-        // An empty change completes the joint configuration.
-        let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-        let finished = self.commit_members(nothing, since, CHANGE_TIME_MAX).await;
+        let finished = self
+            .commit_members(leave_joint(), since, CHANGE_TIME_MAX)
+            .await;
         finished.map(drop)
     }
 }

@@ -2,10 +2,11 @@
 
 use super::*;
 
-const COUNT: u32 = 300;
+/// More than the queue and the 1,024 entries that openraft reads ahead.
+const COUNT: u32 = 1200;
 const UNAPPLIED_MAX: u64 = 32;
 
-/// Long enough for ticks to fill the queue of the core many times.
+/// Many election timeouts.
 const STALL_TIME: Duration = Duration::from_secs(10);
 
 /// Returns a group with a long-stalled follower, that follower, and its last entry before the
@@ -40,15 +41,11 @@ async fn a_follower_recovers_from_a_long_apply_stall() {
 
 /// Shows that the limit is needed, and that these tests notice when it fails.
 #[tokio::test(start_paused = true)]
-async fn without_a_limit_the_core_and_its_state_machine_would_wait_for_each_other() {
+async fn without_a_limit_the_follower_would_fall_silent() {
     let (cluster, stalled, _) = stall_follower(u64::MAX).await;
-    cluster.pause(stalled, Part::Work, false);
-    // Many times what the other test needs.
-    sleep(Duration::from_secs(5)).await;
-    let last = cluster.status(cluster.leader().await).last_log;
-    let applied = cluster.status(stalled).applied;
+    let heard = cluster.status(stalled).leader_contact.unwrap();
     assert!(
-        applied < last,
+        heard >= STALL_TIME,
         "openraft has changed: is the limit still needed?"
     );
 }

@@ -104,7 +104,7 @@ async fn the_only_voter_writes_again_after_a_transfer_that_nobody_takes() {
     let raft = cluster.raft(cluster.leader().await).clone();
     let term = raft.status().term;
     // As if the target had been removed right after `transfer_leader` checked it.
-    let started = raft.start_transfer(NodeId::new(2), Duration::from_secs(1));
+    let started = raft.start_transfer(NodeId::new(2));
     started.await.unwrap();
     let written = tokio::time::timeout(Duration::from_secs(10), cluster.put("key", "value"));
     written.await.unwrap();

@@ -124,3 +124,14 @@ async fn a_follower_that_cannot_apply_for_long_still_acknowledges_what_is_in_its
     cluster.network.heal();
     cluster.assert_agreement().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn appends_and_heartbeats_are_no_change_of_the_status() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
+    let (_, follower) = cluster.leader_and_follower().await;
+    let changes = cluster.raft(follower).status_watch();
+    let before = *changes.borrow();
+    cluster.put("key", "value").await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(*changes.borrow(), before);
+}

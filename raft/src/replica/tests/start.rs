@@ -10,7 +10,7 @@ use kelp_state::{AppliedRecord, ClusterId, GroupId, MetaKey};
 use kelp_storage::{
     EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber, MemFs, WriteBatch,
 };
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
 use super::*;
 use crate::base::codec::Codec;
@@ -135,7 +135,7 @@ async fn a_replica_that_was_shut_down_answers_nothing() {
 #[tokio::test]
 async fn peers_may_speak_only_for_themselves_and_about_this_group() {
     let (raft, executor) = start_empty().await;
-    let vote = VoteRequest::<TypeConfig>::new(vote(9, 3, false), None);
+    let vote = message::Candidacy::of(&VoteRequest::new(vote(9, 3, false), None));
     let [own, other_group] =
         [0, 4].map(|group| message::encode_request(RaftKind::Vote, GroupId::new(group), &vote));
     let unknown = message::request_header(63, GroupId::new(0), 0).freeze();
@@ -233,8 +233,8 @@ async fn appends_enter_the_core_in_order_although_their_task_has_used_up_its_bud
     let (first, second) = stepping(&executor, replies).await;
     for reply in [first, second] {
         let body = message::PeerReply::decode(reply.unwrap()).unwrap().body;
-        let reply = AppendEntriesResponse::<TypeConfig>::decode(body).unwrap();
-        assert_eq!(reply, AppendEntriesResponse::Success);
+        let reply = message::AppendReply::decode(body).unwrap();
+        assert_eq!(reply, message::AppendReply::Success);
     }
     stepping(&executor, raft.shutdown()).await;
 }

@@ -1,7 +1,7 @@
 //! The append request (log entries or a heartbeat) and its reply.
 
 use bytes::{BufMut, BytesMut};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 
 use super::{LOG_ID_BYTES, VOTE_BYTES, put_bytes};
 use crate::base::codec::{Codec, CodecError, Reader};
@@ -73,7 +73,20 @@ fn next_index(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index.saturating_add(1))
 }
 
-impl Codec for AppendEntriesResponse<TypeConfig> {
+/// A follower's answer to an append.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AppendReply {
+    /// The log is durable up to the end of the request.
+    Success,
+    /// The log matches up to this entry, and the rest was refused for now.
+    PartialSuccess(Option<LogId>),
+    /// The log lacks the entry before those of the request.
+    Conflict,
+    /// The follower knows a later leader or candidate.
+    HigherVote(Vote),
+}
+
+impl Codec for AppendReply {
     fn put(&self, out: &mut BytesMut) {
         match self {
             Self::Success => out.put_u8(SUCCESS),

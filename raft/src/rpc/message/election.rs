@@ -7,25 +7,55 @@ use openraft::raft::{
 };
 
 use crate::base::codec::{Codec, CodecError, Reader};
-use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
+use crate::base::type_config::{LogId, TypeConfig, Vote, node_of, raft_node};
 
 const ACCEPTED: u8 = 0;
 const VOTE_CHANGED: u8 = 1;
 const LOG_NOT_FLUSHED: u8 = 2;
 
-/// A vote or pre-vote request.
-impl Codec for VoteRequest<TypeConfig> {
+/// A request for a vote or a pre-vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Candidacy {
+    pub(crate) vote: Vote,
+    pub(crate) last_log_id: Option<LogId>,
+    /// Whether the leader of the term before has asked the candidate to take over.
+    pub(crate) is_transfer: bool,
+}
+
+impl Candidacy {
+    pub(crate) fn of(request: &VoteRequest<TypeConfig>) -> Self {
+        Self {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            is_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+
+    /// The request for a voter whose present vote is `own`. A transfer overrides the lease of the
+    /// leader that it names. The message names none, so the term decides.
+    pub(crate) fn request(self, own: Option<Vote>) -> VoteRequest<TypeConfig> {
+        let term_before = self.vote.leader_id.term.checked_sub(1);
+        let from = own.filter(|own| self.is_transfer && Some(own.leader_id.term) == term_before);
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last_log_id,
+            leadership_transfer_from: from,
+        }
+    }
+}
+
+impl Codec for Candidacy {
     fn put(&self, out: &mut BytesMut) {
         self.vote.put(out);
         self.last_log_id.put(out);
-        out.put_u8(u8::from(self.leadership_transfer));
+        out.put_u8(u8::from(self.is_transfer));
     }
 
     fn read(reader: &mut Reader) -> Result<Self, CodecError> {
         Ok(Self {
             vote: Vote::read(reader)?,
             last_log_id: Codec::read(reader)?,
-            leadership_transfer: reader.flag("leadership transfer")?,
+            is_transfer: reader.flag("leadership transfer")?,
         })
     }
 }

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use kelp_state::testing::golden;
 use kelp_state::{LogIndex, StampMillis, Term};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use proptest::prelude::*;
 
@@ -73,10 +73,10 @@ fn check_golden(name: &str, kind: RaftKind, body: &impl Codec) {
 #[test]
 fn messages_keep_their_bytes() {
     check_golden("peer_append.bin", RaftKind::Append, &append());
-    let request = VoteRequest::<TypeConfig> {
+    let request = Candidacy {
         vote: vote(4, 3, false),
         last_log_id: Some(log_id(3, 2, 13)),
-        leadership_transfer: true,
+        is_transfer: true,
     };
     check_golden("peer_vote.bin", RaftKind::Vote, &request);
     check_golden("peer_transfer.bin", RaftKind::Transfer, &transfer());
@@ -218,20 +218,20 @@ fn entries_with_a_gap_are_never_sent() {
 #[test]
 fn append_replies_survive_the_wire() {
     for reply in [
-        AppendEntriesResponse::Success,
-        AppendEntriesResponse::PartialSuccess(None),
-        AppendEntriesResponse::PartialSuccess(Some(log_id(3, 2, 12))),
-        AppendEntriesResponse::Conflict,
-        AppendEntriesResponse::HigherVote(vote(9, 1, true)),
+        AppendReply::Success,
+        AppendReply::PartialSuccess(None),
+        AppendReply::PartialSuccess(Some(log_id(3, 2, 12))),
+        AppendReply::Conflict,
+        AppendReply::HigherVote(vote(9, 1, true)),
     ] {
-        check_round_trip::<AppendEntriesResponse<TypeConfig>>(&reply);
+        check_round_trip::<AppendReply>(&reply);
     }
 }
 
 #[test]
 fn votes_survive_the_wire() {
     let vote = vote(4, 3, false);
-    check_round_trip(&VoteRequest::<TypeConfig>::new(vote, None));
+    check_round_trip(&Candidacy::of(&VoteRequest::new(vote, None)));
     check_round_trip(&VoteResponse::<TypeConfig>::new(vote, None, true));
 }
 
@@ -291,8 +291,8 @@ proptest! {
         let _ = PeerRequest::decode(bytes.clone());
         let _ = PeerReply::decode(bytes.clone());
         let _ = Append::decode(bytes.clone());
-        let _ = AppendEntriesResponse::<TypeConfig>::decode(bytes.clone());
-        let _ = VoteRequest::<TypeConfig>::decode(bytes.clone());
+        let _ = AppendReply::decode(bytes.clone());
+        let _ = Candidacy::decode(bytes.clone());
         let _ = VoteResponse::<TypeConfig>::decode(bytes.clone());
         let _ = TransferLeaderRequest::<TypeConfig>::decode(bytes.clone());
         let _ = TransferLeaderResponse::<TypeConfig>::decode(bytes.clone());
@@ -312,4 +312,20 @@ proptest! {
         bytes.truncate(position);
         prop_assert!(Append::decode(Bytes::from(bytes)).is_err());
     }
+}
+
+#[test]
+fn a_transfer_overrides_only_the_lease_of_the_leader_of_the_term_before() {
+    let overridden = |is_transfer, own| {
+        let candidacy = Candidacy {
+            vote: vote(4, 3, false),
+            last_log_id: None,
+            is_transfer,
+        };
+        candidacy.request(Some(own)).leadership_transfer_from
+    };
+    let (former, later) = (vote(3, 2, true), vote(4, 1, true));
+    assert_eq!(overridden(true, former), Some(former));
+    assert_eq!(overridden(false, former), None);
+    assert_eq!(overridden(true, later), None);
 }

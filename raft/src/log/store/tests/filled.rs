@@ -44,7 +44,14 @@ impl SuiteAdapter {
         let start = snapshot::read_meta(&state.view()).unwrap();
         let shipping = Arc::new(Shipping::new(executor, Arc::clone(&engine.clock), u64::MAX));
         Self {
-            machine: StateMachine::new(applier, start, keyspace.clone(), shipping, unflushed),
+            machine: StateMachine::new(
+                applier,
+                engine.store(),
+                start,
+                keyspace.clone(),
+                shipping,
+                unflushed,
+            ),
             engine: Arc::clone(engine),
             keyspace,
         }

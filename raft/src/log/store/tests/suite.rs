@@ -64,6 +64,8 @@ cases!(
     get_initial_state_with_state,
     get_initial_state_last_log_gt_sm,
     get_initial_state_last_log_lt_sm,
+    get_initial_state_last_log_lt_sm_past_snapshot,
+    get_initial_state_sm_lt_purged,
     get_initial_state_inverted_log_order,
     get_initial_state_conflict_at_same_index,
     get_initial_state_log_ids,
