@@ -28,7 +28,6 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kelp_seams::{Monotonic, mutant};
 use kelp_state::{EntryBuilder, LogIndex, NodeId, Term};
-use openraft::LinearizerOption;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;
@@ -209,9 +208,6 @@ impl ReadIndex {
         if mutant!("read_without_read_index") {
             return self.applied_point();
         }
-        if mutant!("read_by_append_replies") {
-            return self.ask_by_append_replies().await;
-        }
         let asked = self.time.clock.monotonic();
         // Read before the core's state, so that a vote or membership in between cancels the grant.
         let revocations = self.sole_voter.revocations();
@@ -330,17 +326,6 @@ impl ReadIndex {
             }
             Err(_) => Err(ReadError::NoQuorum),
         }
-    }
-
-    /// Only for a planted bug: openraft's own check, which counts replies to earlier appends.
-    async fn ask_by_append_replies(&self) -> RoundResult {
-        let option = LinearizerOption::new(Some(Duration::ZERO), true)
-            .with_wait_timeout(self.links.timing.election_max);
-        let asked = self.time.clock.monotonic();
-        let linearizer = self.raft.get_read_linearizer(option).await;
-        let linearizer = linearizer.map_err(|_| ReadError::NoQuorum)?;
-        self.note_confirmed(asked);
-        Ok(self.point_at(linearizer.read_log_id().log_id()))
     }
 
     async fn ask_leader(&self) -> RoundResult {

@@ -8,7 +8,6 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_seams::mutant;
 use kelp_state::{ClusterId, GroupId, KnownFeatures, NodeId};
 use kelp_storage::{Database, Seams};
 use openraft::{Config, SnapshotPolicy};
@@ -103,11 +102,6 @@ pub(crate) fn raft_config(
     options: &RaftOptions,
     fixed: &FixedOptions,
 ) -> Result<Arc<Config>, StartError> {
-    let apply_queue_max = if mutant!("wait_for_applier") {
-        16
-    } else {
-        fixed.apply_queue_max
-    };
     let timing = options.timing;
     let election_max = milliseconds(timing.election_max)?;
     let config = Config {
@@ -130,9 +124,9 @@ pub(crate) fn raft_config(
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         api_channel_size: Some(CORE_QUEUE_MAX),
-        state_machine_channel_size: Some(apply_queue_max),
+        state_machine_channel_size: Some(fixed.apply_queue_max),
         // The state machine reports each command here, also while the core waits for the disk.
-        notification_channel_size: Some(apply_queue_max.saturating_mul(2)),
+        notification_channel_size: Some(fixed.apply_queue_max.saturating_mul(2)),
         backoff: Some(RECONNECT_BACKOFF.to_owned()),
         ..Config::default()
     };

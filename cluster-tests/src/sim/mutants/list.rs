@@ -3,8 +3,8 @@
 use super::Mutant;
 use super::Needs::{Faults, Scenario, Traffic, Workload};
 use crate::sim::plan::FaultKind::{
-    Blackout, Clock, DiskError, Flapping, Freeze, FullDisk, Halves, Isolation, Kill, Members,
-    Names, Partial, PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
+    Blackout, Clock, DiskError, Flapping, Freeze, Halves, Isolation, Kill, Members, Names, Partial,
+    PowerCut, Restart, SlowDisk, Stall, Storm, Transfer,
 };
 
 /// Sorted by name.
@@ -224,15 +224,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
         finder: "log order of reads through followers and new leaders",
     },
     Mutant {
-        name: "read_by_append_replies",
-        place: "raft/src/reads/read_index.rs",
-        bug: "A leader is confirmed by openraft's clock, which takes the reply to an older append \
-              for that to a newer one that ends at the same entry. A late reply of a follower \
-              that has changed sides since lets a leader read that was replaced.",
-        needs: Scenario("late-replies"),
-        finder: "the scenario `late-replies`",
-    },
-    Mutant {
         name: "read_without_deadline",
         place: "node/server/src/ports/connections/lane/giving_up.rs",
         bug: "A read in a failed round joins the next one, whatever its deadline.",
@@ -430,13 +421,5 @@ pub(super) const MUTANTS: &[Mutant] = &[
         bug: "A replica that finds a majority with another state than its own keeps its own.",
         needs: Scenario("replica-differs"),
         finder: "the scenario `replica-differs`",
-    },
-    Mutant {
-        name: "wait_for_applier",
-        place: "raft/src/replica/options.rs",
-        bug: "The core of Raft waits while the queue to its state machine is full, and ticks fill \
-              the queue back. Once both are full neither continues.",
-        needs: Faults(&[FullDisk, Stall, SlowDisk]),
-        finder: "a healthy majority makes no progress; nodes do not become equal",
     },
 ];
