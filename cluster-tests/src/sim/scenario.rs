@@ -52,6 +52,7 @@ pub fn all() -> &'static [Scenario] {
         partition::PARTIAL,
         partition::POWER_CUT,
         partition::FLAPPING,
+        partition::SHORT_BREAKS,
         partition::SLOW_FOLLOWER,
         partition::SLOW_LINK,
         reads::FROZEN_LEADER,

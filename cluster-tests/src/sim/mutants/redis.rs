@@ -1,7 +1,7 @@
 //! The planted bugs that need a Redis workload.
 
 use super::Mutant;
-use super::Needs::Workload;
+use super::Needs::{Scenario, Workload};
 
 /// Sorted by name.
 pub(super) const MUTANTS: &[Mutant] = &[
@@ -16,7 +16,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "drop_unsent_messages",
         place: "node/server/src/ports/redis_port/publish.rs",
         bug: "Published messages are dropped when the call to another node fails.",
-        needs: Workload("redis-pubsub"),
+        needs: Scenario("messages-over-breaks"),
         finder: "a connected subscriber misses a message",
     },
     Mutant {

@@ -16,8 +16,8 @@ use super::{child, in_parallel, publish_table};
 use crate::sim::lock;
 use crate::sim::mutants::{self, MUTANTS, Mutant, Needs, SEEDS_MAX};
 
-/// Prefix of the failure message of an inconclusive run.
-const VOID: &str = "the run is void";
+/// Prefixes of the failure messages of inconclusive runs.
+const VOID: [&str; 2] = ["the run is void", "the script is void"];
 
 /// Maximum length of a failure message in the table.
 const FAILURE_CHARACTERS_MAX: usize = 120;
@@ -126,7 +126,7 @@ fn search(mutant: &Mutant, options: &Options) -> anyhow::Result<Search> {
             search.broken.push(seed);
             continue;
         }
-        if failure.starts_with(VOID) {
+        if VOID.iter().any(|void| failure.starts_with(void)) {
             continue;
         }
         let faults: Vec<_> = plan.faults.iter().map(|kind| kind.name()).collect();

@@ -7,7 +7,7 @@ use kelp_raft::{NodeId, Timing};
 use super::asking::Reads;
 use super::{
     Scenario, demand, demand_serving, demand_steady_progress, follower, leader, leads, members,
-    reach, successor,
+    reach,
 };
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
@@ -275,7 +275,10 @@ fn stalled_leader(world: &mut World) -> Result<(), Failure> {
     let rest = world.cluster.others(old);
     let ends = exit_count(world, old);
     world.cluster.disk(old).set_stalled(true);
-    successor(world, old, FAILOVER_MAX)?;
+    let has_successor = |world: &World| rest.iter().any(|node| leads(world, *node));
+    demand(world.pass_until(FAILOVER_MAX, has_successor)?, || {
+        format!("node {old} still leads {FAILOVER_MAX:?} after its disk stalled")
+    })?;
     demand_steady_progress(world, &rest, 2 * FAULT_TIME, OUTAGE_MAX)?;
     demand(exit_count(world, old) > ends, || {
         format!(

@@ -62,6 +62,18 @@ pub(super) const FLAPPING: Scenario = Scenario {
     script: flapping,
 };
 
+/// Links between nodes break for a moment, while publishers and subscribers keep their connections.
+pub(super) const SHORT_BREAKS: Scenario = Scenario {
+    name: "messages-over-breaks",
+    about: "a short break between two nodes must not lose or repeat a published message",
+    prepare: |plan| {
+        plan.knobs.nodes = 3;
+        plan.profile = NetProfile::CALM;
+        plan.workloads = vec!["register".to_owned(), "redis-pubsub".to_owned()];
+    },
+    script: short_breaks,
+};
+
 /// Each sync of a follower takes a third of a second, for two minutes. The log that the leader
 /// retains for it, and the bytes in flight, must stay bounded.
 pub(super) const SLOW_FOLLOWER: Scenario = Scenario {
@@ -175,6 +187,17 @@ fn flapping(world: &mut World) -> Result<(), Failure> {
     demand(world.acknowledged() > acknowledged, || {
         "nothing is acknowledged while one link flaps".to_owned()
     })
+}
+
+fn short_breaks(world: &mut World) -> Result<(), Failure> {
+    let all = world.cluster.ids();
+    for (one, other) in [(0, 1), (1, 2), (2, 0)].repeat(ROUNDS) {
+        part(world, all[one], all[other], Cut::Reset);
+        world.pass(3 * BEAT)?;
+        join(world, all[one], all[other]);
+        world.pass(7 * BEAT)?;
+    }
+    world.demand_progress(&all, OUTAGE_MAX)
 }
 
 fn newest_term(world: &World) -> Term {

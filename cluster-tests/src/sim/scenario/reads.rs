@@ -20,6 +20,9 @@ const ELECTION_MAX: Duration = Duration::from_secs(8);
 /// How long a process is frozen.
 const FROZEN: Duration = Duration::from_secs(10);
 
+/// The second request to a follower that has just reconnected can wait this long.
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
+
 /// Time for messages to arrive and to be written down.
 const DELIVERY_TIME: Duration = Duration::from_millis(10);
 
@@ -181,6 +184,7 @@ fn late_replies(world: &mut World) -> Result<(), Failure> {
                 nodes.all(|node| committed(node) == last)
             },
         )?;
+        world.pass(BACKOFF_MAX)?;
         hold_replies(world, old, &followers, late)?;
         let replies_from = world.cluster.now() + late.delay_min;
         for follower in &followers {
