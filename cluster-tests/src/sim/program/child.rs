@@ -1,15 +1,20 @@
 //! Runs each seed in a child process, because a run uses process-global state.
 
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
 use kelp_seams::{MUTANT_VARIABLE, chosen_mutant};
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
 use super::options::Options;
 use crate::sim::Report;
 
-/// Real-time limit that only a hung run reaches. An unoptimised seven-node run takes 30 s.
-const LIMIT_SECONDS: u64 = if cfg!(debug_assertions) { 900 } else { 120 };
+/// Processor time that only an endless run reaches. An unoptimised seven-node run takes 30 s.
+const PROCESSOR_SECONDS_MAX: u64 = if cfg!(debug_assertions) { 900 } else { 120 };
+
+/// Real time that only a blocked run reaches, also at the lowest priority beside other work.
+const REAL_SECONDS_MAX: u64 = 1800;
 
 /// The exit code of coreutils `timeout` when the limit is reached.
 const TIMED_OUT: i32 = 124;
@@ -29,19 +34,25 @@ pub(super) fn run(arguments: &[String]) -> anyhow::Result<Line> {
 /// Like `run`, with the given planted bug enabled.
 pub(super) fn run_with(arguments: &[String], mutant: Option<&str>) -> anyhow::Result<Line> {
     let output = Command::new("timeout")
-        .arg(LIMIT_SECONDS.to_string())
+        .arg(REAL_SECONDS_MAX.to_string())
+        .args(["sh", "-c", r#"ulimit -S -t "$0" && exec "$@""#])
+        .arg(PROCESSOR_SECONDS_MAX.to_string())
         .arg(std::env::current_exe()?)
         .args(arguments)
         .args(["--json", "--no-folder"])
         .env(MUTANT_VARIABLE, mutant.unwrap_or_default())
         .stdin(Stdio::null())
         .output()?;
-    if output.status.code() == Some(TIMED_OUT) {
+    let limit = if output.status.code() == Some(TIMED_OUT) {
+        Some(format!("{REAL_SECONDS_MAX} s of real time"))
+    } else {
+        (output.status.signal() == Some(Signal::XCPU.as_raw()))
+            .then(|| format!("{PROCESSOR_SECONDS_MAX} s of processor time"))
+    };
+    if let Some(limit) = limit {
         return Ok(Line {
             report: Report::default(),
-            failure: Some(format!(
-                "the run did not end within {LIMIT_SECONDS} s of real time"
-            )),
+            failure: Some(format!("the run did not end within {limit}")),
         });
     }
     let text = String::from_utf8_lossy(&output.stdout);
