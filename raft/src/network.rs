@@ -201,6 +201,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         // Its timeout covers the entire transfer, which is useless for large states.
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        self.shipping.followers.gets_snapshot(self.target);
         self.announce_term_boundaries(vote).await?;
         let (links, shipping) = (&self.links, &self.shipping);
         snapshot::send(links, shipping, self.target, vote, snapshot, cancel).await

@@ -1,7 +1,7 @@
 //! Keeps a node from electing itself by a membership that is long replaced.
 //!
 //! A rebuilt node receives the old log or snapshot of its group again. If it once was the only voter,
-//! it passes through that membership, in which openraft elects it at once and without any message.
+//! it passes through that membership, in which openraft elects it without any message.
 //! The group then has two leaders. So it does not campaign until it has an entry of its present leader.
 
 use std::sync::Arc;

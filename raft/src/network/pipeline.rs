@@ -146,6 +146,9 @@ where
             Err(CallError::Bus(BusError::Timeout)) => window.timed_out(),
             Err(_) => *window = Window::default(),
         }
+        if matches!(sent.reply, Err(CallError::Bus(BusError::Timeout))) {
+            self.followers().timed_out(self.client.target);
+        }
         let is_gone = matches!(
             sent.reply,
             Err(CallError::Bus(BusError::Unreachable(_) | BusError::Lost(_)))

@@ -13,8 +13,8 @@
 //!   nothing from that leader, because openraft waits for the vote to be durable first.
 //! - Learners count in neither majority. In a joint configuration each voter set needs its own
 //!   majority, as for a commit, so the majorities also intersect across a membership change.
-//! - Append replies are weaker evidence. openraft treats the reply to an older append as the reply
-//!   to a newer one with the same last entry, so it may count a voter that has since voted again.
+//! - Append replies are weaker evidence. The reply to an older append looks like that to a newer one
+//!   with the same last entry, and its voter may have voted again since.
 
 use std::collections::BTreeSet;
 

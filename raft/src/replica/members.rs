@@ -262,8 +262,13 @@ impl Raft {
         }
     }
 
-    /// On the leader, the voters that answer its heartbeats, itself included.
+    /// On the leader, the voters that answer its heartbeats and its appends, itself included.
     pub fn answering(&self) -> BTreeSet<NodeId> {
+        &self.running() - &self.inner.shipping.followers.stalled()
+    }
+
+    /// Like `answering`, with those whose disk hangs.
+    fn running(&self) -> BTreeSet<NodeId> {
         self.answering_within(self.inner.links.timing.election_max * ANSWERS_WITHIN_ELECTIONS)
     }
 

@@ -5,7 +5,7 @@
 //! therefore sets the first entry to keep. A stream that needs an earlier one ends with an error;
 //! openraft then purges, finds the entry missing and sends a snapshot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -26,6 +26,8 @@ pub(crate) struct Followers {
 
 struct State {
     positions: BTreeMap<NodeId, Position>,
+    /// Those whose last append has timed out.
+    stalled: BTreeSet<NodeId>,
     /// Streams that wait for a reply.
     streams: BTreeMap<NodeId, Waker>,
     /// The first entry that streams may still send.
@@ -45,6 +47,7 @@ impl Followers {
             clock,
             state: Lock::new(State {
                 positions: BTreeMap::new(),
+                stalled: BTreeSet::new(),
                 streams: BTreeMap::new(),
                 kept_from: LogIndex::new(0),
             }),
@@ -55,7 +58,24 @@ impl Followers {
     pub(crate) fn acknowledged(&self, follower: NodeId, next: LogIndex) {
         let heard = self.clock.monotonic();
         let position = Position { next, heard };
-        self.state.lock().positions.insert(follower, position);
+        let mut state = self.state.lock();
+        state.positions.insert(follower, position);
+        state.stalled.remove(&follower);
+    }
+
+    /// Notes that an append to `follower` has timed out.
+    pub(crate) fn timed_out(&self, follower: NodeId) {
+        self.state.lock().stalled.insert(follower);
+    }
+
+    /// Notes that `follower` gets no appends for now, because it gets a snapshot.
+    pub(crate) fn gets_snapshot(&self, follower: NodeId) {
+        self.state.lock().stalled.remove(&follower);
+    }
+
+    /// The followers that take no entries, although they may answer heartbeats.
+    pub(crate) fn stalled(&self) -> BTreeSet<NodeId> {
+        self.state.lock().stalled.clone()
     }
 
     /// Notes that the connection to `follower` is gone.

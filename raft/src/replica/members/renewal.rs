@@ -36,7 +36,7 @@ impl Raft {
         if known != Some(directory) && !has_none {
             return Err(MemberError::OtherDirectory(node));
         }
-        if self.answering().contains(&node) {
+        if self.running().contains(&node) {
             return Err(MemberError::Invalid(format!(
                 "node {node} runs, or did a moment ago"
             )));

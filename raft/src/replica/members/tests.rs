@@ -269,7 +269,7 @@ async fn nodes_that_exchanged_their_addresses_say_so_one_after_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_voter_whose_disk_hangs_does_not_count_for_the_quorum_after_a_removal() {
+async fn a_voter_whose_disk_hangs_counts_neither_for_a_removal_nor_in_the_status() {
     let mut cluster = Cluster::settled(ClusterOptions::new(3)).await;
     let followers = cluster.followers(cluster.leader().await);
     let (hung, healthy) = (followers[0], followers[1]);
@@ -282,6 +282,13 @@ async fn a_voter_whose_disk_hangs_does_not_count_for_the_quorum_after_a_removal(
         answering: 1,
     };
     assert_eq!(change(&cluster, remove(healthy)).await, Err(expected));
+    let leader = cluster.raft(cluster.leader().await).clone();
+    until("an append that times out", || {
+        !leader.answering().contains(&hung)
+    })
+    .await;
+    assert!(leader.running().contains(&hung));
     cluster.pause(hung, Part::Disk, false);
+    until("its reply", || leader.answering().contains(&hung)).await;
     change(&cluster, remove(healthy)).await.unwrap();
 }
