@@ -5,8 +5,8 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use kelp_state::internal::{collection_prefix_bytes, is_entry};
 use kelp_state::{
-    ChainHash, Entry, EntryApplier, Epoch, GroupId, KnownFeatures, ReplicatedTime, Revision,
-    StateView,
+    ChainHash, CommandOpcode, Entry, EntryApplier, Epoch, GroupId, KnownFeatures, ReplicatedTime,
+    Revision, StateView, SubBatch,
 };
 use kelp_storage::{IndexedBatch, Keyspace, LogEntry, ReadView, StorageError};
 
@@ -75,7 +75,7 @@ impl Replay {
     /// Whether `until` is reached before, within or with the next entry.
     pub fn ends_at(&self, entry: &LogEntry, until: Until) -> bool {
         match until {
-            Until::Time(last) => self.time_of(&entry.payload).is_some_and(|time| time > last),
+            Until::Time(last) => self.time_of(entry).is_some_and(|time| time > last),
             Until::Revision(last) => last.get() <= self.revision.get() + ENTRY_REVISIONS,
         }
     }
@@ -128,10 +128,22 @@ impl Replay {
         Ok(())
     }
 
-    /// `None` for a blank or a membership, which have no time.
-    fn time_of(&self, payload: &Bytes) -> Option<u64> {
-        let (now, entry) = (self.applier.time(), Entry::decode(payload).ok()?);
-        let clock = now.clock.max(entry.stamp);
+    /// The Unix time after `entry`; `None` for a blank or a membership, which have no time.
+    fn time_of(&self, entry: &LogEntry) -> Option<u64> {
+        let (now, decoded) = (self.applier.time(), Entry::decode(&entry.payload).ok()?);
+        let mut commands = decoded
+            .sub_batches
+            .iter()
+            .flat_map(SubBatch::commands)
+            .flatten();
+        // It corrects its own time too, unless apply skips it as a duplicate.
+        if commands.any(|command| command.head.opcode == CommandOpcode::SET_UNIX_OFFSET) {
+            let mut trial = self.trial();
+            // The replay reports a failure when it applies the entry.
+            trial.apply(entry).ok()?;
+            return Some(trial.applier.time().unix_millis());
+        }
+        let clock = now.clock.max(decoded.stamp);
         Some(ReplicatedTime { clock, ..now }.unix_millis())
     }
 
@@ -197,4 +209,39 @@ fn first_commands(payload: Bytes, mut count: u64) -> Bytes {
         kept > 0
     });
     entry.encode()
+}
+
+#[cfg(test)]
+mod tests {
+    use kelp_state::testing::{KNOWN_FEATURES, SteppedDatabase, entry, id, position};
+    use kelp_state::{Operation, StateReader};
+    use kelp_storage::{LogPosition, MemFs};
+
+    use super::*;
+    use crate::testing::{put, sub_batch};
+
+    #[test]
+    fn an_entry_that_corrects_the_unix_time_has_the_corrected_time() {
+        let opened = SteppedDatabase::on(MemFs::new());
+        let state = StateReader::open(&opened.database, GroupId::new(0)).unwrap();
+        let mut replay = Replay::new(state.keyspace().clone(), KNOWN_FEATURES).unwrap();
+        let at = |index, stamp, operations: &[Operation]| {
+            let payload = entry(stamp, vec![sub_batch(id(1, 1, index + 1), operations)]);
+            let LogPosition { index, term } = position(1, 1, index);
+            LogEntry {
+                index,
+                term,
+                payload,
+            }
+        };
+        let version = KNOWN_FEATURES.newest;
+        let first = at(0, 1_000, &[Operation::RaiseFeatures { version }]);
+        replay.apply(&first, None).unwrap();
+
+        let correction = Operation::SetUnixOffset { millis: 5_000 };
+        let second = at(1, 2_000, &[correction, put("key", "value")]);
+        assert!(replay.ends_at(&second, Until::Time(6_999)));
+        assert!(replay.apply(&second, Some(Until::Time(7_000))).unwrap());
+        assert_eq!(replay.time_ms(), 7_000);
+    }
 }
