@@ -104,6 +104,14 @@ impl AsyncRepository {
                     faults.insert(object, fault);
                     let inventory = self.inventory_with(Scope::Restore(until), &faults).await?;
                     plan = match inventory.plan(until) {
+                        Err(RepositoryError::NotCovered(cause)) => {
+                            let cause = format!(
+                                "{cause}; `kelp backup verify` also reads the earlier tables"
+                            );
+                            return Err(self
+                                .explain(&plan, RepositoryError::NotCovered(cause))
+                                .await);
+                        }
                         Err(cause) => return Err(self.explain(&plan, cause).await),
                         Ok(next) => next,
                     };

@@ -12,6 +12,16 @@ const REMOTE_KINDS: [&str; 16] = [
     "s3", "s3a", "s3n", "sftp",
 ];
 
+/// The domains of S3 services.
+const REMOTE_DOMAINS: [&str; 6] = [
+    ".amazonaws.com",
+    ".backblazeb2.com",
+    ".cloudflarestorage.com",
+    ".digitaloceanspaces.com",
+    ".googleapis.com",
+    ".wasabisys.com",
+];
+
 /// A directory, or a prefix in a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
@@ -70,17 +80,26 @@ impl Target {
         };
         let text = path.to_string_lossy().to_lowercase();
         let is_stray =
-            |letter: char| letter.is_whitespace() || "\"'`“”„‘’<=\u{feff}".contains(letter);
+            |letter: char| letter.is_whitespace() || "\"'`“”„‘’<=\\${\u{feff}".contains(letter);
         if text.starts_with(is_stray) {
             return Some(
                 "the target begins with a quote, a space or a sign: remove that, or write ./ before a directory of that name",
             );
         }
         let first = text.split(['/', '\\']).next().unwrap_or_default();
-        let kind = first.split_once([':', ';']).map(|(kind, _)| kind);
-        let is_remote = kind.is_some_and(|kind| REMOTE_KINDS.contains(&kind))
-            || text[first.len()..].starts_with("//") && (first.ends_with(':') || first == "s3")
-            || first.ends_with(".amazonaws.com");
+        // Not the minutes of a time.
+        let is_port = |rest: &str| rest.parse::<u16>().is_ok_and(|port| port >= 80);
+        let is_named = first.split_once([':', ';']).is_some_and(|(kind, rest)| {
+            REMOTE_KINDS.contains(&kind) || rest.is_empty() || is_port(rest)
+        });
+        let lacks_colon = first.trim_end_matches(|letter: char| !letter.is_alphanumeric()) == "s3"
+            && ["//", "\\"]
+                .iter()
+                .any(|slash| text[first.len()..].starts_with(slash));
+        let is_remote = is_named
+            || lacks_colon
+            || (first != "." && text.contains("://"))
+            || REMOTE_DOMAINS.iter().any(|domain| first.ends_with(domain));
         is_remote.then_some(
             "the target is neither a bucket nor clearly a directory: write s3://BUCKET/PREFIX, or ./ before a directory of that name",
         )

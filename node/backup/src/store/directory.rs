@@ -156,7 +156,10 @@ impl BlockingStore for Directory {
         } else {
             return Ok(());
         };
-        let text = format!("{} holds {holds}", self.path.display());
+        let text = format!(
+            "{} holds {holds}: name an absent or empty directory",
+            self.path.display()
+        );
         Err(RepositoryError::Refused(text))
     }
 }

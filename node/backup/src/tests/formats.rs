@@ -188,11 +188,23 @@ fn near_misses_of_a_bucket_are_told_from_directories() {
         " s3://b/p",
         "\u{feff}s3://b/p",
         "\"/backups\"",
+        "\\\"s3://b/p\\\"",
+        "/mnt/s3://b/p",
+        "s3.//b/p",
+        "s3\\\\b",
+        "oss:/b",
+        "localhost:9000/b",
+        "storage.googleapis.com/b",
+        "s3.us-west-004.backblazeb2.com/b",
+        "$BUCKET/p",
+        "{{ bucket }}/p",
     ];
     assert_eq!(mistyped.iter().find(|text| !is_near_miss(text)), None);
     let meant = [
         "s3://b12/p",
         "./s3:b",
+        "./s3://b",
+        "kelp-14:05/b",
         "/mnt/s3:/b",
         "//mnt/b",
         "s3/b",

@@ -146,7 +146,10 @@ fn refusals_name_their_cause_and_no_credential() {
             "check the AWS_ variables",
         ),
         (error(301, "PermanentRedirect", ""), "check AWS_REGION"),
-        (error(507, "XMinioStorageFull", "no space"), "no space"),
+        (
+            error(507, "XMinioStorageFull", "no space"),
+            "no space; give the bucket",
+        ),
         ((404, "<html>".to_owned()), "an S3 server?"),
     ] {
         let (read, _) = with_replies(&[reply], |store| now(store.read("t", 0, 1)));

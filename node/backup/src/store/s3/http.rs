@@ -234,6 +234,9 @@ impl Http {
             "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "AccessDenied" => {
                 "; check the AWS_ variables, their rights, and this host's clock".to_owned()
             }
+            _ if status == 507 || code.contains("Quota") => {
+                "; give the bucket more space, or keep fewer generations".to_owned()
+            }
             "" => "; is AWS_ENDPOINT_URL an S3 server?".to_owned(),
             _ => String::new(),
         };
