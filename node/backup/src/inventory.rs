@@ -43,6 +43,8 @@ pub struct Inventory {
     /// The intact ones after the oldest of those, by their last revisions.
     pub(crate) segments: Vec<SegmentName>,
     pub(crate) damaged_segments: Vec<(SegmentName, Damage)>,
+    /// All tables in which damaged bytes were found. A generation names only its first.
+    pub(crate) damaged_tables: Vec<Damage>,
     /// The last point at which the archive was known to have all entries.
     pub(crate) idle: Option<Point>,
     /// Where the archive continues that of a parent.
@@ -85,6 +87,11 @@ impl Inventory {
     /// Whether the object that marks the repository is intact.
     pub fn has_marker(&self) -> bool {
         self.has_marker
+    }
+
+    /// Whether damaged bytes were found in a table. A new generation would reuse it.
+    pub fn has_damaged_table(&self) -> bool {
+        !self.damaged_tables.is_empty()
     }
 
     pub(crate) fn whole(&self) -> impl Iterator<Item = &Listed> {
@@ -134,7 +141,7 @@ impl AsyncRepository {
         let idle = self.intact_note(IDLE).await?;
         let names = self.generations().await?;
         let tables = self.list(TABLES, "").await?.into_iter();
-        let tables = tables.map(|object| (object.name, object.bytes)).collect();
+        let tables: BTreeMap<_, _> = tables.map(|object| (object.name, object.bytes)).collect();
         let origin = unless_damaged(self.origin().await)?.flatten();
         let (mut listed, mut needs_origin) = (Vec::new(), true);
         for name in names.iter().rev() {
@@ -185,7 +192,9 @@ impl AsyncRepository {
             );
             segments.retain(|name| damage_of(name).is_none());
         }
+        let damage_of = |name| self.known_damage(&format!("{TABLES}/{name}"), faults);
         Ok(Inventory {
+            damaged_tables: tables.into_keys().filter_map(damage_of).collect(),
             shard: self.shard(),
             target: self.target().to_string(),
             idle: idle.map(|idle| Point {

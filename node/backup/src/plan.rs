@@ -2,6 +2,7 @@
 //!
 //! Everything is a pure function of an [`Inventory`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kelp_raft::{GroupId, Revision, Until};
@@ -197,10 +198,12 @@ impl Inventory {
             .iter()
             .map(|(_, damage)| damage.clone());
         let damage = of_generations
+            .chain(self.damaged_tables.iter().cloned())
             .chain(of_segments)
             .map(|own| RepositoryError::from(own).to_string());
         let (spans, mut faults) = (self.spans(), damage.collect::<Vec<_>>());
-        faults.dedup();
+        let mut named = BTreeSet::new();
+        faults.retain(|fault| named.insert(fault.clone()));
         let gaps = spans
             .windows(2)
             .filter(|pair| self.was_promised(pair[0], pair[1].from.revision));

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::error::{RepositoryError, Result};
 use crate::generation::{GenerationName, table_in, table_name};
-use crate::inventory::Scope;
+use crate::inventory::{Damage, Faults, Scope};
 use crate::repository::{CLAIMS, GENERATIONS, LOG, PENDING, POSITIONS, PRUNING, TABLES};
 use crate::retention::Retention;
 use crate::segment::SegmentName;
@@ -47,13 +47,11 @@ impl Writer {
     /// archive before the oldest one that stays. Returns how many generations were removed.
     ///
     /// # Errors
-    /// [`RepositoryError::Damaged`] if tables stay because a list that stays cannot be read.
+    /// [`RepositoryError::Damaged`] if generations stay because a later one has a damaged table, or
+    /// tables stay because a list that stays cannot be read. All else is removed then.
     pub async fn prune(&self, retention: Retention) -> Result<usize> {
         let repository = &self.repository;
-        let inventory = repository.inventory(Scope::All).await?;
-        let needed = repository.needed_by_children().await?;
-        let sorted = repository.compute(move || inventory.sort_out(retention, needed));
-        let (old, kept) = sorted.await?;
+        let (old, kept, damage) = self.sort_out_checked(retention).await?;
         self.check_owner().await?;
         let mut has_origin = repository.origin().await?.is_some();
         if has_origin && old.first().is_some_and(|old| Some(old) < kept.first()) {
@@ -71,7 +69,42 @@ impl Writer {
         let mut used = UsedTables::default();
         self.read_lists(&mut used).await?;
         while !self.remove_unused_tables(&mut used).await? {}
-        Ok(old.len())
+        damage.map_or(Ok(old.len()), |damage| Err(damage.into()))
+    }
+
+    /// The generations that go and those that stay. A listing does not show damaged bytes, and later
+    /// generations reuse a damaged table. So this first reads the tables on which the oldest one that
+    /// stays depends, and the last one that goes does not. That reads each table about once.
+    async fn sort_out_checked(
+        &self,
+        retention: Retention,
+    ) -> Result<(Vec<GenerationName>, Vec<GenerationName>, Option<Damage>)> {
+        let repository = &self.repository;
+        let (mut faults, mut checked) = (Faults::new(), BTreeSet::new());
+        loop {
+            let inventory = repository.inventory_with(Scope::All, &faults).await?;
+            let needed = repository.needed_by_children().await?;
+            let sorted =
+                repository.compute(move || (inventory.sort_out(retention, needed), inventory));
+            let ((old, kept), inventory) = sorted.await?;
+            let known_count = faults.len();
+            for file in inventory.tables_gained_after(&old)? {
+                if checked.insert(table_name(&file)) {
+                    match repository.read_table(&file, |_, _| Ok(())).await {
+                        Err(RepositoryError::Damaged { object, fault }) => {
+                            faults.insert(object, fault);
+                        }
+                        read => read?,
+                    }
+                }
+            }
+            if faults.len() == known_count {
+                // Another pruning may have removed the table with its generation.
+                let damage = inventory.listed.into_iter().filter_map(|own| own.damage);
+                let damage = damage.rev().find(|own| faults.contains_key(&own.object));
+                return Ok((old, kept, damage));
+            }
+        }
     }
 
     /// Returns when no pruning that may have missed the caller's pending marker is running.

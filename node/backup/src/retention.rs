@@ -1,12 +1,15 @@
 //! Chooses the generations that stay. Only those that can be restored count.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use kelp_raft::Revision;
 use kelp_seams::mutant;
+use kelp_storage::BackupFile;
 
-use crate::generation::GenerationName;
+use crate::error::Result;
+use crate::generation::{GenerationName, table_name};
 use crate::inventory::Inventory;
 
 /// What pruning keeps.
@@ -65,5 +68,22 @@ impl Inventory {
         let oldest = whole.get(first).filter(|_| !needs_origin);
         all.into_iter()
             .partition(|name| Some(name) < oldest || old.contains(name))
+    }
+
+    /// The tables of the oldest whole generation that is not `old`, except those of the one before
+    /// it. None if it is the first.
+    pub(crate) fn tables_gained_after(&self, old: &[GenerationName]) -> Result<Vec<BackupFile>> {
+        let whole: Vec<_> = self
+            .whole()
+            .filter_map(|own| own.generation.as_deref())
+            .collect();
+        let first_kept = whole.iter().position(|own| !old.contains(&own.name()));
+        let Some(at) = first_kept.filter(|at| *at > 0) else {
+            return Ok(Vec::new());
+        };
+        let before: BTreeSet<_> = whole[at - 1].files()?.iter().map(table_name).collect();
+        let mut gained = whole[at].files()?;
+        gained.retain(|file| !before.contains(&table_name(file)));
+        Ok(gained)
     }
 }

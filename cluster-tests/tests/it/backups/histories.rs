@@ -4,8 +4,9 @@ use std::process::Command;
 use std::sync::Arc;
 
 use kelp_backup::{History, Repository, Source, Target};
+use kelp_raft::{ArchivedEntries, ClusterId, ENTRY_REVISIONS, EntryBuilder, Revision, StampMillis};
 use kelp_seams::{SeededRng, SystemClock};
-use kelp_storage::RealFs;
+use kelp_storage::{EntryTerm, LogEntry, LogIndex, RealFs};
 use kelp_test_kit::{Process, output};
 
 use super::*;
@@ -104,6 +105,12 @@ fn objects(kelp: &Kelp) -> Vec<std::path::PathBuf> {
     names.flat_map(|name| files_in(kelp, &name)).collect()
 }
 
+fn open_store(kelp: &Kelp) -> Repository {
+    let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SeededRng::new(1)));
+    let target = Target::Directory(kelp.path("store"));
+    Repository::new(target, &|_| None, Arc::new(RealFs), clock, rng).expect("a path")
+}
+
 /// Makes the newest generation as release 0.3.0 has written it for node ids above 9.
 fn drop_directories(kelp: &Kelp) {
     struct NoTables;
@@ -112,9 +119,7 @@ fn drop_directories(kelp: &Kelp) {
             Err("the repository has all tables".to_owned())
         }
     }
-    let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SeededRng::new(1)));
-    let target = Target::Directory(kelp.path("store"));
-    let store = Repository::new(target, &|_| None, Arc::new(RealFs), clock, rng).expect("a path");
+    let store = open_store(kelp);
     let mut newest = store.newest().ok().flatten().expect("a backup was taken");
     newest.history = History::default();
     store.add(&newest, &mut NoTables).expect("it is writable");
@@ -212,6 +217,72 @@ async fn a_restore_notices_segments_of_another_history_also_if_it_ends_within_on
     let own = format!("restore other --dir restored --certs new1 --until {within}");
     let run = node.kelp.check(&own, 0, "restored up to revision");
     assert!(!run.text().contains("could not be checked"), "{run:?}");
+}
+
+#[tokio::test]
+async fn a_restore_says_which_changes_no_hash_confirms() {
+    let mut node = Single::new();
+    node.start(1, "");
+    node.pass("kept", 0).await;
+    node.kelp.succeeds("backup store --keep 1");
+    node.stop();
+
+    // A segment of release 0.3.0, whose leader no longer had the hash of its last entry.
+    let store = open_store(&node.kelp);
+    let backup = store.newest().unwrap().unwrap().backup;
+    let (after, time_ms) = (backup.revision, backup.taken.get());
+    let entry = LogEntry {
+        index: LogIndex::new(after.div_ceil(ENTRY_REVISIONS)),
+        term: EntryTerm { term: 9, leader: 1 },
+        payload: EntryBuilder::new().finish(StampMillis::new(0)),
+    };
+    let segment = ArchivedEntries {
+        after: Revision::new(after),
+        entries: vec![entry],
+        time_ms,
+        chain: None,
+    };
+    store
+        .archive(ClusterId::new(backup.owner), &segment)
+        .unwrap();
+    node.kelp.succeeds("certs init --ca-dir other");
+    node.kelp
+        .succeeds("certs issue --ca-dir other --node 1 --out other1");
+    let notice = format!("the changes after revision {after} could not be checked");
+    node.kelp
+        .check("restore store --dir restored --certs other1", 0, &notice);
+}
+
+#[tokio::test]
+async fn a_generation_stays_while_the_later_ones_share_a_damaged_table() {
+    let mut node = Single::new();
+    node.start(1, "");
+    let mut tables = Vec::new();
+    for key in ["first", "second"] {
+        node.pass(key, 0).await;
+        node.kelp.succeeds("backup store --keep 2");
+        tables.push(files_in(&node.kelp, "store/tables"));
+    }
+    let later = tables[1]
+        .iter()
+        .find(|own| !tables[0].contains(own))
+        .unwrap();
+    let mut bytes = fs::read(later).unwrap();
+    bytes[0] ^= 1;
+    fs::write(later, bytes).unwrap();
+
+    let name = later.file_name().unwrap().to_str().unwrap();
+    node.kelp.check("backup store --keep 2", 5, name);
+    node.kelp.check("backup verify store", 5, "remove them");
+    let first = &json(&node.kelp, "backup list store")[0]["revision"];
+    assert_eq!(
+        restored_keys(&node.kelp, &format!("--until {first}")).await,
+        ["first"]
+    );
+
+    fs::remove_file(later).unwrap();
+    node.kelp.succeeds("backup store --keep 2");
+    node.kelp.succeeds("backup verify store");
 }
 
 #[tokio::test]

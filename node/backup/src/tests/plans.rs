@@ -43,6 +43,7 @@ fn inventory(generations: &[i64], segments: &[(u64, u64)]) -> Inventory {
         listed,
         segments: segments.iter().map(name).collect(),
         damaged_segments: Vec::new(),
+        damaged_tables: Vec::new(),
         idle: None,
         origin: None,
         parent: None,

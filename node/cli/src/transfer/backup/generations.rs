@@ -65,9 +65,16 @@ pub(crate) fn wait<T>(
 
 /// Removes all but the newest `keep` generations.
 pub(super) fn prune(writer: &Writer, keep: NonZeroUsize) -> Result<(), Failure> {
-    let removed = wait(writer.prune(Retention { keep, every: None }));
-    let removed = removed.map_err(|failure| {
-        failure.hint("the new backup is complete; the next one removes the old ones")
+    let removed = block_on(async {
+        let removed = writer.prune(Retention { keep, every: None }).await;
+        removed.map_err(|error| {
+            failure(&error).hint(match error {
+                RepositoryError::Damaged { .. } => {
+                    "old backups stay until you remove that file and take another backup"
+                }
+                _ => "the new backup is complete; the next one removes the old ones",
+            })
+        })
     })?;
     if removed > 0 {
         terminal::message(format!("old generations removed: {removed}"));
@@ -123,7 +130,9 @@ pub(super) fn verify(repository: &AsyncRepository) -> Result<BackupSummary, Fail
     for span in &coverage.spans {
         terminal::message(Restorable::of(span).text());
     }
-    Err(if coverage.spans.is_empty() {
+    Err(if inventory.has_damaged_table() {
+        first.hint("a new backup would reuse the damaged tables: remove them, and then take one")
+    } else if coverage.spans.is_empty() {
         first
     } else {
         first.hint(hint)
