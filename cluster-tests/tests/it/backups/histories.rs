@@ -286,6 +286,42 @@ async fn a_generation_stays_while_the_later_ones_share_a_damaged_table() {
 }
 
 #[tokio::test]
+async fn the_restored_node_that_has_served_stays_across_restarts() {
+    let mut old = Single::new();
+    old.start(1, "");
+    old.kelp.succeeds("backup store");
+    old.stop();
+    let (kelp, port) = (&old.kelp, free_ports(6));
+    kelp.succeeds("certs init --ca-dir new");
+    for id in [1, 2] {
+        kelp.succeeds(&format!(
+            "certs issue --ca-dir new --node {id} --out new{id}"
+        ));
+        kelp.succeeds(&format!("restore store --dir d{id} --certs new{id}"));
+    }
+    let address = |id: u16, at: u16| format!("127.0.0.1:{}", port + 3 * (id - 1) + at);
+    let start = |id, join: &str| {
+        let [client, peer, http] = [0, 1, 2].map(|at| address(id, at));
+        format!(
+            "start --dir d{id} --certs new{id} --client {client} --peer {peer} --http {http} {join}"
+        )
+    };
+    let second = kelp.with_endpoints(&address(2, 0));
+    let mut served = kelp.spawn(&start(2, ""));
+    second.succeeds("put acknowledged value");
+    served.end(Signal::TERM).unwrap();
+
+    // Each waits for the other, so the lower id would win among equals.
+    let join = format!("--join {},{}", address(1, 1), address(2, 1));
+    let mut served = kelp.spawn(&start(2, &join));
+    let refusal = "node 2 of this cluster has data of its own";
+    kelp.check(&start(1, &join), 5, refusal);
+    second.succeeds("get acknowledged");
+    served.end(Signal::TERM).unwrap();
+    kelp.check(&start(1, &join), 5, refusal);
+}
+
+#[tokio::test]
 async fn a_mistyped_bucket_becomes_no_directory_and_an_existing_one_stays_in_use() {
     let mut node = Single::new();
     node.start(1, "--backup-to s3:/bucket/shop");

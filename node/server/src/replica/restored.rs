@@ -8,7 +8,8 @@
 //! ```
 //!
 //! Of two such nodes the one in the earlier stage exits, or else the one with the higher id. It keeps
-//! its data. Format: docs/formats/peer.md, part 3.
+//! its data. Empty files beside `RESTORED` keep the stage and a loss across a restart, so that the
+//! node with the acknowledged writes stays. Format: docs/formats/peer.md, part 3.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -39,6 +40,9 @@ pub(crate) const RESTORED: u8 = NODE_KIND_FIRST + 15;
 const ENVELOPE: Envelope = Envelope::new(RESTORED, "message about a restore");
 
 const MARKER: &str = "RESTORED";
+const SERVED_MARKER: &str = "RESTORED.SERVED";
+/// The winner's id follows.
+const LOST_MARKER: &str = "RESTORED.LOST.";
 
 /// The others may be started later, or be empty and wait for this node.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -53,6 +57,12 @@ enum Stage {
     Waiting = 1,
     Serving = 2,
     Established = 3,
+}
+
+impl Stage {
+    fn is_restored(self) -> bool {
+        matches!(self, Self::Waiting | Self::Serving)
+    }
 }
 
 /// A node that the options name.
@@ -77,7 +87,14 @@ pub(crate) struct RestoreCheck {
 
 /// Marks a directory that a restore has made.
 pub fn mark(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
-    vfs.create(&directory.join(MARKER))?.sync_all()?;
+    create(vfs, directory, MARKER)
+}
+
+fn create(vfs: &dyn Vfs, directory: &Path, name: &str) -> io::Result<()> {
+    let path = directory.join(name);
+    if !vfs.exists(&path)? {
+        vfs.create(&path)?.sync_all()?;
+    }
     vfs.sync_dir(directory)
 }
 
@@ -85,24 +102,34 @@ pub fn mark(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
 pub(crate) fn other_history_text(winner: NodeId) -> String {
     format!(
         "node {winner} of this cluster has data of its own, and this node was restored apart from it: restore a backup on \
-         one node only; to join that one, move this directory away, run `kelp member add` there, and start with --join"
+         one node only; to join that one, move this directory away, run `kelp member add` there, and start with --join; \
+         if that one is gone for good, remove the file {LOST_MARKER}{winner} here"
     )
 }
 
 impl RestoreCheck {
     pub(crate) fn open(raft: Raft, seams: Seams, directory: &Path) -> io::Result<Arc<Self>> {
-        let is_restored = seams.vfs.exists(&directory.join(MARKER))?;
+        let names = seams.vfs.list(directory)?;
+        let has = |marker| names.iter().any(|name| name == marker);
+        let stage = match (has(MARKER), has(SERVED_MARKER)) {
+            (false, _) => Stage::Established,
+            (true, false) => Stage::Waiting,
+            (true, true) => Stage::Serving,
+        };
+        let winner_of = |name: &String| {
+            name.strip_prefix(LOST_MARKER)?
+                .parse()
+                .ok()
+                .map(NodeId::new)
+        };
+        let winner = names.iter().find_map(winner_of);
         Ok(Arc::new(Self {
             raft,
             seams,
             directory: directory.to_owned(),
-            stage: Mutex::new(if is_restored {
-                Stage::Waiting
-            } else {
-                Stage::Established
-            }),
+            stage: Mutex::new(stage),
             heard: Mutex::default(),
-            winner: watch::Sender::new(None),
+            winner: watch::Sender::new(winner),
         }))
     }
 
@@ -110,7 +137,7 @@ impl RestoreCheck {
     pub(crate) async fn wait(&self, links: &PeerLinks, named: &[Named]) -> Result<(), NodeId> {
         let mut silent = named.to_vec();
         let asking = async {
-            while self.stage() == Stage::Waiting && !mutant!("serve_before_asking") {
+            while self.stage().is_restored() && !mutant!("serve_before_asking") {
                 silent = self.ask_all(links, &silent).await;
                 if silent.is_empty() || self.winner.borrow().is_some() {
                     break;
@@ -127,15 +154,30 @@ impl RestoreCheck {
                 "this restored node serves, although others do not say whether they were restored too"
             );
         }
-        let mut stage = lock(&self.stage);
-        self.winner.borrow().map_or(Ok(()), Err)?;
-        *stage = Stage::Serving.max(*stage);
+        {
+            let mut stage = lock(&self.stage);
+            *stage = Stage::Serving.max(*stage);
+        }
+        if self.stage() == Stage::Serving {
+            self.record(SERVED_MARKER.to_owned()).await;
+        }
+        if self.winner.borrow().is_some() {
+            return Err(self.lost().await);
+        }
         Ok(())
+    }
+
+    async fn record(&self, marker: String) {
+        let (vfs, directory) = (Arc::clone(&self.seams.vfs), self.directory.clone());
+        let created = move || create(&*vfs, &directory, &marker);
+        if let Ok(Err(error)) = kelp_seams::blocking(&*self.seams.executor, created).await {
+            tracing::warn!(%error, "a restart will forget which restored node stays");
+        }
     }
 
     /// Asks until the node has a second member, and then removes the file.
     pub(crate) async fn keep_asking(self: Arc<Self>, links: PeerLinks, named: Vec<Named>) {
-        let marker = self.directory.join(MARKER);
+        let markers = [MARKER, SERVED_MARKER].map(|name| self.directory.join(name));
         if *lock(&self.stage) == Stage::Established {
             return;
         }
@@ -147,7 +189,10 @@ impl RestoreCheck {
             return;
         }
         let vfs = Arc::clone(&self.seams.vfs);
-        let removed = kelp_seams::blocking(&*self.seams.executor, move || vfs.remove(&marker));
+        let removed = kelp_seams::blocking(&*self.seams.executor, move || {
+            let mut present = markers.iter().filter(|own| vfs.exists(own).unwrap_or(true));
+            present.try_for_each(|marker| vfs.remove(marker))
+        });
         if let Ok(Err(error)) = removed.await {
             tracing::warn!(%error, "the file {MARKER} stays, without an effect");
         }
@@ -155,7 +200,9 @@ impl RestoreCheck {
 
     /// Resolves when the node must exit, with the node whose history stays.
     pub(crate) async fn lost(&self) -> NodeId {
-        wait_until_set(&self.winner.subscribe()).await
+        let winner = wait_until_set(&self.winner.subscribe()).await;
+        self.record(format!("{LOST_MARKER}{winner}")).await;
+        winner
     }
 
     pub(crate) fn answer_peer(
@@ -216,8 +263,7 @@ impl RestoreCheck {
     fn compare(&self, other: NodeId, stage: Stage, group: GroupId) {
         lock(&self.heard).insert(other);
         let (own, node) = (self.stage(), self.raft.status().node);
-        let is_restored = matches!(own, Stage::Waiting | Stage::Serving);
-        if is_restored
+        if own.is_restored()
             && group == self.raft.group()
             && (stage, Reverse(other)) > (own, Reverse(node))
         {
