@@ -42,6 +42,13 @@ struct UsedTables {
     tables: BTreeSet<String>,
 }
 
+impl RepositoryError {
+    /// Whether it is about the bytes of a table, which no listing shows.
+    pub fn is_damaged_table(&self) -> bool {
+        matches!(self, Self::Damaged { object, .. } if object.rsplit('/').nth(1) == Some(TABLES))
+    }
+}
+
 impl Writer {
     /// Removes the generations that `retention` does not keep and no new shard builds on, and the
     /// archive before the oldest one that stays. Returns how many generations were removed.

@@ -150,3 +150,13 @@ fn requested_generations_do_not_displace_the_promised_time() {
     );
     assert_eq!(kept(&[-100, 200, 300], &[], None), [200, 300]);
 }
+
+#[test]
+fn a_damaged_table_is_told_from_a_damaged_list() {
+    let is_table = |object: &str| {
+        let (object, fault) = (object.to_owned(), "its checksum is wrong");
+        crate::RepositoryError::from(Damage { object, fault }).is_damaged_table()
+    };
+    assert!(is_table("s3://b/p/tables/7.sst"));
+    assert!(!is_table("/tables/generations/7.gen"));
+}

@@ -154,13 +154,14 @@ impl Leader<'_> {
     /// Returns false if it is to be tried again.
     async fn prune(&self, writer: &Writer) -> bool {
         let failure = match writer.prune(self.retention()).await {
-            Ok(_) => None,
             // Another try would only read the same bytes again.
-            Err(damage @ RepositoryError::Damaged { .. }) => {
+            Err(damage) if damage.is_damaged_table() => {
                 let text = format!("old backups stay: {damage}; remove it, and send BGSAVE");
                 self.note(Part::Pruning, Some(text));
                 return true;
             }
+            // The health names a damaged list. Its tables stay until it is old itself.
+            Ok(_) | Err(RepositoryError::Damaged { .. }) => None,
             Err(RepositoryError::Changed(cause)) => {
                 tracing::info!(cause, "old generations stay until the next backup");
                 None
