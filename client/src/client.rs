@@ -10,6 +10,7 @@ mod conditional;
 mod lane;
 mod redis;
 mod session;
+mod slow_attempt;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};

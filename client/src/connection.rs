@@ -273,10 +273,19 @@ impl Connection {
         request: &ExtendedRequest<'_>,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
-        if let Some(pending) = self.handle.try_start(request, deadline)? {
-            return pending.await;
+        self.start_extended(request, deadline).await?.await
+    }
+
+    /// Sends a request as soon as the in-flight limit allows it.
+    pub(crate) async fn start_extended(
+        &self,
+        request: &ExtendedRequest<'_>,
+        deadline: Instant,
+    ) -> Result<PendingReply, CallError> {
+        match self.handle.try_start(request, deadline)? {
+            Some(pending) => Ok(pending),
+            None => self.start_when_ready(request, deadline).await,
         }
-        self.start_when_ready(request, deadline).await?.await
     }
 
     /// Sends a request immediately, or returns `None` if the in-flight limit is reached.

@@ -14,6 +14,7 @@ use tracing::Instrument;
 use super::Inner;
 use super::lane::Lane;
 use super::session::{Next, Numbered};
+use super::slow_attempt::SlowAttempt;
 use crate::connection::{CallError, ConnectError, Reply};
 use crate::error::{ClientError, unexpected};
 
@@ -42,7 +43,10 @@ pub(super) async fn run(
     timeout: Duration,
 ) -> Result<Reply, ClientError> {
     let span = tracing::debug_span!("kelp call", operation = request.opcode().name());
-    decide(inner, lane, request, timeout).instrument(span).await
+    let mut slow = SlowAttempt::default();
+    let decided = decide(inner, lane, request, timeout, &mut slow);
+    let result = decided.instrument(span).await;
+    slow.complete(result).await
 }
 
 async fn decide(
@@ -50,6 +54,7 @@ async fn decide(
     lane: &Arc<Lane>,
     request: ExtendedRequest<'_>,
     timeout: Duration,
+    slow: &mut SlowAttempt,
 ) -> Result<Reply, ClientError> {
     let settings = &inner.settings;
     let mut retries = Retries::new(inner, timeout);
@@ -64,7 +69,7 @@ async fn decide(
             Some(number) => request.in_session(number.option()),
             None => request,
         };
-        let failure = match attempt(lane, request, &retries, is_numbered).await {
+        let failure = match attempt(lane, request, &retries, is_numbered, slow).await {
             Verdict::Decided(result) => return retries.decide(result),
             Verdict::Retry(failure) => failure,
             Verdict::Expired(failure) => {
@@ -219,6 +224,7 @@ async fn attempt(
     request: ExtendedRequest<'_>,
     retries: &Retries<'_>,
     is_numbered: bool,
+    slow: &mut SlowAttempt,
 ) -> Verdict {
     let settings = &retries.client.settings;
     let connection = match lane.connection(settings, retries.last_start).await {
@@ -254,15 +260,15 @@ async fn attempt(
     } else {
         retries.deadline.min(now + settings.attempt_timeout)
     };
-    let remaining = attempt_deadline.saturating_duration_since(now);
-    // The node times out first, so that its reply still arrives before our deadline.
-    let answer_time = if attempt_deadline == retries.deadline {
-        retries.answer_time.min(remaining / 2)
+    let may_be_slow = kind == Kind::Numbered && slow.takes(&request);
+    let result = if may_be_slow && attempt_deadline < retries.deadline {
+        let request = request.with_deadline(retries.node_time(now, retries.deadline));
+        let call = slow.call(&connection, &request, attempt_deadline, retries.deadline);
+        call.await
     } else {
-        answer_time(remaining)
+        let request = request.with_deadline(retries.node_time(now, attempt_deadline));
+        connection.call_extended(&request, attempt_deadline).await
     };
-    let request = request.with_deadline(remaining.saturating_sub(answer_time));
-    let result = connection.call_extended(&request, attempt_deadline).await;
     let verdict = classify(result, kind);
     let next_node = match &verdict {
         Verdict::Decided(Err(ClientError::OutcomeUnknown { .. })) => NextNode::OtherAfterClose,
@@ -381,6 +387,18 @@ impl<'a> Retries<'a> {
             refusal: None,
             doubt: None,
         }
+    }
+
+    /// The time that a node gets for a reply that must arrive by `deadline`. The node times out
+    /// first, so that its refusal still arrives.
+    fn node_time(&self, now: Instant, deadline: Instant) -> Duration {
+        let remaining = deadline.saturating_duration_since(now);
+        let answer_time = if deadline == self.deadline {
+            self.answer_time.min(remaining / 2)
+        } else {
+            answer_time(remaining)
+        };
+        remaining.saturating_sub(answer_time)
     }
 
     /// The result of the call. A refusal does not prove that earlier attempts had no effect.

@@ -1,5 +1,8 @@
 //! A write without a reply is retried with the same session and sequence number.
 
+use std::time::Duration;
+
+use bytes::Bytes;
 use kelp_client::{Client, ClientError};
 use kelp_wire::{Opcode, Status};
 
@@ -89,4 +92,33 @@ async fn a_forgotten_session_is_followed_by_a_new_one() {
     };
     let (written, _peer) = tokio::join!(client.put("k", "v"), node);
     written.unwrap();
+}
+
+/// The first node is slow with a Redis command, and the second no longer has the reply. Then the
+/// first sends `late`, or breaks the connection.
+async fn after_a_slow_attempt(late: Option<&[u8]>) -> Result<Bytes, ClientError> {
+    let (client, mut a, mut b) = with_sessions();
+    let nodes = async {
+        let mut first = a.accept_redis().await;
+        open_session(&mut first).await;
+        let slow = first.next().await;
+        assert!(slow.deadline > Some(Duration::from_secs(4)), "{slow:?}");
+        let mut second = b.accept_redis().await;
+        let retry = second.next().await;
+        assert_eq!(number(&retry), number(&slow));
+        second.refuse(&retry, Status::AnswerLost).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        if let Some(reply) = late {
+            first.answer(&slow, reply).await;
+        }
+    };
+    let commands = [vec!["SPOP".into(), "set".into(), "9000".into()]];
+    tokio::join!(client.redis(0, &commands), nodes).0
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_node_still_delivers_the_reply_that_its_retry_lacks() {
+    assert_eq!(after_a_slow_attempt(Some(b"all")).await.unwrap(), "all");
+    let error = after_a_slow_attempt(None).await.unwrap_err();
+    assert!(matches!(error, ClientError::AnswerLost { .. }), "{error}");
 }
