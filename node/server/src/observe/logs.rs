@@ -24,9 +24,10 @@ pub const FILTER_DEFAULT: &str = "info";
 
 /// Applies unless the filter names openraft. It logs every step at INFO, and every unanswered message
 /// at WARN (the links log that once). During shutdown, late requests and unapplied entries are an
-/// ERROR. While it runs, its core repeats each error of the state machine's worker.
-const OPENRAFT_FILTER: &str =
-    "openraft=error,openraft::raft::raft_inner=off,openraft::core::sm::worker=off";
+/// ERROR. While it runs, its core repeats each error of the state machine's worker. A change of the
+/// members that meets a new leader is an ERROR too, and its caller tries again.
+const OPENRAFT_FILTER: &str = "openraft=error,openraft::raft::raft_inner=off,\
+    openraft::core::sm::worker=off,openraft::raft::api::management=off";
 
 pub use lines::AUDIT_TARGET;
 use lines::LimitedLines;
