@@ -7,8 +7,6 @@ export PATH="$PWD/$tools/bin:$PATH"
 export KELP_BENCH_PROFILE=release
 # Nothing is built a second time with a change, and the disk may be small.
 export CARGO_INCREMENTAL=0
-# rustc allocates with jemalloc, and takes a tenth less time with transparent huge pages. Kelp has another allocator.
-export MALLOC_CONF=thp:always,metadata_thp:always
 export CARGO_TERM_COLOR=never DEBIAN_FRONTEND=noninteractive PIP_ROOT_USER_ACTION=ignore
 # The README promises that a C compiler is enough. Only libFuzzer gets a C++ compiler. The value is the same for all
 # other stages, because a change rebuilds crates with C code.

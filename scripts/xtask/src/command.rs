@@ -9,6 +9,8 @@ use anyhow::{Context as _, Result, ensure};
 /// watch, so they are removed: those scripts would run again, and all that depends on them.
 pub(crate) fn building(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
+    // It is meant for rustc, and would also change the Redis servers that benchmarks compare with.
+    command.env_remove("MALLOC_CONF");
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

@@ -1,12 +1,14 @@
 //! Lints every file of the repository for problems that the compiler does not see.
 //!
 //! Faults fail the check: left-over markers, ignored tests, machine-specific paths, missing module
-//! docs, banned words, broken links and imports that violate the layering. Remarks are only printed:
-//! files, functions and lines over the style's size limits, which are guidelines.
+//! docs, banned words, broken links, imports that violate the layering, and crates that `dist` does not
+//! optimise. Remarks are only printed: files, functions and lines over the style's size limits,
+//! which are guidelines.
 
 mod layers;
 mod lexer;
 mod links;
+mod profiles;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -34,6 +36,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         let mut findings = rules::findings(&path, &text);
         findings.extend(layers.broken(&path, &text));
         findings.extend(words::banned(&path, &text));
+        findings.extend(profiles::left_low(&path, &text));
         if path.extension().is_some_and(|extension| extension == "md") {
             findings.extend(links::broken(root, &path, &text));
         }
