@@ -20,6 +20,8 @@ use crate::{Process, output, send_signal};
 const END_TIMEOUT: Duration = Duration::from_secs(20);
 /// The lines of `kelp dev` that are kept until they are read; callers need only the first few.
 const UNREAD_LINES_MAX: usize = 16;
+/// The lines of each log that a failed test prints.
+const PRINTED_LINES_MAX: usize = 15;
 
 /// One node as `cluster.json` describes it.
 #[derive(Clone, Debug, Deserialize)]
@@ -229,6 +231,17 @@ impl DevCluster {
         output(command.arg(&self.directory)).map(drop)
     }
 
+    /// Adds the end of each node's log to the output of a failed test, which removes the files.
+    #[expect(clippy::print_stderr, reason = "the test harness captures it")]
+    fn print_logs(&self) {
+        for node in self.nodes().unwrap_or_default() {
+            let log = std::fs::read_to_string(&node.log).unwrap_or_default();
+            let lines: Vec<&str> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(PRINTED_LINES_MAX)..];
+            eprintln!("-- node {}\n{}", node.id, last.join("\n"));
+        }
+    }
+
     /// Stops all nodes gracefully and waits for them.
     ///
     /// # Errors
@@ -250,6 +263,9 @@ impl DevCluster {
 
 impl Drop for DevCluster {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_logs();
+        }
         // After SIGKILL the nodes would outlive this call, and write into a removed directory.
         drop(self.end(Signal::TERM));
     }

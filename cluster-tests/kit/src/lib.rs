@@ -24,7 +24,7 @@ pub use effort::quick_or_full;
 pub use metrics::Metrics;
 pub use ports::{free_address, free_ports, own_host};
 pub use process::{Process, Run, output, send_signal};
-pub use program::{Kelp, kelp_program};
+pub use program::{Kelp, PROGRAM_VARIABLE, kelp_program};
 pub use redis::redis_line;
 pub use rustix::process::Signal;
 pub use waiting::{eventually, eventually_within, poll, wait_until};

@@ -122,11 +122,18 @@ impl Kelp {
     }
 }
 
-/// The `kelp` binary of the same build as the running executable.
+/// Names an optimised `kelp` for the tests to run.
+pub const PROGRAM_VARIABLE: &str = "TESTED_KELP";
+
+/// The program in [`PROGRAM_VARIABLE`], or else the `kelp` of the same build as the running executable.
 ///
 /// # Errors
 /// When it has not been built: `cargo build` or `cargo test --workspace` does.
 pub fn kelp_program() -> Result<PathBuf> {
+    if let Some(given) = std::env::var_os(PROGRAM_VARIABLE).map(PathBuf::from) {
+        let context = || format!("{PROGRAM_VARIABLE}={}", given.display());
+        return given.canonicalize().with_context(context);
+    }
     let own = std::env::current_exe().context("this program has no path")?;
     // Test executables are in `deps/`, one level below the binaries.
     let folders = own.ancestors().skip(1).take(2);

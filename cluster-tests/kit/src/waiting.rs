@@ -1,5 +1,6 @@
 //! Polling with a timeout.
 
+use std::panic::Location;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -11,33 +12,48 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// Short beside an election, and long beside one check.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The interval grows to this. Asked every 10 ms, an unoptimised node takes twice its usual time.
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(80);
+
 /// Polls `ask` until it returns a value.
 ///
 /// # Panics
-/// When there is none within a minute.
-pub async fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> T {
-    eventually_within(TIMEOUT, ask).await
+/// When there is none within a minute. The message has the line of the caller.
+#[track_caller]
+pub fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> impl Future<Output = T> {
+    eventually_within(TIMEOUT, ask)
 }
 
 /// Like [`eventually`], with another limit.
-pub async fn eventually_within<T>(limit: Duration, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let asked = async {
+#[track_caller]
+pub fn eventually_within<T>(
+    limit: Duration,
+    mut ask: impl AsyncFnMut() -> Option<T>,
+) -> impl Future<Output = T> {
+    // An `async fn` cannot track its caller.
+    let caller = Location::caller();
+    let asked = async move {
+        let begun = Instant::now();
         loop {
             if let Some(answer) = ask().await {
                 return answer;
             }
-            sleep(POLL_INTERVAL).await;
+            sleep((begun.elapsed() / 8).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
         }
     };
-    timeout(limit, asked).await.expect("it happens in time")
+    async move {
+        let answer = timeout(limit, asked).await;
+        answer.unwrap_or_else(|_| panic!("{caller}: not within {limit:?}"))
+    }
 }
 
 /// Polls until the condition holds.
 ///
 /// # Panics
 /// When it does not within a minute.
-pub async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
-    eventually(async || holds().await.then_some(())).await;
+#[track_caller]
+pub fn wait_until(mut holds: impl AsyncFnMut() -> bool) -> impl Future<Output = ()> {
+    eventually(async move || holds().await.then_some(()))
 }
 
 /// Blocks until the condition holds. `what` states it, for example "node 1 answers".

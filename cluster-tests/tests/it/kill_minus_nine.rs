@@ -5,14 +5,11 @@ use std::time::Duration;
 use kelp_cluster_tests::chaos::{self, ChaosOptions};
 use kelp_test_kit::{kelp_program, quick_or_full};
 
-use crate::driver::wait_for_slot;
-
 /// Leaders and others, now and then all at once; half of them come back with a torn log.
 const ROUNDS_FULL: u32 = 7;
 
 #[tokio::test]
 async fn nothing_acknowledged_is_lost_when_nodes_are_killed_under_load() {
-    wait_for_slot();
     let directory = tempfile::tempdir().unwrap();
     let rounds = quick_or_full(2, ROUNDS_FULL);
     let least = |in_full_run: u32| u64::from(in_full_run * rounds / ROUNDS_FULL);

@@ -4,10 +4,7 @@ use std::process::Command;
 
 use kelp_test_kit::Run;
 
-use crate::driver::wait_for_slot;
-
 fn sim(line: &str) -> Run {
-    wait_for_slot();
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     Run::of(command.args(line.split(' ')), b"").expect("the simulator starts")
 }

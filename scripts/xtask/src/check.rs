@@ -131,7 +131,12 @@ fn format(root: &Path) -> Result<()> {
 
 /// Also checks that benches and examples compile.
 fn clippy(root: &Path) -> Result<()> {
-    let arguments = ["clippy", "--workspace", "--all-targets"];
+    let arguments = [
+        "clippy",
+        "--workspace",
+        "--all-targets",
+        "--features=long-tests",
+    ];
     succeed(cargo_command(root, &arguments).args(["--", "-D", "warnings"]))
 }
 

@@ -5,11 +5,16 @@ use std::time::Duration;
 
 use kelp_client::Client;
 use kelp_server::status_report::StatusReport;
-use kelp_test_kit::{Kelp, eventually, kelp_program};
+use kelp_test_kit::{Kelp, PROGRAM_VARIABLE, eventually, kelp_program};
 
-/// Tests that run at once, whatever the number of test threads. They are bound by the processor, so
-/// more are not faster, and starved nodes hold elections that the tests do not expect.
-const RUNNING_MAX: usize = 2;
+/// Tests that run at once, whatever the number of test threads. Unoptimised nodes are bound by the
+/// processor, so more are not faster, and starved nodes hold elections that the tests do not expect.
+fn running_max() -> usize {
+    match std::env::var_os(PROGRAM_VARIABLE) {
+        None => 2,
+        Some(_) => 4,
+    }
+}
 
 static RUNNING: Mutex<usize> = Mutex::new(0);
 static ENDED: Condvar = Condvar::new();
@@ -20,7 +25,7 @@ struct Slot;
 impl Slot {
     fn take() -> Self {
         let running = RUNNING.lock().expect("counting does not panic");
-        let running = ENDED.wait_while(running, |running| *running >= RUNNING_MAX);
+        let running = ENDED.wait_while(running, |running| *running >= running_max());
         *running.expect("counting does not panic") += 1;
         Self
     }
@@ -33,7 +38,7 @@ impl Drop for Slot {
     }
 }
 
-/// Waits until the calling test may run, see [`RUNNING_MAX`]. A second call returns at once.
+/// Waits until the calling test may run, see [`running_max`]. A second call returns at once.
 pub(crate) fn wait_for_slot() {
     thread_local!(static SLOT: Slot = Slot::take());
     SLOT.with(|_| {});
@@ -53,14 +58,14 @@ pub(crate) fn client_of(endpoint: &str) -> Client {
 }
 
 /// Waits for a status report of a node that satisfies the predicate.
-pub(crate) async fn report_when(
+#[track_caller]
+pub(crate) fn report_when(
     endpoint: &str,
     holds: impl Fn(&StatusReport) -> bool,
-) -> StatusReport {
+) -> impl Future<Output = StatusReport> {
     let client = client_of(endpoint);
-    eventually(async || {
+    eventually(async move || {
         let report = client.status().await.ok()?;
         Some(StatusReport::decode(report.as_bytes()).expect("it is valid")).filter(&holds)
     })
-    .await
 }

@@ -111,12 +111,35 @@ fn the_nodes_of_a_development_cluster_are_stopped_and_not_killed() {
     }
 }
 
+/// Runs a change of the voters that waits for a node, and calls `release` once it has begun.
+///
+/// On a busy machine the leader can change until the command's time is up. Then nothing has begun,
+/// and the command says so.
+async fn begin_change(kelp: &Kelp, line: &str, endpoint: &str, release: impl FnOnce()) {
+    let start = || Process::start_piped(&mut kelp.command(line)).expect("the program starts");
+    let mut command = start();
+    wait_until(async || {
+        let has_ended = command.child().try_wait().expect("it is a child").is_some();
+        let has_begun = report_when(endpoint, |_| true).await.members_changing;
+        if has_ended && !has_begun {
+            let ended = std::mem::replace(&mut command, start()).finish();
+            let ended = ended.expect("it wrote text");
+            assert!(matches!(ended.code, Some(3 | 4)), "{ended:?}");
+        }
+        has_begun
+    })
+    .await;
+    release();
+    let done = command.finish().expect("it wrote text");
+    assert!(matches!(done.code, Some(0 | 4)), "{done:?}");
+}
+
 #[tokio::test]
 async fn members_are_forgotten_forced_out_and_promoted() {
     let kelp = program();
     let cluster = kelp.start_cluster(3);
     let nodes = cluster.nodes().unwrap();
-    // The first continues to lead; of the others, one dies and one is to leave.
+    // The first leads; of the others, one dies and one is to leave.
     let leader = report_when(&nodes[0].client, |report| report.leader.is_some()).await;
     let leads = |node: &ClusterNode| Some(node.id) == leader.leader;
     let (first, others): (Vec<_>, Vec<_>) = nodes.into_iter().partition(leads);
@@ -145,14 +168,21 @@ async fn members_are_forgotten_forced_out_and_promoted() {
     tokio::time::sleep_until(killed + SILENCE).await;
     let removal = format!("member remove {}", leaving.id);
     kelp.check(&removal, 5, "--force");
-    let forced = Process::start_piped(&mut kelp.command(&format!("{removal} --force")));
-    report_when(&first.client, |report| report.members_changing).await;
-    cluster.restart(dead.id).unwrap();
-    let done = forced.unwrap().finish().unwrap();
-    // After a leader change the outcome is unknown, and the next leader finishes the removal.
-    assert!(matches!(done.code, Some(0 | 4)), "{done:?}");
-    let is_out = |report: &StatusReport| !is_member(report, leaving.id) && !report.members_changing;
-    let report = report_when(&first.client, is_out).await;
+    let forced = format!("{removal} --force");
+    begin_change(&kelp, &forced, &first.client, || {
+        cluster.restart(dead.id).unwrap()
+    })
+    .await;
+    let report = eventually(async || {
+        let report = report_when(&first.client, |report| !report.members_changing).await;
+        // The next leader finishes the removal if it has the first entry, and drops it if not.
+        if is_member(&report, leaving.id) {
+            kelp.run(&forced);
+            return None;
+        }
+        Some(report)
+    })
+    .await;
 
     let has_vote = |report: &StatusReport| {
         let mut members = report.members.iter();
@@ -170,7 +200,12 @@ async fn members_are_forgotten_forced_out_and_promoted() {
         refusal.text().contains("the members changed since")
     })
     .await;
-    wait_until(async || kelp.run("member promote 5").is_success()).await;
+    wait_until(async || {
+        // An earlier try may have ended with an unknown outcome.
+        let promotion = kelp.run("member promote 5");
+        promotion.is_success() || promotion.text().contains("has a vote already")
+    })
+    .await;
     report_when(&first.client, has_vote).await;
     let get = format!("get {KEY} --endpoints {}:4800", own_host(5));
     assert_eq!(kelp.succeeds(&get), format!("{VALUE}\n"));

@@ -1,0 +1,23 @@
+//! The tests with real `kelp` processes that `--features long-tests` adds.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "these tests start programs, open sockets, and read and damage files"
+)]
+
+mod backups;
+mod driver;
+mod exit_codes;
+mod first_release;
+mod first_release_client;
+mod import_export;
+mod logs;
+mod lost_majority;
+mod moves;
+mod operators;
+mod quarantine;
+mod shards;
+mod signals;
+mod users;
+mod verify;
+mod way_back;
