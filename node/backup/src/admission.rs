@@ -201,7 +201,9 @@ impl TargetEnd {
             }
             relation => Ok(relation == Relation::Past),
         };
-        for position in &self.later {
+        // A generation of this history replaces what came before it, also an old note of `IDLE`.
+        let proved = self.newest().filter(|_| is_past.0).map(|own| own.revision);
+        for position in self.later.iter().filter(|own| Some(own.revision) >= proved) {
             is_archived_past(position)?;
         }
         if let Some(Ok((position, _))) = &self.tail {

@@ -3,6 +3,7 @@
     reason = "golden files and the mock of S3 are outside every seam"
 )]
 
+mod admissions;
 mod formats;
 mod interruptions;
 mod plans;
