@@ -45,6 +45,10 @@ export function printable(bytes) {
 
 // A backslash, and what has no shape of its own: invisible characters, and spaces that could be missed.
 const AMBIGUOUS = /\\|[\p{C}\p{Default_Ignorable_Code_Point}]|(?! )\p{Z}|^ | $|(?<= ) /gu;
+// Thai and Lao write the vowel AM as one character, which normalisation splits. The pair is its twin.
+/** @type {Record<string, string>} */
+const VOWELS = { "\u0e4d\u0e32": "\u0e33", "\u0ecd\u0eb2": "\u0eb3" };
+const SPLIT_VOWEL = new RegExp(Object.keys(VOWELS).join("|"), "g");
 const SCRIPTS = [/\p{sc=Latin}/u, /\p{sc=Cyrillic}/u, /\p{sc=Greek}/u];
 
 /**
@@ -53,7 +57,7 @@ const SCRIPTS = [/\p{sc=Latin}/u, /\p{sc=Cyrillic}/u, /\p{sc=Greek}/u];
  */
 export function titleOf({ key }) {
   /** @param {string} word */
-  const hasTwins = (word) => word !== word.normalize("NFKC")
+  const hasTwins = (word) => word !== word.normalize("NFKC").replace(SPLIT_VOWEL, (pair) => VOWELS[pair])
     || SCRIPTS.filter((script) => script.test(word)).length > 1;
   if (typeof key !== "string" || key.match(/[\p{L}\p{M}]+/gu)?.some(hasTwins)) {
     return binaryOf(key).replace(/[^ -~]|\\|^ | $|(?<= ) /g, escape);
@@ -90,6 +94,11 @@ export const FORMATS = {
     },
     read: (text) => text,
   },
+  // A text area turns each line end into LF.
+  crlf: {
+    show: (bytes) => FORMATS.text.show(typeof bytes === "string" ? bytes.replaceAll("\r\n", "\n") : bytes),
+    read: (text) => text.replaceAll("\n", "\r\n"),
+  },
   json: {
     show: (bytes) => layOutJson(FORMATS.text.show(bytes), true),
     read: (text) => layOutJson(text, false),
@@ -108,7 +117,7 @@ export const FORMATS = {
  * The most readable format that gives the same bytes back.
  * @param {Bytes} bytes
  */
-export const formatOf = (bytes) => ["json", "text"].find((name) => {
+export const formatOf = (bytes) => ["json", "text", "crlf"].find((name) => {
   if (typeof bytes !== "string" || name === "json" && !/^[{[]/.test(bytes)) return false;
   try {
     return FORMATS[name].read(FORMATS[name].show(bytes)) === bytes;

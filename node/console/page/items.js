@@ -42,8 +42,9 @@ export function itemTable({ type, columns, rows }, mayWrite) {
  * @type {(name: string, bytes: Bytes) => Field}
  */
 function fieldOf(name, bytes) {
-  const isHex = formatOf(bytes) === "hex";
-  const format = isHex ? FORMATS.hex : FORMATS.text;
+  const kind = formatOf(bytes);
+  const isHex = kind === "hex";
+  const format = FORMATS[kind === "json" ? "text" : kind];
   const area = el("textarea", { rows: name === "value" ? 4 : 1, spellcheck: "false", autofocus: "" });
   area.value = format.show(bytes);
   return {

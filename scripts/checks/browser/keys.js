@@ -104,6 +104,18 @@ exports["stored markup stays text"] = async (cluster, browser) => {
   assert.equal(await tab.page.locator("main img").count(), 0);
 };
 
+exports["CRLF and Thai are text"] = async (cluster, browser) => {
+  // The second name looks like the first.
+  const name = "thai/\u0e19\u0e49\u0e33";
+  const escaped = (/** @type {string} */ text) => Buffer.from(text).toString("hex").replace(/../g, "\\x$&");
+  await cluster.redis(`SET "${escaped(name)}" "a\\r\\nb"`, `SET "${escaped(name.normalize("NFKC"))}" twin`);
+  const tab = await openKeys(cluster, browser, "thai/");
+  await select(tab, name);
+  assert.equal(await tab.page.locator("#format").inputValue(), "crlf");
+  assert.equal(await value(tab), "a\nb");
+  assert.equal(await tab.page.getByText(name.normalize("NFKC")).count(), 0);
+};
+
 exports["a save keeps the bytes and the TTL"] = async (cluster, browser) => {
   // Each of these would change on its way through a text area, a decoder or a JSON parser.
   const values = ["a\\r\\nb", "\\xef\\xbb\\xbfa", '{\\"a\\": 1.0}', "[1e400]", "\\xc3", ""];
@@ -114,7 +126,7 @@ exports["a save keeps the bytes and the TTL"] = async (cluster, browser) => {
   for (const index of values.keys()) {
     await select(tab, `same/${index}`);
     await tab.type("#value", `${await value(tab)} `);
-    if ((await tab.page.locator("#format").inputValue()) === "text") {
+    if (["text", "crlf"].includes(await tab.page.locator("#format").inputValue())) {
       await tab.page.keyboard.press("Backspace");
     }
     await save(tab);

@@ -45,11 +45,11 @@ exports["items of every type are added, edited and removed"] = async (cluster, b
 };
 
 exports["an item keeps its bytes, and overwrites no other change"] = async (cluster, browser) => {
-  await cluster.redis('HSET item/hash "\\xff" "a\\r\\n"');
+  await cluster.redis('HSET item/hash "\\xff" "a\\r\\n\\n"');
   const tab = await openKeys(cluster, browser, "item/", /status of 4(04|09|22)/);
   await select(tab, "item/hash");
   await tab.press(rowButton(tab, 0));
-  assert.equal(await tab.page.getByLabel("Value, in hex").inputValue(), "61 0d 0a");
+  assert.equal(await tab.page.getByLabel("Value, in hex").inputValue(), "61 0d 0a 0a");
   await tab.audit("item");
   await tab.page.keyboard.press("Escape");
   await change(tab, rowButton(tab, 0), ["62 0d"], "Save");
