@@ -81,6 +81,16 @@ pub fn quote_unfinished(bytes: &[u8]) -> String {
     }
 }
 
+/// Writes `text` as one word of a POSIX shell, for a command that the user is to copy.
+pub fn for_shell(text: impl std::fmt::Display) -> String {
+    let text = text.to_string();
+    let is_plain = |letter: char| letter.is_alphanumeric() || "%+,-./:@_".contains(letter);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text;
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 /// Escapes all that a terminal would obey or hide, except line feeds and tabs.
 pub fn printable(bytes: &[u8]) -> String {
     escaped(bytes, |letter| {

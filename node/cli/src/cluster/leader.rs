@@ -6,6 +6,7 @@ use kelp_server::ports::members::RequestedChange;
 use serde_json::json;
 
 use super::member::request_change;
+use super::node_name::NodeName;
 use super::shard::routing::{Routing, ShardChoice};
 use super::status::query_members;
 use crate::base::connection::Target;
@@ -43,7 +44,7 @@ Examples:
 struct MoveArgs {
     /// Id of the new leader [default: the node with the longest log]
     #[arg(value_name = "N")]
-    node: Option<u16>,
+    node: Option<NodeName>,
     #[command(flatten)]
     choice: ShardChoice,
     #[command(flatten)]
@@ -66,8 +67,12 @@ pub(crate) fn run(args: LeaderArgs, context: Context<'_>) -> Result<Exit, Failur
         }
         LeaderCommand::Move(args) => {
             let target = args.client.resolve(context)?;
-            let target = block_on(args.choice.target(&target, args.node))?;
-            let done = request_change(&target, RequestedChange::Lead { id: args.node }, None)?;
+            let id = args
+                .node
+                .map(|node| block_on(node.id(&target)))
+                .transpose()?;
+            let target = block_on(args.choice.target(&target, id))?;
+            let done = request_change(&target, RequestedChange::Lead { id }, None)?;
             print(&target, done.id)
         }
     }

@@ -7,12 +7,14 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use kelp_client::{ClientError, RequestOptions, Status};
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, block_on, refusal, terminal};
 use kelp_server::config::MemberSettings;
 use kelp_server::config::quantity::parse_duration;
 use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
 use super::join::Join;
+use super::node_name::NodeName;
 use super::shard::routing::{Routing, ShardChoice, join_peers};
 use super::status::query_members;
 use crate::base::connection::Target;
@@ -78,7 +80,7 @@ struct AddArgs {
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
     /// Use this node id, which must never have been used before
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = NodeName::parse_id)]
     id: Option<u16>,
     /// Keep the node a non-voting learner until `kelp member promote`
     #[arg(long)]
@@ -97,7 +99,7 @@ struct AddArgs {
 struct NodeArgs {
     /// Node id, as shown by `kelp member list`
     #[arg(value_name = "N")]
-    node: u16,
+    node: NodeName,
     #[command(flatten)]
     options: ChangeArgs,
 }
@@ -135,15 +137,15 @@ pub(crate) fn run(args: MemberArgs, context: Context<'_>) -> Result<Exit, Failur
         }
         MemberCommand::Add(args) => add(args, context),
         MemberCommand::Promote(args) => {
-            let change = RequestedChange::Promote { id: args.node };
+            let change = |id| RequestedChange::Promote { id };
             let (target, done) = apply(args, change, context)?;
             let text = format!("node {} has a vote\n", done.id);
             print(target.output, &done, || text)
         }
         MemberCommand::Remove(RemoveArgs { node, force }) => {
-            let id = node.node;
-            let change = RequestedChange::Remove { id, force };
+            let change = |id| RequestedChange::Remove { id, force };
             let (target, done) = apply(node, change, context)?;
+            let id = done.id;
             let text =
                 format!("node {id} is removed and stops by itself; its directory can be deleted\n");
             print(target.output, &done, || text)
@@ -243,6 +245,9 @@ pub(super) fn start_steps(id: u16, member: &RequestedMember, others: &str) -> St
     let host = peer
         .rsplit_once(':')
         .map_or(peer.as_str(), |(host, _)| host);
+    let host = host.trim_matches(['[', ']']);
+    // The brackets of an IPv6 address are a pattern for a shell.
+    let [host, peer, client, http, others] = [host, peer, client, http, others].map(for_shell);
     format!(
         "node {id} may join\n\
          make its certificates where the authority's key is, and copy the folder to {host}:\n  \
@@ -256,13 +261,14 @@ pub(super) fn start_steps(id: u16, member: &RequestedMember, others: &str) -> St
 /// Requests a change of a member from its shard.
 fn apply(
     NodeArgs { node, options }: NodeArgs,
-    change: RequestedChange,
+    change: impl FnOnce(u16) -> RequestedChange,
     context: Context<'_>,
 ) -> Result<(Target, ChangeDone), Failure> {
     let given = options.client.resolve(context)?;
     let _progress = Progress::start(CHANGING, Measure::Time);
+    let node = block_on(node.id(&given))?;
     let target = block_on(options.choice.target(&given, Some(node)))?;
-    let done = request_change(&target, change, options.expect)?;
+    let done = request_change(&target, change(node), options.expect)?;
     Ok((target, done))
 }
 

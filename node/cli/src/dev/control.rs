@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kelp_command::identity::ProcessIdentity;
+use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, files};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
@@ -194,7 +195,7 @@ async fn wait_for_reply(path: &Path, supervisor: ProcessIdentity) -> Option<Stri
 fn not_running(directory: &Path) -> Failure {
     Failure::unavailable(format!(
         "no `kelp dev` runs in {dir}: start it with `kelp dev --dir {dir}`",
-        dir = directory.display()
+        dir = for_shell(directory.display())
     ))
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
+use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, terminal};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{OsRng, Rng, SystemClock};
@@ -16,6 +17,7 @@ use kelp_server::security::certs::{
 };
 
 use crate::base::Context;
+use crate::cluster::node_name::NodeName;
 
 /// A day, the unit in which lifetimes are given.
 const DAY: Duration = Duration::from_hours(24);
@@ -84,7 +86,7 @@ struct IssueArgs {
     #[arg(
         long,
         value_name = "N",
-        value_parser = value_parser!(u16).range(1..),
+        value_parser = parse_node,
         conflicts_with = "client",
         required_unless_present_any = ["client", "like"],
     )]
@@ -121,12 +123,18 @@ pub(crate) fn run(args: CertsArgs, context: Context<'_>) -> Result<Exit, Failure
     }
 }
 
+fn parse_node(text: &str) -> Result<u16, &'static str> {
+    let id = Some(NodeName::parse_id(text)?).filter(|id| *id > 0);
+    id.ok_or("node ids start at 1")
+}
+
 fn init(args: &InitArgs) -> Result<Exit, Failure> {
     let (rng, dir) = (rng()?, args.ca_dir.display());
     let (cluster, previous, next) = match &args.beside {
         None => {
             let next = format!(
-                "keep {dir}/ca.key off the nodes; next: kelp certs issue --ca-dir {dir} --node 1 --out n1"
+                "keep {dir}/ca.key off the nodes; next: kelp certs issue --ca-dir {} --node 1 --out n1",
+                for_shell(&dir)
             );
             (random_cluster(&rng), String::new(), next)
         }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kelp_backup::{Goal, time_text};
+use kelp_command::words::for_shell;
 use kelp_command::{Environment, Exit, Failure, terminal};
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, RestoreAs, Revision};
@@ -103,8 +104,8 @@ pub(crate) fn run(args: &RestoreArgs, environment: Environment<'_>) -> Result<Ex
         restored.node,
         restored.cluster,
         restored.revision,
-        args.dir.display(),
-        args.certs.display()
+        for_shell(args.dir.display()),
+        for_shell(args.certs.display())
     );
     terminal::data(text.as_bytes())?;
     Ok(Exit::Done)

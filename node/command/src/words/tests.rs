@@ -77,3 +77,24 @@ proptest! {
         check_any(line.as_bytes());
     }
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a real shell is the oracle")]
+fn a_shell_reads_a_printed_word_back() {
+    assert_eq!(for_shell("/tmp/kelp-1/a.b"), "/tmp/kelp-1/a.b");
+    for text in [
+        "",
+        "my data",
+        "it's",
+        "$HOME `id`",
+        "~",
+        "[::1]:4801",
+        "a\\tb;*",
+    ] {
+        let script = format!("printf '<%s>' {}", for_shell(text));
+        let printed = std::process::Command::new("sh")
+            .args(["-c", &script])
+            .output();
+        assert_eq!(printed.unwrap().stdout, format!("<{text}>").as_bytes());
+    }
+}

@@ -13,6 +13,7 @@ use super::listing;
 use crate::access::request::send;
 use crate::base::output::print;
 use crate::base::{ClientArgs, Context};
+use crate::cluster::node_name::NodeName;
 
 /// The node waits for members that are down, and for their renewals.
 const TIMEOUT_MIN: Duration = Duration::from_secs(20);
@@ -62,16 +63,20 @@ pub(super) enum ClusterCommand {
     Renew {
         /// Only this member [default: all]
         #[arg(long, value_name = "N")]
-        node: Option<u16>,
+        node: Option<NodeName>,
         #[command(flatten)]
         client: ClientArgs,
     },
 }
 
 pub(super) fn run(command: ClusterCommand, context: Context<'_>) -> Result<Exit, Failure> {
-    let (client, request) = match command {
+    let mut renewed = None;
+    let (client, mut request) = match command {
         ClusterCommand::List { client } => (client, CertsRequest::List),
-        ClusterCommand::Renew { node, client } => (client, CertsRequest::Renew { node }),
+        ClusterCommand::Renew { node, client } => {
+            renewed = node;
+            (client, CertsRequest::Renew { node: None })
+        }
         // Only the certificates are sent, also if the file holds a key too.
         ClusterCommand::Trust { file, client } => {
             let pem = pem::encode(&read_certificates(&file)?);
@@ -94,6 +99,10 @@ pub(super) fn run(command: ClusterCommand, context: Context<'_>) -> Result<Exit,
     let mut target = client.resolve(context)?;
     if !target.is_timeout_given {
         target.timeout = TIMEOUT_MIN;
+    }
+    if let Some(name) = renewed {
+        let node = Some(kelp_command::block_on(name.id(&target))?);
+        request = CertsRequest::Renew { node };
     }
     let info: CertsInfo = send(&target, &AccessRequest::Certs(request.clone()))?;
     let list = || print(target.output, &info, || listing::tables(&info));
