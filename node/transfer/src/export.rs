@@ -11,6 +11,7 @@ use indicatif::HumanBytes;
 use kelp_client::{Client, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed};
 use kelp_command::interruption::{BlockingPool, Interruption};
 use kelp_command::progress::{Measure, Progress};
+use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, block_on, files, terminal};
 use kelp_wire::key_after_prefix;
 use tokio::time::Instant;
@@ -22,11 +23,13 @@ use crate::record::{Format, decode, encode, escape, unescape};
 mod collection;
 mod deadlines;
 mod long_string;
+mod omissions;
 mod raw;
 
 use collection::CollectionReader;
 use deadlines::{expiry_of, with_deadlines};
 use long_string::{LongStrings, read_part};
+use omissions::Ttls;
 pub use raw::RawOutput;
 
 /// What to export, and where to.
@@ -215,6 +218,8 @@ struct Output<'a> {
     lines: Vec<u8>,
     done: Done,
     buffered: Done,
+    /// The TTLs that are left out.
+    ttls: Ttls,
     progress: &'a Progress,
 }
 
@@ -240,16 +245,21 @@ impl Export<'_> {
             lines: Vec::new(),
             done: Done::default(),
             buffered: Done::default(),
+            ttls: Ttls::None { asked: 0 },
             progress: &progress,
         };
+        let exported = async {
+            self.pages(&mut output).await?;
+            Ok(omissions::other_databases(self.client, &self.request, &self.range).await)
+        };
         let ended = tokio::select! {
-            ended = self.pages(&mut output) => ended,
+            ended = exported => ended,
             failure = interruption.next() => Err(failure),
         };
         progress.finish();
         let done = output.done;
         match ended {
-            Ok(()) => {
+            Ok(other_databases) => {
                 complete(&self.destination)?;
                 terminal::message(format!(
                     "exported {}, {} in {:.1} s",
@@ -257,6 +267,8 @@ impl Export<'_> {
                     HumanBytes(done.bytes),
                     started.elapsed().as_secs_f64(),
                 ));
+                let warnings = [output.ttls.warning(), other_databases.as_deref()];
+                warnings.into_iter().flatten().for_each(terminal::message);
                 if done.omitted > 0 {
                     let text = format!(
                         "tsv cannot hold collections and very long strings: {} omitted",
@@ -314,6 +326,7 @@ impl Export<'_> {
         let found = if self.has_deadlines {
             with_deadlines(self.client, &self.request, page).await?
         } else {
+            output.ttls.note(self.client, &self.request, &page).await?;
             page.into_iter().map(|record| (record, None)).collect()
         };
         for found in found.chunks(READERS_MAX) {
@@ -330,6 +343,9 @@ impl Export<'_> {
         let Some(before) = self.client.head(key, &self.request).await? else {
             return Ok(());
         };
+        if !self.has_deadlines && before.time_left.is_some() {
+            output.ttls = Ttls::Found;
+        }
         let expires_ms = expiry_of(&before).filter(|_| self.has_deadlines);
         let mut offset = 0;
         for number in 0.. {
@@ -447,7 +463,7 @@ fn how_to_resume(destination: &Destination, last: Option<&[u8]>) -> String {
     match (destination, last) {
         (_, None) => "nothing was written".to_owned(),
         (Destination::File(_), Some(_)) => "continue with the same command and --resume".to_owned(),
-        (_, Some(key)) => format!("continue with --resume-after '{}'", escape(key)),
+        (_, Some(key)) => format!("continue with --resume-after {}", for_shell(escape(key))),
     }
 }
 

@@ -107,6 +107,23 @@ fn commands_name_the_type_of_a_collection() {
 }
 
 #[test]
+fn an_export_names_the_ttls_and_databases_that_it_omits() {
+    let setup = Setup::new();
+    let said = |options| setup.kelp(&format!("export out.jsonl {options}")).unwrap();
+    assert_eq!(said("").lines().count(), 1);
+    setup.redis("EXPIRE zset 9000");
+    setup.kelp("put a b --database 2").unwrap();
+    setup.kelp("put a b --database 255").unwrap();
+    assert_has(&said(""), "the TTLs of keys are omitted");
+    assert_has(&said(""), "the keys in database 2, 255 are omitted");
+    assert_eq!(said("--prefix z --deadlines").lines().count(), 1);
+
+    let many: Vec<_> = (0..1_000).map(|key| format!("{key} v")).collect();
+    setup.redis(&format!("MSET {}", many.join(" ")));
+    assert_has(&said(""), "if keys have TTLs, those are omitted");
+}
+
+#[test]
 fn large_collections_and_deadlines_survive_export_and_import() {
     let (source, copy) = (Setup::new(), Setup::new());
     source.grow();
