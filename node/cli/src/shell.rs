@@ -149,6 +149,13 @@ impl Shell<'_> {
                 return Ok(Request::Help);
             }
             [b"use", ref rest @ ..] => return database(rest).map(Request::Use),
+            [name, ref rest @ ..] if name.eq_ignore_ascii_case(b"select") => {
+                return database(rest).map(Request::Use);
+            }
+            [name, ..] if name.eq_ignore_ascii_case(b"info") => {
+                terminal::message("this is `status`: the sections of INFO are on the Redis port");
+                return self.parse(b"status");
+            }
             [name, ..] => commands::check_allowed(&String::from_utf8_lossy(name))?,
         }
         let is_own = self

@@ -301,11 +301,15 @@ fn piped_lines_print_what_the_commands_print_and_return_the_highest_exit_code() 
     assert_eq!((code, &*output), (Some(1), "1\n"));
     assert_eq!(run("shell --database 1", "get a\n").code, Some(1));
 
+    assert_eq!(run("shell", "SELECT 1\nget a\n").code, Some(1));
+    let info = run("shell", "INFO keyspace\n");
+    assert!(info.output.contains("leader"), "{info:?}");
+
     // Neither a block without its end nor a mistyped one writes anything.
     assert_eq!(run("shell", "batch\nput c 3\n").code, Some(2));
     assert_eq!(run("shell", "batch --wrong\nput c 3\nend\n").code, Some(2));
     // Nor do the lines after a mistyped choice of the database.
-    for wrong in ["use 1 # test", "USE 1", "use 256", "select 1", "exit 1"] {
+    for wrong in ["use 1 # test", "USE 1", "use 256", "select one", "exit 1"] {
         assert_eq!(run("shell", &format!("{wrong}\nput c 3\n")).code, Some(2));
     }
     assert_eq!(run("get c", "").code, Some(1));

@@ -90,6 +90,14 @@ pub(crate) struct Context<'a> {
     pub(crate) environment: Environment<'a>,
 }
 
+impl Context<'_> {
+    /// Whether it names a client certificate, whose key the command may then name.
+    pub(crate) fn has_certificate(&self) -> bool {
+        let variable = (self.environment)("KELP_CERT");
+        self.above.cert.is_some() || variable.is_some_and(|path| !path.is_empty())
+    }
+}
+
 /// Checked options of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {

@@ -9,7 +9,7 @@ use kelp_client::{RedisError, RedisValue};
 use kelp_command::json_bytes::JsonBytes;
 use kelp_command::reply::reply_lines;
 use kelp_command::{Exit, Failure, block_on, terminal};
-use kelp_redis::table::{self, Handler};
+use kelp_redis::table::{self, Flag, Handler, Keys, Spec};
 use kelp_transfer::record::escape;
 use serde_json::{Value, json};
 
@@ -60,7 +60,23 @@ pub(crate) fn is_command(words: &[Vec<u8>]) -> bool {
         Some(row) if matches!(row.handler, Handler::Container) => table::find(&start.join(&b'|')),
         row => row,
     };
-    row.is_some_and(|row| matches!(row.handler, Handler::Data(_)) && row.name != "select")
+    row.is_some_and(is_about_data)
+}
+
+/// The first words of the commands that `kelp redis` can run, in lower case.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    let rows = table::all().iter();
+    let rows = rows.filter(|row| is_about_data(row) && !row.has(Flag::Internal));
+    rows.filter_map(|row| row.name.split('|').next())
+}
+
+/// Whether the first argument of a command is a key.
+pub(crate) fn starts_with_key(name: &[u8]) -> bool {
+    table::find(name).is_some_and(|row| matches!(row.keys, Keys::OneKey | Keys::Range(1, ..)))
+}
+
+fn is_about_data(row: &Spec) -> bool {
+    matches!(row.handler, Handler::Data(_)) && row.name != "select"
 }
 
 pub(super) fn failure_of(error: RedisError) -> Failure {

@@ -49,7 +49,7 @@ const REFUSED: [(&[&str], &str); 6] = [
 
 const SYNTAX: &str = "\
 Shell
-  use N     Switch to another database
+  use N     Switch to another database, like SELECT
   help CMD  Show the options and examples of a command
   exit      Leave the shell, like Ctrl-D
 

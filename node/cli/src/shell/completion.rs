@@ -13,6 +13,7 @@ use super::commands;
 use super::input::LineKind;
 use crate::base::connection::Target;
 use crate::dashes;
+use crate::data::redis;
 use crate::data::scan::table::cut;
 
 /// The connection options that a line may set.
@@ -32,6 +33,8 @@ pub(super) struct Completion {
 enum Expected {
     /// One of these; none if anything may.
     Words(Vec<String>),
+    /// The first word of a line.
+    Command,
     Key {
         /// A key that begins with a dash needs `--` before it.
         needs_dashes: bool,
@@ -62,6 +65,7 @@ impl Completion {
         let expected = expected(&self.grammar, before, typed.starts_with('-'));
         let needs_dashes = match expected {
             Expected::Words(words) => return offer_words(words, typed),
+            Expected::Command => return offer_commands(typed),
             Expected::Key { needs_dashes } => needs_dashes,
             Expected::Prefix => false,
         };
@@ -154,11 +158,12 @@ fn expected(grammar: &Command, before: &[Word], is_dashed: bool) -> Expected {
             let needs_dashes = !has_dashes;
             return Expected::Key { needs_dashes };
         }
-        None if positionals > 0 => Vec::new(),
-        None if is_top => {
-            let names = commands::names().chain(commands::OWN);
-            names.map(str::to_owned).collect()
+        None if matches!(before, [first] if is_top && redis::starts_with_key(&first.bytes)) => {
+            let needs_dashes = false;
+            return Expected::Key { needs_dashes };
         }
+        None if positionals > 0 => Vec::new(),
+        None if is_top => return Expected::Command,
         None => {
             let names = command.get_subcommands().map(Command::get_name);
             let names = names.filter(|name| *name != "help");
@@ -185,10 +190,27 @@ fn flags(command: &Command) -> impl Iterator<Item = String> {
     })
 }
 
+/// The shell's own commands. Redis has hundreds, so those come only if none of these fits.
+fn offer_commands(typed: &str) -> Vec<Pair> {
+    let own = commands::names().chain(commands::OWN).map(str::to_owned);
+    let own = offer_words(own.collect(), typed);
+    if !own.is_empty() {
+        return own;
+    }
+    let names = redis::names().chain(["select", "info"]);
+    let names = if typed.starts_with(char::is_uppercase) {
+        names.map(str::to_uppercase).collect()
+    } else {
+        names.map(str::to_owned).collect()
+    };
+    offer_words(names, typed)
+}
+
 /// The editor inserts what all replacements have in common.
 fn offer_words(mut words: Vec<String>, typed: &str) -> Vec<Pair> {
     words.retain(|word| word.starts_with(typed));
     words.sort();
+    words.dedup();
     words.into_iter().map(|word| pair(word + " ")).collect()
 }
 
@@ -224,6 +246,10 @@ mod tests {
                     let pairs = offer_words(words, typed).into_iter();
                     pairs.map(|pair| pair.replacement).collect()
                 }
+                Expected::Command => {
+                    let pairs = offer_commands(typed).into_iter();
+                    pairs.map(|pair| pair.replacement).collect()
+                }
                 other => format!("{other:?}"),
             }
         };
@@ -244,6 +270,11 @@ mod tests {
             ("put k ", ""),
             ("put k --ttl ", ""),
             ("nonsense ", ""),
+            ("hgeta", "hgetall "),
+            ("XIN", "XINFO "),
+            ("SEL", "SELECT "),
+            ("HGETALL ", "Key { needs_dashes: false }"),
+            ("HGETALL k ", ""),
         ] {
             assert_eq!(found(line), expected, "{line}");
         }

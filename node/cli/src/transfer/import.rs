@@ -19,7 +19,7 @@ pub(crate) struct ImportArgs {
     /// Record format [default: jsonl for *.jsonl and *.json, csv for *.csv, else tsv]
     #[arg(long, value_enum)]
     format: Option<ImportFormat>,
-    /// Column or field that holds the values; --key then names the one that holds the keys
+    /// Column or field that holds the values; --key names the one that holds the keys
     #[arg(long, value_name = "COLUMN", allow_hyphen_values = true)]
     value: Option<String>,
     /// Column or field that holds the keys; use this when --key names a TLS private key
@@ -110,7 +110,7 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
 }
 
 pub(crate) fn run(mut args: ImportArgs, context: Context<'_>) -> Result<Exit, Failure> {
-    let columns = args.columns()?;
+    let columns = args.columns(&context)?;
     let format = match (args.format, args.no_header) {
         (Some(ImportFormat::Csv), true) => Some(InputFormat::CsvRows),
         (_, true) => return Err(Failure::usage("--no-header needs --format csv")),
@@ -142,9 +142,10 @@ pub(crate) fn run(mut args: ImportArgs, context: Context<'_>) -> Result<Exit, Fa
 }
 
 impl ImportArgs {
-    /// The named columns. After `import`, with `--value` and no `--cert`, `--key` names a column.
-    fn columns(&mut self) -> Result<Option<Columns>, Failure> {
-        if self.value.is_some() && self.key_column.is_none() {
+    /// The named columns. After `import`, `--key` names a column unless it goes with a certificate:
+    /// one beside it, or without `--value` one from `context`.
+    fn columns(&mut self, context: &Context<'_>) -> Result<Option<Columns>, Failure> {
+        if self.key_column.is_none() && (self.value.is_some() || !context.has_certificate()) {
             self.key_column = self.client.take_key_without_certificate()?;
         }
         let columns = Columns::default();
@@ -172,7 +173,10 @@ mod tests {
             let crate::Command::Import(mut args) = cli.command else {
                 panic!("{line}");
             };
-            let columns = args.columns().unwrap();
+            let (above, environment) = (cli.client, &|_: &str| None);
+            let columns = args
+                .columns(&super::Context { above, environment })
+                .unwrap();
             columns.map(|columns| format!("{}={}", columns.key, columns.value))
         };
         assert_eq!(columns("--key id --value name").as_deref(), Some("id=name"));
@@ -180,6 +184,7 @@ mod tests {
         assert_eq!(columns(both).as_deref(), Some("id=name"));
         assert_eq!(columns("--ca a --cert c --key k"), None);
         assert_eq!(columns("--value name").as_deref(), Some("key=name"));
+        assert_eq!(columns("--key id").as_deref(), Some("id=value"));
         assert_eq!(columns(""), None);
     }
 }
