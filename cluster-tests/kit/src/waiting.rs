@@ -32,7 +32,7 @@ pub fn eventually_within<T>(
 ) -> impl Future<Output = T> {
     // An `async fn` cannot track its caller.
     let caller = Location::caller();
-    let asked = async move {
+    let asked = Box::pin(async move {
         let begun = Instant::now();
         loop {
             if let Some(answer) = ask().await {
@@ -40,7 +40,7 @@ pub fn eventually_within<T>(
             }
             sleep((begun.elapsed() / 8).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
         }
-    };
+    });
     async move {
         let answer = timeout(limit, asked).await;
         answer.unwrap_or_else(|_| panic!("{caller}: not within {limit:?}"))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
 
 use kelp_server::status_report::StatusReport;
@@ -49,6 +50,14 @@ async fn diagnostics_show_health_and_load_but_no_user_data() {
 
     shows_the_current_writes(&kelp, &known);
     collects_neither_keys_nor_values(&kelp);
+
+    let mut top = Process::start_piped(&mut kelp.command("top --every 200ms -o json")).unwrap();
+    let mut samples = BufReader::new(top.child().stdout.take().unwrap()).lines();
+    let mut next_sample = || samples.next().expect("it goes on").unwrap();
+    next_sample();
+    cluster.kill(&[2]).await.unwrap();
+    while next_sample().contains(r#""node":2"#) {}
+    assert!(next_sample().contains(r#""node":3"#));
     cluster.stop().unwrap();
 }
 
@@ -170,7 +179,7 @@ async fn members_are_forgotten_forced_out_and_promoted() {
     kelp.check(&removal, 5, "--force");
     let forced = format!("{removal} --force");
     begin_change(&kelp, &forced, &first.client, || {
-        cluster.restart(dead.id).unwrap()
+        cluster.restart(dead.id).unwrap();
     })
     .await;
     let report = eventually(async || {
@@ -202,7 +211,7 @@ async fn members_are_forgotten_forced_out_and_promoted() {
     .await;
     wait_until(async || {
         // An earlier try may have ended with an unknown outcome.
-        let promotion = kelp.run("member promote 5");
+        let promotion = kelp.run("member promote n5");
         promotion.is_success() || promotion.text().contains("has a vote already")
     })
     .await;

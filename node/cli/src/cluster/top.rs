@@ -1,10 +1,11 @@
 //! `kelp top`: shows the live activity of each node.
 
 use std::collections::BTreeMap;
+use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use clap::Args;
-use comfy_table::{Table, presets};
+use comfy_table::{ContentArrangement, Table, presets};
 use indicatif::HumanBytes;
 use kelp_command::{Exit, Failure, block_on, keyboard, terminal};
 use kelp_server::config::quantity::parse_duration;
@@ -85,7 +86,7 @@ pub(crate) fn run(args: TopArgs, context: Context<'_>) -> Result<Exit, Failure> 
 }
 
 async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(), Failure> {
-    let routing = Routing::find(target).await?;
+    let mut routing = Routing::find(target).await?;
     let mut ticker = interval(every);
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticker.tick().await;
@@ -94,7 +95,16 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
     let mut shown = 0;
     while times.is_none_or(|times| shown < times) {
         ticker.tick().await;
-        let now = query(&routing).await?;
+        let now = match query(&routing).await {
+            Ok(now) => now,
+            // A failover is when one looks, so the other members take the place of the endpoints.
+            Err(failure) if failure.exit == Exit::Unavailable => {
+                let members = before.values().map(|(answer, _)| &answer.member.client);
+                routing.add_endpoints(members);
+                query(&routing).await?
+            }
+            Err(failure) => return Err(failure),
+        };
         let passed = scraped.elapsed();
         scraped = Instant::now();
         let activities: Vec<Activity> = now
@@ -108,7 +118,12 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
         if target.output == OutputFormat::Table {
             terminal::clear()?;
         }
-        print(target.output, &activities, || table(&activities))?;
+        print(target.output, &activities, || {
+            table(
+                &activities,
+                io::stdout().is_terminal().then(terminal::columns),
+            )
+        })?;
         before = now;
         shown += 1;
     }
@@ -185,42 +200,68 @@ fn is_of(labels: &str, kinds: &[RequestKind]) -> bool {
     kinds.iter().any(|kind| found == Some(kind.label()))
 }
 
-fn table(activities: &[Activity]) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header([
-        "NODE",
-        "ROLE",
-        "WRITES/S",
-        "READS/S",
-        "REDIS/S",
-        "P99",
-        "SYNC",
-        "LOG/S",
-        "DISK FREE",
-        "READ P99",
-        "WRITE P99",
-        "FAILED/S",
-        "ERRORS/S",
-    ]);
-    for activity in activities {
-        let time = |ms: Option<f64>| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
-        table.add_row([
-            activity.node.to_string(),
-            activity.role.to_owned(),
-            format!("{:.0}", activity.writes_per_second),
-            format!("{:.0}", activity.reads_per_second),
-            format!("{:.0}", activity.redis_commands_per_second),
-            time(Some(activity.p99_ms).filter(|ms| *ms > 0.0)),
-            time(activity.sync_p99_ms),
-            bytes(Some(activity.log_bytes_per_second)),
-            bytes(activity.disk_free_bytes),
-            time(activity.read_p99_ms),
-            time(activity.write_p99_ms),
-            format!("{:.0}", activity.failures_per_second.ceil()),
-            causes(&activity.errors_per_second),
-        ]);
-    }
-    table.trim_fmt() + "\n"
+const COLUMNS: [&str; 13] = [
+    "NODE",
+    "ROLE",
+    "WRITES/S",
+    "READS/S",
+    "REDIS/S",
+    "P99",
+    "SYNC",
+    "LOG/S",
+    "DISK FREE",
+    "READ P99",
+    "WRITE P99",
+    "FAILED/S",
+    "ERRORS/S",
+];
+
+/// The column from which a narrow terminal gets a second table.
+const SECOND_TABLE_FROM: usize = 7;
+
+/// One line for each node, or two if that is more than the `width` of a terminal.
+fn table(activities: &[Activity], width: Option<usize>) -> String {
+    let of_columns = |is_shown: &dyn Fn(usize) -> bool| {
+        let shown = |cells: [String; COLUMNS.len()]| {
+            let cells = cells.into_iter().enumerate();
+            let cells = cells.filter_map(|(at, cell)| is_shown(at).then_some(cell));
+            cells.collect::<Vec<_>>()
+        };
+        let mut table = Table::new();
+        table.load_style(presets::NOTHING);
+        table.set_header(shown(COLUMNS.map(str::to_owned)));
+        table.add_rows(activities.iter().map(cells).map(shown));
+        table
+    };
+    let whole = of_columns(&|_| true).trim_fmt() + "\n";
+    let Some(width) = width.filter(|width| whole.lines().any(|line| line.len() > *width)) else {
+        return whole;
+    };
+    let first = of_columns(&|at| at < SECOND_TABLE_FROM);
+    let mut second = of_columns(&|at| at == 0 || at >= SECOND_TABLE_FROM);
+    // The causes of errors wrap.
+    second.set_content_arrangement(ContentArrangement::Dynamic);
+    second.set_width(u16::try_from(width).unwrap_or(u16::MAX));
+    format!("{}\n\n{}\n", first.trim_fmt(), second.trim_fmt())
+}
+
+fn cells(activity: &Activity) -> [String; COLUMNS.len()] {
+    let time = |ms: Option<f64>| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
+    [
+        activity.node.to_string(),
+        activity.role.to_owned(),
+        format!("{:.0}", activity.writes_per_second),
+        format!("{:.0}", activity.reads_per_second),
+        format!("{:.0}", activity.redis_commands_per_second),
+        time(Some(activity.p99_ms).filter(|ms| *ms > 0.0)),
+        time(activity.sync_p99_ms),
+        bytes(Some(activity.log_bytes_per_second)),
+        bytes(activity.disk_free_bytes),
+        time(activity.read_p99_ms),
+        time(activity.write_p99_ms),
+        format!("{:.0}", activity.failures_per_second.ceil()),
+        causes(&activity.errors_per_second),
+    ]
 }
 
 /// Rounds up, so that a rare error is not shown as none.
@@ -296,7 +337,10 @@ kelp_resp_failures_total{status="bad_request"} 4
         assert_eq!(fields(&activity, rates), json!([12.0, 4.0, 6.0, errors]));
         let latencies = fields(&activity, "p99_ms read_p99_ms write_p99_ms");
         assert_eq!(latencies, json!([500.0, 125.0, 500.0]));
-        let table = table(&[activity]);
+        let narrow = table(std::slice::from_ref(&activity), Some(80));
+        assert!(narrow.lines().all(|line| line.len() <= 80), "{narrow}");
+        assert!(COLUMNS.iter().all(|name| narrow.contains(name)), "{narrow}");
+        let table = table(&[activity], None);
         assert_eq!(table.lines().count(), 2, "{table}");
         assert!(table.ends_with("bad_request 2, no_leader 6\n"), "{table}");
     }

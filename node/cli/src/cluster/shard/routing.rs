@@ -107,6 +107,15 @@ impl Routing {
         }
     }
 
+    /// Also asks at these addresses from now on. With shards, the map has all addresses already.
+    pub(crate) fn add_endpoints<'a>(&mut self, addresses: impl Iterator<Item = &'a String>) {
+        for address in addresses.filter(|address| !address.is_empty()) {
+            if !self.given.endpoints.contains(address) {
+                self.given.endpoints.push(address.clone());
+            }
+        }
+    }
+
     /// The numbers of all shards, in order.
     pub(crate) fn numbers(&self) -> Vec<u32> {
         let others = self.shards.iter().skip(1).map(|shard| shard.shard);
