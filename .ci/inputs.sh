@@ -7,7 +7,8 @@
 readonly server=node/server/src checks=scripts/checks
 readonly redis="raft/redis raft/lua client/wire/src/resp* $server/ports/redis_port* $server/ports/connections*"
 readonly metrics="$server/observe* deploy/prometheus deploy/grafana scripts/deploy-check $checks/deploy"
-readonly program="storage raft client node" simulator="storage raft client node cluster-tests $checks/support"
+readonly program="storage raft client node deploy/prometheus/rules deploy/grafana/dashboards"
+readonly simulator="$program cluster-tests $checks/support"
 
 # A change of these concerns every stage and every part.
 readonly common_inputs="Cargo.toml Cargo.lock rust-toolchain.toml .cargo .ci/run .ci/release .ci/stages.sh"
@@ -15,6 +16,7 @@ readonly common_inputs="Cargo.toml Cargo.lock rust-toolchain.toml .cargo .ci/run
 declare -rA stage_inputs=(
     ['dashboards']="deploy/prometheus deploy/grafana deploy/systemd scripts/deploy-check $checks/deploy docs/operations/monitoring.md"
     ['live-dashboards']="$metrics"
+    ['dev-monitoring']="node/cli/src/dev* deploy/prometheus/rules $checks/dev-monitoring"
     ['console']="node/console $server/ports/http* $server/observe/history* $server/observe/cluster_view* node/cli/src/dev* $checks/console $checks/browser"
     ['redis-clients']="$redis $server/access* $checks/redis-clients $checks/clients"
     ['redis-cases']="$redis $checks/redis-cts"

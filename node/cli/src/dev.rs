@@ -17,6 +17,7 @@ pub(crate) mod control;
 pub(crate) mod growth;
 pub(crate) mod http;
 pub(crate) mod layout;
+mod monitoring;
 pub(crate) mod overview;
 pub(crate) mod ports;
 pub(crate) mod readiness;
@@ -33,6 +34,7 @@ use cluster::{DevOptions, NODES_MAX, TopologyOptions};
 use control::Order;
 use kelp_command::{Exit, Failure, block_on, terminal};
 
+use crate::cluster::node_name::NodeName;
 use crate::cluster::shard::routing::ShardChoice;
 
 #[derive(Debug, Args)]
@@ -86,6 +88,7 @@ http://127.0.0.1:4809 by default, shows the cluster in a browser. Ctrl-C stops a
 Examples:
   kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
   kelp dev --dir ./demo                     the same, kept in ./demo and resumed the next time
+  kelp dev --nodes 1 --dir ./data           one node that keeps its data, like redis-server
   kelp dev --nodes 5 --base-port 0          five nodes on any free ports
   kelp dev --shards 4                       four shards of three nodes (Redis Cluster: 7000-7011)
   kelp dev node kill 2                      kill -9 node 2; see what `kelp status` says
@@ -136,7 +139,7 @@ struct AddArgs {
 #[derive(Debug, Args)]
 struct NodeArgs {
     /// Node id, starting at 1
-    #[arg(value_name = "N")]
+    #[arg(value_name = "N", value_parser = NodeName::parse_id)]
     node: u16,
     /// The directory of the cluster, as `kelp dev` printed it [default: that of the only one that
     /// you run]

@@ -47,6 +47,7 @@ pub(crate) const CHECKS: Scripts = Scripts {
         script("fuzz [--seconds N] [TARGET...]", "The fuzz targets under libFuzzer"),
         script("grafana KELP|--redraw|--docs", "Draws the dashboards with Grafana's components"),
         script("helm KELP [--shards]", "The Helm chart in an API server, and its pods in network namespaces"),
+        script("dev-monitoring KELP", "The Prometheus command that `kelp dev` prints"),
         script("install", "`cargo install` from a folder and from git"),
         script("kelp-commands KELP", "The examples of the KELP. commands while nodes are killed"),
         script("orders [TEST]", "Thread interleavings of the storage engine"),

@@ -8,6 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use banner::Banner;
+use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, files, terminal};
 use kelp_raft::NodeId;
 use kelp_seams::{OsRng, Rng, SystemClock};
@@ -19,6 +21,7 @@ pub(crate) use topology::{Topology, TopologyOptions};
 use super::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
 use super::http::ConsolePort;
 use super::layout::Layout;
+use super::monitoring::Monitoring;
 use super::ports;
 use super::ports::NodePorts;
 use super::signals::Signals;
@@ -106,7 +109,7 @@ async fn run_in(
         attempts_left -= 1;
         let supervisor = Supervisor::new(cluster, layout, options.restart, topology);
         let supervisor = supervisor.map_err(|error| io_failure(root, &error))?;
-        if let Some(exit) = supervise(supervisor, signals, attempts_left > 0).await? {
+        if let Some(exit) = supervise(supervisor, options, signals, attempts_left > 0).await? {
             return Ok(exit);
         }
         forget(layout, count)?;
@@ -173,11 +176,14 @@ fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {
 /// `may_retry`, a port that was taken is no failure, and the result is `None`.
 async fn supervise(
     mut supervisor: Supervisor,
+    options: &DevOptions,
     signals: &mut Signals,
     may_retry: bool,
 ) -> Result<Option<Exit>, Failure> {
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
-        Ok(Started::Ready { leaders }) => serve(&mut supervisor, &leaders, signals).await.map(Some),
+        Ok(Started::Ready { leaders }) => serve(&mut supervisor, options, &leaders, signals)
+            .await
+            .map(Some),
         Ok(Started::Ended(exit)) => Ok(Some(exit)),
         Ok(Started::PortTaken(_)) if may_retry => Ok(None),
         Ok(Started::PortTaken(failure)) | Err(failure) => Err(failure),
@@ -191,6 +197,7 @@ async fn supervise(
 /// last, so that it never takes one that a node needs.
 async fn serve(
     supervisor: &mut Supervisor,
+    options: &DevOptions,
     leaders: &[u16],
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
@@ -200,14 +207,22 @@ async fn serve(
         ports::console(node.id, client)
     });
     let (console, orders) = ConsolePort::open(wanted, layout, &supervisor.overview).await?;
+    let monitoring = Monitoring::new(layout, wanted.unwrap_or(BASE_PORT + ports::CONSOLE_STEP));
+    match monitoring.write() {
+        Ok(()) => supervisor.monitoring = Some(monitoring),
+        Err(error) => terminal::message(format!("no files for Prometheus and Grafana: {error}")),
+    }
     supervisor.publish_console(&console.url)?;
-    banner::announce(
-        supervisor.cluster(),
+    let banner = Banner {
+        cluster: supervisor.cluster(),
         layout,
-        supervisor.topology,
+        topology: supervisor.topology,
         leaders,
-        &console.url,
-    )?;
+        console_url: &console.url,
+        monitoring: supervisor.monitoring.as_ref(),
+        is_temporary: options.directory.is_none() && !options.keep,
+    };
+    banner.print()?;
     supervisor.run(signals, orders).await
 }
 
@@ -249,7 +264,7 @@ impl ClusterDir {
         if keep {
             terminal::message(format!(
                 "kept {path}: `kelp dev --dir {path}` resumes it",
-                path = path.display()
+                path = for_shell(path.display())
             ));
         } else if let Err(error) = files::remove_directory(path) {
             terminal::message(format!("cannot remove {}: {error}", path.display()));

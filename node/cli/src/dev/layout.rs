@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/KELP_DEV  LOCK  cluster.json  supervisor.json  control/
 //! DIR/shards.json            only with `--shards`
+//! DIR/monitoring/            for Prometheus and Grafana
 //! DIR/certs/ca.crt, ca.key   authority
 //! DIR/certs/n<id>/           bundle of a node
 //! DIR/certs/client/          bundle of a client
@@ -56,6 +57,11 @@ impl Layout {
     /// Requests to the supervisor and its replies.
     pub(crate) fn control(&self) -> PathBuf {
         self.root.join("control")
+    }
+
+    /// The files of Prometheus and Grafana.
+    pub(crate) fn monitoring(&self) -> PathBuf {
+        self.root.join("monitoring")
     }
 
     /// The certificate authority.

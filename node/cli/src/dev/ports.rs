@@ -14,7 +14,7 @@ use kelp_seams::Rng;
 /// Distance between the ports of two nodes.
 const NODE_STEP: u16 = 10;
 /// Distance of the console from the base port: the last port before those of node 2.
-const CONSOLE_STEP: u16 = 9;
+pub(super) const CONSOLE_STEP: u16 = 9;
 /// Ports below belong to well-known programs.
 const FREE_PORT_MIN: u16 = 10_000;
 /// Below Linux's ephemeral range (from 32768), so no outgoing connection takes a probed port.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use faults::ClusterFaults;
+use kelp_command::words::for_shell;
 use kelp_command::{Exit, Failure, files, terminal};
 use kelp_server::process::{fenced, removal};
 pub(crate) use orders::ConsoleOrder;
@@ -24,6 +25,7 @@ use super::cluster::{Topology, arguments};
 use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::ControlInbox;
 use super::layout::Layout;
+use super::monitoring::Monitoring;
 use super::overview::{NodeView, Overview};
 use super::readiness;
 use super::signals::{Event, Signals};
@@ -62,6 +64,8 @@ pub(crate) struct Supervisor {
     pub(super) overview: Arc<Overview>,
     /// The address of the console while it is served.
     console: Option<String>,
+    /// Set once its files are written.
+    pub(super) monitoring: Option<Monitoring>,
     faults: ClusterFaults,
 }
 
@@ -83,6 +87,7 @@ impl Supervisor {
             restart,
             overview: Arc::default(),
             console: None,
+            monitoring: None,
             faults: ClusterFaults::default(),
         })
     }
@@ -233,6 +238,9 @@ impl Supervisor {
             node.pid = supervised.process.pid();
         }
         self.show();
+        if let Some(monitoring) = &self.monitoring {
+            monitoring.write_targets(&self.cluster)?;
+        }
         self.cluster
             .write_with_console(self.layout.root(), self.console.as_deref())
     }
@@ -297,7 +305,7 @@ impl Supervisor {
                 (None, Some(_)) => "it is started again".to_owned(),
                 (None, None) => format!(
                     "start it again with `kelp dev node start {id} --dir {}`",
-                    self.layout.root().display()
+                    for_shell(self.layout.root().display())
                 ),
             };
             terminal::message(format!("node {id} ended, {status}: {next}"));

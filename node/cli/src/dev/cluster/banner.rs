@@ -2,49 +2,68 @@
 
 use std::path::PathBuf;
 
-use super::{ClusterFile, Exit, Failure, Layout, Topology, terminal};
+use kelp_command::words::for_shell;
 
-/// Prints `ready`, the address of the console, the endpoints and what to try next.
-pub(super) fn announce(
-    cluster: &ClusterFile,
-    layout: &Layout,
-    topology: Topology,
-    leaders: &[u16],
-    url: &str,
-) -> Result<(), Failure> {
-    let text = announcement(cluster, layout, topology, leaders, url, &program());
-    match terminal::data(text.as_bytes()) {
-        // Keep the cluster running even if the reader closed the pipe.
-        Err(failure) if failure.exit == Exit::Done => Ok(()),
-        other => other,
-    }
+use super::{ClusterFile, ClusterNode, Exit, Failure, Layout, Monitoring, Topology, terminal};
+
+/// What there is to say about a cluster that is ready.
+pub(super) struct Banner<'a> {
+    pub(super) cluster: &'a ClusterFile,
+    pub(super) layout: &'a Layout,
+    pub(super) topology: Topology,
+    pub(super) leaders: &'a [u16],
+    pub(super) console_url: &'a str,
+    pub(super) monitoring: Option<&'a Monitoring>,
+    /// Whether the directory is deleted at the end.
+    pub(super) is_temporary: bool,
 }
 
-pub(super) fn announcement(
-    cluster: &ClusterFile,
-    layout: &Layout,
-    topology: Topology,
-    leaders: &[u16],
-    url: &str,
-    program: &str,
-) -> String {
-    let mut lines = vec![
-        "ready".to_owned(),
-        format!("console {url}"),
-        format!(
-            "cluster {} of {} nodes in {}",
-            cluster.cluster_id,
-            cluster.nodes.len(),
-            layout.root().display()
-        ),
-    ];
-    for node in &cluster.nodes {
+impl Banner<'_> {
+    /// Prints `ready`, the address of the console, the endpoints and what to try next.
+    pub(super) fn print(&self) -> Result<(), Failure> {
+        match terminal::data(self.text(&program()).as_bytes()) {
+            // Keep the cluster running even if the reader closed the pipe.
+            Err(failure) if failure.exit == Exit::Done => Ok(()),
+            other => other,
+        }
+    }
+
+    pub(super) fn text(&self, program: &str) -> String {
+        let mut lines = vec![
+            "ready".to_owned(),
+            format!("console {}", self.console_url),
+            format!(
+                "cluster {} of {} nodes in {}",
+                self.cluster.cluster_id,
+                self.cluster.nodes.len(),
+                self.layout.root().display()
+            ),
+        ];
+        lines.extend(self.cluster.nodes.iter().map(|node| self.node_line(node)));
+        lines.push("try, in another terminal:".to_owned());
+        let commands = self.commands(program).into_iter();
+        lines.extend(commands.map(|command| format!("  {command}")));
+        if let Some(monitoring) = self.monitoring {
+            let url = monitoring.grafana_url();
+            lines.push(format!("for dashboards at {url}, run these two:"));
+            lines.extend(monitoring.commands().map(|command| format!("  {command}")));
+        }
+        if self.is_temporary {
+            lines.push(
+                "the data is deleted at the end: to keep it, start with --dir DIR".to_owned(),
+            );
+        }
+        lines.push("stop the cluster with Ctrl-C".to_owned());
+        lines.join("\n") + "\n"
+    }
+
+    fn node_line(&self, node: &ClusterNode) -> String {
         let role = match node.pid {
-            _ if leaders.contains(&node.id) => "leader",
+            _ if self.leaders.contains(&node.id) => "leader",
             Some(_) => "follower",
             None => "fenced",
         };
-        lines.push(format!(
+        format!(
             "  node {} {role:<8}  client {}  redis {}  peer {}  http {}  pid {}",
             node.id,
             node.client,
@@ -53,29 +72,34 @@ pub(super) fn announcement(
             node.http,
             node.pid
                 .map_or_else(|| "-".to_owned(), |pid| pid.to_string()),
+        )
+    }
+
+    fn commands(&self, program: &str) -> Vec<String> {
+        let mut commands = vec![
+            format!("export KELP_ENDPOINTS={}", self.cluster.endpoints()),
+            format!("{program} put greeting 'hello, kelp'"),
+            format!("{program} get greeting"),
+        ];
+        let topology = self.topology;
+        let first = self.cluster.nodes.first();
+        let first = first.filter(|_| topology.shards.is_some());
+        if let Some(address) = first.and_then(|node| topology.cluster_address(node)) {
+            commands.push(format!("redis-cli -c -u redis://{address} get greeting"));
+            commands.push(format!("{program} shard list"));
+        }
+        commands.push(format!("{program} status"));
+        commands.push(format!(
+            "{program} dev node kill {} --dir {}",
+            self.leaders.first().unwrap_or(&1),
+            for_shell(self.layout.root().display())
         ));
+        commands
     }
-    lines.push("try, in another terminal:".to_owned());
-    lines.push(format!("  export KELP_ENDPOINTS={}", cluster.endpoints()));
-    lines.push(format!("  {program} put greeting 'hello, kelp'"));
-    lines.push(format!("  {program} get greeting"));
-    let first = cluster.nodes.first().filter(|_| topology.shards.is_some());
-    if let Some(address) = first.and_then(|node| topology.cluster_address(node)) {
-        lines.push(format!("  redis-cli -c -u redis://{address} get greeting"));
-        lines.push(format!("  {program} shard list"));
-    }
-    lines.push(format!("  {program} status"));
-    lines.push(format!(
-        "  {program} dev node kill {} --dir {}",
-        leaders.first().unwrap_or(&1),
-        layout.root().display()
-    ));
-    lines.push("stop the cluster with Ctrl-C".to_owned());
-    lines.join("\n") + "\n"
 }
 
 /// The name under which this binary was invoked.
 fn program() -> String {
     let path = std::env::args_os().next().map(PathBuf::from);
-    path.map_or_else(|| "kelp".to_owned(), |path| path.display().to_string())
+    path.map_or_else(|| "kelp".to_owned(), |path| for_shell(path.display()))
 }

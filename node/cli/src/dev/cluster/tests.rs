@@ -102,14 +102,23 @@ fn a_cluster_is_resumed_only_with_all_of_its_shards() {
 #[test]
 fn the_announcement_begins_with_ready_and_names_every_endpoint() {
     let (_directory, layout, cluster) = created();
-    let text = banner::announcement(
-        &cluster,
-        &layout,
-        Topology::default(),
-        &[2],
-        "http://127.0.0.1:4809",
-        "kelp",
+    let mut banner = Banner {
+        cluster: &cluster,
+        layout: &layout,
+        topology: Topology::default(),
+        leaders: &[2],
+        console_url: "http://127.0.0.1:4809",
+        monitoring: None,
+        is_temporary: true,
+    };
+    assert!(
+        banner
+            .text("kelp")
+            .contains("the data is deleted at the end")
     );
+    banner.is_temporary = false;
+    let text = banner.text("kelp");
+    assert!(!text.contains("deleted"), "{text}");
     assert!(text.starts_with("ready\nconsole http://127.0.0.1:4809\n"));
     assert!(text.contains(&cluster.endpoints()));
     assert!(text.contains("node 2 leader"));
