@@ -10,6 +10,7 @@ mod driver;
 mod exit_codes;
 mod first_release;
 mod first_release_client;
+mod home;
 mod import_export;
 mod logs;
 mod lost_majority;

@@ -6,6 +6,7 @@
 //! value came from; [`settings`] turns the merged text into typed, checked values and lists *all*
 //! problems at once. Nothing here opens a socket or a data directory.
 
+mod home;
 pub mod layers;
 pub mod members;
 #[doc(hidden)]

@@ -81,6 +81,9 @@ pub fn run(
     for problem in variables::misspelt() {
         tracing::warn!(problem, "an environment variable is ignored");
     }
+    for problem in &process.warnings {
+        tracing::warn!(problem, "an option may not do what is meant");
+    }
     let switch = parent.and_then(Switch::of);
     loop {
         if let Some(exit) = run_once(process, parent.is_some(), switch.as_ref(), console)? {
@@ -132,6 +135,7 @@ pub fn default_settings(node: &NodeSettings) -> StartSettings {
         http_names: Vec::new(),
         redis: RedisSettings::default(),
         backups: None,
+        warnings: Vec::new(),
     }
 }
 

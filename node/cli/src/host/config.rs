@@ -51,9 +51,11 @@ enum ShowFormat {
 pub(crate) fn run(args: ConfigArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     match args.command {
         ConfigCommand::Check { options } => {
-            let backups = settings(&options, environment)?.backups;
-            let near_miss = backups.and_then(|backups| backups.target.near_miss());
-            let mut warnings = variables::misspelt();
+            let settings = settings(&options, environment)?;
+            let near_miss = settings
+                .backups
+                .and_then(|backups| backups.target.near_miss());
+            let mut warnings = [variables::misspelt(), settings.warnings].concat();
             warnings.extend(near_miss.map(|cause| format!("backup_to: {cause}")));
             if warnings.is_empty() {
                 terminal::message("the configuration is sound");

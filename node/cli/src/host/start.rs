@@ -74,7 +74,10 @@ impl OptionArgs {
                 return Err(Failure::usage(faults.join("; ")));
             }
         }
-        Ok(layers.merge())
+        let mut merged = layers.merge();
+        let expanded = merged.expand_home(environment("HOME").as_deref());
+        expanded.map_err(Failure::usage)?;
+        Ok(merged)
     }
 }
 

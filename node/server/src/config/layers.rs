@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use crate::observe::logs::levels;
+
+use super::home;
 use super::options::{OPTIONS, OptionSpec, Shape};
 
 /// Where a value came from.
@@ -170,6 +173,31 @@ impl Merged {
     /// The value of an option; `None` when it has neither value nor default.
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.values.get(name)
+    }
+
+    /// Replaces `~` at the start of each path by `home`.
+    ///
+    /// # Errors
+    /// Names an option whose `~` cannot be expanded.
+    pub fn expand_home(&mut self, home: Option<&str>) -> Result<(), String> {
+        for spec in OPTIONS.iter().filter(|spec| home::takes_path(spec)) {
+            let Some(value) = self.values.get_mut(spec.name) else {
+                continue;
+            };
+            let expanded = home::expanded(&value.text, home);
+            if let Some(path) = expanded.map_err(|problem| format!("{}: {problem}", spec.key()))? {
+                value.text = path;
+            }
+        }
+        Ok(())
+    }
+
+    /// What is accepted, but probably not meant as it is taken.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let paths = self.iter().filter(|(spec, _)| home::takes_path(spec));
+        let paths = paths.filter_map(|(spec, value)| home::warning(&spec.key(), &value?.text));
+        let filter = self.get("log").map_or("", |value| &value.text);
+        paths.chain(levels::misspelt(filter)).collect()
     }
 
     /// All options in the order of the table, with their values.

@@ -172,6 +172,6 @@ mod tests {
         assert_eq!(parse("auto"), Ok(None));
         assert_eq!(parse("512MiB"), Ok(Some(512 << 20)));
         assert!(parse("512").unwrap_err().contains("512MiB"));
-        assert!(parse("1GB").unwrap_err().contains("GiB"));
+        assert!(parse("1Gbit").unwrap_err().contains("GiB"));
     }
 }

@@ -127,6 +127,8 @@ pub struct StartSettings {
     pub redis: RedisSettings,
     /// The backups that the cluster takes itself.
     pub backups: Option<BackupSettings>,
+    /// What is accepted, but probably not meant as it is taken.
+    pub warnings: Vec<String>,
 }
 
 /// The lowest rate of a scrub: below it, a gigabyte would take more than four hours.
@@ -245,6 +247,7 @@ impl StartSettings {
             http_names,
             redis,
             backups,
+            warnings: values.warnings(),
             health: match health {
                 Some(address) => Some(address?),
                 None => None,

@@ -4,6 +4,7 @@
 //! `info`, `kelp_node::peer=debug,warn`. User keys and values appear only at TRACE, which no
 //! default enables. `lines` rate-limits repeated lines.
 
+pub(crate) mod levels;
 mod lines;
 mod targets;
 
@@ -104,7 +105,7 @@ fn parse_filter(filter: &str) -> Result<EnvFilter, LogsError> {
         filter => filter,
     };
     let parse = |text: &str| {
-        let parsed = EnvFilter::builder().parse(targets::with_crates(text));
+        let parsed = EnvFilter::builder().parse(targets::with_crates(&levels::translated(text)));
         parsed.map_err(|source| LogsError::Filter {
             filter: filter.to_owned(),
             source,

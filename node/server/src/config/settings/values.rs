@@ -37,6 +37,10 @@ impl<'a> ValueReader<'a> {
         self.problems
     }
 
+    pub(super) fn warnings(&self) -> Vec<String> {
+        self.merged.warnings()
+    }
+
     pub(super) fn problem(&mut self, option: &'static str, message: impl Into<String>) {
         self.problems.push(Problem {
             option,
