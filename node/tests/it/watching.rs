@@ -125,6 +125,16 @@ async fn a_copy_that_is_built_by_watching_survives_its_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_revision_that_the_cluster_never_had_is_an_error() {
+    let cluster = TestCluster::start(1);
+    let client = cluster.client(0);
+    let written = client.put("k", "v").await.expect("executed").revision;
+    let foreign = Revision::new(written.get() + (1 << 30));
+    let mut watch = client.watch(WatchOptions::key("k").after(foreign));
+    assert_refused(watch.next().await, Status::RevisionGone, "only reached");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_watch_that_is_too_far_behind_gets_an_error() {
     let cluster = TestCluster::start(1);
     let client = cluster.client(0);

@@ -99,6 +99,8 @@ fn changes_continue_on_any_node() {
         &format!("KELP.CHANGES p/ AFTER {} BLOCK 20", later[0]),
     );
     assert_eq!(quiet.len(), 1, "{quiet:?}");
+    let foreign = format!("KELP.CHANGES p/ AFTER {}000 BLOCK 0", later[0]);
+    second.check_start(&foreign, "-TRIMMED this cluster has only reached");
 }
 
 #[test]

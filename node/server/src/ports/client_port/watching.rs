@@ -124,6 +124,12 @@ impl WatchJob {
                 );
                 Answer::new(Status::RevisionGone, text)
             }
+            Err(WatchFailure::Read(ChangeFailure::Ahead(reached))) => {
+                let text = format!(
+                    "this cluster has only reached revision {reached}: read everything again, and watch from there"
+                );
+                Answer::new(Status::RevisionGone, text)
+            }
             Err(WatchFailure::Read(ChangeFailure::Unreadable(error))) => {
                 tracing::error!(%error, "a watch cannot read the state");
                 Answer::new(Status::Unavailable, "this node cannot read a changed value")
@@ -176,9 +182,13 @@ impl WatchJob {
             bytes_max: self.bytes_max,
             takes_large: self.mark.takes_large,
         };
-        let quiet = self
-            .wait
-            .saturating_sub(CONFIRM_TIME_MAX.min(self.wait / 2));
+        let end = Instant::now() + self.wait;
+        if reader.is_ahead() {
+            self.confirmed(self.wait).await?;
+            reader.check_reached()?;
+        }
+        let left = end.saturating_duration_since(Instant::now());
+        let quiet = left.saturating_sub(CONFIRM_TIME_MAX.min(self.wait / 2));
         if !reader.wait(quiet).await? {
             self.confirmed(CONFIRM_TIME_MAX).await?;
         }

@@ -32,6 +32,8 @@ pub(crate) struct ChangeReader<'a> {
 
 pub(crate) enum ChangeFailure {
     Trimmed(Trimmed),
+    /// The client's revision is of another cluster or history. This one has reached only that.
+    Ahead(Revision),
     /// The keys may change in another shard.
     Unserved(Target),
     NoMemory,
@@ -47,6 +49,21 @@ impl From<Trimmed> for ChangeFailure {
 }
 
 impl ChangeReader<'_> {
+    /// Whether this node has yet to reach the client's revision, and may only be behind.
+    pub(crate) fn is_ahead(&self) -> bool {
+        self.after > self.port.replica.raft.changes().through()
+    }
+
+    /// Call it after a read index. Waiting for a foreign revision would hide all changes before it.
+    pub(crate) fn check_reached(&self) -> Result<(), ChangeFailure> {
+        let through = self.port.replica.raft.changes().through();
+        check_served(self.port, self.watched)?;
+        if self.after > through {
+            return Err(ChangeFailure::Ahead(through));
+        }
+        Ok(())
+    }
+
     /// Returns true once there are changes or the node stops, and false after `time`.
     pub(crate) async fn wait(&mut self, time: Duration) -> Result<bool, ChangeFailure> {
         let (changes, end) = (self.port.replica.raft.changes(), Instant::now() + time);

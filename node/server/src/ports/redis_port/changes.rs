@@ -47,6 +47,7 @@ impl RedisContext {
             bytes_max: Watch::default().page_bytes_max(),
             takes_large: true,
         };
+        reader.check_reached().map_err(error_of)?;
         if !query.wait.is_zero() {
             client.details().is_blocked = true;
             tokio::select! {
@@ -104,6 +105,9 @@ fn error_of(failure: ChangeFailure) -> Error {
     match failure {
         ChangeFailure::Trimmed(Trimmed { kept_from }) => Error::new(format!(
             "TRIMMED changes are kept from revision {kept_from} on; read the keys again with KELP.RANGE, and continue from its revision"
+        )),
+        ChangeFailure::Ahead(reached) => Error::new(format!(
+            "TRIMMED this cluster has only reached revision {reached}; read the keys again with KELP.RANGE, and continue from its revision"
         )),
         ChangeFailure::Unserved(target) => target.into(),
         ChangeFailure::NoMemory | ChangeFailure::Abandoned => shortage_error(Shortage::Busy),
