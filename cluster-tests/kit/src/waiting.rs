@@ -1,6 +1,5 @@
 //! Polling with a timeout.
 
-use std::panic::Location;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -18,21 +17,14 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_millis(80);
 /// Polls `ask` until it returns a value.
 ///
 /// # Panics
-/// When there is none within a minute. The message has the line of the caller.
-#[track_caller]
-pub fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> impl Future<Output = T> {
-    eventually_within(TIMEOUT, ask)
+/// When there is none within a minute.
+pub async fn eventually<T>(ask: impl AsyncFnMut() -> Option<T>) -> T {
+    eventually_within(TIMEOUT, ask).await
 }
 
 /// Like [`eventually`], with another limit.
-#[track_caller]
-pub fn eventually_within<T>(
-    limit: Duration,
-    mut ask: impl AsyncFnMut() -> Option<T>,
-) -> impl Future<Output = T> {
-    // An `async fn` cannot track its caller.
-    let caller = Location::caller();
-    let asked = Box::pin(async move {
+pub async fn eventually_within<T>(limit: Duration, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+    let asked = async {
         let begun = Instant::now();
         loop {
             if let Some(answer) = ask().await {
@@ -40,20 +32,16 @@ pub fn eventually_within<T>(
             }
             sleep((begun.elapsed() / 8).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
         }
-    });
-    async move {
-        let answer = timeout(limit, asked).await;
-        answer.unwrap_or_else(|_| panic!("{caller}: not within {limit:?}"))
-    }
+    };
+    timeout(limit, asked).await.expect("it happens in time")
 }
 
 /// Polls until the condition holds.
 ///
 /// # Panics
 /// When it does not within a minute.
-#[track_caller]
-pub fn wait_until(mut holds: impl AsyncFnMut() -> bool) -> impl Future<Output = ()> {
-    eventually(async move || holds().await.then_some(()))
+pub async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
+    eventually(async || holds().await.then_some(())).await;
 }
 
 /// Blocks until the condition holds. `what` states it, for example "node 1 answers".

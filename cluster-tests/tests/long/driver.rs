@@ -1,11 +1,12 @@
 //! The program under test, and clients of its nodes.
 
+use std::panic::Location;
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
 use kelp_client::Client;
 use kelp_server::status_report::StatusReport;
-use kelp_test_kit::{Kelp, PROGRAM_VARIABLE, eventually, kelp_program};
+use kelp_test_kit::{Kelp, PROGRAM_VARIABLE, eventually_within, kelp_program};
 
 /// Tests that run at once, whatever the number of test threads. Unoptimised nodes are bound by the
 /// processor, so more are not faster, and starved nodes hold elections that the tests do not expect.
@@ -15,6 +16,9 @@ fn running_max() -> usize {
         Some(_) => 4,
     }
 }
+
+/// Only a hang takes so long.
+const HANG: Duration = Duration::from_mins(1);
 
 static RUNNING: Mutex<usize> = Mutex::new(0);
 static ENDED: Condvar = Condvar::new();
@@ -53,19 +57,26 @@ pub(crate) fn program() -> Kelp {
 /// A client of one node, with a timeout that only a hang reaches.
 pub(crate) fn client_of(endpoint: &str) -> Client {
     let builder = Client::builder().endpoints([endpoint]);
-    let client = builder.timeout(Duration::from_mins(1)).build();
+    let client = builder.timeout(HANG).build();
     client.expect("the address is valid")
 }
 
 /// Waits for a status report of a node that satisfies the predicate.
+///
+/// A failure names the line of the caller, which an `async fn` cannot, and the last report.
 #[track_caller]
 pub(crate) fn report_when(
     endpoint: &str,
     holds: impl Fn(&StatusReport) -> bool,
 ) -> impl Future<Output = StatusReport> {
-    let client = client_of(endpoint);
-    eventually(async move || {
-        let report = client.status().await.ok()?;
-        Some(StatusReport::decode(report.as_bytes()).expect("it is valid")).filter(&holds)
+    let (client, caller) = (client_of(endpoint), Location::caller());
+    Box::pin(async move {
+        let mut last = None;
+        let found = eventually_within(2 * HANG, async || {
+            let report = last.insert(client.status().await).as_ref().ok()?;
+            Some(StatusReport::decode(report.as_bytes()).expect("it is valid")).filter(&holds)
+        });
+        let found = tokio::time::timeout(HANG, found).await;
+        found.unwrap_or_else(|_| panic!("{caller}: not in time; the last report: {last:?}"))
     })
 }
