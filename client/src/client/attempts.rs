@@ -73,7 +73,9 @@ async fn decide(
             Verdict::Decided(result) => return retries.decide(result),
             Verdict::Retry(failure) => failure,
             Verdict::Expired(failure) => {
-                if let Some(reason) = retries.doubt.take() {
+                // Under a new number, the write could be executed a second time.
+                let slow = slow.is_open().then(|| failure.reason.clone());
+                if let Some(reason) = retries.doubt.take().or(slow) {
                     return Err(ClientError::OutcomeUnknown { reason });
                 }
                 if let Some(number) = number.take() {

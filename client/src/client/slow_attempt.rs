@@ -23,7 +23,13 @@ impl SlowAttempt {
         has_long_reply && self.0.is_none()
     }
 
-    /// Times out at `retry_at`, but accepts a reply until `deadline`.
+    /// Whether an attempt may still be executed.
+    pub(super) fn is_open(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Times out at `retry_at`, but accepts a reply until `deadline`. The timeout raises no doubt
+    /// about the outcome: [`SlowAttempt::complete`] does, once the node has had its time.
     pub(super) async fn call(
         &mut self,
         connection: &Connection,
@@ -31,32 +37,40 @@ impl SlowAttempt {
         retry_at: Instant,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
-        let timed_out = |executed| CallError::TimedOut { executed };
-        let started = timeout_at(retry_at, connection.start_extended(request, deadline)).await;
-        let mut pending = started.map_err(|_| timed_out(Executed::No))??;
+        let timed_out = CallError::TimedOut {
+            executed: Executed::No,
+        };
+        let Ok(started) = timeout_at(retry_at, connection.start_extended(request, deadline)).await
+        else {
+            return Err(timed_out);
+        };
+        let mut pending = started?;
         timeout_at(retry_at, &mut pending)
             .await
             .unwrap_or_else(|_| {
                 self.0 = Some(pending);
-                Err(timed_out(Executed::Unknown))
+                Err(timed_out)
             })
     }
 
-    /// Replaces a result that lacks the reply, if the slow node still sends it.
+    /// The result of the call, from that of the other attempts.
     pub(super) async fn complete(
         self,
-        result: Result<Reply, ClientError>,
+        others: Result<Reply, ClientError>,
     ) -> Result<Reply, ClientError> {
-        let lacks_reply = matches!(
-            result,
-            Err(ClientError::AnswerLost { .. } | ClientError::OutcomeUnknown { .. })
-        );
-        if let Some(pending) = self.0.filter(|_| lacks_reply)
-            && let Ok(reply) = pending.await
-            && !reply.status.is_error()
-        {
-            return Ok(reply);
+        let (pending, error) = match (self.0, others) {
+            (Some(pending), Err(error)) => (pending, error),
+            (_, others) => return others,
+        };
+        let executed = match pending.await {
+            Ok(reply) if !reply.status.is_error() => return Ok(reply),
+            Ok(reply) => reply.status.executed(),
+            Err(lost) => lost.executed(),
+        };
+        if error.executed() == Executed::No && executed != Executed::No {
+            let reason = format!("a node did not answer in time, and the retry failed: {error}");
+            return Err(ClientError::OutcomeUnknown { reason });
         }
-        result
+        Err(error)
     }
 }

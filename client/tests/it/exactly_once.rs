@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_client::{Client, ClientError};
+use kelp_client::{Client, ClientError, Executed};
 use kelp_wire::{Opcode, Status};
 
 use crate::network::{Network, Node, Peer, Received, builder, served};
@@ -94,9 +94,9 @@ async fn a_forgotten_session_is_followed_by_a_new_one() {
     written.unwrap();
 }
 
-/// The first node is slow with a Redis command, and the second no longer has the reply. Then the
-/// first sends `late`, or breaks the connection.
-async fn after_a_slow_attempt(late: Option<&[u8]>) -> Result<Bytes, ClientError> {
+/// The first node is slow with a Redis command, and the second refuses the retry with `status`. Then
+/// the first answers with `late`, or breaks the connection.
+async fn after_a_slow_attempt(status: Status, late: Option<Status>) -> Result<Bytes, ClientError> {
     let (client, mut a, mut b) = with_sessions();
     let nodes = async {
         let mut first = a.accept_redis().await;
@@ -106,10 +106,12 @@ async fn after_a_slow_attempt(late: Option<&[u8]>) -> Result<Bytes, ClientError>
         let mut second = b.accept_redis().await;
         let retry = second.next().await;
         assert_eq!(number(&retry), number(&slow));
-        second.refuse(&retry, Status::AnswerLost).await;
+        second.refuse(&retry, status).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
-        if let Some(reply) = late {
-            first.answer(&slow, reply).await;
+        match late {
+            Some(Status::Ok) => first.answer(&slow, b"all").await,
+            Some(status) => first.refuse(&slow, status).await,
+            None => {}
         }
     };
     let commands = [vec!["SPOP".into(), "set".into(), "9000".into()]];
@@ -118,7 +120,26 @@ async fn after_a_slow_attempt(late: Option<&[u8]>) -> Result<Bytes, ClientError>
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_node_still_delivers_the_reply_that_its_retry_lacks() {
-    assert_eq!(after_a_slow_attempt(Some(b"all")).await.unwrap(), "all");
-    let error = after_a_slow_attempt(None).await.unwrap_err();
-    assert!(matches!(error, ClientError::AnswerLost { .. }), "{error}");
+    for retry in [Status::AnswerLost, Status::NoLeader, Status::SessionExpired] {
+        let reply = after_a_slow_attempt(retry, Some(Status::Ok)).await;
+        assert_eq!(reply.unwrap(), "all", "{retry}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_attempt_leaves_a_doubt_unless_its_node_refuses_it() {
+    for (retry, late, executed) in [
+        (Status::AnswerLost, None, Executed::Yes),
+        (Status::NoLeader, None, Executed::Unknown),
+        (Status::SessionExpired, None, Executed::Unknown),
+        (
+            Status::Refused,
+            Some(Status::OutcomeUnknown),
+            Executed::Unknown,
+        ),
+        (Status::NoLeader, Some(Status::Unavailable), Executed::No),
+    ] {
+        let error = after_a_slow_attempt(retry, late).await.unwrap_err();
+        assert_eq!(error.executed(), executed, "{retry} {late:?}: {error}");
+    }
 }
