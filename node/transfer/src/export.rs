@@ -326,7 +326,7 @@ impl Export<'_> {
         let found = if self.has_deadlines {
             with_deadlines(self.client, &self.request, page).await?
         } else {
-            output.ttls.note(self.client, &self.request, &page).await?;
+            output.ttls.note(self.client, &self.request, &page).await;
             page.into_iter().map(|record| (record, None)).collect()
         };
         for found in found.chunks(READERS_MAX) {

@@ -47,7 +47,7 @@ pub struct ClientArgs {
     #[arg(id = "key-file", long = "key", value_name = "FILE")]
     key: Option<PathBuf>,
     /// A client's or a node's bundle, instead of --ca, --cert and --key
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["cert", "key-file"])]
+    #[arg(long, value_name = "DIR", conflicts_with = "cert")]
     certs: Option<PathBuf>,
     /// Log in as this user [env: KELP_USER]
     #[arg(long, value_name = "NAME")]
@@ -275,6 +275,10 @@ impl ClientArgs {
     }
 
     fn tls_files(&self) -> Result<TlsFiles, Failure> {
+        // Not a rule of the grammar, because `import` takes `--key` for a column before this.
+        if self.certs.is_some() && self.key.is_some() {
+            return Err(Failure::usage("give --certs or --key, not both"));
+        }
         let named = TlsFiles {
             ca: self.ca.clone(),
             cert: self.cert.clone(),

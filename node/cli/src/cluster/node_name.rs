@@ -38,21 +38,29 @@ impl NodeName {
         if !self.is_name {
             return Ok(self.number);
         }
-        let shards = Routing::find(target).await?.query_all(&[]).await?;
+        let routing = Routing::find(target).await?;
+        let shards = routing.query_all(&[]).await?;
+        if shards.len() < routing.numbers().len() {
+            let text = "a shard does not say what its nodes are named: give the id";
+            return Err(Failure::unavailable(text));
+        }
         let answers = shards.iter().flat_map(|shard| &shard.answers);
-        self.among(answers.map(|answer| (answer.member.id, &*answer.member.name)))
+        let members = answers.map(|answer| (answer.member.id, &*answer.member.name));
+        self.among(&members.collect::<Vec<_>>())
     }
 
-    fn among<'a>(self, members: impl Iterator<Item = (u16, &'a str)>) -> Result<u16, Failure> {
-        let name = format!("n{}", self.number);
-        let named = members.filter(|(_, own)| *own == name);
-        match named.map(|(id, _)| id).collect::<Vec<_>>()[..] {
-            [] => Ok(self.number),
-            [id] => Ok(id),
-            ref ids => Err(Failure::usage(format!(
-                "the nodes {ids:?} are all named {name}: give the id"
-            ))),
-        }
+    /// Without a member of this name, the number is an id, unless that member is named like another.
+    fn among(self, members: &[(u16, &str)]) -> Result<u16, Failure> {
+        let (number, name) = (self.number, format!("n{}", self.number));
+        let named = members.iter().filter(|(_, own)| *own == name);
+        let is_misleading = |(id, own): &(u16, &str)| *id == number && own.parse::<Self>().is_ok();
+        let problem = match named.map(|(id, _)| *id).collect::<Vec<_>>()[..] {
+            [id] => return Ok(id),
+            [] if !members.iter().any(is_misleading) => return Ok(number),
+            [] => format!("no node is named {name}"),
+            ref ids => format!("the nodes {ids:?} are all named {name}"),
+        };
+        Err(Failure::usage(format!("{problem}: give the id")))
     }
 }
 
@@ -64,12 +72,9 @@ mod tests {
     fn a_name_means_the_member_that_has_it() {
         let id = |text: &str| {
             let members = [(1, "n1"), (4, "n2"), (5, "west"), (6, "n7"), (7, "n7")];
-            text.parse::<NodeName>()
-                .ok()?
-                .among(members.into_iter())
-                .ok()
+            text.parse::<NodeName>().ok()?.among(&members).ok()
         };
-        let found = ["n1", "n2", "n5", "n7", "west", "n"].map(id);
+        let found = ["n1", "n2", "n5", "n4", "n7", "west"].map(id);
         assert_eq!(found, [Some(1), Some(4), Some(5), None, None, None]);
     }
 }

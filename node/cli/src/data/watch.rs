@@ -41,9 +41,9 @@ const EXAMPLES: &str = "\
 Prints one line per change, in order, until interrupted: `put KEY VALUE` or `del KEY`,
 tab-separated and escaped as in `kelp scan`. -o json prints one object per line with the
 revision; a null value means a deletion. The watch survives node failures. When interrupted, it
-prints the --after N that resumes without a gap. History is limited: if N is too old, the exit
-code is 5 and you must read all keys again. A changed Redis collection is shown as its type and
-key, as in `hash KEY`.
+prints the --after N that resumes without a gap. History is limited: if N is too old, or ahead
+of the cluster, the exit code is 5 and you must read all keys again. A changed Redis collection is
+shown as its type and key, as in `hash KEY`.
 
 Examples:
   kelp watch leader

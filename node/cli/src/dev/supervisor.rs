@@ -238,8 +238,11 @@ impl Supervisor {
             node.pid = supervised.process.pid();
         }
         self.show();
-        if let Some(monitoring) = &self.monitoring {
-            monitoring.write_targets(&self.cluster)?;
+        if let Some(monitoring) = &self.monitoring
+            && let Err(error) = monitoring.write_targets(&self.cluster)
+        {
+            terminal::message(format!("Prometheus gets no more targets: {error}"));
+            self.monitoring = None;
         }
         self.cluster
             .write_with_console(self.layout.root(), self.console.as_deref())

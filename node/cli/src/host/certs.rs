@@ -140,7 +140,7 @@ fn init(args: &InitArgs) -> Result<Exit, Failure> {
         }
         Some(path) => {
             let (cluster, previous) = read_previous(path, args.cluster.as_deref())?;
-            let next = format!("next: kelp certs trust {dir}/ca.crt");
+            let next = format!("next: kelp certs trust {}/ca.crt", for_shell(&dir));
             (cluster, previous, next)
         }
     };

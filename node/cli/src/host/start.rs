@@ -34,7 +34,7 @@ pub(crate) struct StartArgs {
 
 const EXAMPLES: &str = "\
 Precedence: flags, KELP_* variables, the TOML file, defaults. `kelp config show` prints each
-value with its origin. A DURATION needs a unit: us, ms, s, m, h or d. On SIGTERM the node
+value with its origin. A DURATION needs units, as in 500ms or 1h30m. On SIGTERM the node
 transfers leadership, finishes requests in flight and exits.
 
 The first start on an empty directory needs --join or --member; later starts do not. Each node

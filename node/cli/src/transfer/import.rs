@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(columns(both).as_deref(), Some("id=name"));
         assert_eq!(columns("--ca a --cert c --key k"), None);
         assert_eq!(columns("--value name").as_deref(), Some("key=name"));
-        assert_eq!(columns("--key id").as_deref(), Some("id=value"));
+        assert_eq!(columns("--certs app --key id").as_deref(), Some("id=value"));
         assert_eq!(columns(""), None);
     }
 }

@@ -3,13 +3,11 @@
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kelp_client::{Client, ClientError, RequestOptions, ScanOptions, ScanRange, ScanRecord, Typed};
 
-use super::deadlines::with_deadlines;
-
 /// A scan does not return TTLs, and asking for each would make a large export several times slower.
 const ASKED_KEYS_MAX: usize = 1_000;
 
-/// Databases that are probed at once. A user who may not read them gets no more refusals than this.
-const PROBES_MAX: usize = 8;
+/// Probes in flight. A user who lacks the right to them gets no more refusals than this.
+const PROBES_MAX: usize = 16;
 
 /// What is known about the TTLs of the exported keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,21 +27,24 @@ impl Ttls {
         client: &Client,
         request: &RequestOptions,
         page: &[Typed<ScanRecord>],
-    ) -> Result<(), ClientError> {
+    ) {
         let Self::None { asked } = *self else {
-            return Ok(());
+            return;
         };
         let first = &page[..page.len().min(ASKED_KEYS_MAX - asked)];
-        let found = with_deadlines(client, request, first.to_vec()).await?;
-        *self = if found.iter().any(|(_, expiry)| expiry.is_some()) {
-            Self::Found
-        } else if first.len() < page.len() {
-            Self::Unknown
-        } else {
-            let asked = asked + first.len();
-            Self::None { asked }
+        let heads = first
+            .iter()
+            .map(|(record, _)| client.head(&record.key, request));
+        let heads = stream::iter(heads).buffered(PROBES_MAX);
+        let has_ttl = heads.try_any(async |head| head.is_some_and(|own| own.time_left.is_some()));
+        *self = match has_ttl.await {
+            Ok(true) => Self::Found,
+            Ok(false) if first.len() == page.len() => Self::None {
+                asked: asked + first.len(),
+            },
+            // An export needs only the right to scan.
+            Ok(false) | Err(_) => Self::Unknown,
         };
-        Ok(())
     }
 
     pub(super) fn warning(self) -> Option<&'static str> {
