@@ -1,5 +1,6 @@
 //! `~` at the start of a path. A shell expands it in arguments, but nothing does in a file.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use kelp_command::files;
@@ -14,7 +15,11 @@ pub(super) fn takes_path(spec: &OptionSpec) -> bool {
 /// The path that `text` means, if that differs. Earlier releases took `~` for the name of a folder,
 /// and one that holds files stays in use: the node would else start without its data.
 pub(super) fn expanded(text: &str, home: Option<&str>) -> Result<Option<String>, String> {
-    let is_in_use = || files::list(Path::new(text)).is_ok_and(|names| !names.is_empty());
+    // A folder that cannot be listed may hold files.
+    let is_in_use = || match files::list(Path::new(text)) {
+        Ok(names) => !names.is_empty(),
+        Err(error) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
+    };
     let Some(rest) = text.strip_prefix('~').filter(|_| !is_in_use()) else {
         return Ok(None);
     };
