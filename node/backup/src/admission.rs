@@ -41,8 +41,10 @@ pub struct TargetEnd {
     segments: (Revision, Vec<SegmentName>),
     /// The last segment that follows it without a gap; `Err` if that is damaged.
     tail: Option<std::result::Result<(Position, ArchivedEntries), ()>>,
-    /// The ends of the last segments, and of an idle archive.
+    /// The ends of the other last segments.
     later: Vec<Position>,
+    /// Where the archive ended when a leader was last idle. Pruning leaves it, so it may be old.
+    idle: Option<Position>,
     highest: Revision,
 }
 
@@ -74,8 +76,8 @@ impl AsyncRepository {
             .as_ref()
             .map(|(name, _)| name.revision)
             .or(origin);
-        let idle = self.intact_note(IDLE).await?;
-        let mut later = Vec::from_iter(idle.map(|idle| idle.position));
+        let idle = self.intact_note(IDLE).await?.map(|idle| idle.position);
+        let mut later = Vec::new();
         let segments = self.segments_after(base.unwrap_or_default()).await?;
         let last = base.and_then(|base| segment::chain(base, &segments).last());
         let compared = segments.iter().rev().take(COMPARED_SEGMENTS).copied();
@@ -95,7 +97,7 @@ impl AsyncRepository {
                     .ok_or(()),
             );
         }
-        let ends = later.iter().map(|position| position.revision);
+        let ends = later.iter().chain(&idle).map(|position| position.revision);
         let ends = ends.chain(names.last().map(|name| name.revision));
         let highest = ends.chain(segments.last().map(|name| name.through)).max();
         Ok(TargetEnd {
@@ -107,6 +109,7 @@ impl AsyncRepository {
             segments: (base.unwrap_or_default(), segments),
             tail,
             later,
+            idle,
         })
     }
 
@@ -201,13 +204,21 @@ impl TargetEnd {
             }
             relation => Ok(relation == Relation::Past),
         };
-        // A generation of this history replaces what came before it, also an old note of `IDLE`.
-        let proved = self.newest().filter(|_| is_past.0).map(|own| own.revision);
-        for position in self.later.iter().filter(|own| Some(own.revision) >= proved) {
-            is_archived_past(position)?;
+        let mut proved = self.newest().filter(|_| is_past.0).map(|own| own.revision);
+        for position in &self.later {
+            proved = proved.max(is_archived_past(position)?.then_some(position.revision));
         }
         if let Some(Ok((position, _))) = &self.tail {
             is_past.1 = is_archived_past(position)?;
+            proved = proved.max(is_past.1.then_some(position.revision));
+        }
+        // If this history has written to the target since, the note no longer says how that ends.
+        if let Some(idle) = self
+            .idle
+            .as_ref()
+            .filter(|idle| Some(idle.revision) >= proved)
+        {
+            is_archived_past(idle)?;
         }
         Ok(Admission {
             end: self,
@@ -270,6 +281,7 @@ impl Admission {
         let tail = self.end.tail.iter().flatten().map(|(position, _)| position);
         let has_epochs = tail
             .chain(&self.end.later)
+            .chain(&self.end.idle)
             .any(|position| position.epoch.is_some());
         if has_epochs { VERSION_WITH_EPOCHS } else { 1 }
     }

@@ -3,6 +3,7 @@
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{Divergence, Relation, Revision};
 
+use super::formats::{entries, generation};
 use super::{repository, state};
 use crate::blocking::now;
 
@@ -33,4 +34,32 @@ fn a_note_of_another_history_counts_unless_a_proved_generation_follows_it() {
         });
         assert_eq!(admission.is_ok(), is_admitted, "{noted} {of_generation:?}");
     }
+}
+
+#[test]
+fn a_proved_segment_outdates_such_a_note_when_the_generation_is_lost() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = repository(&folder.path().display().to_string(), &[]).unwrap();
+    store.prepare().unwrap();
+    let mut noted = generation().listed_position(FIRST_SHARD);
+    noted.revision = Revision::new(5);
+    now(store.writer().note_idle(noted.clone(), 0)).unwrap();
+    let is_admitted = || {
+        let mut own = noted.clone();
+        own.revision = Revision::new(1 << 40);
+        let admission = now(store.inner.end(None))
+            .unwrap()
+            .admit(own, false, |position| {
+                Ok(match position.revision.get() {
+                    5 => Relation::Other(Divergence::Entries),
+                    _ => Relation::Past,
+                })
+            });
+        admission.is_ok()
+    };
+    assert!(!is_admitted());
+    store
+        .archive(noted.cluster, &entries(65_535, vec![vec![1]]))
+        .unwrap();
+    assert!(is_admitted());
 }
