@@ -44,7 +44,7 @@ pub struct TargetEnd {
     /// The ends of the other last segments.
     later: Vec<Position>,
     /// Where the archive ended when a leader was last idle. Pruning leaves it, so it may be old.
-    idle: Option<Position>,
+    idle: Option<Box<Position>>,
     highest: Revision,
 }
 
@@ -76,7 +76,10 @@ impl AsyncRepository {
             .as_ref()
             .map(|(name, _)| name.revision)
             .or(origin);
-        let idle = self.intact_note(IDLE).await?.map(|idle| idle.position);
+        let idle = self
+            .intact_note(IDLE)
+            .await?
+            .map(|idle| Box::new(idle.position));
         let mut later = Vec::new();
         let segments = self.segments_after(base.unwrap_or_default()).await?;
         let last = base.and_then(|base| segment::chain(base, &segments).last());
@@ -97,7 +100,10 @@ impl AsyncRepository {
                     .ok_or(()),
             );
         }
-        let ends = later.iter().chain(&idle).map(|position| position.revision);
+        let ends = later
+            .iter()
+            .chain(idle.as_deref())
+            .map(|position| position.revision);
         let ends = ends.chain(names.last().map(|name| name.revision));
         let highest = ends.chain(segments.last().map(|name| name.through)).max();
         Ok(TargetEnd {
@@ -281,7 +287,7 @@ impl Admission {
         let tail = self.end.tail.iter().flatten().map(|(position, _)| position);
         let has_epochs = tail
             .chain(&self.end.later)
-            .chain(&self.end.idle)
+            .chain(self.end.idle.as_deref())
             .any(|position| position.epoch.is_some());
         if has_epochs { VERSION_WITH_EPOCHS } else { 1 }
     }
