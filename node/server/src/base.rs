@@ -4,9 +4,10 @@ pub mod accept;
 pub(crate) mod closing;
 pub(crate) mod descriptors;
 pub(crate) mod events;
-pub mod lock;
 pub(crate) mod memory_plan;
 pub(crate) mod read_threads;
 pub(crate) mod source;
 pub(crate) mod task;
 pub(crate) mod wrong_port;
+
+pub use kelp_admin::lock;

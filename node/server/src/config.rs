@@ -6,17 +6,14 @@
 //! value came from; [`settings`] turns the merged text into typed, checked values and lists *all*
 //! problems at once. Nothing here opens a socket or a data directory.
 
-mod home;
-pub mod layers;
-pub mod members;
 #[doc(hidden)]
 pub mod memory;
-pub mod options;
-pub mod quantity;
 pub mod settings;
-#[doc(hidden)]
-pub mod variables;
 
+#[doc(hidden)]
+pub use kelp_admin::config::variables;
+#[doc(inline)]
+pub use kelp_admin::config::{layers, members, options, quantity};
 pub use layers::{Layers, Merged, Origin, Value};
 pub use members::MemberSettings;
 pub use options::{OPTIONS, OptionSpec};

@@ -42,10 +42,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::base::events::wait_until_set;
+use crate::observe::status_report::ReportedBackups;
 use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
-use crate::replica::backups::{BackupTask, ReportedBackups};
+use crate::replica::backups::BackupTask;
 use crate::replica::quarantine::Fence;
 use crate::replica::restored::{RestoreCheck, other_history_text};
 use crate::replica::rollback::RaftGate;

@@ -26,13 +26,10 @@ use status_report::ReportedBackups;
 mod access;
 mod activity;
 mod certificate;
-#[doc(hidden)]
-pub mod cluster_view;
 mod collect;
 #[doc(hidden)]
 pub mod history;
 mod leader;
-pub mod logs;
 mod memory;
 pub mod metrics;
 mod ports;
@@ -42,10 +39,14 @@ pub mod reports;
 mod requests;
 mod resp;
 mod samples;
-pub mod status_report;
 #[cfg(test)]
 pub(crate) mod tests;
 mod traffic;
+
+#[doc(hidden)]
+pub use kelp_admin::cluster_view;
+#[doc(inline)]
+pub use kelp_admin::{logs, status_report};
 
 pub use crate::replica::proposer::metrics::OutboxMetrics;
 pub use crate::security::handshake_refusal::HandshakeRefusal;

@@ -1,6 +1,7 @@
 //! Certificates, TLS and authentication.
 
-pub mod certs;
 pub(crate) mod handshake_refusal;
 pub(crate) mod link_secret;
 pub mod tls;
+
+pub use kelp_admin::certs;

@@ -42,7 +42,7 @@ mod window;
 use exchange::{ClockReading, Exchange};
 use gauges::Gauges;
 
-pub(crate) use clock_skew::{skewed_clocks, watch_clocks};
+pub(crate) use clock_skew::watch_clocks;
 pub(crate) use exchange::Identity;
 pub use gauges::TelemetryMode;
 pub use host::resident_memory;

@@ -17,7 +17,6 @@ mod generations;
 mod health;
 mod leader;
 mod message;
-mod progress;
 mod survey;
 
 use std::num::NonZeroUsize;
@@ -25,6 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_admin::status_report::ReportedBackups;
 use kelp_backup::AsyncRepository;
 use kelp_raft::{ClusterId, NodeId, PeerBus, Revision};
 use kelp_seams::{Executor, Rng, WallMillis};
@@ -38,7 +38,6 @@ use super::leadership::Route;
 use crate::base::lock::lock;
 
 pub(crate) use message::{BACKUPS, Start};
-pub use progress::ReportedBackups;
 
 /// How often a follower asks the leader.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -29,7 +29,7 @@ impl Caller {
         let name = stream.identity().map(|identity| match identity {
             Identity::Client(_, name) => name,
             Identity::Node(_, node) => format!("node {node}"),
-            Identity::Authority(_) | Identity::Foreign => "unknown certificate".to_owned(),
+            _ => "unknown certificate".to_owned(),
         });
         Self {
             name,

@@ -1,0 +1,19 @@
+//! What an operator gives a node and reads from it: options, certificates, logs and status.
+//!
+//! No read or write passes through this crate, so a release build does not optimise it (ADR 43).
+//! `kelp-server` re-exports it. The stable API is what `kelp_node` re-exports from there; items that
+//! are hidden from these docs are public only for the other crates of Kelp.
+
+pub mod certs;
+#[doc(hidden)]
+pub mod clock_skew;
+#[doc(hidden)]
+pub mod cluster_view;
+pub mod config;
+#[doc(hidden)]
+pub mod lock;
+pub mod logs;
+pub mod status_report;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
