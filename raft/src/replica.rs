@@ -30,6 +30,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kelp_seams::{Clock, Executor, mutant};
 use kelp_state::{
     Changes, KnownFeatures, LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis,
@@ -273,34 +274,39 @@ impl Raft {
     }
 
     /// Asks `to` to take over. If it has not after an election timeout, this node campaigns again.
-    async fn start_transfer(&self, to: NodeId) -> Result<(), RaftError> {
-        let inner = &self.inner;
-        let now = inner.clock.monotonic();
-        inner.contact.note_transfer(inner.links.node, now);
-        let started = inner.raft.trigger().transfer_leader(raft_node(to)).await;
-        started.map_err(|_| RaftError::Stopped)
+    fn start_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), RaftError>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let now = inner.clock.monotonic();
+            inner.contact.note_transfer(inner.links.node, now);
+            let started = inner.raft.trigger().transfer_leader(raft_node(to)).await;
+            started.map_err(|_| RaftError::Stopped)
+        })
     }
 
     /// Waits until `to` has acknowledged the last log entry.
-    async fn wait_matched(&self, to: NodeId, deadline: Duration) -> Result<(), RaftError> {
-        let mut metrics = self.inner.raft.metrics();
-        let target = raft_node(to);
-        let matched = async {
-            loop {
-                {
-                    let now = metrics.borrow_watched();
-                    let replication = now.replication.as_ref();
-                    let matched = replication.and_then(|all| all.get(&target).copied().flatten());
-                    if matched.map(|id| id.index) >= now.last_log_index {
-                        return Ok(());
+    fn wait_matched(&self, to: NodeId, deadline: Duration) -> BoxFuture<'_, Result<(), RaftError>> {
+        Box::pin(async move {
+            let mut metrics = self.inner.raft.metrics();
+            let target = raft_node(to);
+            let matched = async {
+                loop {
+                    {
+                        let now = metrics.borrow_watched();
+                        let replication = now.replication.as_ref();
+                        let matched =
+                            replication.and_then(|all| all.get(&target).copied().flatten());
+                        if matched.map(|id| id.index) >= now.last_log_index {
+                            return Ok(());
+                        }
                     }
+                    metrics.changed().await.map_err(|_| RaftError::Stopped)?;
                 }
-                metrics.changed().await.map_err(|_| RaftError::Stopped)?;
-            }
-        };
-        tokio::time::timeout(deadline, matched)
-            .await
-            .unwrap_or(Err(RaftError::Lagging { to }))
+            };
+            tokio::time::timeout(deadline, matched)
+                .await
+                .unwrap_or(Err(RaftError::Lagging { to }))
+        })
     }
 
     /// The receiver of peer requests for this replica.

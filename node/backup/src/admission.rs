@@ -3,6 +3,7 @@
 //! New generations in time displace the old ones, which may be the only copy of the data. So a
 //! [`Writer`] is made only from an [`Admission`], and that only from the answers of `relate`.
 
+use futures_util::future::BoxFuture;
 use kelp_raft::shard::{FIRST_SHARD, Origin};
 use kelp_raft::{ArchivedEntries, Divergence, Position, Relation, Revision};
 
@@ -59,90 +60,94 @@ pub struct Admission {
 impl AsyncRepository {
     /// Reads how the target ends. Without a generation, its archive may continue `origin`. The state
     /// that is compared must be read afterwards, so that it has all that others have added.
-    pub async fn end(&self, origin: Option<Revision>) -> Result<TargetEnd> {
-        self.marker().await?;
-        let (owner, names) = (self.owner().await?, self.generations().await?);
-        let mut generation = None;
-        for name in names.iter().rev() {
-            generation = self
-                .position(*name)
-                .await?
-                .map(|position| (*name, position));
-            if generation.is_some() {
-                break;
+    pub fn end(&self, origin: Option<Revision>) -> BoxFuture<'_, Result<TargetEnd>> {
+        Box::pin(async move {
+            self.marker().await?;
+            let (owner, names) = (self.owner().await?, self.generations().await?);
+            let mut generation = None;
+            for name in names.iter().rev() {
+                generation = self
+                    .position(*name)
+                    .await?
+                    .map(|position| (*name, position));
+                if generation.is_some() {
+                    break;
+                }
             }
-        }
-        let base = generation
-            .as_ref()
-            .map(|(name, _)| name.revision)
-            .or(origin);
-        let idle = self
-            .intact_note(IDLE)
-            .await?
-            .map(|idle| Box::new(idle.position));
-        let mut later = Vec::new();
-        let segments = self.segments_after(base.unwrap_or_default()).await?;
-        let last = base.and_then(|base| segment::chain(base, &segments).last());
-        let compared = segments.iter().rev().take(COMPARED_SEGMENTS).copied();
-        for name in compared
-            .filter(|name| Some(*name) != last)
-            .collect::<Vec<_>>()
-        {
-            let segment = unless_damaged(self.segment(name).await)?;
-            later.extend(segment.map(|own| own.position(self.shard())));
-        }
-        let mut tail = None;
-        if let Some(name) = last {
-            let segment = unless_damaged(self.segment(name).await)?;
-            tail = Some(
-                segment
-                    .map(|own| (own.position(self.shard()), own.archived))
-                    .ok_or(()),
-            );
-        }
-        let ends = later
-            .iter()
-            .chain(idle.as_deref())
-            .map(|position| position.revision);
-        let ends = ends.chain(names.last().map(|name| name.revision));
-        let highest = ends.chain(segments.last().map(|name| name.through)).max();
-        Ok(TargetEnd {
-            repository: self.clone(),
-            first_owner: self.first_owner().await?,
-            highest: highest.unwrap_or_default(),
-            owner,
-            generation,
-            segments: (base.unwrap_or_default(), segments),
-            tail,
-            later,
-            idle,
+            let base = generation
+                .as_ref()
+                .map(|(name, _)| name.revision)
+                .or(origin);
+            let idle = self
+                .intact_note(IDLE)
+                .await?
+                .map(|idle| Box::new(idle.position));
+            let mut later = Vec::new();
+            let segments = self.segments_after(base.unwrap_or_default()).await?;
+            let last = base.and_then(|base| segment::chain(base, &segments).last());
+            let compared = segments.iter().rev().take(COMPARED_SEGMENTS).copied();
+            for name in compared
+                .filter(|name| Some(*name) != last)
+                .collect::<Vec<_>>()
+            {
+                let segment = unless_damaged(self.segment(name).await)?;
+                later.extend(segment.map(|own| own.position(self.shard())));
+            }
+            let mut tail = None;
+            if let Some(name) = last {
+                let segment = unless_damaged(self.segment(name).await)?;
+                tail = Some(
+                    segment
+                        .map(|own| (own.position(self.shard()), own.archived))
+                        .ok_or(()),
+                );
+            }
+            let ends = later
+                .iter()
+                .chain(idle.as_deref())
+                .map(|position| position.revision);
+            let ends = ends.chain(names.last().map(|name| name.revision));
+            let highest = ends.chain(segments.last().map(|name| name.through)).max();
+            Ok(TargetEnd {
+                repository: self.clone(),
+                first_owner: self.first_owner().await?,
+                highest: highest.unwrap_or_default(),
+                owner,
+                generation,
+                segments: (base.unwrap_or_default(), segments),
+                tail,
+                later,
+                idle,
+            })
         })
     }
 
     /// Reads where the archive ends, if that is before the generation at `newest`. A leader that still has
     /// the entries in between archives them, so that a change of leader leaves no gap.
-    pub async fn end_before(&self, newest: Revision) -> Result<Option<EarlierEnd>> {
-        let mut earlier = self.generations().await?;
-        earlier.retain(|name| name.revision < newest);
-        let older_count = earlier.len().saturating_sub(UNREACHED_GENERATIONS_MAX);
-        let first = earlier.get(older_count).copied();
-        let floor = first.filter(|_| older_count > 0).map(|name| name.revision);
-        let segments = self.segments_after(floor.unwrap_or_default()).await?;
-        let end = match (segments.last(), self.origin().await?, first) {
-            (Some(last), _, _) => unless_damaged(self.segment(*last).await)?
-                .map(|own| (own.position(self.shard()), Some(own.archived))),
-            (None, Some(origin), _) if floor.is_none() => {
-                return Ok(Some(EarlierEnd::Origin(origin)));
-            }
-            (None, _, Some(first)) => self
-                .note_of(first)
-                .await?
-                .filter(|note| note.is_archived)
-                .map(|note| (note.position, None)),
-            (None, _, None) => None,
-        };
-        let end = end.filter(|(position, _)| position.revision < newest);
-        Ok(end.map(|(position, entries)| EarlierEnd::Position(Box::new(position), entries)))
+    pub fn end_before(&self, newest: Revision) -> BoxFuture<'_, Result<Option<EarlierEnd>>> {
+        Box::pin(async move {
+            let mut earlier = self.generations().await?;
+            earlier.retain(|name| name.revision < newest);
+            let older_count = earlier.len().saturating_sub(UNREACHED_GENERATIONS_MAX);
+            let first = earlier.get(older_count).copied();
+            let floor = first.filter(|_| older_count > 0).map(|name| name.revision);
+            let segments = self.segments_after(floor.unwrap_or_default()).await?;
+            let end = match (segments.last(), self.origin().await?, first) {
+                (Some(last), _, _) => unless_damaged(self.segment(*last).await)?
+                    .map(|own| (own.position(self.shard()), Some(own.archived))),
+                (None, Some(origin), _) if floor.is_none() => {
+                    return Ok(Some(EarlierEnd::Origin(origin)));
+                }
+                (None, _, Some(first)) => self
+                    .note_of(first)
+                    .await?
+                    .filter(|note| note.is_archived)
+                    .map(|note| (note.position, None)),
+                (None, _, None) => None,
+            };
+            let end = end.filter(|(position, _)| position.revision < newest);
+            Ok(end.map(|(position, entries)| EarlierEnd::Position(Box::new(position), entries)))
+        })
     }
 
     /// Generations count before `OWNER`, which release 0.3.0 has not written.
@@ -258,28 +263,30 @@ impl Admission {
     }
 
     /// Makes the target a repository with this owner, unless it is one.
-    pub async fn open(self) -> Result<Writer> {
-        let (Self { end, own, .. }, version) = (&self, self.version());
-        let repository = &end.repository;
-        if let Some(owner) = &end.first_owner {
-            let first = repository.of_shard(FIRST_SHARD);
-            first.mark(1).await?;
-            if !owner.check(own)? {
-                first.claim(own).await?;
+    pub fn open(self) -> BoxFuture<'static, Result<Writer>> {
+        Box::pin(async move {
+            let (Self { end, own, .. }, version) = (&self, self.version());
+            let repository = &end.repository;
+            if let Some(owner) = &end.first_owner {
+                let first = repository.of_shard(FIRST_SHARD);
+                first.mark(1).await?;
+                if !owner.check(own)? {
+                    first.claim(own).await?;
+                }
+                repository.register().await?;
             }
-            repository.register().await?;
-        }
-        repository.mark(version).await?;
-        match end.owner.check(own) {
-            Ok(true) => {}
-            _ if end.generation.is_some() => repository.replace_owner(own).await?,
-            _ => repository.claim(own).await?,
-        }
-        Ok(Writer::new(
-            self.end.repository,
-            Some(self.own),
-            self.end.segments,
-        ))
+            repository.mark(version).await?;
+            match end.owner.check(own) {
+                Ok(true) => {}
+                _ if end.generation.is_some() => repository.replace_owner(own).await?,
+                _ => repository.claim(own).await?,
+            }
+            Ok(Writer::new(
+                self.end.repository,
+                Some(self.own),
+                self.end.segments,
+            ))
+        })
     }
 
     /// A lost marker is written again, and the repository may have segments with epochs.

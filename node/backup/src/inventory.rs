@@ -107,8 +107,8 @@ impl From<Damage> for RepositoryError {
 
 impl AsyncRepository {
     /// Lists the target, and reads the generations that `scope` needs.
-    pub async fn inventory(&self, scope: Scope) -> Result<Inventory> {
-        self.inventory_with(scope, &Faults::new()).await
+    pub fn inventory(&self, scope: Scope) -> BoxFuture<'_, Result<Inventory>> {
+        Box::pin(async move { self.inventory_with(scope, &Faults::new()).await })
     }
 
     /// Like `inventory`, for a caller that has found `faults`.

@@ -14,6 +14,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
 use crate::error::{RepositoryError, Result};
 use crate::generation::{GenerationName, table_in, table_name};
 use crate::inventory::{Damage, Faults, Scope};
@@ -56,27 +58,29 @@ impl Writer {
     /// # Errors
     /// [`RepositoryError::Damaged`] if generations stay because a later one has a damaged table, or
     /// tables stay because a list that stays cannot be read. All else is removed then.
-    pub async fn prune(&self, retention: Retention) -> Result<usize> {
-        let repository = &self.repository;
-        let (old, kept, damage) = self.sort_out_checked(retention).await?;
-        self.check_owner().await?;
-        let mut has_origin = repository.origin().await?.is_some();
-        if has_origin && old.first().is_some_and(|old| Some(old) < kept.first()) {
-            repository.remove(ORIGIN).await?;
-            has_origin = false;
-        }
-        for name in &old {
-            repository.remove(&format!("{GENERATIONS}/{name}")).await?;
-        }
-        if let Some(oldest) = kept.first().filter(|_| !has_origin) {
-            self.remove_segments_before(*oldest).await?;
-        }
-        self.remove_leftovers(&kept).await?;
-        // Most lists are read before the lease begins.
-        let mut used = UsedTables::default();
-        self.read_lists(&mut used).await?;
-        while !self.remove_unused_tables(&mut used).await? {}
-        damage.map_or(Ok(old.len()), |damage| Err(damage.into()))
+    pub fn prune(&self, retention: Retention) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(async move {
+            let repository = &self.repository;
+            let (old, kept, damage) = self.sort_out_checked(retention).await?;
+            self.check_owner().await?;
+            let mut has_origin = repository.origin().await?.is_some();
+            if has_origin && old.first().is_some_and(|old| Some(old) < kept.first()) {
+                repository.remove(ORIGIN).await?;
+                has_origin = false;
+            }
+            for name in &old {
+                repository.remove(&format!("{GENERATIONS}/{name}")).await?;
+            }
+            if let Some(oldest) = kept.first().filter(|_| !has_origin) {
+                self.remove_segments_before(*oldest).await?;
+            }
+            self.remove_leftovers(&kept).await?;
+            // Most lists are read before the lease begins.
+            let mut used = UsedTables::default();
+            self.read_lists(&mut used).await?;
+            while !self.remove_unused_tables(&mut used).await? {}
+            damage.map_or(Ok(old.len()), |damage| Err(damage.into()))
+        })
     }
 
     /// The generations that go and those that stay. A listing does not show damaged bytes, and later
@@ -115,18 +119,20 @@ impl Writer {
     }
 
     /// Returns when no pruning that may have missed the caller's pending marker is running.
-    pub(crate) async fn wait_for_pruning(&self) -> Result<()> {
-        let repository = &self.repository;
-        let mut markers = self.pruning_markers().await?;
-        let end = repository.clock.monotonic() + LEASE_WAIT;
-        while !markers.is_empty() && repository.clock.monotonic() < end {
-            repository.store.pause(POLL_INTERVAL).await?;
-            markers = &markers & &self.pruning_markers().await?;
-        }
-        for dead in markers {
-            repository.remove(&format!("{PRUNING}/{dead}")).await?;
-        }
-        Ok(())
+    pub(crate) fn wait_for_pruning(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let repository = &self.repository;
+            let mut markers = self.pruning_markers().await?;
+            let end = repository.clock.monotonic() + LEASE_WAIT;
+            while !markers.is_empty() && repository.clock.monotonic() < end {
+                repository.store.pause(POLL_INTERVAL).await?;
+                markers = &markers & &self.pruning_markers().await?;
+            }
+            for dead in markers {
+                repository.remove(&format!("{PRUNING}/{dead}")).await?;
+            }
+            Ok(())
+        })
     }
 
     async fn pruning_markers(&self) -> Result<BTreeSet<String>> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_raft::shard::FIRST_SHARD;
 use kelp_raft::{GroupId, Revision};
-use kelp_seams::{Clock, Executor, Rng};
+use kelp_seams::{Clock, ColdSort, Executor, Rng};
 use kelp_storage::{BackupFile, Seams};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -140,7 +140,7 @@ impl AsyncRepository {
         let mut names: Vec<_> = objects
             .filter_map(|object| GenerationName::parse(&object.name))
             .collect();
-        names.sort_unstable();
+        names.cold_sort();
         Ok(names)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kelp_raft::shard::Origin;
 use kelp_raft::{ArchivedEntries, ClusterId, Epoch, Position, Revision};
 use kelp_storage::{Backup, BackupFile};
@@ -94,91 +95,102 @@ impl Writer {
     }
 
     /// Adds entries to the archive. `epoch` is the newest one after the last of them.
-    pub async fn archive(
+    pub fn archive(
         &mut self,
         cluster: ClusterId,
         archived: ArchivedEntries,
         epoch: Option<Epoch>,
-    ) -> Result<()> {
-        let (repository, name) = (&self.repository, SegmentName::of(&archived));
-        if epoch.is_some() && !self.has_marked_epochs {
-            repository.mark(VERSION_WITH_EPOCHS).await?;
-            self.has_marked_epochs = true;
-        }
-        let history = epoch.map(|epoch| (repository.shard(), epoch));
-        let encoded = repository.compute(move || {
-            Segment {
-                cluster,
-                history,
-                archived,
+    ) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (repository, name) = (&self.repository, SegmentName::of(&archived));
+            if epoch.is_some() && !self.has_marked_epochs {
+                repository.mark(VERSION_WITH_EPOCHS).await?;
+                self.has_marked_epochs = true;
             }
-            .encode()
-        });
-        repository
-            .put(&format!("{LOG}/{name}"), encoded.await?)
-            .await?;
-        self.floor = name.after;
-        self.segments
-            .retain(|own| own.through > name.after && *own != name);
-        self.segments
-            .insert(self.segments.partition_point(|own| *own < name), name);
-        Ok(())
+            let history = epoch.map(|epoch| (repository.shard(), epoch));
+            let encoded = repository.compute(move || {
+                Segment {
+                    cluster,
+                    history,
+                    archived,
+                }
+                .encode()
+            });
+            repository
+                .put(&format!("{LOG}/{name}"), encoded.await?)
+                .await?;
+            self.floor = name.after;
+            self.segments
+                .retain(|own| own.through > name.after && *own != name);
+            self.segments
+                .insert(self.segments.partition_point(|own| *own < name), name);
+            Ok(())
+        })
     }
 
     /// Records that the history still ended with `position` at this Unix time.
-    pub async fn note_idle(&self, position: Position, time_ms: u64) -> Result<()> {
-        let note = Note {
-            position,
-            time_ms,
-            is_archived: true,
-        };
-        self.repository.put(IDLE, note.encode()).await
+    pub fn note_idle(&self, position: Position, time_ms: u64) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let note = Note {
+                position,
+                time_ms,
+                is_archived: true,
+            };
+            self.repository.put(IDLE, note.encode()).await
+        })
     }
 
     /// Lets the archive of a child continue that of its parent.
-    pub async fn continue_parent(&self, origin: Origin) -> Result<()> {
-        self.repository.put(ORIGIN, shard::encode(origin)).await
+    pub fn continue_parent(&self, origin: Origin) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.repository.put(ORIGIN, shard::encode(origin)).await })
     }
 
     /// Checks that the target is still the own one, and has the generation `newest` or a later one.
     /// A volume may have been unmounted, or mounted again.
-    pub async fn check(&self, newest: Option<GenerationName>) -> Result<()> {
-        self.check_owner().await?;
-        match newest {
-            Some(name) if self.repository.generations().await?.last() < Some(&name) => {
-                Err(self.changed("has lost its newest generation"))
+    pub fn check(&self, newest: Option<GenerationName>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.check_owner().await?;
+            match newest {
+                Some(name) if self.repository.generations().await?.last() < Some(&name) => {
+                    Err(self.changed("has lost its newest generation"))
+                }
+                _ => Ok(()),
             }
-            _ => Ok(()),
-        }
+        })
     }
 
     /// Checks that the archive ends as this writer knows it, which is at `archived` or later.
-    pub async fn check_archive(&self, archived: Revision) -> Result<()> {
-        let listed = self.repository.segments_after(self.floor).await?;
-        let is_foreign = |name: &SegmentName| self.segments.binary_search(name).is_err();
-        // Pruning may have removed earlier ones.
-        let is_lost =
-            |name: &SegmentName| name.through >= archived && listed.binary_search(name).is_err();
-        if listed.iter().any(is_foreign) || self.segments.iter().any(is_lost) {
-            return Err(self.changed("has other segments than before"));
-        }
-        Ok(())
+    pub fn check_archive(&self, archived: Revision) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let listed = self.repository.segments_after(self.floor).await?;
+            let is_foreign = |name: &SegmentName| self.segments.binary_search(name).is_err();
+            // Pruning may have removed earlier ones.
+            let is_lost = |name: &SegmentName| {
+                name.through >= archived && listed.binary_search(name).is_err()
+            };
+            if listed.iter().any(is_foreign) || self.segments.iter().any(is_lost) {
+                return Err(self.changed("has other segments than before"));
+            }
+            Ok(())
+        })
     }
 
-    pub(crate) async fn check_owner(&self) -> Result<()> {
-        match &self.own {
-            Some(own)
-                if !self
-                    .repository
-                    .owner()
-                    .await?
-                    .check(own)
-                    .is_ok_and(|is_own| is_own) =>
-            {
-                Err(self.changed("has another owner than before, or none"))
+    pub(crate) fn check_owner(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            match &self.own {
+                Some(own)
+                    if !self
+                        .repository
+                        .owner()
+                        .await?
+                        .check(own)
+                        .is_ok_and(|is_own| is_own) =>
+                {
+                    Err(self.changed("has another owner than before, or none"))
+                }
+                _ => Ok(()),
             }
-            _ => Ok(()),
-        }
+        })
     }
 
     pub(crate) async fn add_noted<F: Future<Output = Result<Bytes>>>(

@@ -10,6 +10,7 @@ use std::fmt::Write;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
+use kelp_seams::ColdSort;
 
 use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::command::{Command, Property};
@@ -243,7 +244,7 @@ impl Command {
     pub fn all() -> &'static [Self] {
         static ALL: LazyLock<Vec<Command>> = LazyLock::new(|| {
             let mut all = PARTS.concat();
-            all.sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
+            all.cold_sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
             for (index, command) in all.iter_mut().enumerate() {
                 command.spec.index = index;
             }

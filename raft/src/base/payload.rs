@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kelp_seams::ColdCollect;
 use kelp_state::internal::{BLANK, MembershipPayload};
 
 use crate::base::codec::CodecError;
@@ -56,7 +57,7 @@ fn payload_of(membership: &Membership) -> MembershipPayload {
     });
     MembershipPayload {
         voters: voter_sets(membership),
-        members: members.collect(),
+        members: members.cold_collect(),
     }
 }
 
@@ -66,7 +67,7 @@ fn membership_of(payload: MembershipPayload) -> Result<Membership, CodecError> {
     let members = payload.members.into_iter();
     let nodes: BTreeMap<_, _> = members
         .map(|(id, member)| (raft_node(id), MemberNode::from(member)))
-        .collect();
+        .cold_collect();
     Membership::new(voters.collect(), nodes).map_err(|_| CodecError::undefined("membership", 0_u8))
 }
 

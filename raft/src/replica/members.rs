@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use kelp_seams::ColdSort;
 use kelp_state::internal::STRING_BYTES_MAX;
 use kelp_state::{LogIndex, Member, NodeId};
 use openraft::ChangeMembers;
@@ -145,7 +147,7 @@ impl Raft {
         let others = others.filter(|(node, member)| member.voter && **node != status.node);
         let mut voters: Vec<NodeId> = others.map(|(node, _)| *node).collect();
         let log_of = |node: &NodeId| status.replication.get(node).copied().flatten();
-        voters.sort_by_key(|node| std::cmp::Reverse(log_of(node)));
+        voters.cold_sort_by_key(|node| std::cmp::Reverse(log_of(node)));
         let mut refusal = RaftError::Invalid("there is no other voter".to_owned());
         for voter in voters {
             match self.transfer_leader(voter).await {
@@ -163,17 +165,19 @@ impl Raft {
     }
 
     /// Confirms leadership and waits for apply, so that the state has every node id ever assigned.
-    async fn catch_up(&self, deadline: Duration) -> Result<(), MemberError> {
-        self.status_as_leader()?;
-        let point = self.read_index(deadline).await;
-        let applied = match point {
-            Ok(point) => self.wait_applied(point.index, deadline).await,
-            Err(error) => Err(error),
-        };
-        applied.map_err(|error| match error {
-            ReadError::NoLeader { leader } => MemberError::NotLeader { leader },
-            ReadError::Stopped => MemberError::Stopped,
-            _ => MemberError::NoQuorum,
+    fn catch_up(&self, deadline: Duration) -> BoxFuture<'_, Result<(), MemberError>> {
+        Box::pin(async move {
+            self.status_as_leader()?;
+            let point = self.read_index(deadline).await;
+            let applied = match point {
+                Ok(point) => self.wait_applied(point.index, deadline).await,
+                Err(error) => Err(error),
+            };
+            applied.map_err(|error| match error {
+                ReadError::NoLeader { leader } => MemberError::NotLeader { leader },
+                ReadError::Stopped => MemberError::Stopped,
+                _ => MemberError::NoQuorum,
+            })
         })
     }
 

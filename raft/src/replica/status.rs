@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kelp_seams::Monotonic;
+use futures_util::future::BoxFuture;
+use kelp_seams::{ColdCollect, Monotonic};
 use kelp_state::{LogIndex, Member, NodeId, Term, UnknownFeatures};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
@@ -178,7 +179,7 @@ impl Raft {
             members_are_changing: is_joint(&metrics.membership_config),
             replication: replication
                 .map(|(peer, id)| (node_of(peer), id.map(index_of)))
-                .collect(),
+                .cold_collect(),
             snapshots,
         }
     }
@@ -258,22 +259,24 @@ impl Raft {
         }
     }
 
-    async fn core_stopped(&self) -> StopReason {
-        // Wait on `status_changes`, which closes with the core: the metrics change with every entry.
-        let mut status_changes = self.inner.status_changes.clone();
-        let metrics = self.inner.raft.metrics();
-        loop {
-            let running = metrics.borrow_watched().running_state.clone();
-            if let Err(fatal) = running {
-                return stop_reason(&fatal, self.inner.ending.get());
+    fn core_stopped(&self) -> BoxFuture<'_, StopReason> {
+        Box::pin(async move {
+            // Wait on `status_changes`, which closes with the core: the metrics change with every entry.
+            let mut status_changes = self.inner.status_changes.clone();
+            let metrics = self.inner.raft.metrics();
+            loop {
+                let running = metrics.borrow_watched().running_state.clone();
+                if let Err(fatal) = running {
+                    return stop_reason(&fatal, self.inner.ending.get());
+                }
+                if status_changes.changed().await.is_err() {
+                    // The core has stopped. A panic does not show in the metrics, so query the core.
+                    let asked = self.inner.raft.with_raft_state(|_| ()).await;
+                    let fatal = asked.err().unwrap_or(Fatal::Stopped);
+                    return stop_reason(&fatal, self.inner.ending.get());
+                }
             }
-            if status_changes.changed().await.is_err() {
-                // The core has stopped. A panic does not show in the metrics, so query the core.
-                let asked = self.inner.raft.with_raft_state(|_| ()).await;
-                let fatal = asked.err().unwrap_or(Fatal::Stopped);
-                return stop_reason(&fatal, self.inner.ending.get());
-            }
-        }
+        })
     }
 }
 
@@ -291,7 +294,7 @@ fn stop_reason(fatal: &Fatal<TypeConfig>, ending: Option<&Ending>) -> StopReason
 fn members(stored: &StoredMembership) -> BTreeMap<NodeId, Member> {
     let voters: BTreeSet<u64> = stored.voter_ids().collect();
     let member = |(id, node): (&u64, &MemberNode)| (node_of(*id), node.member(voters.contains(id)));
-    stored.nodes().map(member).collect()
+    stored.nodes().map(member).cold_collect()
 }
 
 fn is_joint(stored: &StoredMembership) -> bool {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use kelp_seams::mutant;
+use kelp_seams::{ColdCollect, mutant};
 
 use crate::access::{ACCESS, AuditRecord};
 use crate::model::{ChainHash, ClusterId, GroupId, Revision};
@@ -88,13 +88,13 @@ impl Lineage {
         let records = state.audit_records(0, usize::MAX)?.into_iter();
         let rows: Vec<_> = EpochRow::all(state.engine()).collect::<Result<_, _>>()?;
         Ok(Self {
-            audit_records: records.map(|record| (record.number, record)).collect(),
+            audit_records: records.map(|record| (record.number, record)).cold_collect(),
             has_all_epochs: rows.last().is_none_or(|oldest| oldest.number == 0),
             epochs: rows
                 .iter()
                 .rev()
                 .map(|row| (row.epoch.first, row.epoch))
-                .collect(),
+                .cold_collect(),
             ..Position::of(cluster, state)?.into()
         })
     }
@@ -191,9 +191,20 @@ impl From<Position> for Lineage {
     fn from(end: Position) -> Self {
         let newest = end.newest_audit_record.clone();
         Self {
-            chains: BTreeMap::from_iter(end.chain.map(|chain| (end.revision, chain))),
-            audit_records: BTreeMap::from_iter(newest.map(|record| (record.number, record))),
-            epochs: BTreeMap::from_iter(end.epoch.map(|epoch| (epoch.first, epoch))),
+            chains: end
+                .chain
+                .into_iter()
+                .map(|chain| (end.revision, chain))
+                .cold_collect(),
+            audit_records: newest
+                .into_iter()
+                .map(|record| (record.number, record))
+                .cold_collect(),
+            epochs: end
+                .epoch
+                .into_iter()
+                .map(|epoch| (epoch.first, epoch))
+                .cold_collect(),
             has_all_epochs: end.epoch.is_none() && end.applied.is_some(),
             end,
         }

@@ -11,6 +11,7 @@ use kelp_raft::access::{AccessChange, AccessCommand, AccessTable, Credential, Us
 use kelp_raft::shard::SharedTable;
 use kelp_raft::{ACCESS_FEATURES, Command, Operation, ReplyStatus};
 use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
+use kelp_seams::ColdSort;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::edit::keep_password_numbers;
@@ -72,12 +73,18 @@ impl From<AccessRefusal> for AccessError {
     }
 }
 
+/// A check of a client's rights. With `dyn`, the futures that take it are compiled once.
+type RightsCheck<'a> = &'a (dyn Fn(&Rights) -> Result<(), Denial> + Sync);
+
+/// Derives a change from the newest table.
+type DeriveChange<'a> = &'a (dyn Fn(&AccessTable) -> Result<AccessChange, AccessError> + Sync);
+
 impl Access {
     /// Checks a right of `actor` on the newest table, and returns that table.
     pub(crate) async fn authorize(
         &self,
         actor: Actor,
-        check: impl FnOnce(&Rights) -> Result<(), Denial>,
+        check: RightsCheck<'_>,
     ) -> Result<Arc<AccessTable>, AccessError> {
         let no_leader = |_| AccessError::Unavailable("no leader confirms the users".into());
         let table = self.confirmed_table().await.map_err(no_leader)?;
@@ -104,9 +111,9 @@ impl Access {
         actor: Actor,
         action: Action,
         description: &str,
-        derive: impl Fn(&AccessTable) -> Result<AccessChange, AccessError>,
+        derive: DeriveChange<'_>,
     ) -> Result<Arc<AccessTable>, AccessError> {
-        self.change_as(actor, |rights| rights.check(action), description, derive)
+        self.change_as(actor, &|rights| rights.check(action), description, derive)
             .await
     }
 
@@ -114,9 +121,9 @@ impl Access {
     pub(crate) async fn change_as(
         &self,
         actor: Actor,
-        check: impl Fn(&Rights) -> Result<(), Denial>,
+        check: RightsCheck<'_>,
         description: &str,
-        derive: impl Fn(&AccessTable) -> Result<AccessChange, AccessError>,
+        derive: DeriveChange<'_>,
     ) -> Result<Arc<AccessTable>, AccessError> {
         let until = Instant::now() + CHANGE_TIME_MAX;
         let late = || AccessError::Unavailable("other changes took too long; try again".into());
@@ -125,7 +132,7 @@ impl Access {
             .await
             .map_err(|_| late())?;
         while Instant::now() < until {
-            let table = self.authorize(actor, &check).await?;
+            let table = self.authorize(actor, check).await?;
             let change = derive(&table)?;
             self.wait_for_features(change.needed_features()).await?;
             let now = self.parts.replica.raft.now();
@@ -171,12 +178,12 @@ impl Access {
     pub(crate) async fn record(
         &self,
         actor: Actor,
-        check: impl Fn(&Rights) -> Result<(), Denial>,
+        check: RightsCheck<'_>,
         description: &str,
     ) -> Result<(), AccessError> {
         // The table and the version of a member that has not caught up say nothing about the cluster.
         if self.parts.replica.raft.features() < ACCESS_FEATURES {
-            self.authorize(actor, &check).await?;
+            self.authorize(actor, check).await?;
         }
         if self.parts.replica.raft.features() < ACCESS_FEATURES {
             let source = source_text(actor.address);
@@ -184,7 +191,7 @@ impl Access {
             return Ok(());
         }
         let nothing = |_: &AccessTable| Ok(AccessChange::Nothing);
-        match self.change_as(actor, check, description, nothing).await {
+        match self.change_as(actor, check, description, &nothing).await {
             Err(AccessError::Unknown) => Err(AccessError::Unavailable(
                 "no leader confirmed the audit record".into(),
             )),
@@ -233,11 +240,11 @@ impl Access {
     pub(crate) async fn edit_user(
         &self,
         actor: Actor,
-        check: impl Fn(&Rights) -> Result<(), Denial>,
+        check: RightsCheck<'_>,
         edit: &UserEdit,
         exists: Option<bool>,
     ) -> Result<(), AccessError> {
-        let (name, table) = (edit.name(), self.authorize(actor, &check).await?);
+        let (name, table) = (edit.name(), self.authorize(actor, check).await?);
         // Built-in users have no salt before their first change.
         let salt_of = |table: &AccessTable| {
             let salt = table.user(name).map(|user| user.salt);
@@ -269,7 +276,9 @@ impl Access {
             keep_password_numbers(&before, &mut user);
             Ok(AccessChange::SetUser(user))
         };
-        let changed = self.change_as(actor, check, &edit.describe(), derive).await;
+        let changed = self
+            .change_as(actor, check, &edit.describe(), &derive)
+            .await;
         changed.map(drop)
     }
 
@@ -289,14 +298,14 @@ impl Access {
         let existing = |table: &AccessTable| {
             let mut existing = names.to_vec();
             existing.retain(|name| table.user(name).is_some());
-            existing.sort_unstable();
+            existing.cold_sort();
             existing.dedup();
             existing
         };
         let description = format!("delete user {}", names.join(" "));
         let derive = |table: &AccessTable| Ok(AccessChange::DeleteUsers(existing(table)));
         let table = self
-            .change(actor, Action::DeleteUser, &description, derive)
+            .change(actor, Action::DeleteUser, &description, &derive)
             .await?;
         Ok(existing(&table).len())
     }
@@ -326,7 +335,7 @@ impl Access {
             ))
         };
         let description = if is_on { "auth enable" } else { "auth disable" };
-        self.change(actor, Action::Auth, description, derive)
+        self.change(actor, Action::Auth, description, &derive)
             .await
             .map(drop)
     }
@@ -382,7 +391,12 @@ pub(crate) async fn enable_if_required(access: Arc<Access>) {
                 .then_some(AccessChange::Enable)
                 .ok_or(invalid("it is done"))
         };
-        let enabled = access.change(node, Action::Auth, "auth enable by the option auth", derive);
+        let enabled = access.change(
+            node,
+            Action::Auth,
+            "auth enable by the option auth",
+            &derive,
+        );
         if let Err(error) = enabled.await {
             tracing::debug!(?error, "authentication is not turned on yet");
             sleep(ENABLE_PAUSE).await;

@@ -1,6 +1,5 @@
 //! Counts logins and refused requests, and logs the refusals: one line per reason and source a minute.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kelp_raft::access::{AccessTable, Credential, User};
@@ -9,6 +8,7 @@ use kelp_seams::Monotonic;
 use super::logins::Source;
 use super::{Access, AccessRefusal, Peer};
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 use crate::observe::LoginOutcome;
 use crate::observe::logs::AUDIT_TARGET;
 
@@ -23,7 +23,7 @@ type Topic = (Source, Option<LoginOutcome>);
 
 /// The time of the last line about each topic.
 #[derive(Default)]
-pub(super) struct RefusalLines(BTreeMap<Topic, Monotonic>);
+pub(super) struct RefusalLines(SmallMap<Topic, Monotonic>);
 
 impl RefusalLines {
     fn permits(&mut self, topic: Topic, now: Monotonic) -> bool {

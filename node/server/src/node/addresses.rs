@@ -11,6 +11,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::NodeOptions;
 use super::startup::StartedParts;
+use crate::base::small_map::SmallMap;
 use crate::peer::PeerLinks;
 use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, RequestedMember};
 use crate::replica::shard::{Shards, all_nodes};
@@ -26,7 +27,7 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 /// address of a `named` member has priority until its address in the log changes. Both are tried.
 async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
     let (mut changes, mut shards) = (raft.status_watch(), raft.shard_watch());
-    let mut last_set: BTreeMap<NodeId, String> = BTreeMap::new();
+    let mut last_set: SmallMap<NodeId, String> = SmallMap::new();
     let mut redial_tick = tokio::time::interval(REDIAL_INTERVAL);
     redial_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     redial_tick.reset();

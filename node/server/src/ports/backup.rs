@@ -13,7 +13,6 @@ mod remote;
 mod succession;
 mod take;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -28,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::shard;
 use crate::replica::shard::Shards;
@@ -151,7 +151,7 @@ pub(crate) struct BackupParts {
 /// Serves backup requests.
 pub(crate) struct BackupService {
     parts: BackupParts,
-    copies: Mutex<BTreeMap<u64, Copying>>,
+    copies: Mutex<SmallMap<u64, Copying>>,
 }
 
 struct Copying {
@@ -370,7 +370,7 @@ fn is_complete(step: &[u8]) -> bool {
     step.is_ok_and(|step| step.end.complete.unwrap_or(true))
 }
 
-fn check_capacity(copies: &BTreeMap<u64, Copying>) -> Result<(), (Status, String)> {
+fn check_capacity(copies: &SmallMap<u64, Copying>) -> Result<(), (Status, String)> {
     if copies.len() < COPIES_MAX {
         return Ok(());
     }

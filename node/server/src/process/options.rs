@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kelp_command::{Exit, Failure, files};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, Timing};
-use kelp_seams::Clock;
+use kelp_seams::{Clock, ColdCollect};
 use kelp_storage::DatabaseOptions;
 
 use super::IDENTITY_FILE;
@@ -137,7 +137,7 @@ pub(super) fn initial_peers(
         let members = settings.members.iter();
         let members = members.map(|member| (NodeId::new(member.id), member_of(member)));
         return Ok(InitialPeers {
-            members: members.collect(),
+            members: members.cold_collect(),
             own: own.map(member_of),
             seeds,
         });

@@ -13,7 +13,7 @@
 mod message;
 mod monitor;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,6 +22,7 @@ use kelp_raft::{NodeId, RaftStatus, Term};
 use kelp_seams::Monotonic;
 
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 
 pub(crate) use message::{DISK_SPACE, decode_request, encode_reply};
 pub(crate) use monitor::{MonitorParts, watch};
@@ -36,7 +37,7 @@ pub(crate) struct DiskSpace {
     is_refusing: AtomicBool,
     is_own_disk_full: AtomicBool,
     refusal: Mutex<Option<Arc<str>>>,
-    full: Mutex<BTreeMap<NodeId, Monotonic>>,
+    full: Mutex<SmallMap<NodeId, Monotonic>>,
     /// Since when this node is known to lead, and in which term.
     led_since: Mutex<Option<(Term, Monotonic)>>,
 }

@@ -8,7 +8,6 @@
 //! Invariant: from feature version 9 on, the log has each subscription that was acknowledged, until
 //! it ends. A node that finds its counts removed closes its subscribers.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use tokio::time::sleep;
 
 use super::{Replica, features, maintenance};
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 use crate::base::task;
 
 /// How often the directory is checked, which takes one point read.
@@ -135,7 +135,7 @@ impl SubscriberParts {
     }
 
     async fn supervise(&self) {
-        let mut missed = BTreeMap::new();
+        let mut missed = SmallMap::new();
         loop {
             let next_check = sleep(CHECK_INTERVAL);
             let view = self.replica.raft.state().view();
@@ -163,8 +163,8 @@ impl SubscriberParts {
     async fn remove_absent(
         &self,
         nodes: &[Listed],
-        missed: &BTreeMap<(u16, u64), u32>,
-    ) -> BTreeMap<(u16, u64), u32> {
+        missed: &SmallMap<(u16, u64), u32>,
+    ) -> SmallMap<(u16, u64), u32> {
         let checks = nodes.iter().map(|listed| async move {
             let (node, key) = (NodeId::new(listed.node), (listed.node, listed.revision));
             let is_member = self.replica.raft.status().members.contains_key(&node);

@@ -5,6 +5,7 @@
 use std::fmt::{self, Write};
 
 use bytes::Bytes;
+use kelp_seams::ColdSort;
 use kelp_wire::key_after_prefix;
 
 use super::RuleError;
@@ -190,7 +191,7 @@ impl KeyRules {
     pub(super) fn ranges(&self, access: KeyAccess) -> Vec<(Bytes, Option<Bytes>)> {
         let mut rules: Vec<_> = self.rules.iter().collect();
         rules.retain(|rule| rule.access.includes(access));
-        rules.sort_by_key(|rule| &rule.key);
+        rules.cold_sort_by_key(|rule| &rule.key);
         let mut ranges: Vec<(Bytes, Option<Bytes>)> = Vec::new();
         for rule in rules {
             let after = if rule.is_prefix {

@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use kelp_seams::ColdSort;
+
 use super::{Action, KeyUse};
 use crate::command::{Group, Property};
 use crate::table::{self, Flag, Handler, Spec};
@@ -132,7 +134,7 @@ pub fn in_category(category: &str) -> Option<Vec<&'static str>> {
         .iter()
         .filter(|target| target.categories.contains(&category));
     let mut names: Vec<_> = members.map(|target| target.name).collect();
-    names.sort_unstable();
+    names.cold_sort();
     names.dedup();
     CATEGORIES.contains(&category).then_some(names)
 }

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kelp_state::LogIndex;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
@@ -21,46 +22,49 @@ use crate::replica::member_change::MemberError;
 
 impl Raft {
     /// Submits a change to the membership at index `found`, and waits for the commit.
-    pub(super) async fn commit_members(
+    pub(super) fn commit_members(
         &self,
         change: Change,
         found: LogIndex,
         deadline: Duration,
-    ) -> Result<LogIndex, MemberError> {
-        let raft = &self.inner.raft;
-        let stored = raft.metrics().borrow_watched().membership_config.clone();
-        let Some(last) = stored.log_id().filter(|id| id.index == found.get()) else {
-            return Err(MemberError::Busy);
-        };
-        let joint = joint_for(stored.membership(), &change)?;
-        // `false`: removed voters are not retained as learners.
-        let steps = async {
-            let Some(joint) = joint else {
-                return raft
-                    .change_membership_if(change, false, follows(last))
-                    .await;
+    ) -> BoxFuture<'_, Result<LogIndex, MemberError>> {
+        Box::pin(async move {
+            let raft = &self.inner.raft;
+            let stored = raft.metrics().borrow_watched().membership_config.clone();
+            let Some(last) = stored.log_id().filter(|id| id.index == found.get()) else {
+                return Err(MemberError::Busy);
             };
-            let half = raft.append_membership(joint, LogPayload::Blank, follows(last));
-            let half = half.await?.log_id;
-            raft.change_membership_if(leave_joint(), false, follows(half))
-                .await
-        };
-        match tokio::time::timeout(deadline, steps).await {
-            Ok(Ok(response)) => Ok(index_of(response.log_id)),
-            Ok(Err(OpenraftError::APIError(error))) => {
-                let refused = refusal(error, deadline);
-                let is_begun = matches!(refused, MemberError::NotLeader { .. } | MemberError::Busy)
-                    && self.last_members().await != Some(last);
-                // The first of two steps is in the log, and the next leader may make the second.
-                Err(if is_begun {
-                    MemberError::Unfinished(deadline)
-                } else {
-                    refused
-                })
+            let joint = joint_for(stored.membership(), &change)?;
+            // `false`: removed voters are not retained as learners.
+            let steps = async {
+                let Some(joint) = joint else {
+                    return raft
+                        .change_membership_if(change, false, follows(last))
+                        .await;
+                };
+                let half = raft.append_membership(joint, LogPayload::Blank, follows(last));
+                let half = half.await?.log_id;
+                raft.change_membership_if(leave_joint(), false, follows(half))
+                    .await
+            };
+            match tokio::time::timeout(deadline, steps).await {
+                Ok(Ok(response)) => Ok(index_of(response.log_id)),
+                Ok(Err(OpenraftError::APIError(error))) => {
+                    let refused = refusal(error, deadline);
+                    let is_begun =
+                        matches!(refused, MemberError::NotLeader { .. } | MemberError::Busy)
+                            && self.last_members().await != Some(last);
+                    // The first of two steps is in the log, and the next leader may make the second.
+                    Err(if is_begun {
+                        MemberError::Unfinished(deadline)
+                    } else {
+                        refused
+                    })
+                }
+                Ok(Err(OpenraftError::Fatal(_))) => Err(MemberError::Stopped),
+                Err(_) => Err(MemberError::Unfinished(deadline)),
             }
-            Ok(Err(OpenraftError::Fatal(_))) => Err(MemberError::Stopped),
-            Err(_) => Err(MemberError::Unfinished(deadline)),
-        }
+        })
     }
 
     /// The entry with the newest members in this log, committed or not.

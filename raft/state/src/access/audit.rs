@@ -6,6 +6,7 @@
 use std::ops::Bound;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_seams::ColdSort;
 use kelp_storage::{Direction, ReadView};
 
 use super::stored::{AUDIT, AUDIT_OF_DELETIONS, VERSION, key, put_short, read_text, read_version};
@@ -198,7 +199,7 @@ impl StateView {
                 records.push(read_row(&key, &value)?);
             }
         }
-        records.sort_by_key(|(record, _)| record.number);
+        records.cold_sort_by_key(|(record, _)| record.number);
         records.truncate(count_max);
         Ok(records)
     }

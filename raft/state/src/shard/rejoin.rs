@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kelp_seams::ColdCollect;
 
 use super::map::{FIRST_SHARD, MapChange, Members, ShardMap, listed};
 use super::state::ShardState;
@@ -55,7 +56,7 @@ impl ShardState {
         }
         for (number, shard) in &mut self.map.shards {
             let own = (*number == self.own).then(|| (node, listed(node, member)));
-            shard.members = own.into_iter().collect();
+            shard.members = own.into_iter().cold_collect();
             (shard.members_since, shard.split) = (LogIndex::new(0), None);
             shard.aborted.clear();
         }
@@ -78,7 +79,7 @@ impl ShardState {
         MapChange::Rejoin {
             shard: self.own,
             slots: served.first..served.paused_end,
-            members: members.collect(),
+            members: members.cold_collect(),
         }
     }
 }

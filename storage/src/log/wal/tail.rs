@@ -9,6 +9,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kelp_seams::ColdSort;
+
 use super::batch_record::{DecodedBatch, Pieces, decode_keyspaces};
 use super::format::{self, FileHeader, Predecessor};
 use super::record::Record;
@@ -158,7 +160,7 @@ impl WalTail {
             .iter()
             .filter_map(|name| FileNumber::from_wal_name(name));
         let mut numbers: Vec<_> = numbers.filter(is_later).collect();
-        numbers.sort_unstable();
+        numbers.cold_sort();
         let mut found = self.last_begun(&mut numbers, search)?;
         let mut chain = Vec::new();
         while let Some(file) = found.take() {

@@ -1,6 +1,7 @@
 //! The families of heartbeats and telemetry.
 
 use kelp_raft::NodeId;
+use kelp_seams::ColdSort;
 
 use super::super::HeartbeatCounts;
 use super::super::metrics;
@@ -33,7 +34,7 @@ fn clock_ahead(own: NodeId, peers: &[PeerLiveness]) -> Option<f64> {
     if clocks.len() < 2 {
         return None;
     }
-    clocks.sort_unstable();
+    clocks.cold_sort();
     let middle = if let [one, other] = clocks[..] {
         if one.1 < other.1 { one } else { other }
     } else {

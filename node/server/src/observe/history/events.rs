@@ -1,12 +1,14 @@
 //! Finds events by comparing what the node knows with what it knew before.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use kelp_raft::{LogIndex, NodeId};
+use kelp_seams::ColdCollect;
 use serde::{Deserialize, Serialize};
 
 use super::sampler::Reading;
+use crate::base::small_map::SmallMap;
 use crate::peer::heartbeat::HeartbeatState;
 
 /// A failover has about five events.
@@ -43,10 +45,10 @@ pub(super) struct Facts {
     leader: Option<(u64, u16)>,
     is_leader_lost: bool,
     /// Whether each member votes.
-    members: BTreeMap<u16, bool>,
+    members: SmallMap<u16, bool>,
     members_since: u64,
     /// The silent peers, with the milliseconds since their last heartbeat.
-    silent: BTreeMap<u16, u64>,
+    silent: SmallMap<u16, u64>,
     /// The peers that have never sent a heartbeat and do not answer over TCP.
     unheard: BTreeSet<u16>,
     warnings: BTreeSet<Warning>,
@@ -73,7 +75,7 @@ enum Scope {
 pub(super) struct EventLog {
     known: Option<Facts>,
     /// The Unix millisecond since which each of [`Facts::unheard`] has been in that set.
-    unheard_since: BTreeMap<u16, u64>,
+    unheard_since: SmallMap<u16, u64>,
     events: VecDeque<(Scope, Event)>,
     count: u64,
 }
@@ -114,7 +116,7 @@ impl Facts {
                 .collect(),
             members_since: raft.members_since.map_or(0, LogIndex::get),
             silent: silent.collect(),
-            unheard: unheard.map(|peer| peer.node.get()).collect(),
+            unheard: unheard.map(|peer| peer.node.get()).cold_collect(),
             warnings,
         }
     }
@@ -173,7 +175,7 @@ impl EventLog {
         let since = &mut self.unheard_since;
         since.retain(|node, _| facts.unheard.contains(node));
         for node in &facts.unheard {
-            let unheard_ms = now_ms.abs_diff(*since.entry(*node).or_insert(now_ms));
+            let unheard_ms = now_ms.abs_diff(*since.get_or_insert_with(*node, || now_ms));
             if unheard_ms >= UNHEARD_MAX_MS {
                 facts.silent.insert(*node, unheard_ms);
             }
@@ -200,8 +202,13 @@ impl EventLog {
         if known.members.is_empty() {
             return;
         }
-        let nodes: BTreeSet<_> = known.members.keys().chain(facts.members.keys()).collect();
-        for node in nodes {
+        let nodes: BTreeSet<_> = known
+            .members
+            .keys()
+            .chain(facts.members.keys())
+            .copied()
+            .cold_collect();
+        for node in &nodes {
             let text = match (known.members.get(node), facts.members.get(node)) {
                 (before, now) if before == now => continue,
                 (_, None) => "is removed",
@@ -271,7 +278,7 @@ mod tests {
         Facts {
             own,
             leader: Some((1, 1)),
-            members: [(1, true), (2, true), (3, true)].into(),
+            members: SmallMap::from_iter([(1, true), (2, true), (3, true)]),
             ..Facts::default()
         }
     }
@@ -294,7 +301,7 @@ mod tests {
         check(|facts| facts.leader = None, &[]);
         check(|facts| facts.leader = Some((1, 1)), &[]);
         check(
-            |facts| facts.silent = [(1, 700)].into(),
+            |facts| facts.silent = SmallMap::from_iter([(1, 700)]),
             &["8300 node 1 does not answer"],
         );
         check(
@@ -306,12 +313,12 @@ mod tests {
             &["9000 node 3 leads in term 2"],
         );
         check(
-            |facts| facts.silent = [(3, 60_000)].into(),
+            |facts| facts.silent = SmallMap::from_iter([(3, 60_000)]),
             &["9000 node 1 answers again", "7000 node 3 does not answer"],
         );
         check(
             |facts| {
-                facts.members = [(1, true), (2, true), (4, false)].into();
+                facts.members = SmallMap::from_iter([(1, true), (2, true), (4, false)]);
                 facts.silent.clear();
             },
             &["9000 node 3 is removed", "9000 node 4 is a learner"],

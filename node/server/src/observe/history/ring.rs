@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kelp_seams::ColdCollect;
 use serde::{Deserialize, Serialize};
 
 use super::SERIES;
@@ -76,7 +77,7 @@ impl SampleRing {
         let wanted = all.filter(|(_, name)| names.contains(name));
         Samples {
             start,
-            series: wanted.map(column).collect(),
+            series: wanted.map(column).cold_collect(),
         }
     }
 

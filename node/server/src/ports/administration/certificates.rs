@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::NodeId;
-use kelp_raft::access::{AccessChange, Authority, Credential, Revocation, SerialId};
+use kelp_raft::access::{AccessChange, AccessTable, Authority, Credential, Revocation, SerialId};
 use kelp_redis::acl::Action;
 use rustls::pki_types::CertificateDer;
 
@@ -31,7 +31,7 @@ pub(super) async fn execute(
     request: CertsRequest,
 ) -> Result<CertsInfo, AccessError> {
     access
-        .authorize(actor, |rights| rights.check(Action::Certs))
+        .authorize(actor, &|rights| rights.check(Action::Certs))
         .await?;
     let certificates = access.certificates();
     certificates.apply_decisions();
@@ -101,7 +101,7 @@ impl Session<'_> {
         let whose = node.map_or("all members".to_owned(), |node| format!("node {node}"));
         let description = format!("certs renew {whose}");
         let check = |rights: &kelp_redis::acl::Rights| rights.check(Action::Certs);
-        self.access.record(self.actor, check, &description).await?;
+        self.access.record(self.actor, &check, &description).await?;
         let members = task::join_few(nodes.into_iter().map(|node| async move {
             let renewed = self.certificates.ask(node, Request::Renew).await;
             self.describe(node, renewed.and_then(|chain| pem::certificates(&chain)))
@@ -249,16 +249,17 @@ impl Session<'_> {
                 .count()
         };
         let before = distrusted(&self.snapshot.decisions.trust.authorities);
+        let derive = |table: &AccessTable| {
+            if distrusted(&table.trust().authorities) > before {
+                return Err(invalid(
+                    "another client has just distrusted a CA: try again",
+                ));
+            }
+            Ok(change.clone())
+        };
         let changed = self
             .access
-            .change(self.actor, Action::Certs, description, |table| {
-                if distrusted(&table.trust().authorities) > before {
-                    return Err(invalid(
-                        "another client has just distrusted a CA: try again",
-                    ));
-                }
-                Ok(change.clone())
-            });
+            .change(self.actor, Action::Certs, description, &derive);
         changed.await.map(drop)
     }
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kelp_seams::Monotonic;
+use kelp_seams::{ColdSort, Monotonic};
 use serde::Serialize;
 
 use super::caller::Caller;
@@ -128,7 +128,7 @@ impl SlowLog {
     pub(super) fn to_json(&self, now: Monotonic) -> String {
         let newest = lock(&self.newest);
         let mut both: Vec<&Entry> = newest.slow.iter().chain(&newest.major).collect();
-        both.sort_by_key(|slow| Reverse(slow.ended));
+        both.cold_sort_by_key(|slow| Reverse(slow.ended));
         let entries: Vec<SlowRequest> = both
             .into_iter()
             .map(|slow| SlowRequest {

@@ -52,7 +52,7 @@ impl RedisContext {
         let rest = &arguments[2..];
         let check = |rights: &Rights| rights.check_command(spec, arguments);
         let table = async || {
-            let table = self.port.access.authorize(actor, check).await;
+            let table = self.port.access.authorize(actor, &check).await;
             table.map_err(|error| self.access_error(actor, error))
         };
         Ok(match command {
@@ -91,7 +91,7 @@ impl RedisContext {
         let edit =
             UserEdit::parse(name, rules).map_err(|text| Error::new(format!("ERR {text}")))?;
         let check = |rights: &Rights| rights.check(Action::SetUser);
-        let edited = self.port.access.edit_user(actor, check, &edit, None).await;
+        let edited = self.port.access.edit_user(actor, &check, &edit, None).await;
         edited.map_err(|error| self.access_error(actor, error))?;
         Ok(Reply::ok())
     }
@@ -99,7 +99,7 @@ impl RedisContext {
     /// Checks a right of `actor` on the newest table, and returns that table.
     pub(super) async fn authorize(&self, actor: Actor, action: Action) -> Result<Arc<AccessTable>> {
         let check = |rights: &Rights| rights.check(action);
-        let table = self.port.access.authorize(actor, check).await;
+        let table = self.port.access.authorize(actor, &check).await;
         table.map_err(|error| self.access_error(actor, error))
     }
 

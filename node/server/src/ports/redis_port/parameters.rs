@@ -14,6 +14,7 @@ use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::refusal;
 use kelp_redis::{DATABASE_COUNT, Error, Glob, Reply, Request, Result, Settings};
+use kelp_seams::ColdCollect;
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
@@ -308,7 +309,7 @@ impl RedisContext {
             .map(|(name, value)| (name.to_owned(), value))
             .chain(tuning)
             .chain(old_names)
-            .collect()
+            .cold_collect()
     }
 }
 

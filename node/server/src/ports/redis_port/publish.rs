@@ -4,7 +4,7 @@
 //! numbers that it has seen. A publisher waits only for nodes whose last batch arrived. For the
 //! others a bounded backlog is kept. If that overflows, the receiver closes its subscribers.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use super::subscriptions::Message;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 
 /// The backlog for an unreachable node: seconds of heavy traffic.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
@@ -38,7 +39,7 @@ pub(super) struct Publisher {
 
 #[derive(Default)]
 struct Streams {
-    by_node: BTreeMap<NodeId, Stream>,
+    by_node: SmallMap<NodeId, Stream>,
     /// The count of Raft status changes and the version of the map at which they matched the nodes.
     known: Option<(u64, Option<Revision>)>,
 }
@@ -143,7 +144,7 @@ pub(super) async fn send_to_peers(context: Arc<RedisContext>) {
             Some(_) = calls.join_next() => {}
             () = context.publisher.has_work.notified() => {}
         }
-        for (node, stream) in &mut lock(&context.publisher.streams).by_node {
+        for (node, stream) in lock(&context.publisher.streams).by_node.iter_mut() {
             if !stream.is_sending && (stream.is_down || !stream.queue.is_empty()) {
                 stream.is_sending = true;
                 let batch = stream.batch(context.registry().boot, context.port.clock.monotonic());
@@ -238,7 +239,7 @@ fn bytes_of(message: &Message) -> usize {
 
 /// The boot and the next message number of each sender.
 #[derive(Default)]
-pub(super) struct Received(BTreeMap<NodeId, (i64, i64)>);
+pub(super) struct Received(SmallMap<NodeId, (i64, i64)>);
 
 impl Received {
     /// Delivers a batch and returns the receivers of each message; `None` if it is malformed.
@@ -257,7 +258,7 @@ impl Received {
         else {
             return None;
         };
-        let next = self.0.entry(from).or_default();
+        let next = self.0.get_or_default(from);
         if *dropped_below > 0 && *next < (*boot, *dropped_below) {
             *next = (*boot, *dropped_below);
             registry.close_subscribers("another node could not reach this one");

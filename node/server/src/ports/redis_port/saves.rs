@@ -45,7 +45,7 @@ impl RedisContext {
 
     /// Checks the right to take backups, and writes the audit record.
     pub(super) async fn record_backup(&self, actor: Actor, command: &str) -> Result<()> {
-        let recorded = self.port.access.record(actor, check_backup, command).await;
+        let recorded = self.port.access.record(actor, &check_backup, command).await;
         recorded.map_err(|error| self.access_error(actor, error))
     }
 }

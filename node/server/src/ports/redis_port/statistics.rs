@@ -1,6 +1,5 @@
 //! The counters of INFO and LATENCY HISTOGRAM. Unlike the metrics, CONFIG RESETSTAT clears them.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use kelp_redis::arguments::is;
 use kelp_redis::table::{self, Spec};
 
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 use crate::observe::CommandResult;
 
 /// Powers of two of microseconds, up to half a minute.
@@ -21,7 +21,7 @@ const CODE_BYTES_MAX: usize = 32;
 pub(super) struct Statistics {
     /// One per row of the command table.
     commands: Vec<Mutex<Counters>>,
-    errors: Mutex<BTreeMap<String, u64>>,
+    errors: Mutex<SmallMap<String, u64>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -98,7 +98,7 @@ impl Statistics {
         } else {
             "ERR".to_owned()
         };
-        *errors.entry(code).or_default() += 1;
+        *errors.get_or_default(code) += 1;
         true
     }
 

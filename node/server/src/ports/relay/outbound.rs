@@ -1,6 +1,5 @@
 //! The trunks of this node: one to a node of each shard that its clients use.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,6 +16,7 @@ use super::stream::Stream;
 use super::trunk::Trunk;
 use super::{Inbound, SilenceLimit};
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::observe::RelayMetrics;
 use crate::replica::shard::Shards;
@@ -41,7 +41,7 @@ pub(crate) struct Outbound {
     shards: Arc<Shards>,
     rng: Arc<dyn Rng>,
     /// By shard, and by whether their node has a Redis port.
-    trunks: Mutex<BTreeMap<(GroupId, bool), Arc<Trunk>>>,
+    trunks: Mutex<SmallMap<(GroupId, bool), Arc<Trunk>>>,
 }
 
 /// The calls of one trunk.

@@ -98,10 +98,10 @@ pub(crate) async fn execute(
         shown.map_or(Ok(()), |action| rights.check(action))
     };
     // This also brings the node up to date.
-    port.access.authorize(actor, check).await?;
+    port.access.authorize(actor, &check).await?;
     if let Some((change, description)) = request.change()? {
         port.access.wait_for_features(SLOT_RULE_FEATURES).await?;
-        port.access.record(actor, check, description).await?;
+        port.access.record(actor, &check, description).await?;
         log(port, change).await?;
     }
     let mut report = report::gather(port).await;

@@ -1,12 +1,12 @@
 //! The members that are known to be quarantined.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use kelp_raft::{Boot, NodeId};
 
 use super::Notice;
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 
 /// Members that are remembered: more than a group may have.
 const NODES_MAX: usize = 1024;
@@ -21,9 +21,9 @@ pub(crate) struct Alarms {
 
 #[derive(Default)]
 struct State {
-    raised: BTreeMap<NodeId, Notice>,
+    raised: SmallMap<NodeId, Notice>,
     /// The newest boot of members that came back.
-    seen: BTreeMap<NodeId, Boot>,
+    seen: SmallMap<NodeId, Boot>,
 }
 
 impl Alarms {

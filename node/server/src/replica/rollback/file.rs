@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
 use kelp_raft::{Boot, DatabaseId, NodeId};
+use kelp_seams::ColdCollect;
 use kelp_storage::{EntryTerm, LogIndex, LogPosition, Vfs, VfsFile};
 use sha2::{Digest, Sha256};
 
@@ -165,7 +166,7 @@ fn decode(slot: &[u8], database: DatabaseId) -> Option<(u64, Known)> {
         return None;
     }
     let entries = content.chunks_exact(ENTRY_BYTES).take(count.into());
-    Some((sequence, entries.map(decode_entry).collect()))
+    Some((sequence, entries.map(decode_entry).cold_collect()))
 }
 
 fn decode_entry(mut entry: &[u8]) -> (NodeId, DiskPosition) {

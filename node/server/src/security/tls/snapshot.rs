@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kelp_raft::NodeId;
 use kelp_raft::access::{SerialId, Trust};
-use kelp_seams::WallMillis;
+use kelp_seams::{ColdSort, WallMillis};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, Error};
@@ -234,7 +234,7 @@ fn contains(issuers: &[Arc<Issuer>], issuer: &Issuer) -> bool {
 }
 
 fn effective(mut trusted: Vec<Arc<Issuer>>, distrusted: &[Arc<Issuer>]) -> Vec<Arc<Issuer>> {
-    trusted.sort_by_key(|issuer| std::cmp::Reverse(issuer.summary.not_after));
+    trusted.cold_sort_by_key(|issuer| std::cmp::Reverse(issuer.summary.not_after));
     let mut issuers = Vec::new();
     for issuer in trusted {
         if !contains(distrusted, &issuer) && !contains(&issuers, &issuer) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kelp_seams::ColdSort;
 
 use super::contents::{add_absent, sort_if_intset};
 use super::{open, read_all, reply_of};
@@ -86,7 +87,7 @@ fn intersection(
     mut sets: Vec<Collection>,
     limit: u64,
 ) -> Result<Vec<Bytes>> {
-    sets.sort_by_key(|set| set.count);
+    sets.cold_sort_by_key(|set| set.count);
     let mut names = Vec::new();
     'members: for row in sets[0].members(context) {
         let name = row?.0;

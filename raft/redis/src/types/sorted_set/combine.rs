@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use kelp_seams::ColdSort;
 
 use super::part::{HashWindow, Part, cost_of};
 use super::position::{ALL, ordered, score_of};
@@ -126,7 +127,7 @@ impl Query {
     fn ordered_for(mut self, operation: Operation) -> Self {
         if operation != Operation::Difference {
             // This is also the order in which Redis adds scores, which decides their rounding.
-            self.inputs.sort_by_key(|(input, _)| input.count());
+            self.inputs.cold_sort_by_key(|(input, _)| input.count());
         }
         self
     }

@@ -1,6 +1,7 @@
 //! Converts between a stored stream and its image.
 
 use bytes::Bytes;
+use kelp_seams::ColdSort;
 
 use super::group::{Delivery, Group};
 use super::id::ALL;
@@ -108,7 +109,7 @@ fn add_released(
             delivery_count: delivery.count,
         }));
     }
-    pending.sort_by_key(|entry| entry.id);
+    pending.cold_sort_by_key(|entry| entry.id);
     Ok(())
 }
 

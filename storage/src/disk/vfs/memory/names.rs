@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use kelp_seams::ColdCollect;
+
 use super::crash::{Crash, CrashPart};
 use super::file::Content;
 use super::lock;
@@ -89,7 +91,7 @@ impl Copies {
         let copied = files
             .iter()
             .map(|(name, content)| (name.clone(), self.of(content)));
-        copied.collect()
+        copied.cold_collect()
     }
 }
 

@@ -61,7 +61,7 @@ impl Session {
             let check = |rights: &Rights| rights.check(Action::Members);
             let recorded = port
                 .access
-                .record(actor, check, &format!("members {change}"))
+                .record(actor, &check, &format!("members {change}"))
                 .await;
             recorded.map_err(|error| unrecorded(&port, actor, error))?;
             let answer = port.members.serve(json.clone(), deadline).await;
@@ -84,7 +84,7 @@ impl Session {
             let wanted = Wanted::decode(&step);
             if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
                 tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
-                let recorded = port.access.record(actor, check_backup, "backup").await;
+                let recorded = port.access.record(actor, &check_backup, "backup").await;
                 recorded.map_err(|error| unrecorded(&port, actor, error))?;
             } else if wanted.is_some() {
                 // Without a majority the record is never committed, so only this line remains.

@@ -3,7 +3,6 @@
 //! Each node asks the others itself, so nodes may disagree briefly. No read or write of a key
 //! depends on it.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -16,6 +15,7 @@ use kelp_redis::shard::Served;
 use kelp_seams::mutant;
 
 use crate::base::lock::lock;
+use crate::base::small_map::SmallMap;
 use crate::base::task;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 
@@ -35,7 +35,7 @@ pub(crate) struct Topology {
     /// The listen address of this node's cluster-mode port, and what it announces.
     pub(crate) own: OnceLock<(SocketAddr, Endpoint)>,
     /// The endpoint of each peer's port, and its failed calls in a row.
-    peers: Mutex<BTreeMap<NodeId, (Option<Endpoint>, u8)>>,
+    peers: Mutex<SmallMap<NodeId, (Option<Endpoint>, u8)>>,
 }
 
 impl Topology {
@@ -84,14 +84,15 @@ impl RedisContext {
             (topology.own.get().map(|(_, own)| own.clone()), 0),
         );
         let Some(state) = self.replica().raft.shard_state() else {
-            return divide(0..SLOT_COUNT, ports.into_iter()).into_iter();
+            let all = ports.iter().map(|(node, port)| (*node, port.clone()));
+            return divide(0..SLOT_COUNT, all).into_iter();
         };
         let mut owners = Vec::new();
         for shard in state.map.shards.values() {
             let own = shard
                 .members
                 .keys()
-                .filter_map(|node| ports.remove_entry(node));
+                .filter_map(|node| Some((*node, ports.remove(node)?)));
             owners.extend(divide(
                 shard.slots.start.into()..shard.slots.end.into(),
                 own,
@@ -137,7 +138,7 @@ impl RedisContext {
             .is_none()
         {
             let mut peers = lock(&topology.peers);
-            let (_, failures) = peers.entry(node).or_default();
+            let (_, failures) = peers.get_or_default(node);
             *failures = failures.saturating_add(1);
         }
     }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use kelp_seams::ColdCollect;
+
 use super::Popped;
 
 /// Invariant: `bytes` is the size of all replies in `by_slot`.
@@ -54,7 +56,7 @@ impl Undelivered {
 
     pub(in crate::ports::redis_port) fn into_popped(self) -> BTreeMap<u64, Popped> {
         let all = self.by_slot.into_iter();
-        all.map(|(slot, (popped, _))| (slot, popped)).collect()
+        all.map(|(slot, (popped, _))| (slot, popped)).cold_collect()
     }
 }
 

@@ -3,13 +3,13 @@
 //! The choice stays while its node can serve. Otherwise one node, usually the leader, chooses itself
 //! under a higher number. Every report carries the sender's choice, and the highest one wins.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kelp_raft::NodeId;
 use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 
+use crate::base::small_map::SmallMap;
 use crate::ports::redis_port::Endpoint;
 
 /// A node that is silent for this long is frozen or cut off: five reports.
@@ -60,7 +60,7 @@ struct Peer {
 pub(super) struct View {
     node: NodeId,
     own: Report,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: SmallMap<NodeId, Peer>,
     /// When this node first checked itself.
     started: Option<Monotonic>,
 }
@@ -70,7 +70,7 @@ impl View {
         Self {
             node,
             own: Report::default(),
-            peers: BTreeMap::new(),
+            peers: SmallMap::new(),
             started: None,
         }
     }
@@ -89,7 +89,7 @@ impl View {
         (self.own.endpoint, self.own.health) = (endpoint, health);
         self.peers.retain(|node, _| members.contains(node));
         for node in members.iter().filter(|node| **node != self.node) {
-            self.peers.entry(*node).or_default();
+            self.peers.get_or_default(*node);
         }
     }
 
@@ -102,7 +102,7 @@ impl View {
         {
             *chosen = Peer::default();
         }
-        let peer = self.peers.entry(node).or_default();
+        let peer = self.peers.get_or_default(node);
         let is_news = self.started.is_none() || peer.report != report;
         self.own.choice = self.own.choice.max(report.choice);
         *peer = Peer {
@@ -124,12 +124,12 @@ impl View {
         now: Monotonic,
     ) {
         self.hear(node, report, now);
-        self.peers.entry(node).or_default().alive_at = Some(asked);
+        self.peers.get_or_default(node).alive_at = Some(asked);
     }
 
     /// Notes the Sentinel port of a peer, or that it has none.
     pub(super) fn hear_sentinel_port(&mut self, node: NodeId, port: Option<Endpoint>) {
-        self.peers.entry(node).or_default().sentinel_port = port;
+        self.peers.get_or_default(node).sentinel_port = port;
     }
 
     /// Notes a call without an answer.

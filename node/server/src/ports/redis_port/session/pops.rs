@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_raft::{ReplyStatus, is_digest};
 use kelp_redis::Result;
-use kelp_seams::Monotonic;
+use kelp_seams::{ColdCollect, Monotonic};
 
 use super::tries::Tries;
 use super::{Input, Mark, Session, Wait};
@@ -144,7 +144,7 @@ impl Session {
             Some((token, (mark.slot, call)))
         });
         let abandoned = Abandoned {
-            waiting: waiting.collect(),
+            waiting: waiting.cold_collect(),
             mailbox: Arc::clone(self.lane.mailbox()),
             popped: std::mem::take(self.replies.undelivered_mut()).into_popped(),
         };

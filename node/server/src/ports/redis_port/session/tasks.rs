@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 
 use super::trailing::Trailing;
@@ -101,20 +102,24 @@ impl Session {
     /// Runs `work` beside other commands. If it is ready at once, it needs no task.
     pub(super) fn spawn<T: Send + 'static>(
         &mut self,
-        mut work: futures_util::future::BoxFuture<'static, T>,
+        mut work: BoxFuture<'static, T>,
         then: impl FnOnce(&mut Self, T) + Send + 'static,
     ) {
         self.pass.drop_view();
         if let Some(result) = (&mut work).now_or_never() {
             return then(self, result);
         }
+        self.detach(Box::pin(async move {
+            let result = work.await;
+            Box::new(|session: &mut Self| then(session, result)) as Step
+        }));
+    }
+
+    /// The part of `spawn` that is compiled only once.
+    fn detach(&self, work: BoxFuture<'static, Step>) {
         let (finished, client) = (self.tasks.finished.0.clone(), Arc::clone(&self.client));
         task::spawn(async move {
-            let result = work.await;
-            if finished
-                .send(Box::new(|session| then(session, result)))
-                .is_ok()
-            {
+            if finished.send(work.await).is_ok() {
                 client.wake();
             }
         });
