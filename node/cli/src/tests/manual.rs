@@ -8,10 +8,24 @@ use crate::command;
 use crate::dev::cluster::{BASE_PORT, RESP_PORT};
 use crate::dev::ports;
 
-const CLI: &str = include_str!("../../../../docs/use/cli.md");
+const CLI: &str = concat!(
+    include_str!("../../../../docs/use/cli.md"),
+    include_str!("../../../../docs/use/cli-admin.md"),
+    include_str!("../../../../docs/use/cli-keys.md"),
+    include_str!("../../../../docs/use/cli-status.md"),
+    include_str!("../../../../docs/use/bench.md"),
+    include_str!("../../../../docs/use/dev-cluster.md"),
+    include_str!("../../../../docs/use/import-export.md"),
+);
 const CONFIGURATION: &str = include_str!("../../../../docs/operations/configuration.md");
 const GUARANTEES: &str = include_str!("../../../../docs/use/guarantees.md");
-const MONITORING: &str = include_str!("../../../../docs/operations/monitoring.md");
+const MONITORING: &str = concat!(
+    include_str!("../../../../docs/operations/monitoring.md"),
+    include_str!("../../../../docs/operations/dashboards.md"),
+    include_str!("../../../../docs/operations/health.md"),
+    include_str!("../../../../docs/operations/load.md"),
+    include_str!("../../../../docs/operations/logs.md"),
+);
 
 fn words(page: &str) -> impl Iterator<Item = &str> {
     page.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter))
