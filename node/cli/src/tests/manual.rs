@@ -26,6 +26,8 @@ const MONITORING: &str = concat!(
     include_str!("../../../../docs/operations/load.md"),
     include_str!("../../../../docs/operations/logs.md"),
 );
+const REDIS: &str = include_str!("../../../../docs/redis/clients.md");
+const USERS: &str = include_str!("../../../../docs/operations/users.md");
 
 fn words(page: &str) -> impl Iterator<Item = &str> {
     page.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter))
@@ -112,13 +114,13 @@ fn every_metric_in_the_manual_exists() {
 }
 
 #[test]
-fn the_limits_in_the_manual_are_those_of_the_code() {
+fn each_limit_stands_once_and_is_that_of_the_code() {
     const KIB: usize = 1 << 10;
     const MIB: usize = 1 << 20;
     let range_keys_max = kelp_raft::TRANSACTION_RANGE_KEYS_MAX as usize;
     let limits = [
         ("Key |", kelp_wire::KEY_BYTES_MAX / KIB),
-        ("Value", kelp_wire::LARGE_VALUE_BYTES_MAX / MIB),
+        ("Value, ", kelp_wire::LARGE_VALUE_BYTES_MAX / MIB),
         (
             "Request on",
             kelp_wire::FrameLimits::LARGE.frame_bytes_max / MIB,
@@ -128,12 +130,15 @@ fn the_limits_in_the_manual_are_those_of_the_code() {
         ("Scan page", kelp_wire::SCAN_PAGE_ENTRIES_MAX as usize),
         ("Changes that", kelp_raft::CHANGES_BYTES_MAX / MIB),
         ("Databases on the Redis", kelp_redis::DATABASE_COUNT.into()),
-        ("Redis reply", kelp_redis::REPLY_BYTES_MAX / MIB),
+        ("Reply |", kelp_redis::REPLY_BYTES_MAX / MIB),
         ("Users", kelp_raft::access::USERS_MAX),
     ];
-    let (_, table) = GUARANTEES.split_once("\n## Limits\n").unwrap();
+    let tables = [GUARANTEES, REDIS, USERS].map(|page| page.split_once("\n## Limits\n").unwrap().1);
+    let tables = tables.concat();
     for (item, limit) in limits {
-        let (_, row) = table.split_once(&format!("\n| {item}")).unwrap();
+        let start = format!("\n| {item}");
+        let (_, row) = tables.split_once(&start).unwrap();
+        assert!(!row.contains(&start), "{item} stands twice");
         let number = row
             .split(' ')
             .find(|word| word.starts_with(char::is_numeric));
