@@ -328,4 +328,6 @@ pub(crate) fn unknown(arguments: &[Bytes]) -> Error {
 #[cfg(test)]
 mod manual;
 #[cfg(test)]
+mod syntax;
+#[cfg(test)]
 mod tests;

@@ -27,7 +27,7 @@ fn examples() -> impl Iterator<Item = Vec<Bytes>> {
     lines.chain(NEW_EXAMPLES.lines()).chain(own).map(split)
 }
 
-fn fixture(inline_count_max: usize) -> Server {
+pub(crate) fn fixture(inline_count_max: usize) -> Server {
     fixture_in(Server::new(), inline_count_max)
 }
 

@@ -23,6 +23,7 @@
 //! | `Channel` | None, because its keys are channels |
 //!
 //! A row with keys and no access does not compile. Neither does a data command without a handler.
+//! The arguments of each command are in `syntax.txt`, for the manual.
 
 /// Defines `COMMANDS` from a `Group` and its rows.
 macro_rules! commands {
