@@ -192,7 +192,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.instance }} of {{ $labels.job }} receives forged heartbeats"
-          description: "They name a key of the cluster and have a wrong seal. They have no effect."
+          description: "They name a key of the cluster and have a wrong MAC. They have no effect."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpheartbeatsforged"
 
       - alert: KelpClockOffset

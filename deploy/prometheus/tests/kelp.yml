@@ -1017,7 +1017,7 @@ tests:
           - exp_labels: { severity: warning, job: kelp, instance: n1, reason: mac }
             exp_annotations:
               summary: "Node n1 of kelp receives forged heartbeats"
-              description: "They name a key of the cluster and have a wrong seal. They have no effect."
+              description: "They name a key of the cluster and have a wrong MAC. They have no effect."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpheartbeatsforged
 
   - name: a clock that is half a second off
