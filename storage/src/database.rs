@@ -353,8 +353,8 @@ impl Database {
         self.shared.damage.damage().map(Arc::clone)
     }
 
-    /// Fences the database as if a read had found `damage`; see [`damage`](Self::damage). Only the
-    /// first reason is kept.
+    /// Quarantines the database as if a read had found `damage`; see [`damage`](Self::damage).
+    /// Only the first reason is kept.
     pub fn quarantine(&self, damage: &Damage) {
         self.shared.damage.report(damage);
     }

@@ -125,7 +125,7 @@ pub struct Heartbeat<'a> {
     pub node: NodeId,
     /// The sender's Raft role.
     pub role: HeartbeatRole,
-    /// The key that the heartbeat is sealed with.
+    /// The key that the heartbeat is signed with.
     pub key: HeartbeatKeyId,
     /// The sender's boot counter.
     pub boot: u64,
@@ -196,7 +196,7 @@ impl<'a> SealedHeartbeat<'a> {
         self.heartbeat.cluster
     }
 
-    /// The key that it claims to be sealed with.
+    /// The key that it claims to be signed with.
     pub fn key(&self) -> HeartbeatKeyId {
         self.heartbeat.key
     }

@@ -13,7 +13,7 @@ use kelp_storage::{Backup, BackupFile, DatabaseId};
 
 use crate::admission::check_relation;
 use crate::error::{RepositoryError, Result};
-use crate::sealed;
+use crate::frame;
 
 const MAGIC: [u8; 4] = *b"KGEN";
 
@@ -109,7 +109,7 @@ impl Generation {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = sealed::begin(MAGIC, 1);
+        let mut out = frame::begin(MAGIC, 1);
         let directories = self.history.0.iter().take(u16::MAX.into());
         out.put_u16_le(u16::try_from(directories.len()).expect("no more were taken"));
         for (node, directory) in directories {
@@ -117,11 +117,11 @@ impl Generation {
             out.put_slice(directory);
         }
         out.extend(self.backup.encode());
-        sealed::seal(out)
+        frame::finish(out)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> std::result::Result<Self, &'static str> {
-        let (_, mut body) = sealed::unseal(bytes, MAGIC, 1)?;
+        let (_, mut body) = frame::open(bytes, MAGIC, 1)?;
         let (mut history, short) = (History::default(), |_| "it is too short");
         for _ in 0..body.try_get_u16_le().map_err(short)? {
             let (node, mut directory) = (body.try_get_u16_le().map_err(short)?, [0; 16]);

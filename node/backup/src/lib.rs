@@ -17,6 +17,7 @@
 mod admission;
 mod blocking;
 mod error;
+mod frame;
 mod generation;
 mod inventory;
 mod marker;
@@ -28,7 +29,6 @@ mod prune;
 mod repository;
 mod restore;
 mod retention;
-mod sealed;
 mod segment;
 mod shard;
 mod store;
@@ -58,8 +58,8 @@ pub use writer::{Added, NewGeneration, Writer};
 /// Decodes any bytes as each kind of object, also with a correct checksum.
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
-    let resealed = sealed::reseal(bytes);
-    for bytes in [bytes, &resealed] {
+    let renewed = frame::renew_checksum(bytes);
+    for bytes in [bytes, &renewed] {
         drop((Generation::decode(bytes), note::Note::decode(bytes)));
         drop((segment::Segment::decode(bytes), shard::decode(bytes)));
     }

@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut};
 use kelp_raft::Position;
 
-use crate::sealed;
+use crate::frame;
 
 const MAGIC: [u8; 4] = *b"KPOS";
 
@@ -21,15 +21,15 @@ pub(crate) struct Note {
 
 impl Note {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = sealed::begin(MAGIC, 1);
+        let mut out = frame::begin(MAGIC, 1);
         out.put_u64_le(self.time_ms);
         out.put_u8(self.is_archived.into());
         out.extend(self.position.encode());
-        sealed::seal(out)
+        frame::finish(out)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        let ((_, mut body), short) = (sealed::unseal(bytes, MAGIC, 1)?, |_| "it is too short");
+        let ((_, mut body), short) = (frame::open(bytes, MAGIC, 1)?, |_| "it is too short");
         Ok(Self {
             time_ms: body.try_get_u64_le().map_err(short)?,
             is_archived: body.try_get_u8().map_err(short)? != 0,

@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, Bytes, TryGetError};
 use kelp_raft::{ArchivedEntries, ChainHash, ClusterId, Epoch, GroupId, Position, Revision};
 use kelp_storage::{EntryTerm, LogEntry, LogIndex, LogPosition};
 
-use crate::sealed;
+use crate::frame;
 
 const MAGIC: [u8; 4] = *b"KLOG";
 
@@ -92,7 +92,7 @@ impl Segment {
             }
             plain.put_slice(&entry.payload);
         }
-        let mut out = sealed::begin(MAGIC, if self.history.is_some() { 2 } else { 1 });
+        let mut out = frame::begin(MAGIC, if self.history.is_some() { 2 } else { 1 });
         out.put_slice(&self.cluster.get());
         if let Some((shard, epoch)) = self.history {
             out.put_u32_le(shard.get());
@@ -103,11 +103,11 @@ impl Segment {
         out.put_u128_le(archived.chain.map_or(0, ChainHash::get));
         out.put_u64_le(plain.len() as u64);
         out.extend(lz4_flex::compress(&plain));
-        sealed::seal(out)
+        frame::finish(out)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        let (version, body) = sealed::unseal(bytes, MAGIC, 2)?;
+        let (version, body) = frame::open(bytes, MAGIC, 2)?;
         decode_body(version, body)
             .ok()
             .flatten()

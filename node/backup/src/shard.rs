@@ -10,9 +10,9 @@ use kelp_raft::shard::{FIRST_SHARD, Origin};
 use kelp_raft::{GroupId, Revision};
 
 use crate::error::Result;
+use crate::frame;
 use crate::generation::GenerationName;
 use crate::repository::AsyncRepository;
-use crate::sealed;
 
 /// The folder with one object for each shard besides 0, because a store lists no folders.
 pub(crate) const SHARDS: &str = "shards";
@@ -120,15 +120,15 @@ impl From<Origin> for GenerationName {
 }
 
 pub(crate) fn encode(origin: Origin) -> Vec<u8> {
-    let mut out = sealed::begin(MAGIC, 1);
+    let mut out = frame::begin(MAGIC, 1);
     out.put_u32_le(origin.parent.get());
     out.put_u64_le(origin.revision.get());
     out.put_u64_le(origin.time_ms);
-    sealed::seal(out)
+    frame::finish(out)
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> std::result::Result<Origin, &'static str> {
-    let ((_, mut body), short) = (sealed::unseal(bytes, MAGIC, 1)?, |_| "it is too short");
+    let ((_, mut body), short) = (frame::open(bytes, MAGIC, 1)?, |_| "it is too short");
     Ok(Origin {
         parent: GroupId::new(body.try_get_u32_le().map_err(short)?),
         revision: Revision::new(body.try_get_u64_le().map_err(short)?),

@@ -47,7 +47,7 @@ use crate::peer::{PeerLinks, PeerServer, emptied_text};
 use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::backups::BackupTask;
-use crate::replica::quarantine::Fence;
+use crate::replica::quarantine::DamageStop;
 use crate::replica::restored::{RestoreCheck, other_history_text};
 use crate::replica::rollback::RaftGate;
 use crate::security::tls::{PortTls, TlsMaterial};
@@ -271,7 +271,7 @@ pub struct Node {
     links: PeerLinks,
     peers: PeerServer,
     vitals: VitalTasks,
-    fence: Arc<Fence>,
+    damage_stop: Arc<DamageStop>,
     /// Set when the cluster rejects this node.
     refusal: watch::Receiver<Option<Refusal>>,
     /// The exit reason, set when a write to the disk fails.
@@ -394,7 +394,7 @@ impl Node {
             reason = self.replica.proposer.failed() => NodeEnd::permanent(reason),
             () = self.links.disowned() => NodeEnd::permanent(emptied_text(self.links.node())),
             node = self.restored.lost() => NodeEnd::permanent(other_history_text(node)),
-            reason = self.fence.ended() => return NodeEnd::permanent(reason),
+            reason = self.damage_stop.ended() => return NodeEnd::permanent(reason),
             reason = wait_until_set(&self.write_failure) => NodeEnd::transient(reason),
             refusal = wait_until_set(&self.refusal) => NodeEnd::permanent(refusal.to_string()),
             reason = wait_until_set(&self.hung) => NodeEnd::transient(reason),
@@ -404,7 +404,7 @@ impl Node {
         };
         match self.damage() {
             // Quarantine stops Raft too. Wait until the peers have been notified.
-            Some(_) => NodeEnd::permanent(self.fence.ended().await),
+            Some(_) => NodeEnd::permanent(self.damage_stop.ended().await),
             None => end,
         }
     }
@@ -416,6 +416,6 @@ impl Node {
 
     /// The corruption found in this node's data, if any. The node then exits.
     pub fn damage(&self) -> Option<Arc<Damage>> {
-        self.fence.damage()
+        self.damage_stop.damage()
     }
 }

@@ -47,7 +47,7 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<PathBuf>, String)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_leader_with_a_damaged_table_is_fenced_and_the_others_continue_and_know() {
+async fn a_leader_with_a_damaged_table_is_quarantined_and_the_others_continue_and_know() {
     let mut cluster = cluster();
     let leader = cluster.wait_for_leader();
     let id = cluster.nodes[leader].id.get();

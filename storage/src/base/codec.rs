@@ -15,7 +15,7 @@ pub(crate) enum FormatFault {
 }
 
 /// Appends the CRC-32 of `bytes`, which begin with a magic number and a version.
-pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
+pub(crate) fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
     let check = crc32fast::hash(&bytes);
     bytes.extend_from_slice(&check.to_le_bytes());
     bytes
@@ -25,13 +25,17 @@ pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
 ///
 /// # Errors
 /// A description of the failed check.
-pub(crate) fn unseal(bytes: &[u8], magic: u32, version: u16) -> Result<Reader<'_>, &'static str> {
+pub(crate) fn checked_body(
+    bytes: &[u8],
+    magic: u32,
+    version: u16,
+) -> Result<Reader<'_>, &'static str> {
     let (found, body) = version_and_body(bytes, magic)?;
     (found == version).then_some(body).ok_or(UNKNOWN_VERSION)
 }
 
-/// Like [`unseal`], but distinguishes a newer version from damage, and decodes the body.
-pub(crate) fn decode_sealed<T>(
+/// Like [`checked_body`], but distinguishes a newer version from damage, and decodes the body.
+pub(crate) fn decode_checked<T>(
     bytes: &[u8],
     magic: u32,
     versions: RangeInclusive<u16>,

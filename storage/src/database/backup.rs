@@ -23,7 +23,7 @@ use bytes::Bytes;
 use kelp_seams::WallMillis;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::base::codec::{Reader, index, long, short, unseal};
+use crate::base::codec::{Reader, checked_body, index, long, short};
 use crate::base::error::StorageError;
 use crate::tables::pinned::{DESCRIPTION_BYTES_MAX, DescribedStore, Description};
 use crate::tables::table::TableMeta;
@@ -147,7 +147,7 @@ impl Backup {
         if bytes.len() > FRAME_BYTES + DESCRIPTION_BYTES_MAX {
             return Err("it is too long");
         }
-        let mut reader = unseal(bytes, MAGIC, VERSION)?;
+        let mut reader = checked_body(bytes, MAGIC, VERSION)?;
         let backup = Self::decode_fields(&mut reader).ok_or("it cannot be read")?;
         Description::decode(&backup.description)?;
         Ok(backup)
@@ -197,9 +197,9 @@ impl BackupFile {
 
     fn of_store(DescribedStore { meta, hash }: &DescribedStore) -> Self {
         let origin = u128::from_be_bytes(*meta.birth.origin.as_bytes());
-        let (number, generation) = (meta.birth.number.get(), meta.root.generation);
+        let (number, edition) = (meta.birth.number.get(), meta.root.edition);
         Self {
-            name: format!("{origin:032x}-{number:06}-{generation}.store"),
+            name: format!("{origin:032x}-{number:06}-{edition}.store"),
             bytes: meta.root.file_bytes,
             hash: *hash,
         }

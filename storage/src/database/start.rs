@@ -10,7 +10,7 @@ use super::{Compaction, DatabaseOptions, Scrub, Seams, Shared};
 use crate::base::metrics::Counters;
 use crate::base::sync::Mutex;
 use crate::disk::identity::Identity;
-use crate::disk::quarantine::{DamageWatch, Fence, QuarantineJob, QuarantineParts};
+use crate::disk::quarantine::{DamageWatch, QuarantineJob, QuarantineParts, RefuseWrites};
 use crate::disk::vfs::VfsLock;
 use crate::keyspace::flush_control::{FlushControl, FlushJobs};
 use crate::keyspace::notices::Notices;
@@ -258,7 +258,7 @@ fn start_quarantine(directory: &Path, seams: &Seams, wal: &Arc<Wal>, flush: &Arc
     let watch = Arc::clone(&wal.damage);
     let parts = QuarantineParts {
         watch: Arc::clone(&watch),
-        fence: fence_of(Arc::clone(wal)),
+        refuse_writes: refusal_of(Arc::clone(wal)),
         vfs: Arc::clone(&seams.vfs),
         directory: directory.to_owned(),
         clock: Arc::clone(&seams.clock),
@@ -275,9 +275,9 @@ fn start_quarantine(directory: &Path, seams: &Seams, wal: &Arc<Wal>, flush: &Arc
 }
 
 /// Fails all queued callbacks. Those of the group in flight are failed by its writer.
-fn fence_of(wal: Arc<Wal>) -> Fence {
+fn refusal_of(wal: Arc<Wal>) -> RefuseWrites {
     Box::new(move |error| {
-        let (callbacks, error) = (wal.fence(), error.clone());
+        let (callbacks, error) = (wal.refuse_writes(), error.clone());
         vec![Box::new(move || {
             for callback in callbacks {
                 callback(Err(error.clone()));

@@ -10,7 +10,7 @@ use std::path::Path;
 use bytes::Bytes;
 use kelp_seams::Rng;
 
-use crate::base::codec::{FormatFault, Reader, decode_sealed, seal};
+use crate::base::codec::{FormatFault, Reader, decode_checked, with_checksum};
 use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::disk::vfs::{Vfs, exists, read_small, replace_file};
 
@@ -78,11 +78,11 @@ impl Identity {
         bytes.extend_from_slice(&length.to_le_bytes());
         bytes.extend_from_slice(self.database.as_bytes());
         bytes.extend_from_slice(owner);
-        seal(bytes)
+        with_checksum(bytes)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatFault> {
-        decode_sealed(bytes, MAGIC, VERSION..=VERSION, Self::decode_fields)
+        decode_checked(bytes, MAGIC, VERSION..=VERSION, Self::decode_fields)
     }
 
     fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {

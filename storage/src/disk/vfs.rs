@@ -167,14 +167,14 @@ pub trait VfsFile: Send + Sync {
     /// No more small writes will come.
     fn end_small_writes(&self) {}
 
-    /// Shows other processes that this one reads `generation` of the file, until it is closed.
+    /// Shows other processes that this one reads `edition` of the file, until it is closed.
     /// Needs no write access, and blocks nothing. Does nothing where that is not supported.
-    fn announce_reader(&self, generation: u64) -> io::Result<()> {
-        let _ = generation;
+    fn announce_reader(&self, edition: u64) -> io::Result<()> {
+        let _ = edition;
         Ok(())
     }
 
-    /// The generations that are announced through other handles of the file.
+    /// The editions that are announced through other handles of the file.
     fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {
         Ok(Vec::new())
     }

@@ -13,11 +13,11 @@ use crate::entries::key_hash::HashedKey;
 use crate::entries::range_tombstone::RangeSet;
 use crate::tables::stores::{DATA_START, Root, Salvaged, StoreFile, StoreKind, hash};
 
-/// Opens a hash store. The input is the generation, the count of entries and the detail of the
+/// Opens a hash store. The input is the edition, the count of entries and the detail of the
 /// root, and then the pages after the header.
 pub fn hash_store(bytes: &[u8]) {
     let mut reader = Reader::new(bytes);
-    let (Some(generation), Some(entries), Some(detail)) =
+    let (Some(edition), Some(entries), Some(detail)) =
         (reader.u32(), reader.u64(), reader.take(16))
     else {
         return;
@@ -25,7 +25,7 @@ pub fn hash_store(bytes: &[u8]) {
     let mut pages = reader.rest().to_vec();
     pages.resize(pages.len().next_multiple_of(4096), 0);
     let root = Root {
-        generation: u64::from(generation),
+        edition: u64::from(edition),
         file_bytes: DATA_START + long(pages.len()),
         entries,
         detail: Bytes::copy_from_slice(detail),

@@ -78,7 +78,7 @@ fn write_parts(file: &StoreFile, output: &dyn VfsFile, bytes: &[u8]) -> Option<R
             let (&[all, used], detail) = part.split_first_chunk()?;
             output.allocate(offset_of(all)).expect(IN_MEMORY);
             return Some(Root {
-                generation: 100,
+                edition: 100,
                 file_bytes: offset_of(all),
                 used_bytes: offset_of(used),
                 entries: 0,

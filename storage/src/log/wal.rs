@@ -229,7 +229,7 @@ impl Wal {
     }
 
     /// Takes the callbacks that will never succeed, once damage was found.
-    pub(crate) fn fence(&self) -> Vec<Durable> {
+    pub(crate) fn refuse_writes(&self) -> Vec<Durable> {
         let mut queue = self.lock();
         let callbacks = match self.damage.damage() {
             Some(damage) if matches!(queue.status, Status::Open) => {

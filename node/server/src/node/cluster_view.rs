@@ -61,13 +61,13 @@ impl NodeView {
 
 impl ClusterView for NodeView {
     fn hints(&self) -> Arc<Hints> {
-        let generation = self.replica.leadership.generation();
+        let refresh_count = self.replica.leadership.refresh_count();
         let mut cached = lock(&self.hints);
         match &*cached {
-            Some((as_of, hints)) if *as_of == generation => Arc::clone(hints),
+            Some((as_of, hints)) if *as_of == refresh_count => Arc::clone(hints),
             _ => {
                 let hints = Arc::new(hints(&self.replica.raft.status(), &self.links.health()));
-                *cached = Some((generation, Arc::clone(&hints)));
+                *cached = Some((refresh_count, Arc::clone(&hints)));
                 hints
             }
         }

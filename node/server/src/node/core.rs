@@ -46,7 +46,7 @@ use crate::replica::integrity::Comparison;
 use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::Packer;
 use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
-use crate::replica::quarantine::{Alarms, Fence};
+use crate::replica::quarantine::{Alarms, DamageStop};
 use crate::replica::restored::{Named, RestoreCheck};
 use crate::replica::rollback::{Exchange, GatedBus, RaftGate};
 use crate::replica::subscribers::SubscriberParts;
@@ -64,7 +64,7 @@ pub(super) struct Core {
     pub(super) replica: Arc<Replica>,
     pub(super) vitals: VitalTasks,
     pub(super) alarms: Arc<Alarms>,
-    pub(super) fence: Arc<Fence>,
+    pub(super) damage_stop: Arc<DamageStop>,
     certificates: Arc<Certificates>,
     pub(super) peers: PeerServer,
     pub(super) client: Box<dyn Listener>,
@@ -141,7 +141,7 @@ impl Core {
         let disk = DiskWatch::start(&started, reserve);
         let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);
         let alarms = Arc::new(Alarms::new(options.node));
-        let fence = quarantine::start(&started, &alarms);
+        let damage_stop = quarantine::start(&started, &alarms);
         // Before the peer server, so that stored revocations hold for its first connection.
         let certificates = certificates::start(&started);
         let group = group_service(&started, &packer, &members, &disk, disks);
@@ -176,7 +176,7 @@ impl Core {
             replica: Arc::new(replica.with_hold(hold)),
             vitals,
             alarms,
-            fence,
+            damage_stop,
             certificates,
             peers,
             client,
@@ -370,7 +370,7 @@ impl Core {
             links: self.links,
             peers: self.peers,
             vitals: self.vitals,
-            fence: self.fence,
+            damage_stop: self.damage_stop,
             refusal,
             hung: self.disk.hung,
             executor: seams.executor,

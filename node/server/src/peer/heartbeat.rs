@@ -1,7 +1,7 @@
 //! UDP heartbeats between nodes, sent ten times a second outside the peer links.
 //!
 //! ```text
-//! Surroundings (raft, disk, links) --> Exchange --sealed datagram--> socket
+//! Surroundings (raft, disk, links) --> Exchange --signed datagram--> socket
 //!                                         ^ |
 //! socket --datagram--> Intake --heartbeat-+ +--> liveness of each peer: status, metrics
 //!                         \---telemetry--> Gauges: metrics
@@ -10,7 +10,7 @@
 //! A heartbeat reports liveness, disk health and latency. It is only a hint: it grants no vote,
 //! read or write, and a cluster with blocked UDP works the same and reports the block.
 //! `exchange`, `window`, `estimate`, `silence` and `gauges` do no I/O; `task` owns the
-//! socket and timer; `host` accesses the node. Heartbeats without a valid seal are
+//! socket and timer; `host` accesses the node. Heartbeats without a valid MAC are
 //! counted and dropped, and no datagram gets a reply. Format: `docs/formats/heartbeat.md`.
 
 use std::net::SocketAddr;

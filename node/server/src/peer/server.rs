@@ -154,11 +154,11 @@ struct Acceptor {
 #[derive(Default)]
 struct Sessions {
     open: HashMap<(NodeId, PeerClass), Slot>,
-    next_generation: u64,
+    next_serial: u64,
 }
 
 struct Slot {
-    generation: u64,
+    serial: u64,
     /// Tells the session to end.
     stop: oneshot::Sender<()>,
     /// Resolves when it has ended.
@@ -284,7 +284,7 @@ impl Acceptor {
         let (stop, stopped) = oneshot::channel();
         // Dropped when this function ends, which tells a successor that this session is gone.
         let (_alive, ended) = oneshot::channel();
-        let Some(generation) = self.replace_session(hello, stop, ended).await else {
+        let Some(serial) = self.replace_session(hello, stop, ended).await else {
             let refused = Refused::new(RefusalReason::Busy, "too many connections of peers");
             send_refusal(&mut pipe, &refused).await;
             return Err(refused);
@@ -326,7 +326,7 @@ impl Acceptor {
         let mut sessions = lock(&self.sessions);
         let key = (hello.node, hello.class);
         let own = sessions.open.get(&key);
-        if own.is_some_and(|slot| slot.generation == generation) {
+        if own.is_some_and(|slot| slot.serial == serial) {
             sessions.open.remove(&key);
         }
         Ok(())
@@ -339,28 +339,28 @@ impl Acceptor {
         stop: oneshot::Sender<()>,
         ended: oneshot::Receiver<()>,
     ) -> Option<u64> {
-        let (generation, older) = {
+        let (serial, older) = {
             let mut sessions = lock(&self.sessions);
             let key = (hello.node, hello.class);
             let full = sessions.open.len() >= self.links.limits().connections;
             if full && !sessions.open.contains_key(&key) {
                 return None;
             }
-            let generation = sessions.next_generation;
-            sessions.next_generation += 1;
+            let serial = sessions.next_serial;
+            sessions.next_serial += 1;
             let slot = Slot {
-                generation,
+                serial,
                 stop,
                 ended,
             };
-            (generation, sessions.open.insert(key, slot))
+            (serial, sessions.open.insert(key, slot))
         };
         if let Some(older) = older {
             // Both fail only if the older session has already ended.
             older.stop.send(()).ok();
             drop(older.ended.await);
         }
-        Some(generation)
+        Some(serial)
     }
 
     fn log_refusal(&self, address: SocketAddr, refused: &Refused) {

@@ -18,7 +18,7 @@ pub fn fenced(directory: &Path) -> Option<Failure> {
         return None;
     };
     let mut failure = start_failure(&StartError::Directory(refused));
-    let what = "its data is damaged and it was fenced by a file QUARANTINE";
+    let what = "its data is damaged and its directory has a file QUARANTINE";
     failure.message = format!("{what}: {}", failure.message);
     Some(failure)
 }

@@ -42,7 +42,7 @@ struct State {
     /// Since when there is no route.
     leaderless_since: Option<Monotonic>,
     /// Incremented by each refresh.
-    generation: u64,
+    refresh_count: u64,
 }
 
 impl Leadership {
@@ -51,7 +51,7 @@ impl Leadership {
             route: None,
             is_sole_voter: false,
             leaderless_since: Some(clock.monotonic()),
-            generation: 0,
+            refresh_count: 0,
         };
         let leadership = Self {
             raft,
@@ -102,12 +102,12 @@ impl Leadership {
         state.route = route;
         let voters = status.members.values().filter(|member| member.voter);
         state.is_sole_voter = route == Some(Route::Here) && voters.count() == 1;
-        state.generation += 1;
+        state.refresh_count += 1;
     }
 
     /// The refresh count, for cache invalidation. It changes a few dozen times per second.
-    pub(crate) fn generation(&self) -> u64 {
-        self.state().generation
+    pub(crate) fn refresh_count(&self) -> u64 {
+        self.state().refresh_count
     }
 
     /// Counts the changes of role, leader, term and membership.

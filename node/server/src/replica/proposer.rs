@@ -41,7 +41,7 @@ use crate::base::events::wait_until_set;
 use crate::base::lock::lock;
 use crate::replica::proposer::metrics::OutboxMetrics;
 use outbox::{
-    Attempt, ConnectionOrder, Fenced, GroupPart, Outbox, OutboxLimits, Outcomes, WriteOutcome,
+    Attempt, ConnectionOrder, GroupPart, Outbox, OutboxLimits, Outcomes, Superseded, WriteOutcome,
     WriteRefusal,
 };
 
@@ -313,7 +313,7 @@ impl Proposer {
     }
 
     /// Fails the proposer because another process uses this node's identity.
-    fn fenced(&self, _: Fenced) {
+    fn superseded(&self, _: Superseded) {
         self.fail("another process runs with this node's identity");
     }
 
@@ -329,7 +329,7 @@ impl Proposer {
                 self.wake.notify_one();
             }
             Ok(None) => {}
-            Err(fenced) => self.fenced(fenced),
+            Err(superseded) => self.superseded(superseded),
         }
     }
 }

@@ -1,18 +1,18 @@
 //! Handles disk corruption on this node and tracks quarantined members.
 //!
-//! The database refuses all access once it detects corruption. [`Fence`] then stops Raft, without a
+//! The database refuses all access once it finds damage. [`DamageStop`] then stops Raft, without a
 //! leadership transfer from an untrusted log, and notifies the members; then the process exits.
 //! Members keep the notice in their [`Alarms`] for status and metrics, relay it, and drop it when
 //! the node returns, which requires an intact directory.
 //!
 //! ```text
-//! Database::on_damage -> Fence: stop Raft | tell members | wait for the marker -> process ends
+//! Database::on_damage -> DamageStop: stop Raft | tell members | wait for the marker -> exit
 //!                                               |
 //!                        Notice -> Alarms <-----'   every 5 s: pass on, and ask the member itself
 //! ```
 
 mod alarms;
-mod fence;
+mod damage_stop;
 mod notice;
 mod pass_on;
 
@@ -23,7 +23,7 @@ use kelp_seams::Clock;
 use kelp_storage::DamageKind;
 
 pub(crate) use alarms::Alarms;
-pub(crate) use fence::Fence;
+pub(crate) use damage_stop::DamageStop;
 #[cfg(test)]
 pub(crate) use notice::encode_request;
 pub(crate) use notice::{Notice, QUARANTINED, decode_request, encode_reply};

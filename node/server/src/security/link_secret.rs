@@ -1,8 +1,8 @@
 //! Secrets exported from peer TLS connections, to authenticate UDP heartbeats.
 //!
 //! Both sides of a TLS 1.3 connection can export the same secret (RFC 8446 section 7.5). A node
-//! seals heartbeats with the secret of the connection that it dialled. The acceptor has verified
-//! its certificate, so the seal proves its identity. Each connection has a new secret, which
+//! signs heartbeats with the secret of the connection that it dialled. The acceptor has verified
+//! its certificate, so the MAC proves its identity. Each connection has a new secret, which
 //! prevents later replays. Label, context and sizes: `docs/formats/heartbeat.md`.
 
 use std::fmt;

@@ -370,8 +370,8 @@ fn is_own(name: &str) -> bool {
     let waiting = waiting.and_then(|stem| stem.rsplit_once('.'));
     let file = waiting.map_or(name, |(file, _hash)| file);
     let of_store = || {
-        let (birth, generation) = file.strip_suffix(STORE_SUFFIX)?.rsplit_once('-')?;
-        generation.parse::<u64>().is_ok().then_some(birth)
+        let (birth, edition) = file.strip_suffix(STORE_SUFFIX)?.rsplit_once('-')?;
+        edition.parse::<u64>().is_ok().then_some(birth)
     };
     let birth = file
         .strip_suffix(TABLE_SUFFIX)

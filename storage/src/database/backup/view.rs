@@ -23,7 +23,7 @@ const OPEN_FILES_MAX: usize = 64;
 
 impl BackupFolder {
     /// The keyspace in `backup`, whose files must be in this directory while the view is used. The
-    /// backup need not be sealed yet. Only the blocks that are read are checked.
+    /// backup need not be complete yet. Only the blocks that are read are checked.
     ///
     /// # Errors
     /// A file is missing or damaged, or cannot be read.

@@ -96,10 +96,10 @@ impl Inspection {
 pub(super) fn store_line(meta: &StoreMeta) -> String {
     let root = &meta.root;
     format!(
-        "{} is a {} store in generation {}: {} entries use {} of {} bytes",
+        "{} is a {} store in edition {}: {} entries use {} of {} bytes",
         meta.name(),
         meta.kind.of_keyspace(),
-        root.generation,
+        root.edition,
         root.entries,
         root.used_bytes,
         root.file_bytes

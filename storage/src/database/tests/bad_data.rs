@@ -43,7 +43,7 @@ fn read_first_entry(running: &Fixture) -> Result<Vec<LogEntry>, StorageError> {
 
 /// Asserts that writes and the next open are refused because of this damage.
 #[track_caller]
-fn must_be_fenced(running: &Fixture, kind: DamageKind, path: &Path) {
+fn must_be_quarantined(running: &Fixture, kind: DamageKind, path: &Path) {
     let damage = running.database.damage().unwrap();
     assert_eq!((damage.kind, &*damage.path), (kind, path));
     let (log, outcomes) = (running.database.log_of(0), Outcomes::default());
@@ -228,7 +228,7 @@ fn a_lookup_that_meets_a_damaged_block_stops_the_database() {
     let running = running();
     let table = damage_table(&running);
     assert!(matches!(running.get("a"), Err(StorageError::Corruption(_))));
-    must_be_fenced(&running, DamageKind::Corrupt, &table);
+    must_be_quarantined(&running, DamageKind::Corrupt, &table);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn a_scan_that_meets_a_damaged_block_stops_the_database() {
     let mut scan = view.scan_all(Direction::Reverse);
     let first = scan.next().unwrap();
     assert!(matches!(first, Err(StorageError::Corruption(_))));
-    must_be_fenced(&running, DamageKind::Corrupt, &table);
+    must_be_quarantined(&running, DamageKind::Corrupt, &table);
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn a_damaged_entry_of_the_log_stops_the_database() {
     running.disk.flip(&first, position);
     let read = read_first_entry(&running);
     assert!(matches!(read, Err(StorageError::Corruption(_))));
-    must_be_fenced(&running, DamageKind::Corrupt, &first);
+    must_be_quarantined(&running, DamageKind::Corrupt, &first);
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn a_read_error_that_repeats_stops_the_database_with_a_reason_of_its_own() {
         };
         let path = running.disk.paths_with(suffix).remove(0);
         assert!(matches!(failed, Err(StorageError::Io(_))), "{failed:?}");
-        must_be_fenced(&running, DamageKind::Unreadable, &path);
+        must_be_quarantined(&running, DamageKind::Unreadable, &path);
     }
 }
 
@@ -316,7 +316,7 @@ fn nothing_that_waits_or_is_being_written_becomes_durable_any_more() {
 }
 
 #[test]
-fn a_marker_that_cannot_be_written_does_not_stop_the_fence() {
+fn a_marker_that_cannot_be_written_does_not_prevent_the_refusal() {
     for operation in [
         FaultOperation::Create,
         FaultOperation::Write,
@@ -332,7 +332,7 @@ fn a_marker_that_cannot_be_written_does_not_stop_the_fence() {
             }
             running.faults.fail_always(operation, MARKER, errno);
             running.get("a").unwrap_err();
-            assert_eq!(heard.counts(), (1, 0), "the fence comes first");
+            assert_eq!(heard.counts(), (1, 0), "the refusal comes first");
             running.run();
             assert_eq!(heard.counts(), (2, 0), "the marker was tried");
             assert!(matches!(put(&running, "b"), Err(StorageError::Damaged(_))));
@@ -357,7 +357,7 @@ fn a_power_cut_keeps_the_marker_or_the_damage_is_found_again() {
         let opened = Stage::new(Arc::new(disk)).open().map(drop);
         assert!(matches!(opened, Err(OpenError::Quarantined { .. })));
     }
-    must_be_fenced(&running, DamageKind::Corrupt, &table);
+    must_be_quarantined(&running, DamageKind::Corrupt, &table);
 }
 
 #[test]

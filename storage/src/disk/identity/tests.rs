@@ -15,6 +15,6 @@ proptest! {
         let _ = Identity::decode(&bytes);
         // A valid checksum lets the decoder reach the fields.
         bytes.splice(0..0, MAGIC.to_le_bytes());
-        let _ = Identity::decode(&seal(bytes));
+        let _ = Identity::decode(&with_checksum(bytes));
     }
 }

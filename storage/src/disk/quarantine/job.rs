@@ -11,19 +11,19 @@ use crate::base::error::StorageError;
 use crate::disk::vfs::Vfs;
 
 /// Rejects further submissions; the returned completions notify the waiters.
-pub(crate) type Fence = Box<dyn Fn(&StorageError) -> Vec<Completion> + Send>;
+pub(crate) type RefuseWrites = Box<dyn Fn(&StorageError) -> Vec<Completion> + Send>;
 
 /// The job's dependencies.
 pub(crate) struct QuarantineParts {
     pub(crate) watch: Arc<DamageWatch>,
     /// Fails all pending writes of the write-ahead log.
-    pub(crate) fence: Fence,
+    pub(crate) refuse_writes: RefuseWrites,
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// Idle until damage is reported; then fences in one step and writes the marker in the next.
+/// Idle until damage is reported; then refuses writes in one step and adds the marker in the next.
 pub(crate) struct QuarantineJob {
     parts: QuarantineParts,
     progress: Progress,
@@ -32,7 +32,7 @@ pub(crate) struct QuarantineJob {
 #[derive(Clone, Copy)]
 enum Progress {
     Watching,
-    Fenced,
+    Refusing,
     Marked,
 }
 
@@ -44,7 +44,7 @@ impl QuarantineJob {
         }
     }
 
-    /// Tries once to write the marker. The fence holds even if this fails.
+    /// Tries once to write the marker. The refusal holds even if this fails.
     fn mark(&self) -> Vec<Completion> {
         let parts = &self.parts;
         if let Some(damage) = parts.watch.damage() {
@@ -65,13 +65,13 @@ impl Job for QuarantineJob {
         };
         match self.progress {
             Progress::Watching => {
-                self.progress = Progress::Fenced;
+                self.progress = Progress::Refusing;
                 Step {
                     next: Next::Again,
-                    completions: (self.parts.fence)(&error),
+                    completions: (self.parts.refuse_writes)(&error),
                 }
             }
-            Progress::Fenced => {
+            Progress::Refusing => {
                 self.progress = Progress::Marked;
                 Step {
                     next: Next::Idle,

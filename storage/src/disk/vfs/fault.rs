@@ -350,8 +350,8 @@ impl VfsFile for FaultFile {
         self.inner.allocate(length)
     }
 
-    fn announce_reader(&self, generation: u64) -> io::Result<()> {
-        self.inner.announce_reader(generation)
+    fn announce_reader(&self, edition: u64) -> io::Result<()> {
+        self.inner.announce_reader(edition)
     }
 
     fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {

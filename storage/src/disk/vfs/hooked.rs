@@ -250,8 +250,8 @@ impl<H: Hook> VfsFile for HookedFile<H> {
         self.inner.end_small_writes();
     }
 
-    fn announce_reader(&self, generation: u64) -> io::Result<()> {
-        self.inner.announce_reader(generation)
+    fn announce_reader(&self, edition: u64) -> io::Result<()> {
+        self.inner.announce_reader(edition)
     }
 
     fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {

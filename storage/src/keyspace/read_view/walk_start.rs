@@ -46,8 +46,8 @@ impl WalkStart {
     }
 }
 
-/// The file and the generation of the store.
+/// The file and the edition of the store.
 fn state(view: &ReadView) -> Option<(FileNumber, u64)> {
     let meta = view.sources.version().store()?.meta();
-    Some((meta.birth.number, meta.root.generation))
+    Some((meta.birth.number, meta.root.edition))
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::base::codec::{FormatFault, Reader, decode_sealed, index, seal};
+use crate::base::codec::{FormatFault, Reader, decode_checked, index, with_checksum};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::log::LogNumber;
@@ -85,14 +85,14 @@ impl Slot {
             bytes.extend_from_slice(&stored.vote);
         }
         bytes.resize(CHECK_AT, 0);
-        seal(bytes)
+        with_checksum(bytes)
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, FormatFault> {
         if bytes.len() != SLOT_BYTES {
             return Err(FormatFault::Damaged);
         }
-        decode_sealed(bytes, MAGIC, 0..=VERSION, Self::decode_fields)
+        decode_checked(bytes, MAGIC, 0..=VERSION, Self::decode_fields)
     }
 
     fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {

@@ -2,7 +2,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::codec::seal;
+use crate::base::codec::with_checksum;
 use crate::log::wal::record::tests::vote;
 
 prop_compose! {
@@ -32,7 +32,7 @@ proptest! {
         let mut whole = b"KHRD\x01\x00".to_vec();
         whole.extend_from_slice(&bytes);
         whole.resize(SLOT_BYTES - 4, 7);
-        let _ = Slot::decode(&seal(whole));
+        let _ = Slot::decode(&with_checksum(whole));
     }
 }
 

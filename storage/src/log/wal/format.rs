@@ -7,7 +7,7 @@ use crc32fast::Hasher;
 use kelp_seams::mutant;
 
 use super::buffer::WriteBuffer;
-use crate::base::codec::{FormatFault, Reader, decode_sealed, index, long, short};
+use crate::base::codec::{FormatFault, Reader, decode_checked, index, long, short};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -101,7 +101,7 @@ impl FileHeader {
     }
 
     pub(crate) fn decode(bytes: &[u8; FILE_HEADER_BYTES]) -> Result<Self, FormatFault> {
-        decode_sealed(bytes, FILE_MAGIC, 0..=VERSION, Self::decode_fields)
+        decode_checked(bytes, FILE_MAGIC, 0..=VERSION, Self::decode_fields)
     }
 
     fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {

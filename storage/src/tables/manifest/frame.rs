@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use crate::base::codec::{FormatFault, Reader, decode_sealed, index, long, short};
+use crate::base::codec::{FormatFault, Reader, decode_checked, index, long, short};
 use crate::base::error::Corruption;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
@@ -55,7 +55,7 @@ impl FileHeader {
     }
 
     pub(super) fn decode(bytes: &[u8; FILE_HEADER_BYTES]) -> Result<Self, FormatFault> {
-        decode_sealed(bytes, MAGIC, 0..=VERSION, Self::decode_fields)
+        decode_checked(bytes, MAGIC, 0..=VERSION, Self::decode_fields)
     }
 
     fn decode_fields(mut reader: Reader<'_>) -> Option<Self> {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::codec::{Reader, index, long, push_bytes32, seal, short, unseal};
+use crate::base::codec::{Reader, checked_body, index, long, push_bytes32, short, with_checksum};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::StoredOptions;
 use crate::tables::manifest::{decode_table, encode_table};
@@ -71,11 +71,11 @@ impl Description {
             store.meta.encode(&mut out);
             out.extend_from_slice(&store.hash.to_le_bytes());
         }
-        seal(out)
+        with_checksum(out)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        let open = |version| unseal(bytes, MAGIC, version).map(|reader| (version, reader));
+        let open = |version| checked_body(bytes, MAGIC, version).map(|reader| (version, reader));
         let (version, mut reader) = open(TABLES_VERSION).or_else(|_| open(STORE_VERSION))?;
         let description = Self::decode_fields(&mut reader, version).ok_or("it cannot be read")?;
         if version != description.version() {

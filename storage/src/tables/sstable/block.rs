@@ -5,8 +5,8 @@
 
 mod builder;
 mod cursor;
-mod fences;
 mod hash_index;
+mod restart_prefixes;
 #[cfg(test)]
 mod tests;
 
@@ -20,8 +20,8 @@ use crate::entries::internal_key::{Kind, Trailer, compare};
 
 pub(super) use builder::BlockBuilder;
 pub(super) use cursor::BlockCursor;
-pub(super) use fences::Fences;
 use hash_index::Probe;
+pub(super) use restart_prefixes::RestartPrefixes;
 
 /// Entries from one restart point to the next: few enough to walk, enough to share prefixes.
 const RESTART_ENTRIES: usize = 16;
@@ -139,14 +139,14 @@ impl Block {
         self.find_from(restart, user_key, trailer)
     }
 
-    /// Like `find`, but narrows the search with this block's fences.
+    /// Like `find`, but narrows the search with this block's restart prefixes.
     pub(super) fn find_between(
         &self,
-        fences: &Fences,
+        restart_prefixes: &RestartPrefixes,
         user_key: &[u8],
         trailer: Trailer,
     ) -> Result<Option<EntryMatch>, BlockFault> {
-        let restart = self.restart_before(fences.around(user_key), user_key, trailer)?;
+        let restart = self.restart_before(restart_prefixes.around(user_key), user_key, trailer)?;
         self.find_from(restart, user_key, trailer)
     }
 

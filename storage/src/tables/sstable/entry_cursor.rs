@@ -103,9 +103,9 @@ impl EntryCursor {
     pub(crate) fn seek(&mut self, user_key: &[u8], trailer: Trailer) -> Result<(), SstableError> {
         self.start();
         let root = &mut self.levels[0];
-        if let Err(fault) = root
-            .cursor
-            .seek_between(self.reader.fences(), user_key, trailer)
+        if let Err(fault) =
+            root.cursor
+                .seek_between(self.reader.restart_prefixes(), user_key, trailer)
         {
             return self.step_deepest(|_| Err(fault));
         }

@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::KeyVersion;
-use super::block::{Block, BlockFault, Fences};
+use super::block::{Block, BlockFault, RestartPrefixes};
 use super::cache::{BlockCache, BlockKey, TableId};
 use super::error::SstableError;
 use super::filter::Filter;
@@ -59,7 +59,7 @@ pub(crate) struct SstableReader {
     id: TableId,
     salt: Salt,
     index: Block,
-    fences: Fences,
+    restart_prefixes: RestartPrefixes,
     /// All index entries must point below it.
     index_offset: u64,
     two_level_index: bool,
@@ -123,7 +123,8 @@ impl SstableReader {
             .transpose()?;
         let index = Block::decode(block(footer.index)?.into())
             .map_err(|fault| corrupt(footer.index)(fault.0))?;
-        let fences = Fences::new(&index).map_err(|fault| corrupt(footer.index)(fault.0))?;
+        let restart_prefixes =
+            RestartPrefixes::new(&index).map_err(|fault| corrupt(footer.index)(fault.0))?;
         let id = TableId::new(table.birth);
         let file = match cache.files() {
             Some(files) => {
@@ -137,7 +138,7 @@ impl SstableReader {
             id,
             salt: footer.salt,
             index,
-            fences,
+            restart_prefixes,
             index_offset: footer.index.offset,
             two_level_index: footer.two_level_index,
             filter,
@@ -200,7 +201,7 @@ impl SstableReader {
         let offset_of = |key: &[u8]| {
             let entry = self
                 .index
-                .find_between(&self.fences, key, Trailer::BEFORE_ALL);
+                .find_between(&self.restart_prefixes, key, Trailer::BEFORE_ALL);
             let entry = entry.ok().flatten()?;
             Handle::decode(self.index.value_slice(&entry)).map(|handle| handle.offset)
         };
@@ -224,7 +225,10 @@ impl SstableReader {
     /// The memory that index, filter and deleted ranges take for as long as the table is open.
     pub(crate) fn pinned_bytes(&self) -> usize {
         let filter = self.filter.as_ref().map_or(0, Filter::bytes);
-        self.index.bytes() + self.fences.bytes() + filter + self.properties.deleted.bytes()
+        self.index.bytes()
+            + self.restart_prefixes.bytes()
+            + filter
+            + self.properties.deleted.bytes()
     }
 
     /// The number of blocks on the path to an entry: index, optional partition, data.
@@ -237,9 +241,9 @@ impl SstableReader {
         (self.index.clone(), self.index_offset)
     }
 
-    /// The fences of the root index block.
-    pub(super) fn fences(&self) -> &Fences {
-        &self.fences
+    /// The restart prefixes of the root index block.
+    pub(super) fn restart_prefixes(&self) -> &RestartPrefixes {
+        &self.restart_prefixes
     }
 
     /// Decodes and bounds-checks the handle `value` from the index block at `offset`.

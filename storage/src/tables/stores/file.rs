@@ -1,5 +1,5 @@
 //! The file of a store: its header, checked reads, its part of the block cache, and the
-//! generations that are still read.
+//! editions that are still read.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::codec::{FormatFault, decode_sealed, index, long, seal};
+use crate::base::codec::{FormatFault, decode_checked, index, long, with_checksum};
 use crate::base::damage::{ReadError, Suspect};
 use crate::base::error::{Corruption, MISSING, OpenError, StorageError};
 use crate::base::kind::KeyspaceKind;
@@ -81,9 +81,9 @@ pub(crate) struct StoreFile {
     id: TableId,
     /// A hash of the header, different for each file.
     salt: u64,
-    /// The count of pins of each generation that has any.
+    /// The count of pins of each edition that has any.
     pins: Mutex<BTreeMap<u64, usize>>,
-    /// The generations that other processes read, as of the last [`Self::look_for_readers`].
+    /// The editions that other processes read, as of the last [`Self::look_for_readers`].
     foreign_pins: Mutex<Vec<Range<u64>>>,
     /// The key of its open file.
     handle_id: TableId,
@@ -93,10 +93,10 @@ pub(crate) struct StoreFile {
     dead: OnceLock<u64>,
 }
 
-/// Keeps the space of one generation from being reused.
+/// Keeps the space of one edition from being reused.
 pub(crate) struct Pin {
     file: Arc<StoreFile>,
-    generation: u64,
+    edition: u64,
 }
 
 impl StoreFile {
@@ -123,18 +123,18 @@ impl StoreFile {
         self
     }
 
-    /// The file of another process, which keeps `generation` whole while this one has it open.
-    pub(crate) fn announced(mut self, generation: u64) -> Result<Self, ReadError> {
+    /// The file of another process, which keeps `edition` whole while this one has it open.
+    pub(crate) fn announced(mut self, edition: u64) -> Result<Self, ReadError> {
         // An announcement lasts as long as its open file, so each state has one of its own.
-        self.handle_id = self.id.stamped(generation);
-        if let Err(error) = self.handle()?.announce_reader(generation) {
+        self.handle_id = self.id.stamped(edition);
+        if let Err(error) = self.handle()?.announce_reader(edition) {
             let path = self.path.display();
             tracing::warn!(%path, %error, "the writer cannot be told of this reader");
         }
         Ok(self)
     }
 
-    /// Finds the generations that other processes read, or forgets them unless `are_kept`.
+    /// Finds the editions that other processes read, or forgets them unless `are_kept`.
     pub(crate) fn look_for_readers(&self, are_kept: bool) -> Result<(), ReadError> {
         let found = if are_kept {
             // A file system without locks has no announcements either.
@@ -173,7 +173,7 @@ impl StoreFile {
     /// Checks that this is the expected file, and that it has at least `bytes_min` bytes.
     pub(crate) fn check_header(&self, bytes_min: u64) -> Result<(), OpenError> {
         let found = self.read_once(0, HEADER_BYTES)?;
-        decode_sealed(&found, MAGIC, 0..=VERSION, |_| Some(())).map_err(|fault| match fault {
+        decode_checked(&found, MAGIC, 0..=VERSION, |_| Some(())).map_err(|fault| match fault {
             FormatFault::Damaged => Corruption::new(&self.path, 0, "the header is damaged").into(),
             FormatFault::Newer(version) => OpenError::newer_format(&self.path, version, VERSION),
         })?;
@@ -297,20 +297,19 @@ impl StoreFile {
         self.parts.cache.remove_page(self.id.stamped(stamp), offset);
     }
 
-    pub(crate) fn pin(self: &Arc<Self>, generation: u64) -> Pin {
-        *lock(&self.pins).entry(generation).or_default() += 1;
+    pub(crate) fn pin(self: &Arc<Self>, edition: u64) -> Pin {
+        *lock(&self.pins).entry(edition).or_default() += 1;
         let file = Arc::clone(self);
-        Pin { file, generation }
+        Pin { file, edition }
     }
 
-    /// Whether a state of one of `generations` is alive. Space that was written in generation `a`
-    /// and freed in generation `b` can be reused when `a..b` is not pinned.
-    pub(crate) fn is_pinned(&self, generations: Range<u64>) -> bool {
-        let meets =
-            |read: &Range<u64>| read.start < generations.end && generations.start < read.end;
-        !generations.is_empty()
+    /// Whether a state of one of `editions` is alive. Space that was written in edition `a`
+    /// and freed in edition `b` can be reused when `a..b` is not pinned.
+    pub(crate) fn is_pinned(&self, editions: Range<u64>) -> bool {
+        let meets = |read: &Range<u64>| read.start < editions.end && editions.start < read.end;
+        !editions.is_empty()
             && (lock(&self.foreign_pins).iter().any(meets)
-                || lock(&self.pins).range(generations).next().is_some())
+                || lock(&self.pins).range(editions).next().is_some())
     }
 
     /// Marks the file obsolete: it is removed after the last reference is dropped.
@@ -353,10 +352,10 @@ impl Drop for StoreFile {
 impl Drop for Pin {
     fn drop(&mut self) {
         let mut pins = lock(&self.file.pins);
-        let count = pins.get_mut(&self.generation).expect("a pin is counted");
+        let count = pins.get_mut(&self.edition).expect("a pin is counted");
         *count -= 1;
         if *count == 0 {
-            pins.remove(&self.generation);
+            pins.remove(&self.edition);
         }
     }
 }
@@ -368,5 +367,5 @@ fn header(kind: StoreKind, birth: Birth) -> Vec<u8> {
     header.push(kind as u8);
     header.extend_from_slice(birth.origin.as_bytes());
     header.extend_from_slice(&birth.number.get().to_le_bytes());
-    seal(header)
+    with_checksum(header)
 }

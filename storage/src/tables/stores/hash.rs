@@ -58,7 +58,7 @@ pub(crate) fn open(file: Arc<StoreFile>, root: Root) -> Result<Arc<dyn State>, R
     Ok(Arc::new(HashState::open(file, root, Index::new())?))
 }
 
-/// One generation of a hash store.
+/// One edition of a hash store.
 ///
 /// Invariants:
 /// - The index has an entry for each live slot of the map.
@@ -75,13 +75,13 @@ struct HashState {
 impl HashState {
     /// `index` is empty.
     fn open(file: Arc<StoreFile>, root: Root, index: Index) -> Result<Self, ReadError> {
-        let pin = file.pin(root.generation);
+        let pin = file.pin(root.edition);
         let (map, claims) = map::load(&file, &root)?;
         if map.live_count() != root.entries {
             return Err(file.corruption(0, "the map and the manifest count different entries"));
         }
         Ok(Self {
-            space: claims.into_space(root.generation),
+            space: claims.into_space(root.edition),
             index: LazyIndex::new(index, &map),
             file,
             root,

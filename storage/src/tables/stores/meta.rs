@@ -34,7 +34,7 @@ impl StoreMeta {
         out.extend_from_slice(self.birth.origin.as_bytes());
         for number in [
             self.birth.number.get(),
-            root.generation,
+            root.edition,
             root.file_bytes,
             root.used_bytes,
             root.entries,
@@ -54,7 +54,7 @@ impl StoreMeta {
         };
         let mut number = || reader.u64().filter(|number| *number <= NUMBER_MAX);
         let root = Root {
-            generation: number()?,
+            edition: number()?,
             file_bytes: number().filter(|bytes| *bytes >= DATA_START)?,
             used_bytes: number()?,
             entries: number()?,

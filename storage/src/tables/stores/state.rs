@@ -22,7 +22,7 @@ use crate::entries::range_tombstone::RangeSet;
 pub(crate) const DETAIL_BYTES_MAX: usize = 256;
 
 /// The contents of a store after one update. It never changes, and holds a [`Pin`](super::Pin) of
-/// its generation. It has no tombstones, and does not look at expiry times.
+/// its edition. It has no tombstones, and does not look at expiry times.
 pub(crate) trait State: Any + Send + Sync {
     fn root(&self) -> &Root;
 
@@ -41,7 +41,7 @@ pub(crate) trait State: Any + Send + Sync {
     /// is only asked for all entries, and yields them in an order that its file determines.
     fn cursor(self: Arc<Self>, bounds: Bounds, direction: Direction) -> Box<dyn StoreCursor>;
 
-    /// Begins the next generation, without the keys in `deleted`, which is empty for a hash store.
+    /// Begins the next edition, without the keys in `deleted`, which is empty for a hash store.
     ///
     /// Only the newest state of a file is updated, by one update at a time. An update or its
     /// result may be dropped at any point; the next update then begins from this state again.
@@ -115,7 +115,7 @@ pub(crate) trait StoreCursor: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Root {
     /// The count of updates since the file was created.
-    pub(crate) generation: u64,
+    pub(crate) edition: u64,
     /// The state needs nothing from this offset on. Only [`State::shrink`] lowers it. The file is
     /// at least this long while this is the newest state.
     pub(crate) file_bytes: u64,
@@ -123,14 +123,14 @@ pub(crate) struct Root {
     pub(crate) used_bytes: u64,
     /// The exact count of entries.
     pub(crate) entries: u64,
-    /// Where the kind finds its data, with a checksum of that data. Empty in generation 0.
+    /// Where the kind finds its data, with a checksum of that data. Empty in edition 0.
     pub(crate) detail: Bytes,
 }
 
 impl Root {
     /// The root of a new file.
     pub(crate) const EMPTY: Self = Self {
-        generation: 0,
+        edition: 0,
         file_bytes: DATA_START,
         used_bytes: DATA_START,
         entries: 0,

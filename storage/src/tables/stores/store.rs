@@ -65,7 +65,7 @@ impl Store {
         earlier: Option<&Self>,
     ) -> Result<Self, OpenError> {
         let file = StoreFile::new(parts, meta.kind, meta.birth);
-        let file = Arc::new(file.announced(meta.root.generation)?);
+        let file = Arc::new(file.announced(meta.root.edition)?);
         file.check_header(meta.root.file_bytes)?;
         let state = open_state(&file, meta.root.clone())?;
         if let Some(earlier) = earlier.filter(|earlier| earlier.meta.birth == meta.birth) {
@@ -156,12 +156,12 @@ impl Store {
 
     /// Whether a reader holds an earlier state, whose space an update cannot use.
     pub(crate) fn has_older_reader(&self) -> bool {
-        self.file.is_pinned(0..self.meta.root.generation)
+        self.file.is_pinned(0..self.meta.root.edition)
     }
 
     /// Whether an update has replaced this state, or is about to.
     pub(crate) fn has_newer_state(&self) -> bool {
-        self.file.is_pinned(self.meta.root.generation + 1..u64::MAX)
+        self.file.is_pinned(self.meta.root.edition + 1..u64::MAX)
     }
 
     /// Whether a rewrite, a clear or a drop has replaced the file.
@@ -206,14 +206,13 @@ impl Store {
     /// Whether a copy of the values that have not expired by `now` would free much disk space.
     pub(crate) fn is_worth_rewriting(&self, now: WallMillis) -> bool {
         let Root {
-            generation,
+            edition,
             file_bytes,
             used_bytes,
             ..
         } = self.meta.root;
-        // The first generation is as dense as a rewrite would be.
-        let is_sparse =
-            generation > 1 && file_bytes >= used_bytes * SPARSE_FACTOR + SPARSE_BYTES_MIN;
+        // The first edition is as dense as a rewrite would be.
+        let is_sparse = edition > 1 && file_bytes >= used_bytes * SPARSE_FACTOR + SPARSE_BYTES_MIN;
         let expired_bytes = self.meta.expiry.expired_bytes(now);
         let has_expired = expired_bytes > used_bytes.saturating_sub(DATA_START) / EXPIRED_DIVISOR;
         (is_sparse || has_expired) && !self.has_failed_rewrite.load(Ordering::Relaxed)

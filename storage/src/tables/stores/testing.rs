@@ -115,7 +115,7 @@ impl Fixture {
     pub(super) fn install(&mut self, next: Arc<dyn State>, changes: Model) {
         self.output.sync_data().unwrap();
         let (old, new) = (self.state.root(), next.root());
-        assert_eq!(new.generation, old.generation + 1);
+        assert_eq!(new.edition, old.edition + 1);
         assert!(new.file_bytes >= old.file_bytes);
         assert!(new.file_bytes <= self.output.len().unwrap());
         self.state = next;

@@ -165,7 +165,7 @@ impl Tree {
         space: Option<FreeSpace>,
     ) -> Self {
         Self {
-            _pin: file.pin(root.generation),
+            _pin: file.pin(root.edition),
             top: top.map(Resident::new),
             resident_bytes: AtomicUsize::new(0),
             was_read: AtomicBool::new(false),

@@ -61,7 +61,7 @@ impl Banner<'_> {
         let role = match node.pid {
             _ if self.leaders.contains(&node.id) => "leader",
             Some(_) => "follower",
-            None => "fenced",
+            None => "quarantined",
         };
         format!(
             "  node {} {role:<8}  client {}  redis {}  peer {}  http {}  pid {}",

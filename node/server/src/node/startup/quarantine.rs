@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::StartedParts;
-use crate::replica::quarantine::{Alarms, Fence, QuarantineParts, pass_on};
+use crate::replica::quarantine::{Alarms, DamageStop, QuarantineParts, pass_on};
 
 /// Watches the local database for corruption and relays the notices of other nodes.
-pub(in crate::node) fn start(started: &StartedParts<'_>, alarms: &Arc<Alarms>) -> Arc<Fence> {
+pub(in crate::node) fn start(started: &StartedParts<'_>, alarms: &Arc<Alarms>) -> Arc<DamageStop> {
     let vitals = started.vitals;
-    let fence = Arc::new(Fence::new(started.database));
+    let damage_stop = Arc::new(DamageStop::new(started.database));
     let parts = QuarantineParts {
         node: started.options.node,
         boot: started.boot,
@@ -18,8 +18,8 @@ pub(in crate::node) fn start(started: &StartedParts<'_>, alarms: &Arc<Alarms>) -
         clock: Arc::clone(&started.seams.clock),
     };
     let relaying = pass_on(parts.clone(), Arc::clone(alarms));
-    let watched = Arc::clone(&fence);
+    let watched = Arc::clone(&damage_stop);
     vitals.spawn("quarantine", async move { watched.run(parts).await });
     vitals.spawn("quarantine news", relaying);
-    fence
+    damage_stop
 }

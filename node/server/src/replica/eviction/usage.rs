@@ -10,8 +10,8 @@ use kelp_seams::Monotonic;
 
 use crate::base::lock::lock;
 
-/// The keys of one generation, which take about 12 MiB.
-const GENERATION_KEYS_MAX: usize = 250_000;
+/// The keys of one map, which take about 12 MiB.
+const MAP_KEYS_MAX: usize = 250_000;
 /// Counts are halved every ten minutes, so that keys that were popular once can be evicted.
 const HALF_LIFE_NANOS: u64 = 600_000_000_000;
 
@@ -19,8 +19,8 @@ const HALF_LIFE_NANOS: u64 = 600_000_000_000;
 pub(crate) struct Usage {
     /// The leader's latest figure; 0 if there is none.
     pub(crate) live_bytes: AtomicU64,
-    /// The newer and the older generation of used keys, by hash. A full one replaces the older.
-    generations: Mutex<[BTreeMap<u64, Use>; 2]>,
+    /// The newer and the older map of used keys, by hash. A full one replaces the older.
+    maps: Mutex<[BTreeMap<u64, Use>; 2]>,
 }
 
 /// The last reported use of a key.
@@ -40,7 +40,7 @@ impl Usage {
         revision: u64,
         now: Monotonic,
     ) {
-        let [newer, older] = &mut *lock(&self.generations);
+        let [newer, older] = &mut *lock(&self.maps);
         for (hash, count) in samples {
             let last = newer
                 .get(&hash)
@@ -53,7 +53,7 @@ impl Usage {
                 count: last.count_at(now).saturating_add(count.into()),
             };
             newer.insert(hash, used);
-            if newer.len() == GENERATION_KEYS_MAX {
+            if newer.len() == MAP_KEYS_MAX {
                 *older = std::mem::take(newer);
             }
         }
@@ -64,7 +64,7 @@ impl Usage {
     }
 
     fn last_use(&self, hash: u64) -> Use {
-        lock(&self.generations)
+        lock(&self.maps)
             .iter()
             .find_map(|keys| keys.get(&hash).copied())
             .unwrap_or_default()
@@ -72,7 +72,7 @@ impl Usage {
 
     pub(super) fn drop_unneeded(&self, settings: Settings) {
         if !settings.ranks_by_use() {
-            *lock(&self.generations) = Default::default();
+            *lock(&self.maps) = Default::default();
         }
         if settings.maxmemory == 0 {
             self.live_bytes.store(0, Ordering::Relaxed);

@@ -101,7 +101,7 @@ pub(crate) type Outcomes<W> = Vec<(W, WriteOutcome)>;
 
 /// Another process uses this node's identity with a newer boot: nothing of ours executes any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fenced;
+pub(crate) struct Superseded;
 
 /// Invariants:
 /// - `closed` is contiguous in batch numbers and ends at `next_batch - 1`;

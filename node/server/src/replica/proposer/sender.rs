@@ -44,7 +44,7 @@ struct Sender {
     in_flight: FuturesUnordered<Submission>,
 }
 
-/// Runs until the node stops or is fenced.
+/// Runs until the node stops or is superseded.
 pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
     let route = replica.leadership.route();
     let mut sender = Sender {
@@ -139,7 +139,7 @@ impl Sender {
                     .answered(attempt, outcome, index);
                 match answered {
                     Ok(outcomes) => Proposer::notify(outcomes),
-                    Err(fenced) => self.replica.proposer.fenced(fenced),
+                    Err(superseded) => self.replica.proposer.superseded(superseded),
                 }
                 return;
             }

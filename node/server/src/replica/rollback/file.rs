@@ -185,10 +185,10 @@ fn decode_entry(mut entry: &[u8]) -> (NodeId, DiskPosition) {
 /// For fuzzers: decodes arbitrary bytes as a slot, both unchanged and with a corrected checksum.
 pub(crate) fn read_any_slot(bytes: &[u8]) {
     let database = DatabaseId::from_bytes([7; 16]);
-    let mut sealed = bytes.to_vec();
-    sealed.resize(CHECK_AT, 0);
-    sealed.extend_from_slice(&check_of(&sealed));
-    for slot in [bytes, &sealed] {
+    let mut checked = bytes.to_vec();
+    checked.resize(CHECK_AT, 0);
+    checked.extend_from_slice(&check_of(&checked));
+    for slot in [bytes, &checked] {
         if let Some((sequence, known)) = decode(slot, database) {
             let again = encode(sequence, database, &known);
             assert_eq!(decode(&again, database), Some((sequence, known)));

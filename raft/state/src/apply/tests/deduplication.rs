@@ -88,7 +88,7 @@ fn floor_beyond_the_batch_keeps_the_batch_and_never_goes_back() {
 }
 
 #[test]
-fn newer_boot_drops_the_results_of_the_older_one_and_fences_it() {
+fn newer_boot_drops_the_results_of_the_older_one_and_supersedes_it() {
     let mut replica = Replica::new();
     for batch in 1..=3 {
         replica.send(one_put(1, 5, batch, 2));

@@ -64,7 +64,7 @@ fn scrubbing_finds_damage_that_nobody_reads() {
 #[test]
 fn a_store_that_is_missing_cut_off_foreign_or_newer_is_refused_by_name() {
     type Change = fn(&mut Vec<u8>);
-    fn resealed(bytes: &mut [u8], offset: usize) {
+    fn renew_checksum(bytes: &mut [u8], offset: usize) {
         bytes[offset] += 1;
         let check = crc32fast::hash(&bytes[..31]);
         bytes[31..35].copy_from_slice(&check.to_le_bytes());
@@ -76,8 +76,8 @@ fn a_store_that_is_missing_cut_off_foreign_or_newer_is_refused_by_name() {
             "has 5000 bytes instead of",
         ),
         (Some(|bytes| bytes[9] ^= 1), "the header is damaged"),
-        (Some(|bytes| resealed(bytes, 23)), "another store"),
-        (Some(|bytes| resealed(bytes, 4)), "format version 2"),
+        (Some(|bytes| renew_checksum(bytes, 23)), "another store"),
+        (Some(|bytes| renew_checksum(bytes, 4)), "format version 2"),
     ];
     for kind in KINDS {
         let fixture = filled(kind, options());
@@ -113,7 +113,7 @@ fn inspection_lists_and_verifies_stores() {
             Ok::<_, OpenError>(())
         };
         inspection.table(&name, emit).unwrap();
-        assert!(lines[0].starts_with(&format!("{name} is a {kind} store in generation 1: 1000 ")));
+        assert!(lines[0].starts_with(&format!("{name} is a {kind} store in edition 1: 1000 ")));
         assert!(lines.contains(&"  key 000999 Put of 100 bytes".to_owned()));
         assert!(lines.iter().any(|line| line.contains("is corrupt at byte")));
     }

@@ -18,7 +18,7 @@ fn named_after(database: &Database, kind: KeyspaceKind) -> Keyspace {
     database.keyspace_with(&name, kind.into()).unwrap()
 }
 
-/// Each store gets two generations.
+/// Each store gets two editions.
 fn write() -> MemFs {
     let disk = MemFs::new();
     let (stage, database) = Stage::opened_on(&disk);

@@ -63,7 +63,7 @@ fn rewrite_under_load(
     panic!("the rewrite does not end");
 }
 
-fn generation(fixture: &Modelled) -> u64 {
+fn edition(fixture: &Modelled) -> u64 {
     fixture
         .sources()
         .version()
@@ -71,7 +71,7 @@ fn generation(fixture: &Modelled) -> u64 {
         .unwrap()
         .meta()
         .root
-        .generation
+        .edition
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_rewrite_has_all_that_was_flushed_meanwhile() {
         let mut fixture = filled(kind, 100_000, uncached());
         let (before, flushes) = (fixture.stores(), fixture.metrics().flushes);
         rewrite_under_load(&mut fixture, seed, 50_000, |_| {}).unwrap();
-        assert!(fixture.metrics().flushes > flushes + 2 && generation(&fixture) > 2);
+        assert!(fixture.metrics().flushes > flushes + 2 && edition(&fixture) > 2);
         fixture.flush();
         assert_ne!(fixture.stores()[0].0, before[0].0);
         fixture.check();
@@ -99,7 +99,7 @@ fn a_rewrite_beside_flushes_survives_a_crash_at_each_sync() {
             driver.submit(rows.clone());
         };
         rewrite_under_load(&mut fixture, seed, 200, submit).unwrap();
-        assert!(generation(&fixture) > 1);
+        assert!(edition(&fixture) > 1);
         fixture.flush();
         for image in driver.take_images() {
             assert!(image.allows(&reopened(image.disk.clone(), kind)), "{seed}");

@@ -65,8 +65,8 @@ prop_compose! {
         detail in vec(any::<u8>(), 0..=256).prop_map(Bytes::from),
         expiring in vec(any::<(u64, u64)>(), 0..20),
     ) -> StoreMeta {
-        let [generation, file_bytes, used_bytes, entries] = numbers;
-        let root = Root { generation, file_bytes, used_bytes, entries, detail };
+        let [edition, file_bytes, used_bytes, entries] = numbers;
+        let root = Root { edition, file_bytes, used_bytes, entries, detail };
         let mut expiry = ExpirySummary::default();
         for (time, bytes) in expiring {
             expiry.add(time, bytes);

@@ -43,7 +43,7 @@ fn the_golden_description_is_written_and_read() {
 #[test]
 fn the_golden_description_of_a_store_is_written_and_read_only_for_its_kind() {
     let root = Root {
-        generation: 3,
+        edition: 3,
         entries: 5,
         detail: "detail".into(),
         ..Root::EMPTY
@@ -73,7 +73,7 @@ fn the_golden_description_of_a_store_is_written_and_read_only_for_its_kind() {
     let mut bytes = described.encode();
     bytes[4] = 1;
     bytes.truncate(bytes.len() - 4);
-    Description::decode(&seal(bytes)).unwrap_err();
+    Description::decode(&with_checksum(bytes)).unwrap_err();
 }
 
 #[test]
@@ -116,16 +116,16 @@ fn a_count_of_files_is_bounded_before_any_is_read() {
     let count = 4 + 2 + 4 + options + 8;
     bytes[count..count + 4].copy_from_slice(&u32::MAX.to_le_bytes());
     bytes.truncate(bytes.len() - 4);
-    assert!(Description::decode(&seal(bytes)).is_err());
+    assert!(Description::decode(&with_checksum(bytes)).is_err());
 }
 
 proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..300)) {
         prop_assert!(Description::decode(&bytes).is_err());
-        let mut sealed = description().encode();
-        sealed.truncate(30);
-        sealed.extend_from_slice(&bytes);
-        let _ = Description::decode(&seal(sealed));
+        let mut spliced = description().encode();
+        spliced.truncate(30);
+        spliced.extend_from_slice(&bytes);
+        let _ = Description::decode(&with_checksum(spliced));
     }
 }

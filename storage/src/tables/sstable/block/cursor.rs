@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Block, BlockFault, EntryMatch, Fences, RESTART_ENTRIES, SHARES_TOO_MUCH};
+use super::{Block, BlockFault, EntryMatch, RESTART_ENTRIES, RestartPrefixes, SHARES_TOO_MUCH};
 use crate::entries::internal_key::Trailer;
 
 /// The first capacity for keys. Most fit, so the buffer rarely grows.
@@ -88,15 +88,16 @@ impl BlockCursor {
         self.go_to(self.block.find(user_key, trailer)?, user_key)
     }
 
-    /// Like `seek`, but narrows the search with this block's fences.
+    /// Like `seek`, but narrows the search with this block's restart prefixes.
     pub(in super::super) fn seek_between(
         &mut self,
-        fences: &Fences,
+        restart_prefixes: &RestartPrefixes,
         user_key: &[u8],
         trailer: Trailer,
     ) -> Result<(), BlockFault> {
         self.go_to(
-            self.block.find_between(fences, user_key, trailer)?,
+            self.block
+                .find_between(restart_prefixes, user_key, trailer)?,
             user_key,
         )
     }

@@ -77,7 +77,7 @@ proptest! {
     }
 
     #[test]
-    fn fences_lead_to_what_a_search_finds(
+    fn restart_prefixes_lead_to_what_a_search_finds(
         common in vec(any::<u8>(), 0..3),
         versions in versions(),
         probes in versions(),
@@ -88,12 +88,12 @@ proptest! {
             .map(|(key, trailer, value)| (longer(&key), trailer, value))
             .collect();
         let block = block(&versions);
-        let fences = Fences::new(&block).unwrap();
+        let restart_prefixes = RestartPrefixes::new(&block).unwrap();
         let probes = probes.iter().flat_map(|(key, trailer, _)| [(key.clone(), *trailer), (longer(key), *trailer)]);
         let own = versions.iter().map(|(key, trailer, _)| (key.clone(), *trailer));
         for (key, trailer) in probes.chain(own) {
             let offset = |entry: Option<EntryMatch>| entry.map(|entry| entry.offset);
-            let found = block.find_between(&fences, &key, trailer).unwrap();
+            let found = block.find_between(&restart_prefixes, &key, trailer).unwrap();
             prop_assert_eq!(offset(found), offset(block.find(&key, trailer).unwrap()));
         }
     }
@@ -141,8 +141,8 @@ proptest! {
             for restart in 0..block.restart_count {
                 let _ = block.restart(restart);
             }
-            if let Ok(fences) = Fences::new(&block) {
-                let _ = block.find_between(&fences, b"a", Trailer::BEFORE_ALL);
+            if let Ok(restart_prefixes) = RestartPrefixes::new(&block) {
+                let _ = block.find_between(&restart_prefixes, b"a", Trailer::BEFORE_ALL);
             }
             let mut cursor = BlockCursor::new(block);
             let _ = cursor.seek(b"a", Trailer::BEFORE_ALL);

@@ -102,7 +102,7 @@ impl SstableReader {
         let trailer = Trailer::newest_at(sequence);
         let entry = self
             .index
-            .find_between(&self.fences, user_key, trailer)
+            .find_between(&self.restart_prefixes, user_key, trailer)
             .map_err(|fault| self.corrupt(self.index_offset, fault))?;
         // Range tombstones may extend past the last key in the index.
         if entry.is_none() {

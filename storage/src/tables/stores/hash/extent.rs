@@ -77,7 +77,7 @@ pub(super) fn slot_count_max(slot_bytes: usize) -> usize {
 pub(super) struct Extent {
     pub(super) offset: u64,
     /// The update that wrote these pages.
-    pub(super) generation: u64,
+    pub(super) edition: u64,
     pub(super) slot_bytes: usize,
     slot_count: usize,
     /// A hash of the place and of all that was written there. The check of each record depends on
@@ -90,23 +90,23 @@ pub(super) struct Extent {
 
 impl Extent {
     /// An extent without records, and without pages until it is [placed](Self::place).
-    pub(super) fn new(slot_bytes: usize, generation: u64) -> Self {
+    pub(super) fn new(slot_bytes: usize, edition: u64) -> Self {
         let mut extent = Self {
             offset: 0,
-            generation,
+            edition,
             slot_bytes,
             slot_count: 0,
             salt: 0,
             live: Vec::new(),
             live_count: 0,
         };
-        extent.reopen(generation);
+        extent.reopen(edition);
         extent
     }
 
     /// Gives the extent all slots that its class allows. It must be placed again.
-    pub(super) fn reopen(&mut self, generation: u64) {
-        self.generation = generation;
+    pub(super) fn reopen(&mut self, edition: u64) {
+        self.edition = edition;
         self.resize(slot_count_max(self.slot_bytes));
     }
 
@@ -154,7 +154,7 @@ impl Extent {
 
     /// Whether it is `old`, perhaps with fewer live slots.
     pub(super) fn continues(&self, old: &Self) -> bool {
-        let place = |own: &Self| (own.offset, own.generation, own.salt, own.slot_count);
+        let place = |own: &Self| (own.offset, own.edition, own.salt, own.slot_count);
         let mut bits = self.live.iter().zip(&old.live);
         place(self) == place(old) && bits.all(|(new, old)| new & !old == 0)
     }
@@ -295,12 +295,12 @@ impl Extent {
         push_varint(out, long(extent.slot_bytes));
         push_varint(out, long(extent.slot_count));
         push_varint(out, extent.offset);
-        push_varint(out, extent.generation);
+        push_varint(out, extent.edition);
         out.extend_from_slice(&extent.salt.to_le_bytes());
         out.extend_from_slice(&extent.live);
     }
 
-    /// Decodes an entry of a map block. The caller checks the offset and the generation.
+    /// Decodes an entry of a map block. The caller checks the offset and the edition.
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Option<Self>, &'static str> {
         let extent = match reader.varint() {
             Some(0) => return Ok(None),
@@ -318,11 +318,11 @@ impl Extent {
         {
             return None;
         }
-        let (offset, generation, salt) = (reader.varint()?, reader.varint()?, reader.u64()?);
+        let (offset, edition, salt) = (reader.varint()?, reader.varint()?, reader.u64()?);
         let live = reader.take(slot_count.div_ceil(8))?.to_vec();
         let extent = Self {
             offset,
-            generation,
+            edition,
             slot_bytes,
             slot_count,
             salt,
@@ -334,7 +334,7 @@ impl Extent {
     }
 
     fn salt_of(&self, file: &StoreFile, content: &[u8]) -> u64 {
-        let seed = file.checksum(self.offset, &self.generation.to_le_bytes());
+        let seed = file.checksum(self.offset, &self.edition.to_le_bytes());
         xxh3_64_with_seed(content, u64::from(seed))
     }
 

@@ -37,9 +37,9 @@ pub(super) struct Index {
     shards: [RwLock<Table>; SHARD_COUNT],
     /// The bits of a hash that are used. Tests force collisions with it.
     tag_mask: u64,
-    /// No state before this generation uses the index.
-    first_generation: u64,
-    /// For the generation of each update that has begun, the records that it has replaced.
+    /// No state before this edition uses the index.
+    first_edition: u64,
+    /// For the edition of each update that has begun, the records that it has replaced.
     replaced: Mutex<BTreeMap<u64, Batch<u64>>>,
 }
 
@@ -55,7 +55,7 @@ impl Index {
         Self {
             shards: std::array::from_fn(|_| RwLock::new(Table::EMPTY)),
             tag_mask,
-            first_generation: 0,
+            first_edition: 0,
             replaced: Mutex::default(),
         }
     }
@@ -118,7 +118,7 @@ impl Index {
         }
     }
 
-    /// The index for the update of the state of generation `base`, which has `map`.
+    /// The index for the update of the state of edition `base`, which has `map`.
     pub(super) fn begin_update(
         self: &Arc<Self>,
         file: &StoreFile,
@@ -132,7 +132,7 @@ impl Index {
             return Arc::new(self.copy_for(base, map)).begin_update(file, base, map);
         }
         while let Some(oldest) = replaced.first_entry()
-            && !file.is_pinned(self.first_generation..*oldest.key())
+            && !file.is_pinned(self.first_edition..*oldest.key())
         {
             for (at, entries) in oldest.remove().0.iter().enumerate() {
                 self.write_each(at, entries, |table, tag, (_, address)| {
@@ -158,7 +158,7 @@ impl Index {
     }
 
     /// The index for the result of an update.
-    pub(super) fn finish_update(self: Arc<Self>, generation: u64, map: &Map) -> Arc<Self> {
+    pub(super) fn finish_update(self: Arc<Self>, edition: u64, map: &Map) -> Arc<Self> {
         let replaced = lock(&self.replaced);
         let count: usize = replaced.values().flat_map(|own| &own.0).map(Vec::len).sum();
         let is_shared =
@@ -167,7 +167,7 @@ impl Index {
         if is_shared {
             self
         } else {
-            Arc::new(self.copy_for(generation, map))
+            Arc::new(self.copy_for(edition, map))
         }
     }
 
@@ -178,22 +178,19 @@ impl Index {
         (sum(Table::len), sum(Table::bytes))
     }
 
-    /// An index with only the entries of the state of `generation`, which has `map`.
-    fn copy_for(&self, generation: u64, map: &Map) -> Self {
+    /// An index with only the entries of the state of `edition`, which has `map`.
+    fn copy_for(&self, edition: u64, map: &Map) -> Self {
         let replaced = lock(&self.replaced);
         // A dropped update may have given a slot to another key, so its list says whose it is.
-        let dropped = replaced.get(&(generation + 1));
+        let dropped = replaced.get(&(edition + 1));
         let restored = dropped.iter().flat_map(|batch| batch.0.iter().flatten());
         let doubtful: BTreeSet<u64> = restored.clone().map(|(_, address)| *address).collect();
         let is_kept = |address: Address| {
             dropped.is_none() || (map.is_live(address) && !doubtful.contains(&address.pack()))
         };
-        let copy = self.derived(generation, |at| {
+        let copy = self.derived(edition, |at| {
             let mut table = self.read(at).clone();
-            for (hash, address) in replaced
-                .range(..=generation)
-                .flat_map(|(_, own)| &own.0[at])
-            {
+            for (hash, address) in replaced.range(..=edition).flat_map(|(_, own)| &own.0[at]) {
                 table.remove(self.tag(*hash), Address::unpack(*address));
             }
             table.resized(table.len(), Address::FIRST, is_kept)
@@ -204,11 +201,11 @@ impl Index {
         copy
     }
 
-    fn derived(&self, first_generation: u64, table: impl Fn(usize) -> Table) -> Self {
+    fn derived(&self, first_edition: u64, table: impl Fn(usize) -> Table) -> Self {
         Self {
             shards: std::array::from_fn(|at| RwLock::new(table(at))),
             tag_mask: self.tag_mask,
-            first_generation,
+            first_edition,
             replaced: Mutex::default(),
         }
     }

@@ -63,7 +63,7 @@ pub(super) struct Reference {
     bytes: usize,
     check: u32,
     /// The update that wrote it; 0 if that is not known. It is not stored.
-    generation: u64,
+    edition: u64,
 }
 
 /// What writing the map needs of an update.
@@ -71,7 +71,7 @@ pub(super) struct Target<'a> {
     pub(super) file: &'a StoreFile,
     pub(super) space: &'a mut Space,
     pub(super) output: &'a mut Output,
-    pub(super) generation: u64,
+    pub(super) edition: u64,
 }
 
 impl Map {
@@ -299,8 +299,8 @@ impl Reference {
         bytes: &[u8],
         copies: usize,
     ) -> Result<(), StorageError> {
-        let generations = self.generation..target.generation;
-        target.space.retire(self.pages(copies), generations);
+        let editions = self.edition..target.edition;
+        target.space.retire(self.pages(copies), editions);
         *self = Self::default();
         if bytes.is_empty() {
             return Ok(());
@@ -311,7 +311,7 @@ impl Reference {
             offset,
             bytes: bytes.len(),
             check: target.file.checksum(offset, bytes),
-            generation: target.generation,
+            edition: target.edition,
         };
         (0..copies).try_for_each(|copy| target.output.write(self.pages(copy).end, &[bytes]))
     }
@@ -328,7 +328,7 @@ impl Reference {
             offset: reader.u64()?,
             bytes: usize::try_from(reader.u32()?).ok()?,
             check: reader.u32()?,
-            generation: 0,
+            edition: 0,
         };
         reader.rest().is_empty().then_some(reference)
     }

@@ -105,7 +105,7 @@ pub(super) fn toggle_mask(slot: &mut [u8], mask: u32) {
 }
 
 /// Gives the record in `slot` a valid check without a mask, if it has possible lengths.
-pub(super) fn reseal(slot: &mut [u8]) {
+pub(super) fn renew_checksum(slot: &mut [u8]) {
     if let Some((check, record)) = Record::parse(slot) {
         let difference = check ^ record.digest();
         toggle_mask(slot, difference);

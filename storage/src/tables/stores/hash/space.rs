@@ -34,7 +34,7 @@ pub(super) struct Space {
 #[derive(Clone)]
 struct Retired {
     pages: Range<u64>,
-    generations: Range<u64>,
+    editions: Range<u64>,
 }
 
 impl Space {
@@ -60,17 +60,17 @@ impl Space {
         start
     }
 
-    /// Gives back pages that the states of `generations` need.
-    pub(super) fn retire(&mut self, pages: Range<u64>, generations: Range<u64>) {
+    /// Gives back pages that the states of `editions` need.
+    pub(super) fn retire(&mut self, pages: Range<u64>, editions: Range<u64>) {
         if !pages.is_empty() {
-            self.retired.push(Retired { pages, generations });
+            self.retired.push(Retired { pages, editions });
         }
     }
 
     /// Frees the retired pages that no state needs any longer.
     pub(super) fn reclaim(&mut self, file: &StoreFile) {
         for retired in std::mem::take(&mut self.retired) {
-            if file.is_pinned(retired.generations.clone()) {
+            if file.is_pinned(retired.editions.clone()) {
                 self.retired.push(retired);
             } else {
                 self.free(retired.pages);
@@ -103,7 +103,7 @@ impl Space {
             self.add_run(run.start * page..run.end * page);
         }
         for run in plan.withheld {
-            // No generation needs them, so the next update can use them.
+            // No edition needs them, so the next update can use them.
             self.retire(run.start * page..run.end * page, 0..0);
         }
         plan.limit * page
@@ -159,8 +159,8 @@ impl Claims {
         Ok(())
     }
 
-    /// All other pages, which any state before `generation` may still need.
-    pub(super) fn into_space(self, generation: u64) -> Space {
+    /// All other pages, which any state before `edition` may still need.
+    pub(super) fn into_space(self, edition: u64) -> Space {
         let mut space = Space {
             file_bytes: self.file_bytes,
             ends: BTreeMap::new(),
@@ -169,10 +169,10 @@ impl Claims {
         };
         let mut position = DATA_START;
         for (start, end) in self.ends {
-            space.retire(position..start, 0..generation);
+            space.retire(position..start, 0..edition);
             position = end;
         }
-        space.retire(position..self.file_bytes, 0..generation);
+        space.retire(position..self.file_bytes, 0..edition);
         space
     }
 }

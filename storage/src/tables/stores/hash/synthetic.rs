@@ -1,12 +1,12 @@
 //! Stores with arbitrary contents and valid checksums, for fuzzers and tests.
 
 use super::extent::Extent;
-use super::record::{reseal, toggle_mask};
+use super::record::{renew_checksum, toggle_mask};
 use super::space::PAGE_BYTES;
 use crate::base::codec::{Reader, index, long, short};
 use crate::tables::stores::{DATA_START, Root, StoreFile};
 
-/// The bytes of `file` after its header, and their root in generation 1. They begin with `data`,
+/// The bytes of `file` after its header, and their root in edition 1. They begin with `data`,
 /// and the map is `block`. Each live record that has possible lengths gets a valid check.
 pub(crate) fn store(file: &StoreFile, block: &[u8], data: &[u8]) -> (Vec<u8>, Root) {
     let mut bytes = data.to_vec();
@@ -21,7 +21,7 @@ pub(crate) fn store(file: &StoreFile, block: &[u8], data: &[u8]) -> (Vec<u8>, Ro
         }
         for slot in extent.live_slots() {
             let record = &mut bytes[index(start)..][extent.slot_range(slot)];
-            reseal(record);
+            renew_checksum(record);
             toggle_mask(record, extent.mask(slot));
         }
     }
@@ -30,7 +30,7 @@ pub(crate) fn store(file: &StoreFile, block: &[u8], data: &[u8]) -> (Vec<u8>, Ro
     append(file, &mut bytes, &directory);
     let file_bytes = DATA_START + long(bytes.len());
     let root = Root {
-        generation: 1,
+        edition: 1,
         file_bytes,
         used_bytes: file_bytes,
         entries,

@@ -26,7 +26,7 @@ use crate::tables::stores::{DATA_START, Root, State, Update};
 
 pub(super) struct HashUpdate {
     base: Arc<HashState>,
-    generation: u64,
+    edition: u64,
     /// Set by the first change.
     index: Option<Arc<Index>>,
     map: Map,
@@ -59,7 +59,7 @@ impl HashUpdate {
         let mut space = base.space.clone();
         space.reclaim(&base.file);
         Self {
-            generation: base.root.generation + 1,
+            edition: base.root.edition + 1,
             index: None,
             map: base.map.clone(),
             space,
@@ -123,7 +123,7 @@ impl HashUpdate {
     /// Writes the current record as an extent of its own.
     fn store_large(&mut self, slot_bytes: usize, value: &[u8]) -> Result<Address, StorageError> {
         let offset = self.space.allocate(slot_bytes);
-        let mut extent = Extent::new(slot_bytes, self.generation);
+        let mut extent = Extent::new(slot_bytes, self.edition);
         extent.place(&self.base.file, offset, &self.head);
         toggle_mask(&mut self.head, extent.mask(0));
         self.output.write(offset, &[&self.head, value])?;
@@ -147,10 +147,10 @@ impl HashUpdate {
                 Ok(())
             })?;
             self.retire(number);
-            self.map.extent_mut(number).reopen(self.generation);
+            self.map.extent_mut(number).reopen(self.edition);
             number
         } else {
-            self.map.add(Extent::new(slot_bytes, self.generation))
+            self.map.add(Extent::new(slot_bytes, self.edition))
         };
         let free_slot = self.map.extent(number).next_free(0);
         Ok(OpenExtent {
@@ -168,7 +168,7 @@ impl HashUpdate {
         let from = self.refill_from.entry(slot_bytes).or_default();
         for number in self.map.sparse_from(slot_bytes, *from) {
             *from = number + 1;
-            if self.map.extent(number).generation < self.generation {
+            if self.map.extent(number).edition < self.edition {
                 return Some(number);
             }
         }
@@ -205,8 +205,8 @@ impl HashUpdate {
     /// Gives back the pages of an extent of the base state.
     fn retire(&mut self, number: u32) {
         let extent = self.base.map.extent(number);
-        let generations = extent.generation..self.generation;
-        self.space.retire(extent.pages(), generations);
+        let editions = extent.edition..self.edition;
+        self.space.retire(extent.pages(), editions);
         self.retired.push(number);
     }
 }
@@ -230,7 +230,7 @@ impl Update for HashUpdate {
             file: &file,
             space: &mut self.space,
             output: &mut self.output,
-            generation: self.generation,
+            edition: self.edition,
         })?;
         self.output.flush()?;
         for number in &self.retired {
@@ -238,17 +238,17 @@ impl Update for HashUpdate {
         }
         let file_bytes = self.space.file_bytes();
         let root = Root {
-            generation: self.generation,
+            edition: self.edition,
             file_bytes,
             used_bytes: file_bytes.min(DATA_START + self.map.used_bytes()),
             entries: self.map.live_count(),
             detail,
         };
         Ok(Arc::new(HashState {
-            _pin: file.pin(self.generation),
+            _pin: file.pin(self.edition),
             file,
             root,
-            index: index.finish_update(self.generation, &self.map).into(),
+            index: index.finish_update(self.edition, &self.map).into(),
             map: self.map,
             space: self.space,
         }))
@@ -263,10 +263,9 @@ fn begun<'a>(
 ) -> Result<&'a Arc<Index>, StorageError> {
     Ok(match index {
         Some(index) => index,
-        None => index.insert(base.index()?.begin_update(
-            &base.file,
-            base.root.generation,
-            &base.map,
-        )),
+        None => index.insert(
+            base.index()?
+                .begin_update(&base.file, base.root.edition, &base.map),
+        ),
     })
 }

@@ -140,7 +140,7 @@ impl TreeCheck {
     }
 
     fn claim(&mut self, extent: &Extent) -> Result<(), ReadError> {
-        if extent.generation > self.tree.root.generation {
+        if extent.edition > self.tree.root.edition {
             let fault = "the page is newer than the root";
             return Err(self.tree.file.corruption(extent.offset(), fault));
         }

@@ -33,8 +33,8 @@ pub(super) const MISMATCH: &str = "the page does not match its checksum";
 pub(super) struct Extent {
     pub(super) page: u64,
     pub(super) bytes: usize,
-    /// The generation that wrote it.
-    pub(super) generation: u64,
+    /// The edition that wrote it.
+    pub(super) edition: u64,
     pub(super) checksum: u32,
 }
 
@@ -89,7 +89,7 @@ impl Extent {
         out.extend_from_slice(&self.checksum.to_le_bytes());
         push_varint(out, self.page);
         push_varint(out, long(self.bytes));
-        push_varint(out, self.generation);
+        push_varint(out, self.edition);
     }
 
     #[inline]
@@ -98,7 +98,7 @@ impl Extent {
             checksum: reader.u32()?,
             page: reader.varint()?,
             bytes: usize::try_from(reader.varint()?).ok()?,
-            generation: reader.varint()?,
+            edition: reader.varint()?,
         })
     }
 
@@ -134,13 +134,13 @@ impl Extent {
         self.cache_key(VALUE_LEVEL)
     }
 
-    /// The checksum tells apart the attempts at one generation. The level ensures that cached bytes
+    /// The checksum tells apart the attempts at one edition. The level ensures that cached bytes
     /// are only used as what they were validated as.
     #[inline]
     fn cache_key(&self, level: u8) -> CacheKey {
         CacheKey {
             offset: self.offset(),
-            stamp: self.generation << 40 | u64::from(level) << 32 | u64::from(self.checksum),
+            stamp: self.edition << 40 | u64::from(level) << 32 | u64::from(self.checksum),
         }
     }
 }

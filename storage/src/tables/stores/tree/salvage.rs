@@ -16,7 +16,7 @@ pub(crate) fn salvage(
     root: &Root,
     emit: &mut dyn FnMut(Salvaged) -> ControlFlow<()>,
 ) {
-    let _pin = file.pin(root.generation);
+    let _pin = file.pin(root.edition);
     let _ = match Detail::decode(file, root) {
         Ok(detail) => salvage_tree(file, &detail, emit),
         Err(error) => emit(Salvaged::Lost(error)),

@@ -16,7 +16,7 @@ pub(super) const RUN_BYTES_MAX: usize = 20;
 
 pub(super) const OVERLAP: &str = "a page is used twice";
 
-/// The pages that a state does not use, by the first and the end of the generations that did. Each
+/// The pages that a state does not use, by the first and the end of the editions that did. Each
 /// update works on a copy, so one that is dropped changes nothing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FreeSpace(BTreeMap<(u64, u64), Vec<Run>>);
@@ -25,26 +25,26 @@ pub(super) struct FreeSpace(BTreeMap<(u64, u64), Vec<Run>>);
 pub(super) struct Allocator {
     /// The length and the first page of the runs that may be written.
     reusable: BTreeSet<(u64, u64)>,
-    /// What a pinned generation needs. The base of the update is pinned.
+    /// What a pinned edition needs. The base of the update is pinned.
     held: FreeSpace,
     page_count: u64,
-    generation: u64,
+    edition: u64,
 }
 
 impl FreeSpace {
-    /// The free list of `generation`, which does not say which earlier ones used its pages.
-    pub(super) fn listed(runs: Vec<Run>, generation: u64) -> Self {
-        Self(BTreeMap::from([((0, generation), runs)]))
+    /// The free list of `edition`, which does not say which earlier ones used its pages.
+    pub(super) fn listed(runs: Vec<Run>, edition: u64) -> Self {
+        Self(BTreeMap::from([((0, edition), runs)]))
     }
 }
 
 impl Allocator {
-    /// Begins `generation` in a file of `page_count` pages.
+    /// Begins `edition` in a file of `page_count` pages.
     pub(super) fn new(
         mut space: FreeSpace,
         file: &StoreFile,
         page_count: u64,
-        generation: u64,
+        edition: u64,
     ) -> Result<Self, &'static str> {
         let mut runs = Vec::new();
         space.0.retain(|&(first, end), held| {
@@ -59,7 +59,7 @@ impl Allocator {
             reusable: runs.map(|run| (run.end - run.start, run.start)).collect(),
             held: space,
             page_count,
-            generation,
+            edition,
         })
     }
 
@@ -67,8 +67,8 @@ impl Allocator {
         self.page_count
     }
 
-    pub(super) fn generation(&self) -> u64 {
-        self.generation
+    pub(super) fn edition(&self) -> u64 {
+        self.edition
     }
 
     /// Returns the first of `count` consecutive pages. It takes the shortest run that is long
@@ -92,7 +92,7 @@ impl Allocator {
         runs.sort_unstable_by_key(|run| run.start);
         let plan = EndPlan::new(runs, self.page_count);
         self.page_count = plan.page_count;
-        // Held by no generation, so the next update can use them.
+        // Held by no edition, so the next update can use them.
         self.held.0.entry((0, 0)).or_default().extend(plan.withheld);
         let targets = plan.targets.into_iter();
         self.reusable = targets
@@ -103,8 +103,8 @@ impl Allocator {
 
     /// Frees an extent of the base state.
     pub(super) fn release(&mut self, extent: &Extent) {
-        let generations = (extent.generation, self.generation);
-        let (runs, pages) = (self.held.0.entry(generations).or_default(), extent.pages());
+        let editions = (extent.edition, self.edition);
+        let (runs, pages) = (self.held.0.entry(editions).or_default(), extent.pages());
         match runs.last_mut() {
             Some(last) if last.end == pages.start => last.end = pages.end,
             _ => runs.push(pages),

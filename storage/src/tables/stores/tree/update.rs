@@ -121,11 +121,11 @@ impl Merge {
             (Some(space), _) => space.clone(),
             (None, Some(list)) => {
                 let runs = list.read(file, |bytes| decode_list(&bytes, page_count))?;
-                FreeSpace::listed(runs, base.root.generation)
+                FreeSpace::listed(runs, base.root.edition)
             }
             (None, None) => FreeSpace::default(),
         };
-        let allocator = Allocator::new(space, file, page_count, next_generation(base));
+        let allocator = Allocator::new(space, file, page_count, next_edition(base));
         let mut allocator = allocator.map_err(|fault| file.report(0, fault))?;
         let limit = is_shrink.then(|| allocator.clear_end());
         if let Some(list) = &base.detail.free_list {
@@ -196,7 +196,7 @@ impl Merge {
             page_count: written.page_count,
         };
         let root = Root {
-            generation: next_generation(&self.base),
+            edition: next_edition(&self.base),
             file_bytes: written.page_count * PAGE,
             used_bytes: (written.page_count - written.free_page_count) * PAGE,
             entries: self.entry_count,
@@ -361,8 +361,8 @@ impl Merge {
     }
 }
 
-fn next_generation(base: &Tree) -> u64 {
-    base.root.generation.saturating_add(1)
+fn next_edition(base: &Tree) -> u64 {
+    base.root.edition.saturating_add(1)
 }
 
 /// Takes a node from the cache, or reads it without adding it to the cache.

@@ -103,7 +103,7 @@ impl Writer {
         Ok(Extent {
             page,
             bytes: bytes.len(),
-            generation: self.allocator.generation(),
+            edition: self.allocator.edition(),
             checksum: extend_checksum(0, &self.file, offset, bytes),
         })
     }

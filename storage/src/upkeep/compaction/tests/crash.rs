@@ -60,7 +60,7 @@ fn random_fault(rng: &SeededRng) -> FaultRule {
         Fault::LostSync { errno: 5 },
     ];
     let operation = operations[below(operations.len())];
-    // Two failed reads in a row count as damage and fence the database.
+    // Two failed reads in a row count as damage and quarantine the database.
     let count_max = if operation == FaultOperation::Read {
         1
     } else {

@@ -148,7 +148,7 @@ fn refusal_reasons_are_distinguished() {
 }
 
 #[test]
-fn a_seal_with_the_secret_of_another_direction_is_wrong() {
+fn a_mac_with_the_secret_of_another_direction_is_wrong() {
     let mut pair = Pair::new();
     let bytes = pair.beat(1);
     let datagram = Datagram::decode(&bytes).unwrap();

@@ -5,7 +5,7 @@ use kelp_raft::{
 };
 
 use super::batch::{Closed, InFlight};
-use super::{EFFICIENT_WRITE_COUNT, Fenced, Outbox, Outcomes, WriteOutcome};
+use super::{EFFICIENT_WRITE_COUNT, Outbox, Outcomes, Superseded, WriteOutcome};
 
 /// One attempt to send a sub-batch to a leader.
 #[derive(Clone, Debug)]
@@ -96,13 +96,13 @@ impl<W, R> Outbox<W, R> {
     /// Handles the state machine's outcome for one attempt.
     ///
     /// # Errors
-    /// [`Fenced`]: the process must stop.
+    /// [`Superseded`]: the process must stop.
     pub(crate) fn answered(
         &mut self,
         attempt: &Attempt,
         outcome: SubBatchOutcome,
         index: LogIndex,
-    ) -> Result<Outcomes<W>, Fenced> {
+    ) -> Result<Outcomes<W>, Superseded> {
         let replies = match outcome {
             SubBatchOutcome::Executed(replies) | SubBatchOutcome::ExecutedEarlier(replies) => {
                 Some(replies)
@@ -115,7 +115,7 @@ impl<W, R> Outbox<W, R> {
                 }
                 return Ok(Vec::new());
             }
-            SubBatchOutcome::StaleBoot => return Err(Fenced),
+            SubBatchOutcome::StaleBoot => return Err(Superseded),
         };
         let deferred = replies.as_deref().and_then(deferred_from);
         let replies = replies.map(Vec::into_iter);
@@ -126,13 +126,13 @@ impl<W, R> Outbox<W, R> {
     /// Handles an outcome from the local applier, so that no write depends on the leader's reply.
     ///
     /// # Errors
-    /// [`Fenced`]: the process must stop.
+    /// [`Superseded`]: the process must stop.
     pub(crate) fn executed(
         &mut self,
         batch: BatchNumber,
         outcome: &SubBatchOutcome,
         index: LogIndex,
-    ) -> Result<Option<Outcomes<W>>, Fenced> {
+    ) -> Result<Option<Outcomes<W>>, Superseded> {
         let replies = match outcome {
             SubBatchOutcome::Executed(replies) | SubBatchOutcome::ExecutedEarlier(replies) => {
                 Some(replies.as_slice())
@@ -140,7 +140,7 @@ impl<W, R> Outbox<W, R> {
             SubBatchOutcome::ExecutedForgotten => None,
             // Another copy may still execute. The leader's reply identifies the failed one.
             SubBatchOutcome::Gap { .. } => return Ok(None),
-            SubBatchOutcome::StaleBoot => return Err(Fenced),
+            SubBatchOutcome::StaleBoot => return Err(Superseded),
         };
         let deferred = replies.and_then(deferred_from);
         let replies = replies.map(|replies| replies.iter().cloned());

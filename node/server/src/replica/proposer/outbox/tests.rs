@@ -65,7 +65,7 @@ fn answer(
     index: u64,
 ) -> Outcomes<&'static str> {
     let outcomes = outbox.answered(attempt, executed(count), LogIndex::new(index));
-    outcomes.expect("not fenced")
+    outcomes.expect("not superseded")
 }
 
 fn names(outcomes: &Outcomes<&'static str>) -> Vec<&'static str> {
@@ -113,7 +113,7 @@ fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
     statuses[2] = ReplyStatus::KeyTooLong;
     let outcome = SubBatchOutcome::Executed(statuses.map(CommandReply::of).into());
     let outcomes = outbox.answered(&attempt, outcome, LogIndex::new(9));
-    let outcomes = outcomes.expect("not fenced");
+    let outcomes = outcomes.expect("not superseded");
     assert_eq!(names(&outcomes), ["one", "three", "two"]);
     let status = |outcome: &WriteOutcome| match outcome {
         WriteOutcome::Done { reply, .. } => Some(reply.status),
@@ -241,7 +241,7 @@ fn a_write_is_settled_by_the_applier_of_its_node() {
     assert_eq!(late, Ok(Vec::new()), "nobody is told twice");
     assert_eq!(
         outbox.executed(batch, &SubBatchOutcome::StaleBoot, LogIndex::new(5)),
-        Err(Fenced)
+        Err(Superseded)
     );
 }
 
@@ -275,12 +275,12 @@ fn a_full_window_refuses_and_opens_again() {
 }
 
 #[test]
-fn a_newer_boot_fences_the_process() {
+fn a_newer_boot_supersedes_the_process() {
     let mut outbox = outbox();
     let attempt = submit(&mut outbox, "a");
     assert_eq!(
         outbox.answered(&attempt, SubBatchOutcome::StaleBoot, LogIndex::new(1)),
-        Err(Fenced)
+        Err(Superseded)
     );
 }
 

@@ -9,7 +9,7 @@ use crate::tables::stores::hash::extent::Extent;
 use crate::tables::stores::hash::space::{Claims, PAGE_BYTES};
 use crate::tables::stores::{DATA_START, Root, StoreFile};
 
-/// Far above any real generation or length, and far enough below an overflow.
+/// Far above any real edition or length, and far enough below an overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
 /// So that the number of each extent, and the one after it, fit 32 bits.
@@ -50,7 +50,7 @@ pub(in crate::tables::stores::hash) fn load(
 /// Reads a map part by part, so that a caller can go on after a damaged one.
 pub(in crate::tables::stores::hash) struct Loader<'a> {
     file: &'a StoreFile,
-    generation: u64,
+    edition: u64,
     directory: Reference,
     claims: Claims,
 }
@@ -61,7 +61,7 @@ impl<'a> Loader<'a> {
         file: &'a StoreFile,
         root: &Root,
     ) -> Result<Self, ReadError> {
-        let directory = match root.generation {
+        let directory = match root.edition {
             0 => root.detail.is_empty().then(Reference::default),
             1..NUMBER_MAX => Reference::decode(&root.detail),
             _ => None,
@@ -76,7 +76,7 @@ impl<'a> Loader<'a> {
         let impossible = || file.corruption(0, "the manifest has an impossible root of this store");
         let mut loader = Self {
             file,
-            generation: root.generation,
+            edition: root.edition,
             directory: directory.ok_or_else(impossible)?,
             claims: Claims::new(root.file_bytes),
         };
@@ -114,8 +114,8 @@ impl<'a> Loader<'a> {
             }
             let entry = Extent::decode(&mut reader)?;
             if let Some(extent) = &entry {
-                if !(1..=self.generation).contains(&extent.generation) {
-                    return Err("an extent has an impossible generation");
+                if !(1..=self.edition).contains(&extent.edition) {
+                    return Err("an extent has an impossible edition");
                 }
                 self.claims.claim(extent.pages())?;
             }

@@ -105,8 +105,8 @@ fn a_root_that_does_not_fit_the_file_is_refused() {
     let store = small_store();
     let changes: [fn(&mut Root); 6] = [
         |root| root.entries += 1,
-        |root| root.generation = 1,
-        |root| root.generation = u64::MAX,
+        |root| root.edition = 1,
+        |root| root.edition = u64::MAX,
         |root| root.file_bytes -= 4096,
         |root| root.file_bytes += 1,
         |root| root.detail = Bytes::new(),

@@ -21,7 +21,7 @@ fn the_golden_store_is_written_and_read() {
     let bytes = golden::load("hash.store");
     put_file(&store.disk, store.file.path(), &bytes);
     let root = Root {
-        generation: 2,
+        edition: 2,
         file_bytes: bytes.len() as u64,
         used_bytes: 10 * 4096,
         entries: 5,

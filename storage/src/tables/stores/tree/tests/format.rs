@@ -77,7 +77,7 @@ impl Parts {
         Extent {
             page,
             bytes: bytes.len(),
-            generation: 1,
+            edition: 1,
             checksum: mark(page),
         }
     }
@@ -129,7 +129,7 @@ fn the_golden_file_is_written_and_read() {
     golden::check("tree_store.bin", &store.bytes());
     golden::check("tree_store.parts", &Parts::of(&store).0);
     let root = Root {
-        generation: 2,
+        edition: 2,
         file_bytes: 7 * PAGE,
         used_bytes: 6 * PAGE,
         entries: 33,

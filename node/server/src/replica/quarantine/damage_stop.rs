@@ -25,14 +25,14 @@ const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 const NOTIFY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Watches the node's database for corruption.
-pub(crate) struct Fence {
+pub(crate) struct DamageStop {
     found: watch::Receiver<Option<Arc<Damage>>>,
     marked: watch::Receiver<Option<()>>,
     /// Set when the steps of the quarantine have finished.
     ended: watch::Sender<Option<Arc<Damage>>>,
 }
 
-impl Fence {
+impl DamageStop {
     pub(crate) fn new(database: &Database) -> Self {
         let (found_sender, found) = watch::channel(None);
         let (marked_sender, marked) = watch::channel(None);

@@ -100,7 +100,7 @@ async fn a_node_ends_in_time_although_its_applier_waits_for_the_disk() {
         ..DatabaseOptions::for_tests()
     };
     let database = Database::open(Path::new("/data"), options, seams.clone()).unwrap();
-    let fence = Arc::new(Fence::new(&database));
+    let damage_stop = Arc::new(DamageStop::new(&database));
     let (tell_held, mut held) = mpsc::unbounded_channel();
     let (release, released) = threads::channel();
     let observer = Holding {
@@ -116,13 +116,13 @@ async fn a_node_ends_in_time_although_its_applier_waits_for_the_disk() {
         bus: Arc::new(NoPeers),
         clock,
     };
-    let watching = Arc::clone(&fence);
+    let watching = Arc::clone(&damage_stop);
     tokio::spawn(async move { watching.run(parts).await });
     let _proposal = raft.propose(entry(&raft)).await.unwrap();
     held.recv().await.unwrap();
 
     damage(&database, &disk).await;
-    let ended = timeout(END_TIME_MAX * 5, fence.ended()).await;
+    let ended = timeout(END_TIME_MAX * 5, damage_stop.ended()).await;
     // Else the threads of this test would never end.
     drop(release);
     let reason = ended.expect("the disk keeps nobody");

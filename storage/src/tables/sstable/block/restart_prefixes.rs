@@ -1,4 +1,4 @@
-//! Fence keys, which narrow the search in a large block.
+//! Restart prefixes, which narrow the search in a large block.
 //!
 //! A binary search over restart points has a cache miss at each step. The first distinguishing
 //! bytes of their keys fit in one small array, which leaves only a few to visit.
@@ -9,14 +9,14 @@ use super::{Block, BlockFault, shared_bytes};
 use crate::entries::key_merge::prefix;
 
 /// The prefixes of the keys at a block's restart points.
-pub(in super::super) struct Fences {
+pub(in super::super) struct RestartPrefixes {
     /// The prefix that all of them share.
     common: Vec<u8>,
     /// The next bytes of each key, in order; see [`prefix`].
     prefixes: Vec<u64>,
 }
 
-impl Fences {
+impl RestartPrefixes {
     pub(in super::super) fn new(block: &Block) -> Result<Self, BlockFault> {
         let key = |restart| Ok(block.entry(block.restart(restart)?)?.suffix);
         let (first, last) = (key(0)?, key(block.restart_count - 1)?);
@@ -46,8 +46,8 @@ impl Fences {
         };
         let wanted = prefix(rest);
         let prefixes = self.prefixes.as_slice();
-        let before = prefixes.partition_point(|fence| *fence < wanted);
-        let end = prefixes.partition_point(|fence| *fence <= wanted);
+        let before = prefixes.partition_point(|own| *own < wanted);
+        let end = prefixes.partition_point(|own| *own <= wanted);
         before.saturating_sub(1)..end.max(1)
     }
 }

@@ -2,19 +2,19 @@
 
 const CHECK_BYTES: usize = 4;
 
-/// Starts an object. Its body follows, and then `seal`.
+/// Starts an object. Its body follows, and then `finish`.
 pub(crate) fn begin(magic: [u8; 4], version: u16) -> Vec<u8> {
     [&magic[..], &version.to_le_bytes()].concat()
 }
 
-pub(crate) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
+pub(crate) fn finish(mut bytes: Vec<u8>) -> Vec<u8> {
     let check = crc32fast::hash(&bytes);
     bytes.extend(check.to_le_bytes());
     bytes
 }
 
 /// The version and the body, or what is wrong with the frame.
-pub(crate) fn unseal(
+pub(crate) fn open(
     bytes: &[u8],
     magic: [u8; 4],
     newest: u16,
@@ -35,6 +35,6 @@ pub(crate) fn unseal(
 }
 
 /// The same bytes with a correct checksum, so that fuzzing reaches the body.
-pub(crate) fn reseal(bytes: &[u8]) -> Vec<u8> {
-    seal(bytes[..bytes.len().saturating_sub(CHECK_BYTES)].to_vec())
+pub(crate) fn renew_checksum(bytes: &[u8]) -> Vec<u8> {
+    finish(bytes[..bytes.len().saturating_sub(CHECK_BYTES)].to_vec())
 }
