@@ -13,3 +13,4 @@ pub(crate) mod limits;
 pub(crate) mod metrics;
 pub(crate) mod one_time_event;
 pub(crate) mod sync;
+pub(crate) mod system;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use memmap2::{MmapMut, MmapRaw};
 
-use crate::HUGE_PAGE_BYTES;
+use crate::{HUGE_PAGE_BYTES, system};
 
 /// Memory of [`Frame::BYTES`] bytes. Its slab is unmapped when all its frames are dropped.
 ///
@@ -25,21 +25,21 @@ impl Frame {
 
     /// Whether this system may give a slab a huge page, and can take single frames back.
     pub fn is_supported() -> bool {
-        // SAFETY: the call has no preconditions.
-        let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
-        cfg!(target_os = "linux") && usize::try_from(page_bytes) == Ok(Self::BYTES)
+        Self::is_one_page() && system::has_huge_pages()
+    }
+
+    fn is_one_page() -> bool {
+        system::page_bytes() == Some(Self::BYTES as u64)
     }
 
     /// Maps a slab, and returns its zeroed frames in the order of their addresses.
     pub fn slab() -> io::Result<Vec<Self>> {
-        if !Self::is_supported() {
+        if !Self::is_one_page() {
             return Err(io::ErrorKind::Unsupported.into());
         }
         // Twice the length has an aligned part. The rest is never touched, so it takes no memory.
         let slab = Arc::new(MmapRaw::from(MmapMut::map_anon(2 * HUGE_PAGE_BYTES)?));
-        // The system may decline, which changes only the speed.
-        #[cfg(target_os = "linux")]
-        let _ = slab.advise(memmap2::Advice::HugePage);
+        system::want_huge_pages(slab.as_ptr(), slab.len(), true);
         let start = slab.as_ptr().addr();
         let first = start.next_multiple_of(HUGE_PAGE_BYTES) - start;
         let frame = |number| Self {
@@ -51,9 +51,8 @@ impl Frame {
 
     /// Gives its memory back to the system at once. The other frames lose their huge page.
     pub fn discard(self) -> io::Result<()> {
-        // Otherwise the system would fill the gap again. One without huge pages refuses this.
-        #[cfg(target_os = "linux")]
-        let _ = self.slab.advise(memmap2::Advice::NoHugePage);
+        // Otherwise the system would fill the gap again.
+        system::want_huge_pages(self.slab.as_ptr(), self.slab.len(), false);
         let advice = memmap2::UncheckedAdvice::DontNeed;
         // SAFETY: the range is exactly one page of the system. Only `self` could access it.
         unsafe {

@@ -11,14 +11,7 @@ pub fn advise_huge_pages<T>(memory: &[T]) {
     let start = memory.as_ptr().cast::<u8>();
     let skipped = start.addr().next_multiple_of(HUGE_PAGE_BYTES) - start.addr();
     let bytes = size_of_val(memory).saturating_sub(skipped) / HUGE_PAGE_BYTES * HUGE_PAGE_BYTES;
-    #[cfg(target_os = "linux")]
     if bytes > 0 {
-        // SAFETY: the range is within `memory`, and this advice does not change its content.
-        unsafe {
-            let first = start.add(skipped).cast_mut();
-            libc::madvise(first.cast(), bytes, libc::MADV_HUGEPAGE);
-        }
+        crate::system::want_huge_pages(start.wrapping_add(skipped), bytes, true);
     }
-    #[cfg(not(target_os = "linux"))]
-    let _ = bytes;
 }

@@ -1,4 +1,4 @@
-//! Memory-mapped file writes, and the other system calls and buffers of the engine that need unsafe code.
+//! Memory-mapped file writes, and the other system calls and buffers of Kelp that need unsafe code.
 //!
 //! A `write` of 200 bytes takes more than a microsecond; a mapped write is only a copy. The data is
 //! in the page cache, so it survives a process crash, and a file sync makes it durable.
@@ -13,7 +13,8 @@ mod huge_pages;
 mod prefetch;
 mod process;
 mod readers;
-mod writeback;
+#[doc(hidden)]
+pub mod system;
 
 use std::fs::File;
 use std::io;
@@ -28,15 +29,7 @@ pub use huge_pages::{HUGE_PAGE_BYTES, advise_huge_pages};
 pub use prefetch::prefetch;
 pub use process::OwnProcess;
 pub use readers::{announce, announced};
-pub use writeback::start_writeback;
-
-/// File systems that write in place, so that `fallocate` guarantees the space.
-const KNOWN: [i64; 3] = [
-    // ext2 to ext4, xfs, tmpfs.
-    0xEF53,
-    0x5846_5342,
-    0x0102_1994,
-];
+pub use system::start_writeback;
 
 /// For fewer bytes, a further system call costs more than it saves.
 const RELEASED_BYTES_MIN: usize = 256 << 10;
@@ -61,8 +54,7 @@ impl MappedFile {
     /// # Errors
     /// A system call failed; ordinary writes to the file still work.
     pub fn new(file: &File, length: u64) -> io::Result<Option<Self>> {
-        let found = rustix::fs::fstatfs(file)?;
-        let is_known = KNOWN.contains(&found.f_type);
+        let is_known = system::writes_in_place(file)?;
         let length = usize::try_from(length).map_err(io::Error::other)?;
         if !is_known || file.metadata()?.len() < length as u64 || length == 0 {
             return Ok(None);

@@ -8,6 +8,8 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 
+use crate::system::{self, Request};
+
 /// The offset of number 0, and the count of numbers.
 const FIRST_OFFSET: u64 = 1 << 61;
 
@@ -43,53 +45,14 @@ pub fn announced(file: &File) -> io::Result<Vec<Range<u64>>> {
     Ok(found)
 }
 
-#[derive(Clone, Copy)]
-enum Request {
-    /// Takes a shared lock.
-    Share,
-    /// Finds any lock of another holder.
-    Ask,
-}
-
 /// Returns the part of `numbers` that the system's reply names, if it names a lock.
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
 fn lock(file: &File, request: Request, numbers: Range<u64>) -> io::Result<Option<Range<u64>>> {
-    use std::os::fd::AsRawFd;
-
-    let (command, kind) = match request {
-        Request::Share => (libc::F_OFD_SETLK, libc::F_RDLCK),
-        Request::Ask => (libc::F_OFD_GETLK, libc::F_WRLCK),
-    };
-    let mut lock = libc::flock {
-        l_type: kind.try_into().map_err(io::Error::other)?,
-        // SEEK_SET.
-        l_whence: 0,
-        l_start: (FIRST_OFFSET + numbers.start).cast_signed(),
-        l_len: (numbers.end - numbers.start).cast_signed(),
-        l_pid: 0,
-    };
-    // SAFETY: the descriptor is open, and both commands take a pointer to a `flock`, which outlives the call.
-    if unsafe { libc::fcntl(file.as_raw_fd(), command, &raw mut lock) } == -1 {
-        return Err(io::Error::last_os_error());
-    }
-    let start = lock.l_start.cast_unsigned();
-    // The lock of another program may be wider, or have no end.
-    let end = match lock.l_len {
-        0 => u64::MAX,
-        length => start.saturating_add(length.cast_unsigned()),
-    };
-    let number = |offset: u64| {
-        offset
-            .saturating_sub(FIRST_OFFSET)
-            .clamp(numbers.start, numbers.end)
-    };
-    let is_locked = i32::from(lock.l_type) != libc::F_UNLCK;
-    Ok(Some(number(start)..number(end)).filter(|taken| is_locked && !taken.is_empty()))
-}
-
-#[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
-fn lock(_: &File, _: Request, _: Range<u64>) -> io::Result<Option<Range<u64>>> {
-    Ok(None)
+    let offsets = FIRST_OFFSET + numbers.start..FIRST_OFFSET + numbers.end;
+    // The lock of another program may be wider.
+    let number = |offset: u64| offset.clamp(offsets.start, offsets.end) - FIRST_OFFSET;
+    let found = system::lock_range(file, request, offsets.clone())?;
+    let taken = found.map(|found| number(found.start)..number(found.end));
+    Ok(taken.filter(|taken| !taken.is_empty()))
 }
 
 #[cfg(test)]

@@ -8,6 +8,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crate::system;
+
 /// A point on a clock that never goes back, in nanoseconds since an arbitrary start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Monotonic(u64);
@@ -93,8 +95,7 @@ impl MachineBoot {
 
     /// Parses a Linux boot id (32 hex digits with hyphens). A time namespace shifts the boot time,
     /// so its offset from `offsets` is added to the id.
-    #[cfg(any(test, target_os = "linux"))]
-    fn parse(name: &str, offsets: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str, offsets: &str) -> Option<Self> {
         let digits: String = name.trim().chars().filter(|digit| *digit != '-').collect();
         let is_name = digits.len() == 32 && digits.chars().all(|digit| digit.is_ascii_hexdigit());
         let name = u128::from_str_radix(&digits, 16).ok().filter(|_| is_name)?;
@@ -104,7 +105,6 @@ impl MachineBoot {
 }
 
 /// Parses a time namespace's `boottime SECONDS NANOSECONDS` line into nanoseconds.
-#[cfg(any(test, target_os = "linux"))]
 fn boottime_offset(offsets: &str) -> Option<i128> {
     let line = offsets
         .lines()
@@ -179,23 +179,12 @@ impl Clock for SystemClock {
         WallMillis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
-    #[cfg(target_os = "linux")]
     fn boottime(&self) -> Boottime {
-        let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-        let seconds = u64::try_from(now.tv_sec).unwrap_or_default();
-        let nanos = u64::try_from(now.tv_nsec).unwrap_or_default();
-        Boottime(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))
+        Boottime(system::boottime_nanos(self))
     }
 
-    #[cfg(target_os = "linux")]
-    #[expect(clippy::disallowed_methods, reason = "this is the clock seam")]
     fn machine_boot(&self) -> Option<MachineBoot> {
-        *self.machine_boot.get_or_init(|| {
-            let name = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-            // Kernels without time namespaces have no such file.
-            let offsets = std::fs::read_to_string("/proc/self/timens_offsets").unwrap_or_default();
-            MachineBoot::parse(&name, &offsets)
-        })
+        *self.machine_boot.get_or_init(system::machine_boot)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Production code receives an `Arc<dyn Clock>`, `Arc<dyn Rng>` and `Arc<dyn Executor>` instead of
 //! calling the OS, so it also runs in a deterministic simulator. The only dependency is rustix, for
-//! the Linux clock that includes suspend.
+//! the clock that includes suspend; on Windows it is getrandom.
 //!
 //! Background work is a [`Job`]: a small state machine that is stepped, does a bounded amount of
 //! work per step and never waits for another job. [`ThreadExecutor`] gives each job a thread;
@@ -17,6 +17,7 @@ mod executor;
 mod mutants;
 mod rng;
 mod stepped;
+mod system;
 mod threads;
 
 pub use blocking::{Blocking, WorkLost, blocking};
@@ -27,4 +28,6 @@ pub use executor::{BlockingWork, Completion, Executor, Job, JobControl, JobHandl
 pub use mutants::{MUTANT_NAMES, MUTANT_VARIABLE, chosen_mutant, is_mutant};
 pub use rng::{OsRng, Rng, SeededRng};
 pub use stepped::SteppedExecutor;
+#[doc(hidden)]
+pub use system::is_portable;
 pub use threads::{THREAD_STACK_BYTES, ThreadExecutor};

@@ -1,9 +1,8 @@
 //! Injectable randomness.
 
-use std::fs::File;
-use std::io::Read;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::system::Generator;
 
 /// The only source of randomness.
 pub trait Rng: Send + Sync + 'static {
@@ -22,18 +21,18 @@ pub trait Rng: Send + Sync + 'static {
 /// The operating system's generator, fit for identities and keys.
 #[derive(Debug)]
 pub struct OsRng {
-    device: Mutex<File>,
+    generator: Generator,
 }
 
 impl OsRng {
     /// Opens the generator.
     ///
     /// # Errors
-    /// The system has no readable `/dev/urandom`; a process cannot make identities without it.
-    #[expect(clippy::disallowed_methods, reason = "this is the randomness seam")]
+    /// The system has none, on Unix no readable `/dev/urandom`. A process cannot make identities
+    /// without it.
     pub fn open() -> std::io::Result<Self> {
         Ok(Self {
-            device: Mutex::new(File::open("/dev/urandom")?),
+            generator: Generator::open()?,
         })
     }
 }
@@ -48,13 +47,9 @@ impl Rng for OsRng {
     /// # Panics
     /// When the opened generator stops giving bytes, which Linux rules out.
     fn fill(&self, out: &mut [u8]) {
-        let mut device = self
-            .device
-            .lock()
-            .expect("no holder panics before it has read");
-        device
-            .read_exact(out)
-            .expect("an opened urandom device always gives bytes");
+        self.generator
+            .fill(out)
+            .expect("an opened generator always gives bytes");
     }
 }
 

@@ -9,10 +9,7 @@ use kelp_seams::WallMillis;
 use crate::base::error::{
     Corruption, MISSING, OpenError, StorageError, fault_text, file_error, os_cause,
 };
-
-/// Errors that indicate a media failure: EIO, ENXIO, ENODATA, EBADMSG, EUCLEAN, EREMOTEIO. Others
-/// (out of memory or descriptors, interrupted) say nothing about the disk.
-const MEDIUM_ERRORS: [i32; 6] = [5, 6, 61, 74, 117, 121];
+use crate::base::system::MEDIUM_ERRORS;
 
 /// The kind of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -201,7 +198,7 @@ impl From<Corruption> for Damage {
 pub(crate) fn is_medium_error(error: &io::Error) -> bool {
     os_cause(error)
         .raw_os_error()
-        .is_some_and(|number| MEDIUM_ERRORS.contains(&number))
+        .is_some_and(|number| MEDIUM_ERRORS.iter().any(|it| it.raw_os_error() == number))
 }
 
 /// The reason why a directory must not be opened again.

@@ -8,6 +8,8 @@
 
 mod api;
 mod checkpoint;
+// It counts threads in `/proc`.
+#[cfg(target_os = "linux")]
 mod empty;
 mod first_release;
 mod follow;

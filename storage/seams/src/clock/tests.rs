@@ -44,11 +44,11 @@ fn boottime_counts_what_the_machine_slept() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 fn processes_of_one_machine_share_boottime() {
     let (first, second) = (SystemClock::new(), SystemClock::new());
     assert_eq!(first.machine_boot(), second.machine_boot());
-    assert!(first.machine_boot().is_some());
+    assert_eq!(first.machine_boot().is_none(), system::is_portable());
     let early = first.boottime();
     assert!(early > Boottime::default() && second.boottime() >= early);
 }

@@ -1,6 +1,5 @@
 //! File descriptors are few, and may run out for a moment.
 
-use super::stage::real_seams;
 use super::*;
 
 const EMFILE: i32 = 24;
@@ -46,11 +45,12 @@ fn writes_go_on_after_a_moment_without_descriptors() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[expect(clippy::disallowed_methods, reason = "it counts the descriptors")]
 fn a_log_in_many_files_is_read_with_few_descriptors() {
     let folder = tempfile::tempdir().unwrap();
     let options = DatabaseOptions::for_tests();
-    let open = || Database::open(folder.path(), options.clone(), real_seams()).unwrap();
+    let open = || Database::open(folder.path(), options.clone(), stage::real_seams()).unwrap();
     for index in 0..100 {
         open().log_of(0).append_one(index, "payload");
     }

@@ -1,4 +1,3 @@
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -180,11 +179,21 @@ fn the_first_damage_stays_and_each_listener_runs_once() {
 
 #[test]
 fn transient_errors_are_not_damage() {
-    let unreadable = |number| {
-        let error = io::Error::from_raw_os_error(number);
-        Damage::unreadable("/data/000001.wal", 8, &error).is_some()
-    };
-    // EIO, EUCLEAN; then EINTR, EAGAIN, ENOMEM, EMFILE, ENOSPC, EDQUOT.
-    assert!([5, 117].into_iter().all(unreadable));
-    assert!(![4, 11, 12, 24, 28, 122].into_iter().any(unreadable));
+    use rustix::io::Errno;
+    let unreadable =
+        |error: Errno| Damage::unreadable("/data/000001.wal", 8, &error.into()).is_some();
+    assert!([Errno::IO, Errno::BADMSG].into_iter().all(unreadable));
+    #[cfg(target_os = "linux")]
+    assert!(unreadable(Errno::UCLEAN));
+    // On macOS, the last has the number that ENODATA has on Linux.
+    let transient = [
+        Errno::INTR,
+        Errno::AGAIN,
+        Errno::NOMEM,
+        Errno::MFILE,
+        Errno::NOSPC,
+        Errno::DQUOT,
+        Errno::CONNREFUSED,
+    ];
+    assert!(!transient.into_iter().any(unreadable));
 }

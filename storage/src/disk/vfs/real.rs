@@ -14,6 +14,7 @@ use rustix::io::Errno;
 
 use super::{Vfs, VfsFile, VfsLock};
 use crate::base::codec::index;
+use crate::base::system;
 
 /// Paths locked by this process: the system's locks do not exclude their own process on every
 /// file system.
@@ -181,7 +182,7 @@ impl RealFile {
         Arc::new(Self {
             mapped: RwLock::default(),
             file,
-            can_read_cached: AtomicBool::new(true),
+            can_read_cached: AtomicBool::new(system::can_read_without_waiting()),
         })
     }
 
@@ -205,7 +206,7 @@ impl VfsFile for RealFile {
         if !self.can_read_cached.load(Ordering::Relaxed) {
             return false;
         }
-        match read_without_waiting(&self.file, out, offset) {
+        match system::read_without_waiting(&self.file, out, offset) {
             Ok(count) => count == out.len(),
             Err(Errno::AGAIN | Errno::INTR) => false,
             Err(error) => {
@@ -244,12 +245,10 @@ impl VfsFile for RealFile {
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
-        let flags = rustix::fs::FallocateFlags::empty();
-        match rustix::fs::fallocate(&self.file, flags, 0, length) {
-            // NFS before 4.2 and some file systems in user space have no such call.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => fill(&self.file, length),
-            reserved => Ok(reserved?),
+        if system::preallocate(&self.file, length)? {
+            return Ok(());
         }
+        fill(&self.file, length)
     }
 
     fn expect_small_writes(&self, length: u64) {
@@ -296,22 +295,6 @@ impl VfsFile for RealFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
-}
-
-/// Reads as much as the page cache has from `offset` on.
-#[cfg(target_os = "linux")]
-pub(super) fn read_without_waiting(
-    file: &File,
-    out: &mut [u8],
-    offset: u64,
-) -> Result<usize, Errno> {
-    let flags = rustix::io::ReadWriteFlags::NOWAIT;
-    rustix::io::preadv2(file, &mut [io::IoSliceMut::new(out)], offset, flags)
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(super) fn read_without_waiting(_: &File, _: &mut [u8], _: u64) -> Result<usize, Errno> {
-    Err(Errno::NOSYS)
 }
 
 /// Reserves disk space by extending `file` to `length` with zeros.

@@ -1,4 +1,5 @@
 use super::*;
+use crate::base::system;
 use crate::database::tests::shorthand::ENOSPC;
 use crate::disk::testing::{disk, path_of};
 
@@ -124,6 +125,17 @@ fn disk_space_is_reserved_by_writing_where_the_system_cannot_do_it() {
 }
 
 #[test]
+fn allocating_extends_a_file_and_never_cuts_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = RealFs.create(&directory.path().join("log")).unwrap();
+    for (wanted, length) in [(5_000, 5_000), (10, 5_000), (9_000, 9_000)] {
+        file.allocate(wanted).unwrap();
+        assert_eq!(file.len().unwrap(), length);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
 fn a_file_system_without_a_length_is_not_a_full_one() {
     let free = RealFs.free_space(Path::new("/proc"));
     assert_eq!(free.unwrap_err().kind(), io::ErrorKind::Unsupported);
@@ -149,7 +161,8 @@ fn a_real_file_is_read_from_the_page_cache_where_the_system_can() {
     let file = RealFs.open(named.path()).unwrap();
     file.write_at(b"hello", 0).unwrap();
     let mut out = [0; 3];
-    let is_supported = real::read_without_waiting(named.as_file(), &mut out, 0).is_ok();
+    let is_supported = system::can_read_without_waiting()
+        && system::read_without_waiting(named.as_file(), &mut out, 0).is_ok();
     assert!(!file.read_cached(&mut out, 3), "the file ends before");
     assert_eq!(file.read_cached(&mut out, 1), is_supported);
     assert!(!is_supported || out == *b"ell");
