@@ -117,8 +117,12 @@ impl Listener for TcpListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
         async move {
             let (stream, address) = TcpListener::accept(self).await?;
-            prepare(&stream)?;
-            Ok((Box::new(stream) as BoxStream, address))
+            match prepare(&stream) {
+                // macOS refuses options for a connection that was reset. That is no failure of the
+                // listener, and the first read reports it.
+                Err(error) if error.kind() != io::ErrorKind::InvalidInput => Err(error),
+                _ => Ok((Box::new(stream) as BoxStream, address)),
+            }
         }
         .boxed()
     }
