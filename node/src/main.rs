@@ -11,5 +11,6 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: Releasing<MiMalloc> = Releasing(MiMalloc);
 
 fn main() -> ExitCode {
+    kelp_command::system::prepare_process();
     kelp_node::cli::main()
 }

@@ -4,6 +4,8 @@
 //! hundred more. A reply is allocated by the thread that reads it and freed by the one that sends
 //! it, so each reading thread would keep up to a hundred replies resident (docs/adr/0040).
 
+mod system;
+
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -71,7 +73,7 @@ fn is_released(bytes: usize) -> bool {
     bytes >= RELEASED_BYTES_MIN && bytes >= RELEASED_FROM.load(Ordering::Relaxed)
 }
 
-/// Drops the pages that lie completely within a block. They read as zeros afterwards.
+/// Drops the pages that lie completely within a block. Their content is lost.
 ///
 /// # Safety
 /// The caller must own the `bytes` at `block`, and must not need their content.
@@ -85,7 +87,7 @@ unsafe fn drop_pages(block: *mut u8, bytes: usize) {
     let length = bytes.saturating_sub(skipped) / page * page;
     let start = block.wrapping_add(skipped).cast();
     // SAFETY: the range is within the block. If the call fails, the pages only stay resident.
-    unsafe { libc::madvise(start, length, libc::MADV_DONTNEED) };
+    unsafe { libc::madvise(start, length, system::RELEASE) };
 }
 
 #[cfg(test)]
@@ -129,7 +131,11 @@ mod tests {
         assert_eq!(ones_after_growing(), [BYTES, BYTES]);
         release_from(BYTES);
         let [old, new] = ones_after_growing();
-        assert!(old <= 64 << 10, "{old} bytes are more than a page");
+        // macOS takes released pages only when it needs them.
+        assert!(
+            old <= 64 << 10 || cfg!(target_os = "macos"),
+            "{old} bytes are more than a page"
+        );
         assert_eq!(new, BYTES);
     }
 }

@@ -5,14 +5,15 @@ use std::io;
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
-use crate::proc::Stat;
+use crate::system;
 
-/// A process and when it started, in clock ticks since boot.
+/// A process and when it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessIdentity {
     /// The process id.
     pub pid: u32,
-    /// Field 22 of `/proc/PID/stat`.
+    /// On Linux, clock ticks since the boot: field 22 of `/proc/PID/stat`. Elsewhere it is only fit
+    /// for a test of equality.
     pub started: u64,
 }
 
@@ -25,20 +26,8 @@ impl ProcessIdentity {
 
     /// The process that now has this pid; `None` if there is none or it is a zombie.
     pub fn of(pid: u32) -> io::Result<Option<Self>> {
-        match Stat::of(pid) {
-            Ok(stat) => Ok(stat
-                .filter(|stat| !matches!(stat.state, 'Z' | 'X'))
-                .map(|stat| Self {
-                    pid,
-                    started: stat.start_ticks,
-                })),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            // The process exited between the open and the read.
-            Err(error) if error.raw_os_error() == Some(rustix::io::Errno::SRCH.raw_os_error()) => {
-                Ok(None)
-            }
-            Err(error) => Err(error),
-        }
+        let started = system::processes().started(pid)?;
+        Ok(started.map(|started| Self { pid, started }))
     }
 
     /// Whether the same process still runs.

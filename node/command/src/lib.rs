@@ -17,14 +17,14 @@ pub mod keyboard;
 #[doc(hidden)]
 pub mod mode;
 #[doc(hidden)]
-pub mod proc;
-#[doc(hidden)]
 pub mod progress;
 #[doc(hidden)]
 pub mod refusal;
 #[doc(hidden)]
 pub mod reply;
 mod runtime;
+#[doc(hidden)]
+pub mod system;
 #[doc(hidden)]
 pub mod terminal;
 #[doc(hidden)]
@@ -34,6 +34,8 @@ pub use failure::{Exit, Failure};
 pub use identity::ProcessIdentity;
 #[doc(hidden)]
 pub use runtime::block_on;
+#[doc(hidden)]
+pub use system::proc;
 
 /// Looks up an environment variable.
 #[doc(hidden)]

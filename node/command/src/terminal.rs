@@ -118,10 +118,10 @@ pub async fn reader_gone() {
     }
 }
 
-/// `poll` reports errors and hangups even with no events requested.
+/// On macOS, `poll` reports a hangup only if an event is requested.
 fn is_reader_gone() -> bool {
     let output = io::stdout();
-    let mut polled = [PollFd::new(&output, PollFlags::empty())];
+    let mut polled = [PollFd::new(&output, PollFlags::OUT)];
     let at_once = Timespec::default();
     poll(&mut polled, Some(&at_once)).is_ok_and(|_| {
         let [output] = &polled;

@@ -10,13 +10,12 @@ use failure::{end_failure, start_failure};
 use faults::Switch;
 use futures_util::FutureExt;
 use kelp_client::{TokioTransport, Transport};
-use kelp_command::{Exit, Failure, progress};
+use kelp_command::{Exit, Failure, progress, system};
 use kelp_raft::{NodeId, SyncMode, SyncModeError};
 use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
 use kelp_storage::{RealFs, Seams};
 pub use options::identity;
 use options::node_options;
-use rustix::process::Signal;
 use set_aside::SetAside;
 use shutdown::{Shutdown, ShutdownCause};
 use tokio::runtime::Builder;
@@ -149,12 +148,10 @@ fn core_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Has the kernel kill this process when its parent exits. A process paused by a debugger or a test
-/// cannot see its pipe close.
+/// Ties this process to its parent, beyond the pipe that [`Shutdown`] watches.
 fn die_with(parent: u32) -> Result<(), Failure> {
     let refused = |error: io::Error| Failure::new(Exit::Refused, format!("--parent: {error}"));
-    rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| refused(error.into()))?;
+    system::die_with_parent().map_err(refused)?;
     let now = rustix::process::getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     if now == Some(parent) {
         Ok(())
@@ -293,7 +290,7 @@ fn clock_and_transport(switch: Option<&Switch>) -> (Arc<dyn Clock>, Arc<dyn Tran
 fn memory_ceiling(given: Option<u64>) -> Result<u64, Failure> {
     let found = given.map(|bytes| (bytes, "option"));
     let Some((bytes, from)) = found.or_else(memory::automatic) else {
-        let text = "cannot read the size of the machine from /proc/meminfo: set --memory";
+        let text = "cannot read the memory size of the machine: set --memory";
         return Err(Failure::usage(text));
     };
     tracing::info!(mebibytes = bytes >> 20, from, "memory ceiling");

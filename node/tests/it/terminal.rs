@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use kelp_test_kit::{Kelp, Process, Signal, send_signal};
 use nix::fcntl::OFlag;
-use nix::pty::{PtyMaster, grantpt, posix_openpt, ptsname_r, unlockpt};
+use nix::pty::{PtyMaster, grantpt, posix_openpt, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 
 /// Long enough that only a hang reaches it.
@@ -47,8 +47,8 @@ impl Terminal {
             ws_xpixel: 0,
             ws_ypixel: 0,
         };
-        tcsetwinsize(&master, size).expect("it is a terminal");
-        let path = ptsname_r(&master).expect("it has a name");
+        let path = rustix::pty::ptsname(&master, Vec::new()).expect("it has a name");
+        let path = path.into_string().expect("the name is ASCII");
         let open = || {
             let mut options = File::options();
             options.read(true).write(true);
@@ -56,6 +56,7 @@ impl Terminal {
             opened.expect("it is unlocked")
         };
         command.stdin(open()).stderr(open());
+        tcsetwinsize(open(), size).expect("it is a terminal");
         command.stdout(output.unwrap_or_else(|| open().into()));
         let reader = master.as_fd().try_clone_to_owned().expect("it is open");
         Self {

@@ -13,8 +13,9 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
+
+use crate::system;
 
 /// The longest chain of symbolic links to follow, as in Linux.
 const LINKS_MAX: usize = 40;
@@ -40,9 +41,8 @@ impl OutputPath {
             let folder = fs::canonicalize(parent.unwrap_or(Path::new(".")))?;
             let found = folder.join(name);
             // Do not resolve a descriptor further: its target may be unnamed or deleted.
-            if folder.starts_with("/proc") && folder.ends_with("fd") {
-                let is_own = folder.starts_with(format!("/proc/{}", std::process::id()));
-                return Ok(if is_own && name == "1" {
+            if let Some(owner) = system::descriptors_in(&folder) {
+                return Ok(if owner == std::process::id() && name == "1" {
                     Self::StandardOutput
                 } else {
                     Self::Stream(found)
@@ -210,11 +210,8 @@ impl StagedFile {
         let mut part = File::open(&self.part)?;
         let length = part.metadata()?.len();
         let file = OpenOptions::new().write(true).open(&self.file)?;
-        // Detect a full disk before overwriting anything. Ignore a lack of `fallocate` support.
-        let reserved = fallocate(&file, FallocateFlags::KEEP_SIZE, 0, length);
-        if let Err(error @ (Errno::NOSPC | Errno::DQUOT | Errno::FBIG)) = reserved {
-            return Err(error.into());
-        }
+        // Detect a full disk before overwriting anything.
+        system::reserve(&file, length)?;
         io::copy(&mut part, &mut &file)?;
         file.set_len(length)?;
         file.sync_all()

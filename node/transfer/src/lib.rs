@@ -17,5 +17,6 @@ pub mod import;
 pub mod record;
 #[doc(hidden)]
 pub mod redis_call;
+mod system;
 #[doc(hidden)]
 pub mod text;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 
-use kelp_command::{files, identity};
+use kelp_command::{files, identity, system};
 use kelp_server::process::faults::Faults;
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -83,8 +83,7 @@ impl NodeProcess {
             return Ok(());
         }
         let log = files::append(&self.log)?;
-        // The running binary, even if a newer build has replaced its file.
-        let mut command = Command::new("/proc/self/exe");
+        let mut command = Command::new(system::processes().this_program()?);
         command
             .arg0("kelp")
             .arg("start")

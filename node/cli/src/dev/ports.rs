@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
 
-use kelp_command::Failure;
+use kelp_command::{Failure, system};
 use kelp_seams::Rng;
 
 /// Distance between the ports of two nodes.
@@ -196,7 +196,7 @@ fn any_port(rng: &dyn Rng) -> u16 {
 pub(crate) fn check_free(ports: &[NodePorts]) -> Result<(), PortError> {
     for node in ports {
         for port in node.all() {
-            if is_taken(port, TcpListener::bind) {
+            if system::would_hide_listener(port) || is_taken(port, TcpListener::bind) {
                 return Err(PortError::Taken(port));
             }
         }

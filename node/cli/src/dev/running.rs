@@ -2,20 +2,20 @@
 //! Unlike a registry, that leaves nothing behind after a kill.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 
-use kelp_command::{Failure, files};
+use kelp_command::{Failure, system};
 
 use super::control::read_supervisor;
 use super::layout::Layout;
 
-/// Far more than the arguments of `kelp dev`.
-const COMMAND_LINE_BYTES_MAX: u64 = 64 << 10;
-
 pub(super) fn only_directory() -> Result<PathBuf, Failure> {
-    let processes = files::list(Path::new("/proc")).unwrap_or_default();
-    let pids = processes.iter().filter_map(|name| name.parse().ok());
-    only(pids.filter_map(directory_of).collect())
+    only(directories().map_err(|error| {
+        Failure::usage(format!(
+            "cannot search for `kelp dev`: {error}: give its --dir"
+        ))
+    })?)
 }
 
 fn only(mut directories: BTreeSet<PathBuf>) -> Result<PathBuf, Failure> {
@@ -34,22 +34,17 @@ fn only(mut directories: BTreeSet<PathBuf>) -> Result<PathBuf, Failure> {
     directories.pop_first().ok_or_else(none)
 }
 
-/// The cluster that a process supervises.
-fn directory_of(pid: u32) -> Option<PathBuf> {
-    let process = PathBuf::from(format!("/proc/{pid}"));
-    let line = files::read(&process.join("cmdline"), COMMAND_LINE_BYTES_MAX).ok()?;
-    let is_own = files::is_owned(&process);
-    (is_own && line.split(|byte| *byte == 0).any(|word| word == b"dev")).then_some(())?;
-    let descriptors = process.join("fd");
-    files::list(&descriptors)
-        .ok()?
-        .into_iter()
-        .find_map(|name| {
-            let file = files::absolute(&descriptors.join(name)).ok()?;
+fn directories() -> io::Result<BTreeSet<PathBuf>> {
+    let mut found = BTreeSet::new();
+    for pid in system::processes().with_argument("dev")? {
+        let files = system::processes().open_files(pid)?;
+        found.extend(files.iter().find_map(|file| {
             let directory = file.parent()?;
             let supervisor = read_supervisor(&Layout::new(directory))?;
             (supervisor.pid == pid).then(|| directory.to_owned())
-        })
+        }));
+    }
+    Ok(found)
 }
 
 #[cfg(test)]

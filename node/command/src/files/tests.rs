@@ -32,7 +32,12 @@ fn a_lock_is_held_by_one_until_it_is_dropped() {
     assert!(held.is_some());
     assert!(lock(&path).unwrap().is_none());
     drop(held);
-    assert!(lock(&path).unwrap().is_some());
+    // A child that another test is starting holds a copy of the file until its `exec`.
+    let start = std::time::Instant::now();
+    while lock(&path).unwrap().is_none() {
+        assert!(start.elapsed().as_secs() < 60, "the file stays locked");
+        std::thread::yield_now();
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! A node without free descriptors can neither rotate its log nor reach its peers, so clients get
 //! only the remainder. The usual soft limit of 1,024 exists for `select`, which Kelp does not use.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use kelp_command::system;
 
 /// The fewest places for connections before their login. A connection stays in this state for a few
 /// round trips.
@@ -26,7 +26,10 @@ pub(crate) fn unauthenticated_max(client_count_max: usize) -> usize {
 
 /// Raises the open file limit. Returns how many of the `wanted` client connections fit.
 pub(crate) fn prepare(wanted: usize) -> usize {
-    let limit = raise_limit();
+    if let Err(error) = system::raise_descriptor_limit() {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
+    let limit = system::descriptor_limit();
     let client_count_max = client_count_max(limit, wanted);
     if client_count_max == wanted {
         tracing::info!(open_files = limit, client_count_max, "limit of open files");
@@ -39,19 +42,6 @@ pub(crate) fn prepare(wanted: usize) -> usize {
         );
     }
     client_count_max
-}
-
-/// The soft limit after it was raised to the hard one; `None` is no limit.
-fn raise_limit() -> Option<u64> {
-    let before = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: before.maximum,
-        maximum: before.maximum,
-    };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::warn!(%error, "cannot raise the limit of open files");
-    }
-    getrlimit(Resource::Nofile).current
 }
 
 /// How many of the wanted client connections leave enough descriptors to the rest of the node.
@@ -93,11 +83,5 @@ mod tests {
             let used = clients + unauthenticated_max(clients) + RESERVED_COUNT;
             assert!(used.abs_diff(limit.into()) <= 1, "{used} of {limit}");
         }
-    }
-
-    #[test]
-    fn the_soft_limit_is_raised_to_the_hard_one() {
-        let hard = getrlimit(Resource::Nofile).maximum;
-        assert_eq!(raise_limit(), hard);
     }
 }

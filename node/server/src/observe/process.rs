@@ -1,9 +1,8 @@
 //! The metrics that every Prometheus client reports about its process, under their usual names.
 
-use kelp_command::proc::{self, Stat};
+use kelp_command::system::{self, CpuTime};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use rustix::process::{Resource, getrlimit};
 
 use super::metrics::{Family, Kind, families};
 use super::samples::{Samples, describe, number};
@@ -20,7 +19,7 @@ families! {
     THREADS = Gauge "process_threads" [] "Threads of the process.";
 }
 
-/// Reads the families from `/proc`. Without it, there are none.
+/// A figure that the system does not report has no sample.
 pub(super) struct ProcessCollector {
     descriptions: Vec<Desc>,
     /// Read once: Linux derives it from the wall clock, and a change would look like a restart.
@@ -31,7 +30,7 @@ impl ProcessCollector {
     pub(super) fn new() -> Self {
         Self {
             descriptions: ALL.iter().map(describe).collect(),
-            start_seconds: Stat::own().and_then(|stat| stat.start_seconds()),
+            start_seconds: system::start_seconds(),
         }
     }
 }
@@ -42,17 +41,14 @@ impl Collector for ProcessCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let Some(stat) = Stat::own() else {
-            return Vec::new();
-        };
         let values = [
-            (CPU, Some(stat.cpu_time().as_secs())),
-            (OPEN_FDS, proc::descriptor_count()),
-            (MAX_FDS, getrlimit(Resource::Nofile).current),
-            (VIRTUAL_MEMORY, Some(stat.virtual_bytes)),
-            (RESIDENT_MEMORY, proc::resident_bytes()),
+            (CPU, Some(CpuTime::own().total().as_secs())),
+            (OPEN_FDS, system::descriptor_count()),
+            (MAX_FDS, system::descriptor_limit()),
+            (VIRTUAL_MEMORY, system::virtual_bytes()),
+            (RESIDENT_MEMORY, system::resident_bytes()),
             (START, self.start_seconds),
-            (THREADS, Some(stat.thread_count)),
+            (THREADS, system::thread_count()),
         ];
         let samples = values.map(|(family, value)| Samples::optional(family, value.map(number)));
         samples.map(Samples::finish).into()

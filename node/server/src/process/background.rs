@@ -3,8 +3,8 @@
 //! Flushes, compactions and password hashes would otherwise take CPU from requests on a busy node. Their
 //! threads still get a tenth of a request thread's share; the engine stalls writes if that is too little.
 
+use kelp_command::system;
 use kelp_seams::{BlockingWork, Executor, Job, JobHandle, Step, ThreadExecutor};
-use rustix::process::{getpriority_process, setpriority_process};
 
 use crate::access::HASHING_JOB;
 
@@ -13,9 +13,6 @@ const BACKGROUND: [&str; 5] = ["compaction", "flush", "remover", "scrub", HASHIN
 
 /// The increase in their nice value.
 const NICER: i32 = 10;
-
-/// The lowest priority there is.
-const NICENESS_MAX: i32 = 19;
 
 /// Runs jobs on threads, those in the background at a lower priority.
 pub(crate) struct PriorityExecutor(pub(crate) ThreadExecutor);
@@ -50,13 +47,10 @@ struct Background {
 
 impl Job for Background {
     fn step(&mut self) -> Step {
-        if !std::mem::replace(&mut self.is_lowered, true) {
-            // On Linux, `None` selects the calling thread.
-            let lowered = getpriority_process(None)
-                .and_then(|usual| setpriority_process(None, (usual + NICER).min(NICENESS_MAX)));
-            if let Err(error) = lowered {
-                tracing::debug!(%error, "background work keeps its priority");
-            }
+        if !std::mem::replace(&mut self.is_lowered, true)
+            && let Err(error) = system::lower_thread_priority(NICER)
+        {
+            tracing::debug!(%error, "background work keeps its priority");
         }
         self.job.step()
     }
@@ -68,7 +62,7 @@ mod tests {
 
     use kelp_seams::{Executor, Job, Next, Step, SystemClock, ThreadExecutor};
 
-    use super::{NICENESS_MAX, NICER, PriorityExecutor};
+    use super::{NICER, PriorityExecutor};
 
     struct ReportNice(mpsc::Sender<i32>);
 
@@ -84,7 +78,9 @@ mod tests {
     fn only_background_jobs_get_a_lower_priority() {
         let usual = rustix::process::getpriority_process(None).expect("it is known");
         let executor = PriorityExecutor(ThreadExecutor::new(Arc::new(SystemClock::new())));
-        let low = (usual + NICER).min(NICENESS_MAX);
+        // On other systems the nice value is that of the whole process, so it must stay.
+        let steps = if kelp_seams::is_portable() { 0 } else { NICER };
+        let low = (usual + steps).min(19);
         for (name, expected) in [("applier", usual), ("compaction", low), ("passwords", low)] {
             let (sender, receiver) = mpsc::channel();
             let job = executor.spawn(name, Box::new(ReportNice(sender)));

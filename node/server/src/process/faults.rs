@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::Transport;
+use kelp_command::system;
 use kelp_seams::{Boottime, Clock, MachineBoot, Monotonic, WallMillis};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -57,11 +58,13 @@ pub(super) struct Switch(watch::Sender<Faults>);
 impl Switch {
     /// A switch if the process `parent` runs this program.
     pub(super) fn of(parent: u32) -> Option<Self> {
-        let program = |process: &str| {
-            let file = rustix::fs::stat(format!("/proc/{process}/exe")).ok()?;
-            Some((file.st_dev, file.st_ino))
-        };
-        (program(&parent.to_string())? == program("self")?).then(Self::default)
+        match system::processes().runs_this_program(parent) {
+            Ok(is_same) => is_same.then(Self::default),
+            Err(error) => {
+                tracing::warn!(%error, "the parent is unknown, so its faults are ignored");
+                None
+            }
+        }
     }
 
     /// Executes one order of the parent.

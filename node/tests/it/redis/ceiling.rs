@@ -44,10 +44,10 @@ fn a_process_stays_below_its_ceiling_with_slow_readers() {
     let _readers = silent(100, resp, b"MGET big big\r\n");
     wait_until(|| metric(http, CLOSED) > 0);
     wire.until("STRLEN big", ":8388608");
-    let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid.unwrap())).unwrap();
-    let mut peak = status.split_once("VmHWM:").unwrap().1.split_whitespace();
-    let kibibytes: u64 = peak.next().unwrap().parse().unwrap();
-    assert!(kibibytes < 512 << 10, "{kibibytes} KiB");
+    let info = wire.ask("INFO memory");
+    let (_, peak) = info.split_once("used_memory_peak:").unwrap();
+    let bytes: u64 = peak.split_whitespace().next().unwrap().parse().unwrap();
+    assert!(bytes < 512 << 20, "{bytes} bytes");
 }
 
 #[test]

@@ -79,7 +79,6 @@ fn a_transaction_cannot_start_monitoring() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn info_has_the_memory_and_processor_time_of_the_process() {
     let (_cluster, mut wire) = alone();
     let info = wire.ask("INFO");

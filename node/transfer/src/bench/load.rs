@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use futures_util::future::{LocalBoxFuture, join_all};
 use kelp_client::wire::Request;
 use kelp_client::{ClientError, Connection, Consistency, Executed, Reply, Status};
-use kelp_command::proc::Stat;
+use kelp_command::system::CpuTime;
 use kelp_command::{Exit, Failure};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -256,7 +256,7 @@ pub(super) fn check_allowed(links: &[Link<'_>]) -> Result<(), Failure> {
     refusal.map_or(Ok(()), Err)
 }
 
-/// The time that this process has run; 0 without `/proc`.
+/// The time that this process has run.
 fn cpu_seconds() -> f64 {
-    Stat::own().map_or(0.0, |stat| stat.cpu_time().as_secs_f64())
+    CpuTime::own().total().as_secs_f64()
 }

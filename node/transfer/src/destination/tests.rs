@@ -3,8 +3,6 @@
 use std::io::Read;
 use std::os::unix::fs::{FileTypeExt, symlink};
 
-use rustix::fs::{CWD, FileType, Mode, mknodat};
-
 use super::*;
 
 fn folder() -> (tempfile::TempDir, PathBuf) {
@@ -68,6 +66,8 @@ fn a_file_with_two_names_keeps_both() {
     fs::hard_link(&one, &other).unwrap();
     write(&one, b"new");
     assert_eq!(fs::read(&other).unwrap(), b"new");
+    write(&one, b"longer again");
+    assert_eq!(fs::read(&other).unwrap(), b"longer again");
     assert!(!StagedFile::part_of(&one).exists());
 }
 
@@ -87,7 +87,8 @@ fn a_file_in_a_folder_that_is_closed_gets_its_contents_from_elsewhere() {
 fn a_named_pipe_stays_one_and_its_reader_gets_everything() {
     let (_folder, path) = folder();
     let pipe = path.join("pipe");
-    mknodat(CWD, &pipe, FileType::Fifo, Mode::from_raw_mode(0o600), 0).unwrap();
+    let made = std::process::Command::new("mkfifo").arg(&pipe).status();
+    assert!(made.unwrap().success());
     // Opening a pipe for both reading and writing does not block.
     let both = OpenOptions::new().read(true).write(true).open(&pipe);
     let mut reader = both.unwrap();
@@ -100,7 +101,12 @@ fn a_named_pipe_stays_one_and_its_reader_gets_everything() {
 
 #[test]
 fn descriptors_are_found_by_their_names() {
-    for name in ["/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"] {
+    for name in [
+        "/dev/stdout",
+        "/dev/fd/1",
+        #[cfg(target_os = "linux")]
+        "/proc/self/fd/1",
+    ] {
         assert_eq!(
             OutputPath::of(Path::new(name)).unwrap(),
             OutputPath::StandardOutput

@@ -187,7 +187,7 @@ fn role(role: Role) -> HeartbeatRole {
 
 /// Memory of this process that is not paged out.
 pub fn resident_memory() -> Option<u64> {
-    kelp_command::proc::resident_bytes()
+    kelp_command::system::resident_bytes()
 }
 
 #[cfg(test)]

@@ -1,26 +1,21 @@
-//! The INFO fields about the process and its machine. Without `/proc` they are left out.
+//! The INFO fields about the process and its machine. Unknown figures are left out.
 
 use std::time::Duration;
 
-use kelp_command::proc::{self, Stat};
+use kelp_command::system::{self, CpuTime};
 
 use super::human;
 
 pub(super) fn cpu() -> Vec<String> {
-    let lines = |stat: Stat| {
-        vec![
-            cpu_line("user", stat.user_time),
-            cpu_line("sys", stat.system_time),
-        ]
-    };
-    Stat::own().map(lines).unwrap_or_default()
+    let time = CpuTime::own();
+    vec![cpu_line("user", time.user), cpu_line("sys", time.system)]
 }
 
 pub(super) fn memory() -> Vec<String> {
     let fields = [
-        ("used_memory_rss", proc::resident_bytes()),
-        ("used_memory_peak", proc::peak_resident_bytes()),
-        ("total_system_memory", proc::machine_bytes()),
+        ("used_memory_rss", system::resident_bytes()),
+        ("used_memory_peak", system::peak_resident_bytes()),
+        ("total_system_memory", system::machine_bytes()),
     ];
     let lines = fields.into_iter().filter_map(|(name, bytes)| {
         let bytes = bytes?;

@@ -1,9 +1,12 @@
 //! What Linux reports about a process in `/proc`; see proc(5).
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::io::Errno;
+
+use super::Processes;
 use crate::files;
 
 /// The unit of times in `/proc`, which Linux fixes whatever its timer frequency is.
@@ -11,6 +14,64 @@ const TICK_MILLIS: u64 = 10;
 
 /// Far above any of these pages. `/proc/stat` has a line for each processor.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
+
+/// Far more than the arguments of `kelp dev`.
+const COMMAND_LINE_BYTES_MAX: u64 = 64 << 10;
+
+pub(super) struct Proc;
+
+impl Processes for Proc {
+    fn started(&self, pid: u32) -> io::Result<Option<u64>> {
+        match Stat::of(pid) {
+            Ok(stat) => Ok(stat
+                .filter(|stat| !matches!(stat.state, 'Z' | 'X'))
+                .map(|stat| stat.start_ticks)),
+            // With the second error, the process exited between the open and the read.
+            Err(error)
+                if matches!(
+                    Errno::from_io_error(&error),
+                    Some(Errno::NOENT | Errno::SRCH)
+                ) =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn with_argument(&self, argument: &str) -> io::Result<Vec<u32>> {
+        let has_it = |pid: &u32| {
+            let process = PathBuf::from(format!("/proc/{pid}"));
+            let line =
+                files::read(&process.join("cmdline"), COMMAND_LINE_BYTES_MAX).unwrap_or_default();
+            let mut words = line.split(|byte| *byte == 0);
+            files::is_owned(&process) && words.any(|word| word == argument.as_bytes())
+        };
+        let names = files::list(Path::new("/proc"))?;
+        let pids = names.iter().filter_map(|name| name.parse().ok());
+        Ok(pids.filter(has_it).collect())
+    }
+
+    fn open_files(&self, pid: u32) -> io::Result<Vec<PathBuf>> {
+        let folder = PathBuf::from(format!("/proc/{pid}/fd"));
+        let names = files::list(&folder).unwrap_or_default();
+        let target = |name| files::absolute(&folder.join(name)).ok();
+        Ok(names.iter().filter_map(target).collect())
+    }
+
+    fn runs_this_program(&self, pid: u32) -> io::Result<bool> {
+        let program = |process: &str| {
+            let file = rustix::fs::stat(format!("/proc/{process}/exe")).ok()?;
+            Some((file.st_dev, file.st_ino))
+        };
+        Ok(program("self").is_some_and(|own| program(&pid.to_string()) == Some(own)))
+    }
+
+    /// The running binary, even if a newer build has replaced its file.
+    fn this_program(&self) -> io::Result<PathBuf> {
+        Ok("/proc/self/exe".into())
+    }
+}
 
 /// Fields of `/proc/PID/stat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +153,7 @@ fn bytes_in(path: &str, label: &str) -> Option<u64> {
     number_after(&page(path).ok()?, label)?.checked_mul(1 << 10)
 }
 
-fn number_after(page: &str, label: &str) -> Option<u64> {
+pub(super) fn number_after(page: &str, label: &str) -> Option<u64> {
     let rest = page.lines().find_map(|line| line.strip_prefix(label))?;
     rest.split_whitespace().next()?.parse().ok()
 }
