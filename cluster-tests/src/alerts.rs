@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kelp_test_kit::{Metrics, output, poll, redis_line};
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use self::recording::{HEALTHY_SAMPLES, Recording};
 use crate::sim::alerts::Sampled;
+use crate::system;
 
 /// Injects the fault and returns the sampled metrics.
 pub type RealCause = fn(&Path) -> Result<Sampled>;
@@ -123,7 +123,7 @@ const DESCRIPTORS_LEFT: usize = 40;
 fn descriptors(program: &Path) -> Result<Sampled> {
     let mut recording = Recording::healthy(program, &[])?;
     let pid = recording.cluster.node(1)?.pid.context("node 1 is down")?;
-    let open = || -> Result<usize> { Ok(std::fs::read_dir(format!("/proc/{pid}/fd"))?.count()) };
+    let open = || system::descriptor_count(pid);
     let wanted = open()? + IDLE_CLIENTS;
     let address = recording.resp()?;
     let connect = |_| TcpStream::connect(&address);
@@ -134,13 +134,7 @@ fn descriptors(program: &Path) -> Result<Sampled> {
         REACTION_TIME_MAX,
         has_accepted,
     )?;
-    let few = u64::try_from(wanted + DESCRIPTORS_LEFT)?;
-    let limit = Rlimit {
-        current: Some(few),
-        maximum: Some(few),
-    };
-    let pid = Pid::from_raw(i32::try_from(pid)?).context("no process has the number 0")?;
-    prlimit(Some(pid), Resource::Nofile, limit)?;
+    system::limit_descriptors(pid, u64::try_from(wanted + DESCRIPTORS_LEFT)?)?;
     recording.sample(40)?;
     drop(clients);
     recording.finish(0)

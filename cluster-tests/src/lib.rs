@@ -14,6 +14,7 @@ pub mod alerts;
 pub mod chaos;
 mod ledger;
 pub mod sim;
+mod system;
 
 pub use kelp_history as history;
 pub use kelp_test_kit::{DevCluster, kelp_program};

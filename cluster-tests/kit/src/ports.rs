@@ -37,7 +37,7 @@ pub fn free_address() -> SocketAddr {
 }
 
 /// A loopback host that no other process uses, so that the default ports are free there. Each
-/// `number` gives another host.
+/// `number` gives another host. It is for the long tests: macOS has only 127.0.0.1.
 pub fn own_host(number: u8) -> String {
     let [.., high, low] = std::process::id().to_be_bytes();
     format!("127.{number}.{high}.{low}")

@@ -75,6 +75,8 @@ impl Kelp {
         command.args(words.map(|word| if word == "''" { "" } else { word }));
         command.current_dir(self.folder.path()).stdin(Stdio::null());
         command.env_clear().env("HOME", self.folder.path());
+        // A cluster inherits this variable, and its commands must agree with it.
+        command.envs(std::env::vars_os().filter(|(name, _)| name == "KELP_PORTABLE"));
         command.envs(&self.variables);
         command
     }

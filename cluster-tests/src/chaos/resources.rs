@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use kelp_test_kit::Metrics;
 
 use crate::DevCluster;
 
@@ -27,14 +28,18 @@ pub struct NodeResources {
 
 impl NodeResources {
     /// Samples every running node of `cluster`.
-    pub(super) fn of(cluster: &DevCluster) -> Result<Vec<Self>> {
+    pub(super) async fn of(cluster: &DevCluster) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for node in cluster.nodes()? {
-            let Some(pid) = node.pid else { continue };
+            if node.pid.is_none() {
+                continue;
+            }
+            let metrics = Metrics::scrape(&node.http).await?;
+            let count = |name: &'static str| metrics.count(name).context(name);
             let mut resources = Self {
                 node: node.id,
-                resident_kib: resident_kib(pid)?,
-                descriptors: fs::read_dir(format!("/proc/{pid}/fd"))?.count(),
+                resident_kib: count("process_resident_memory_bytes")? >> 10,
+                descriptors: count("process_open_fds")?.try_into()?,
                 ..Self::default()
             };
             resources.measure_directory(&node.data_dir)?;
@@ -74,13 +79,4 @@ impl fmt::Display for NodeResources {
             self.tables,
         )
     }
-}
-
-fn resident_kib(pid: u32) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .context("a process without memory")?;
-    Ok(line.trim().trim_end_matches(" kB").parse()?)
 }

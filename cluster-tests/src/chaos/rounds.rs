@@ -172,7 +172,7 @@ pub(super) async fn run(
         gap: progress.take_gap(),
         rejoin,
         acknowledged: progress.count(),
-        resources: NodeResources::of(cluster)?,
+        resources: NodeResources::of(cluster).await?,
     })
 }
 
