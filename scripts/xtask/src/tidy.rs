@@ -1,15 +1,16 @@
 //! Lints every file of the repository for problems that the compiler does not see.
 //!
 //! Faults fail the check: left-over markers, ignored tests, machine-specific paths, missing module
-//! docs, banned words, broken links, imports that violate the layering, and crates that `dist` does not
-//! optimise. Remarks are only printed: files, functions and lines over the style's size limits,
-//! which are guidelines.
+//! docs, banned words, broken links, imports that violate the layering, code for one operating system
+//! outside of `system`, and crates that `dist` does not optimise. Remarks are only printed: files,
+//! functions and lines over the style's size limits, which are guidelines.
 
 mod layers;
 mod lexer;
 mod links;
 mod profiles;
 mod rules;
+mod systems;
 #[cfg(test)]
 mod tests;
 mod words;
@@ -37,6 +38,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         findings.extend(layers.broken(&path, &text));
         findings.extend(words::banned(&path, &text));
         findings.extend(profiles::left_low(&path, &text));
+        findings.extend(systems::misplaced(&path, &text));
         if path.extension().is_some_and(|extension| extension == "md") {
             findings.extend(links::broken(root, &path, &text));
         }
