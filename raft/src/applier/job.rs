@@ -344,6 +344,7 @@ impl ApplierJob {
             done.push(Done {
                 applied,
                 effects,
+                through: self.entries.last_revision(),
                 own: Vec::new(),
                 responder,
             });

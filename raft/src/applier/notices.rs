@@ -31,6 +31,8 @@ pub(super) struct Notices {
 pub(super) struct Done {
     pub(super) applied: AppliedEntry,
     pub(super) effects: RedisEffects,
+    /// The last revision that a command of this entry can have.
+    pub(super) through: Revision,
     pub(super) own: Vec<(usize, StateView)>,
     pub(super) responder: Option<ApplyResponder<TypeConfig>>,
 }
@@ -64,12 +66,14 @@ impl Notices {
     }
 }
 
-/// After a flush that does not list its keys, watchers must scan again.
-fn publish_changes(changes: &Changes, done: &mut [Done], through: Revision) {
+/// After a flush that does not list its keys, watchers must scan again. Those that start after it
+/// need not, also if a replay has applied later entries in the same step.
+fn publish_changes(changes: &Changes, mut done: &mut [Done], through: Revision) {
     let unlisted = Event::Flushed { lists_keys: false };
     let has_unlisted = |done: &Done| done.effects.events.contains(&unlisted);
-    if done.iter().any(has_unlisted) {
-        return changes.restart(through);
+    if let Some(flush) = done.iter().rposition(has_unlisted) {
+        changes.restart(done[flush].through);
+        done = &mut done[flush + 1..];
     }
     let mut typed = Vec::new();
     for done in done {

@@ -104,6 +104,27 @@ fn changes_continue_on_any_node() {
 }
 
 #[test]
+fn a_restart_keeps_the_changes_that_follow_a_large_flush() {
+    let (mut cluster, mut wire) = alone();
+    let before = words(&mut wire, "KELP.CHANGES p/").swap_remove(0);
+    let numbers: Vec<_> = (0..4_000).map(|number| number.to_string()).collect();
+    wire.check(&format!("MSET {}; FLUSHDB", numbers.join(" ")), "OK; OK");
+    wire.check("SET p/a 1", "OK");
+    let after = revision(&mut wire, "p/a");
+    // The log records a commit only with a later entry.
+    for key in ["p/b", "p/c", "p/d"] {
+        wire.check(&format!("SET {key} 1"), "OK");
+    }
+
+    cluster.kill(0);
+    cluster.start_node(0);
+    let mut wire = cluster.wire(0);
+    wire.until("EXISTS p/d", ":1");
+    wire.check_part(&format!("KELP.CHANGES p/ AFTER {after}"), "p/b");
+    wire.check_start(&format!("KELP.CHANGES p/ AFTER {before}"), "-TRIMMED");
+}
+
+#[test]
 fn a_wait_outlasts_the_changes_of_other_keys_and_a_late_reader_is_told() {
     let (cluster, mut wire) = alone();
     let start = words(&mut wire, "KELP.CHANGES p/").swap_remove(0);
