@@ -57,6 +57,26 @@ fn a_named_node_without_a_majority_closes_its_clients_and_names_none() {
 }
 
 #[test]
+fn a_formerly_named_node_without_a_majority_closes_its_clients_too() {
+    let (mut cluster, wires) = three();
+    let mut wires = Vec::from(wires);
+    let old = agreed(&cluster, &mut wires);
+    wires.remove(old);
+    let paused = cluster.nodes[old].pause_tasks();
+    eventually(|| named(&cluster, &mut wires[0]).filter(|new| *new != old));
+    drop(paused);
+    wires[0].until("SENTINEL MASTER any", "\"num-other-sentinels\" \"2\"");
+    let mut client = cluster.wire(old);
+    eventually(|| named(&cluster, &mut client).filter(|new| *new != old));
+    client.until("SET key value", "OK");
+
+    for other in (0..3).filter(|other| *other != old) {
+        cluster.kill(other);
+    }
+    assert_eq!(client.next(), None);
+}
+
+#[test]
 fn a_node_that_was_just_cut_off_does_not_name_itself() {
     let (cluster, mut wires) = three();
     let at = agreed(&cluster, &mut wires);

@@ -107,6 +107,7 @@ pub(super) async fn run(
         endpoint,
         ready_at: None,
         named: None,
+        was_named: false,
     };
     let (mut calls, mut called) = (JoinSet::new(), BTreeSet::new());
     let mut leadership = context.replica().leadership.changes();
@@ -172,6 +173,8 @@ struct Monitor<'a> {
     ready_at: Option<Monotonic>,
     /// The node that clients were last sent to.
     named: Option<(NodeId, Endpoint)>,
+    /// Whether that has ever been this node. Its clients stay after a switch, since it serves them.
+    was_named: bool,
 }
 
 impl Monitor<'_> {
@@ -203,8 +206,8 @@ impl Monitor<'_> {
         let (after, named) = (view.report(), view.named(now));
         drop(view);
         sentinel.updates.send_replace(());
-        let was_named = matches!(self.named, Some((node, _)) if node == context.node());
-        if was_named && is_isolated && before.health != Health::Down {
+        self.was_named |= matches!(self.named, Some((node, _)) if node == context.node());
+        if self.was_named && is_isolated && before.health != Health::Down {
             // As Sentinel does with a former master. Most clients ask again only when they connect.
             let count = context.registry().clients.kill_where(|_, _| true);
             tracing::warn!(
