@@ -1,0 +1,171 @@
+"""The protocol of a lock, which is that of the Rust and JavaScript clients.
+
+The key holds a random id. Renewal, release and guarded writes compare that value, which stays
+while the revision changes. The token is the revision of the write that took the lock.
+"""
+
+import logging
+import math
+import threading
+import time
+import uuid
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any
+
+from ._commands import Commands, Steps, pauses
+from ._errors import CLIENT_ERRORS, LockLostError, LockTimeoutError
+from ._values import Key, Seconds, Word, seconds
+
+# A renewal may then fail once, or wait for an election.
+RENEWALS_PER_TTL = 3
+# A shorter TTL would end during a write. The longest fits the timers of every platform.
+TTL_SECONDS_MIN, TTL_SECONDS_MAX = 0.01, 7 * 24 * 3600
+# A lock that expires this often before its reply arrives has too short a TTL.
+LATE_GRANTS_MAX = 3
+# A lost lock expires by itself, so its release does not wait for the end of an outage.
+CLEANUP_SECONDS = 1
+
+_IF_HELD = """if redis.call('KELP.GET', KEYS[1])[1] ~= ARGV[1] then
+  return redis.error_reply('LOCKLOST its key has expired or was changed')
+end
+return redis.pcall(unpack(ARGV, 2))"""
+
+_log = logging.getLogger("kelp_client")
+
+
+class LockState:
+    """What the locks of both clients share. Invariant: a lock that is lost stays lost."""
+
+    token: int
+    """The fencing token. It is above that of every earlier holder, and renewals keep it."""
+
+    def __init__(
+        self, commands: Commands, key: Key, ttl: Seconds, on_lost: Callable[[], None]
+    ) -> None:
+        self.key = key
+        self._commands, self._on_lost = commands, on_lost
+        self._ttl = seconds("ttl", ttl, TTL_SECONDS_MIN, TTL_SECONDS_MAX)
+        self._owner = ""
+        self._mutex = threading.RLock()
+        # The key cannot expire before this time.
+        self._end = 0.0
+        self._loss: str | None = None
+        self._is_released = False
+
+    @property
+    def held(self) -> bool:
+        """Whether the lock is neither released nor known to be lost. Sends no command."""
+        with self._mutex:
+            if self._time_left() <= 0:
+                self._lose_unless_released("it was not renewed within its TTL")
+            return self._loss is None and not self._is_released
+
+    def check(self) -> None:
+        """Raises `LockLostError` unless the lock is `held`."""
+        if not self.held:
+            raise self._error()
+
+    def _acquire(self, wait: Seconds | None) -> Steps[None]:
+        wait = math.inf if wait is None else seconds("wait", wait, 0)
+        end, backoff = time.monotonic() + wait, pauses()
+        for _ in range(LATE_GRANTS_MAX):
+            while not (yield from self._take()):
+                left = end - time.monotonic()
+                if left <= 0:
+                    raise LockTimeoutError(f"the lock {self.key!r} was not free within {wait} s")
+                yield min(next(backoff), left)
+            # A late reply says only that the lock was taken once.
+            with suppress(LockLostError):
+                if self._time_to_renewal() <= 0:
+                    self._end = yield from self._extend(self._commands.retry_for)
+                if self._time_left() > 0:
+                    return
+        raise LockLostError(f"the lock {self.key!r} expires before its reply arrives; raise ttl")
+
+    def _take(self) -> Steps[bool]:
+        # Waiters only read, so they add nothing to the log.
+        _, revision, _ = yield from self._commands.call(self.key, ["KELP.GET", self.key])
+        if int(revision) != 0:
+            return False
+        self._owner, self._end = f"{uuid.uuid4().hex}:", time.monotonic() + self._ttl
+        self.token = (yield from self._commands.set(self.key, self._owner, 0, self._ttl, None)) or 0
+        return self.token != 0
+
+    def _extend(self, within: float) -> Steps[float]:
+        end = time.monotonic() + self._ttl
+        words = self._if_held(["PEXPIRE", self.key, math.ceil(self._ttl * 1000)])
+        yield from self._commands.call(self.key, words, within)
+        return end
+
+    def _renew(self) -> Steps[None]:
+        self.check()
+        try:
+            end = yield from self._extend(self._time_left())
+        except CLIENT_ERRORS as error:
+            self._lose_unless_released(f"a renewal failed: {error}")
+            raise self._error() from error
+        with self._mutex:
+            self.check()
+            self._end = max(self._end, end)
+
+    def _once(self, words: Sequence[Word], id: str | None) -> Steps[Any]:
+        # A repetition must get the reply of its first attempt, also after a loss.
+        if id is None:
+            self.check()
+        try:
+            reply = yield from self._commands.write(self.key, self._if_held(words), id)
+        except LockLostError as error:
+            self._lose_unless_released(str(error))
+            raise self._error() from None
+        return self._commands.decode(reply)
+
+    def _release(self) -> Steps[None]:
+        with self._mutex:
+            was_held, was_released = self.held, self._is_released
+            self._is_released = True
+        words = self._if_held(["DEL", self.key])
+        if was_held:
+            try:
+                yield from self._commands.write(self.key, words)
+            except LockLostError as error:
+                self._lose(str(error))
+        elif not was_released:
+            with suppress(*CLIENT_ERRORS):
+                yield from self._commands.call(self.key, words, CLEANUP_SECONDS)
+        if self._loss is not None:
+            raise self._error()
+
+    def _exit(self, raised: BaseException | None) -> Steps[None]:
+        """Releases the lock at the end of a block, whose own exception comes first."""
+        try:
+            yield from self._release()
+        except CLIENT_ERRORS as error:
+            if raised is None:
+                raise
+            if self._loss is None:
+                _log.warning("the lock %r may stay until its TTL ends: %s", self.key, error)
+
+    def _if_held(self, words: Sequence[Word]) -> list[Word]:
+        return ["EVAL", _IF_HELD, 1, self.key, self._owner, *words]
+
+    def _time_left(self) -> float:
+        return self._end - time.monotonic()
+
+    def _time_to_renewal(self) -> float:
+        return self._time_left() - self._ttl * (1 - 1 / RENEWALS_PER_TTL)
+
+    def _lose_unless_released(self, reason: str) -> None:
+        """A renewal that was overtaken by the release finds no key, which is no loss."""
+        with self._mutex:
+            if self._loss is None and not self._is_released:
+                self._lose(reason)
+
+    def _lose(self, reason: str) -> None:
+        self._loss = reason
+        _log.warning("%s", self._error())
+        self._on_lost()
+
+    def _error(self) -> LockLostError:
+        state = "was released" if self._loss is None else f"is lost: {self._loss}"
+        return LockLostError(f"the lock {self.key!r} {state}")
