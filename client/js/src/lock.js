@@ -1,0 +1,232 @@
+// A lock with the protocol of the Rust and Python clients.
+//
+// The key holds a random id. Renewal, release and guarded writes compare that value, which stays while the revision
+// changes. The token is the revision of the write that took the lock.
+"use strict";
+
+const { randomBytes } = require("node:crypto");
+const { setTimeout: sleep } = require("node:timers/promises");
+const check = require("./arguments.js");
+const { pauseMs } = require("./connection.js");
+const { LockLostError, LockTimeoutError } = require("./errors.js");
+
+/** @import * as api from "../api.js" */
+/** @import { Commands } from "./commands.js" */
+/** @import { Words } from "./connection.js" */
+
+// A renewal may then fail once, or wait for an election.
+const RENEWALS_PER_TTL = 3;
+// A shorter TTL would end during a write. The longest fits a timer.
+const TTL_MS_MIN = 10;
+const TTL_MS_MAX = 7 * 24 * 3_600_000;
+// A lock that expires this often before its reply arrives has too short a TTL.
+const LATE_GRANTS_MAX = 3;
+// A lost lock expires by itself, so its release does not wait for the end of an outage.
+const CLEANUP_MS = 1000;
+
+const IF_HELD = `if redis.call('KELP.GET', KEYS[1])[1] ~= ARGV[1] then
+  return redis.error_reply('LOCKLOST its key has expired or was changed')
+end
+return redis.pcall(unpack(ARGV, 2))`;
+
+/** Invariant: a lock that is lost stays lost. */
+class Lock {
+  token = 0n;
+  #commands;
+  #key;
+  #ttlMs;
+  #keepAlive;
+  #owner = "";
+  /** The key cannot expire before this time. */
+  #end = 0;
+  #loss = new AbortController();
+  #isReleased = false;
+  /** @type {NodeJS.Timeout[]} */
+  #timers = [];
+
+  /**
+   * @param {Commands<unknown>} commands
+   * @param {Buffer} key
+   * @param {api.LockOptions} options
+   * @returns {Promise<Lock>}
+   */
+  static async acquire(commands, key, options) {
+    const { waitMs = Infinity } = check.known(options, ["ttlMs", "waitMs", "keepAlive"]);
+    const end = performance.now() + check.integer("waitMs", waitMs, 0);
+    const lock = new Lock(commands, key, options);
+    for (let grants = 0; grants < LATE_GRANTS_MAX; grants++) {
+      for (let failures = 0; !(await lock.#take()); failures++) {
+        const left = end - performance.now();
+        if (left <= 0) throw new LockTimeoutError(`the lock "${key}" was not free within ${waitMs} ms`);
+        await sleep(Math.min(pauseMs(failures), left));
+      }
+      if (await lock.#confirm()) {
+        lock.#schedule();
+        return lock;
+      }
+    }
+    throw new LockLostError(`the lock "${key}" expires before its reply arrives; raise ttlMs`);
+  }
+
+  /**
+   * @param {Commands<unknown>} commands
+   * @param {Buffer} key
+   * @param {api.LockOptions} options
+   */
+  constructor(commands, key, { ttlMs = 30_000, keepAlive = true }) {
+    this.#commands = commands;
+    this.#key = key;
+    this.#ttlMs = check.integer("ttlMs", ttlMs, TTL_MS_MIN, TTL_MS_MAX);
+    this.#keepAlive = keepAlive;
+  }
+
+  /** @returns {AbortSignal} */
+  get signal() {
+    return this.#loss.signal;
+  }
+
+  /** @returns {boolean} */
+  get held() {
+    // The timer has not fired if the event loop was blocked.
+    if (this.#msLeft() <= 0) this.#expire();
+    return !this.signal.aborted && !this.#isReleased;
+  }
+
+  /** @returns {void} */
+  check() {
+    if (!this.held) throw this.#error();
+  }
+
+  /**
+   * @param {string} command
+   * @param {api.OnceArguments} args
+   * @returns {Promise<unknown>}
+   */
+  async once(command, ...args) {
+    const { words, id } = this.#commands.parse(command, args);
+    // A repetition must get the reply of its first attempt, also after a loss.
+    if (id === undefined) this.check();
+    try {
+      return this.#commands.decode(await this.#commands.write(this.#key, this.#ifHeld(words), id));
+    } catch (error) {
+      if (!(error instanceof LockLostError)) throw error;
+      if (!this.#isReleased) this.#lose(error.message);
+      throw this.#error();
+    }
+  }
+
+  /** @returns {Promise<void>} */
+  async renew() {
+    this.check();
+    const end = await this.#extend(this.#msLeft()).catch((/** @type {Error} */ error) => {
+      // A renewal that was overtaken by the release finds no key, which is no loss.
+      if (!this.#isReleased) this.#lose(`a renewal failed: ${error.message}`);
+      throw this.#error();
+    });
+    this.check();
+    this.#end = Math.max(this.#end, end);
+    this.#schedule();
+  }
+
+  /** @returns {Promise<void>} */
+  async release() {
+    const [wasHeld, wasReleased] = [this.held, this.#isReleased];
+    this.#isReleased = true;
+    this.#timers.forEach(clearTimeout);
+    const words = this.#ifHeld(["DEL", this.#key]);
+    try {
+      if (wasHeld) await this.#commands.write(this.#key, words);
+      else if (!wasReleased) await this.#commands.call(this.#key, words, CLEANUP_MS);
+    } catch (error) {
+      if (error instanceof LockLostError) this.#lose(error.message);
+      else if (wasHeld) throw error;
+    }
+    this.signal.throwIfAborted();
+  }
+
+  /** @returns {Promise<boolean>} */
+  async #take() {
+    // Waiters only read, so they add nothing to the log.
+    const [, , revision] = await this.#commands.get(this.#key);
+    if (String(revision) !== "0") return false;
+    this.#owner = `${randomBytes(16).toString("hex")}:`;
+    this.#end = performance.now() + this.#ttlMs;
+    this.token = (await this.#commands.set(this.#key, [this.#owner, "NX", "PX", this.#ttlMs])) ?? 0n;
+    return this.token !== 0n;
+  }
+
+  /**
+   * A late reply says only that the lock was taken once.
+   * @returns {Promise<boolean>}
+   */
+  async #confirm() {
+    try {
+      if (this.#msToRenewal() <= 0) this.#end = await this.#extend(this.#commands.retryForMs);
+      return this.#msLeft() > 0;
+    } catch (error) {
+      if (error instanceof LockLostError) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * @param {number} withinMs
+   * @returns {Promise<number>} The new end.
+   */
+  async #extend(withinMs) {
+    const end = performance.now() + this.#ttlMs;
+    await this.#commands.call(this.#key, this.#ifHeld(["PEXPIRE", this.#key, this.#ttlMs]), withinMs);
+    return end;
+  }
+
+  /** @returns {void} */
+  #schedule() {
+    this.#timers.forEach(clearTimeout);
+    this.#timers = [setTimeout(() => this.#expire(), Math.max(1, this.#msLeft())).unref()];
+    // `renew` has reported the loss.
+    const renew = () => this.renew().catch(() => {});
+    if (this.#keepAlive) this.#timers.push(setTimeout(renew, Math.max(1, this.#msToRenewal())).unref());
+  }
+
+  /**
+   * @param {Words} words
+   * @returns {Words}
+   */
+  #ifHeld(words) {
+    return ["EVAL", IF_HELD, 1, this.#key, this.#owner, ...words];
+  }
+
+  /** @returns {number} */
+  #msLeft() {
+    return this.#end - performance.now();
+  }
+
+  /** @returns {number} */
+  #msToRenewal() {
+    return this.#msLeft() - this.#ttlMs * (1 - 1 / RENEWALS_PER_TTL);
+  }
+
+  /** @returns {void} */
+  #expire() {
+    if (!this.#isReleased) this.#lose("it was not renewed within its TTL");
+  }
+
+  /**
+   * @param {string} reason
+   * @returns {void}
+   */
+  #lose(reason) {
+    if (this.signal.aborted) return;
+    const error = new LockLostError(`the lock "${this.#key}" is lost: ${reason}`);
+    this.#timers.forEach(clearTimeout);
+    process.emitWarning(error);
+    this.#loss.abort(error);
+  }
+
+  /** @returns {Error} */
+  #error() {
+    return this.signal.reason ?? new LockLostError(`the lock "${this.#key}" was released`);
+  }
+}
+
+module.exports = { Lock };
