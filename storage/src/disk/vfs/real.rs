@@ -284,8 +284,8 @@ impl VfsFile for RealFile {
         self.set_mapped(None);
     }
 
-    fn announce_reader(&self, generation: u64) -> io::Result<()> {
-        kelp_mapped::announce(&self.file, generation)
+    fn announce_reader(&self, edition: u64) -> io::Result<()> {
+        kelp_mapped::announce(&self.file, edition)
     }
 
     fn announced_readers(&self) -> io::Result<Vec<Range<u64>>> {
