@@ -25,12 +25,14 @@ const DEPLOYED: [(&str, &str); 6] = [
 ];
 
 /// The manual keeps its layout, so that its links work.
-const MANUAL: [&str; 6] = [
+const MANUAL: [&str; 8] = [
     "README.md",
     "CHANGELOG.md",
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
     "storage/README.md",
+    "client/python/README.md",
+    "client/js/README.md",
     "docs",
 ];
 
