@@ -18,7 +18,7 @@ use crate::RespValue;
 /// Lists at a time. The first has only short elements and stays inline.
 const LISTS: u64 = 3;
 /// New lists are used after this time, which keeps reads short.
-const GENERATION_MILLIS: u64 = 4_000;
+const PERIOD_MILLIS: u64 = 4_000;
 const STEPS_MAX: u64 = 4;
 const PADDED_PERMILLE: u64 = 200;
 
@@ -64,7 +64,7 @@ impl Traffic for Lists {
 
     async fn client(shared: &Shared<Self>, mut session: Session, _: usize) {
         while session.pause().await {
-            let (rng, first) = (session.rng(), session.generation(GENERATION_MILLIS) * LISTS);
+            let (rng, first) = (session.rng(), session.period(PERIOD_MILLIS) * LISTS);
             let step = |_| {
                 (
                     first + rng.below(LISTS),

@@ -4,7 +4,7 @@
 //! acquire, and get a token -> read the length of a journal -> (halt) -> append if still the holder
 //! ```
 //!
-//! Tokens must be unique and grow. The fence must reject a holder that has a successor, so the
+//! Tokens must be unique and grow. A holder that has a successor must not write, so the
 //! journal is in token order and each entry stands where its writer expected.
 
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ pub(super) enum Request {
     /// Returns the token, or `None` if the lock is held.
     Acquire(Id),
     Length,
-    /// Returns whether the fence accepted it.
+    /// Returns whether it was accepted.
     Write {
         id: Id,
         token: i64,

@@ -21,7 +21,7 @@ use super::{KEYS_PER_LAST_READ, Shared, Traffic};
 use crate::RespValue;
 
 /// New queues are used after this time, so that an unknown outcome explains only a nearby loss.
-const GENERATION_MILLIS: u64 = 3_000;
+const PERIOD_MILLIS: u64 = 3_000;
 /// The timeout of a pop. Some clients disconnect earlier.
 const BLOCK_MILLIS_MAX: u64 = 300;
 /// A wait starts within about one commit of its push.
@@ -86,13 +86,13 @@ impl Traffic for Queues {
                 link = push_to_waiter(shared, &mut session, link).await;
                 continue;
             }
-            let generation = session.generation(GENERATION_MILLIS);
-            let key = format!("queues/shared/{generation}");
+            let period = session.period(PERIOD_MILLIS);
+            let key = format!("queues/shared/{period}");
             shared.lock().keys.insert(key.clone());
             if session.rng().chance(500) {
                 push(&mut session, &key).await;
             } else {
-                let moves = generation.is_multiple_of(2) || session.rng().chance(200);
+                let moves = period.is_multiple_of(2) || session.rng().chance(200);
                 pop_or_move(&mut session, key, moves).await;
             }
         }

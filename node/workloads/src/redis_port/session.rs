@@ -107,7 +107,7 @@ impl Session {
     }
 
     /// A number that grows every `millis`, or more often if the clients are sped up.
-    pub(super) fn generation(&self, millis: u64) -> u64 {
+    pub(super) fn period(&self, millis: u64) -> u64 {
         self.now_millis() * u64::from(self.env.speed_up()) / millis
     }
 
