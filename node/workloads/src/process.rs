@@ -154,7 +154,8 @@ impl Process {
                 return outcome;
             };
             match records.last() {
-                Some(last) if *more => page = rest(page, last),
+                // After a record outside the page, the next page would be no smaller.
+                Some(last) if *more && page.contains(&last.key) => page = rest(page, last),
                 _ => return outcome,
             }
         }
