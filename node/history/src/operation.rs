@@ -87,8 +87,8 @@ pub enum Operation {
         /// The steps to run.
         steps: Vec<Step>,
     },
-    /// Redis commands whose meaning only their workload knows; returns [`Seen::Redis`]. The
-    /// checkers of this crate ignore them.
+    /// Requests, mostly Redis commands, whose meaning only their workload knows; returns
+    /// [`Seen::Redis`]. The checkers of this crate ignore them.
     Redis {
         /// The name of the workload.
         workload: String,

@@ -61,6 +61,12 @@ pub enum Anomaly {
     Divergence,
     /// A node panicked or ended by itself.
     Crash,
+    /// A lock was granted while another client held it.
+    TwoHolders,
+    /// A key was gone before its TTL ended.
+    EarlyExpiry,
+    /// A key was still there after its TTL ended.
+    LateExpiry,
 }
 
 impl Anomaly {
@@ -92,6 +98,9 @@ impl Anomaly {
             Self::LostDelivery => "lost delivery",
             Self::Divergence => "replicas differ",
             Self::Crash => "crash",
+            Self::TwoHolders => "two holders",
+            Self::EarlyExpiry => "early expiry",
+            Self::LateExpiry => "late expiry",
         }
     }
 }

@@ -17,7 +17,10 @@ const END_BYTES_SHOWN: usize = 70;
 
 impl fmt::Display for Operation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.kind())?;
+        formatter.write_str(match self {
+            Self::Redis { workload, .. } => workload,
+            other => other.kind(),
+        })?;
         match self {
             Self::Read { key } | Self::Delete { key } => write!(formatter, " {}", show(key)),
             Self::StaleRead { key, age_millis } => {

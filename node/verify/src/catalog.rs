@@ -12,7 +12,7 @@ enum Port {
     Redis,
 }
 
-const CATALOG: [(&str, Port); 20] = [
+const CATALOG: [(&str, Port); 22] = [
     ("register", Port::Any),
     ("counter", Port::Any),
     ("monotonic", Port::Any),
@@ -25,6 +25,8 @@ const CATALOG: [(&str, Port); 20] = [
     ("retries", Port::Client),
     ("pipeline", Port::Client),
     ("mirror", Port::Client),
+    ("ttl", Port::Any),
+    ("mutex", Port::Any),
     ("lock", Port::Redis),
     ("redis-lists", Port::Redis),
     ("redis-watch", Port::Redis),
@@ -40,8 +42,9 @@ const CATALOG: [(&str, Port); 20] = [
 pub const NOT_THROUGH_SPLITS: &str = "redis-pubsub";
 
 /// The names that Jepsen's users know.
-const ALIASES: [(&str, &[&str]); 3] = [
+const ALIASES: [(&str, &[&str]); 4] = [
     ("list-append", &["append", "redis-lists"]),
+    ("lock", &["lock", "mutex"]),
     ("queue", &["redis-queues"]),
     ("watch", &["mirror", "redis-watch"]),
 ];
@@ -52,7 +55,7 @@ pub fn workload_names() -> Vec<&'static str> {
     CATALOG
         .iter()
         .map(|(name, _)| *name)
-        .chain(aliases)
+        .chain(aliases.filter(|alias| CATALOG.iter().all(|(name, _)| name != alias)))
         .collect()
 }
 
@@ -121,6 +124,7 @@ mod tests {
         let watch = select("watch").unwrap();
         assert_eq!(watch.chosen, ["redis-watch", "steady"]);
         assert_eq!(watch.lacking_port, ["mirror"]);
+        assert_eq!(select("lock").unwrap().chosen, ["mutex", "lock", "steady"]);
         assert_eq!(select("bank"), Err("bank".to_owned()));
         assert!(
             CATALOG

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kelp_history::{Anomaly, Mark, Note};
 use kelp_seams::Monotonic;
+use kelp_server::base::lock::lock;
 use kelp_server::ports::members::RequestedChange;
 use kelp_wire::NodeId;
 use kelp_workloads::Env;
@@ -16,6 +17,7 @@ use crate::deck::Deck;
 use crate::effect::{Looks, report};
 use crate::fault::{Action, Fault, FaultKind, Nemesis};
 use crate::pause::Writes;
+use crate::routes::Routes;
 use crate::seconds;
 use crate::servers::{Servers, View, leader};
 use crate::verdict::FaultLine;
@@ -41,8 +43,7 @@ pub(crate) struct Injector<'a> {
     pub(crate) interrupted: watch::Receiver<bool>,
     /// Set when a node has ended by itself, or an action has failed. No fault follows.
     pub(crate) is_broken: bool,
-    /// Whether the keys have left shard 0, whose nodes then relay.
-    pub(crate) is_relayed: bool,
+    pub(crate) routes: &'a Routes,
 }
 
 impl Injector<'_> {
@@ -63,7 +64,7 @@ impl Injector<'_> {
                 break;
             };
             let from = self.env.now();
-            self.env.set_may_lose_watches(self.is_relayed);
+            lock(&self.routes.losses).begin_fault(&fault.actions, self.servers.ports());
             self.env.history().nemesis(from, &fault.text, Mark::Begun);
             let effect = self.strike(&fault, &before).await;
             struck.push(fault.kind);
@@ -99,7 +100,7 @@ impl Injector<'_> {
         if self.goes_on() && !self.wait_until(all_answer).await {
             self.give_up(format!("not all servers answer after the fault: {text}"));
         }
-        self.env.set_may_lose_watches(false);
+        lock(&self.routes.losses).end(self.env.now());
         self.pass(CALM).await;
         let now = self.env.now().as_nanos();
         let pause = history.with_calls(|calls| Writes::since(calls, from).longest_gap(from, now));

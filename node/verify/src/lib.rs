@@ -14,6 +14,7 @@ mod deck;
 mod effect;
 mod elle;
 mod fault;
+mod hashes;
 mod injector;
 mod pause;
 mod report;
@@ -21,6 +22,7 @@ mod routes;
 mod run;
 mod servers;
 mod verdict;
+mod watch_losses;
 
 pub use catalog::{NOT_THROUGH_SPLITS, Selection, select, workload_names};
 pub use elle::export;

@@ -5,12 +5,15 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use kelp_client::{BoxStream, Datagrams, Listener, TokioTransport, Transport};
 use kelp_server::base::lock::lock;
+use kelp_workloads::ClientHost;
+
+use crate::watch_losses::Losses;
 
 /// The client ports of a shard's nodes, and then their Redis ports.
 pub(crate) type Ports = Vec<String>;
@@ -20,7 +23,11 @@ pub(crate) struct Routes {
     /// The shards that may have the keys; none before the first split.
     shards: Mutex<Vec<Ports>>,
     turn: AtomicUsize,
+    pub(crate) losses: Mutex<Losses>,
 }
+
+/// The routes as the network of one host.
+pub(crate) struct HostRoutes(pub(crate) Arc<Routes>, pub(crate) ClientHost);
 
 impl Routes {
     pub(crate) fn new(first: Ports) -> Self {
@@ -28,6 +35,7 @@ impl Routes {
             first,
             shards: Mutex::default(),
             turn: AtomicUsize::new(0),
+            losses: Mutex::default(),
         }
     }
 
@@ -45,17 +53,18 @@ impl Routes {
     }
 }
 
-impl Transport for Routes {
+impl Transport for HostRoutes {
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         TokioTransport.listen(address)
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
-        Box::pin(async {
-            let replacement = self.replacement(address);
-            TokioTransport
-                .connect(replacement.as_deref().unwrap_or(address))
-                .await
+        Box::pin(async move {
+            let Self(routes, host) = self;
+            let replacement = routes.replacement(address);
+            let address = replacement.as_deref().unwrap_or(address);
+            lock(&routes.losses).note_connection(*host, address);
+            TokioTransport.connect(address).await
         })
     }
 

@@ -1,13 +1,13 @@
 //! One run: load under faults, the last reads, and the comparison of the replicas.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kelp_client::{TokioTransport, Transport};
+use kelp_client::TokioTransport;
 use kelp_history::{Anomaly, History, Note};
 use kelp_seams::SystemClock;
+use kelp_server::base::lock::lock;
 use kelp_wire::NodeId;
 use kelp_workloads::{Env, EnvParts, Random, Workload};
 use tokio::sync::watch;
@@ -18,8 +18,9 @@ use crate::catalog::Selection;
 use crate::deck::Deck;
 use crate::effect::report;
 use crate::fault::{FaultKind, Nemesis};
+use crate::hashes::Hashes;
 use crate::injector::Injector;
-use crate::routes::Routes;
+use crate::routes::{HostRoutes, Routes};
 use crate::servers::Servers;
 use crate::verdict::{Conclusion, Verdict};
 
@@ -73,21 +74,7 @@ pub async fn run(
 ) -> History {
     let (rng, (stop, stopped)) = (Random::new(plan.seed), watch::channel(false));
     let routes = Arc::new(Routes::new(servers.ports()));
-    let transport: Arc<dyn Transport> = if plan.shards > 1 {
-        routes.clone()
-    } else {
-        Arc::new(TokioTransport)
-    };
-    let env = Env::new(EnvParts {
-        transports: Arc::new(move |_| Arc::clone(&transport)),
-        nodes: servers.ids().into_iter().map(NodeId::new).collect(),
-        clients: CLIENTS,
-        nodes_leave: false,
-        target: servers.target.clone(),
-        rng: rng.fork("workloads"),
-        clock: Arc::new(SystemClock::new()),
-        stop: stopped,
-    });
+    let env = environment(plan, servers, &routes, &rng, stopped);
     let run = Run {
         plan,
         servers,
@@ -110,9 +97,9 @@ pub async fn run(
         nemesis,
         interrupted: interrupted.clone(),
         is_broken: false,
-        is_relayed: false,
+        routes: &routes,
     };
-    let (struck, shards) = run.inject(&mut injector, &routes, &rng, say).await;
+    let (struck, shards) = run.inject(&mut injector, &rng, say).await;
     stop.send_replace(true);
     let is_broken = injector.is_broken;
     let finish = async {
@@ -142,6 +129,34 @@ pub async fn run(
     env.history().clone()
 }
 
+fn environment(
+    plan: &Plan,
+    servers: &Servers,
+    routes: &Arc<Routes>,
+    rng: &Random,
+    stopped: watch::Receiver<bool>,
+) -> Env {
+    let split_routes = (plan.shards > 1).then(|| Arc::clone(routes));
+    let env = Env::new(EnvParts {
+        transports: Arc::new(move |host| match &split_routes {
+            Some(routes) => Arc::new(HostRoutes(Arc::clone(routes), host)),
+            None => Arc::new(TokioTransport),
+        }),
+        nodes: servers.ids().into_iter().map(NodeId::new).collect(),
+        clients: CLIENTS,
+        nodes_leave: false,
+        target: servers.target.clone(),
+        rng: rng.fork("workloads"),
+        clock: Arc::new(SystemClock::new()),
+        stop: stopped,
+    });
+    let routes = Arc::clone(routes);
+    env.explain_lost_watches(Box::new(move |host, watched| {
+        lock(&routes.losses).cause(host, watched)
+    }));
+    env
+}
+
 struct Run<'a> {
     plan: &'a Plan,
     servers: &'a Servers,
@@ -154,7 +169,6 @@ impl Run<'_> {
     async fn inject(
         &self,
         injector: &mut Injector<'_>,
-        routes: &Routes,
         rng: &Random,
         say: &mut dyn FnMut(&str),
     ) -> (Vec<FaultKind>, Vec<Servers>) {
@@ -174,7 +188,7 @@ impl Run<'_> {
             );
             if part < *count && injector.goes_on() {
                 match injector
-                    .split(routes, faults, rng.fork(&format!("split {part}")), say)
+                    .split(faults, rng.fork(&format!("split {part}")), say)
                     .await
                 {
                     Some(parent) => shards.push(parent),
@@ -270,27 +284,17 @@ impl Run<'_> {
             return;
         }
         let deadline = Instant::now() + COMPARE_TIME_MAX;
-        let mut hashes: BTreeMap<u64, BTreeMap<u16, String>> = BTreeMap::new();
+        let mut hashes = Hashes::default();
         while Instant::now() < deadline {
             let view = servers.look().await;
             for report in ids.iter().filter_map(|id| report(&view, *id)) {
                 let Some(index) = report.applied.filter(|_| !report.chain_hash.is_empty()) else {
                     continue;
                 };
-                let at_index = hashes.entry(index).or_default();
-                if let Some(other) = at_index
-                    .iter()
-                    .find(|(_, hash)| **hash != report.chain_hash)
-                {
-                    let reason = format!(
-                        "n{} and n{} have different hashes at log index {index}",
-                        other.0, report.node
-                    );
-                    return self.find("replicas", Anomaly::Divergence, reason);
-                }
-                at_index.insert(report.node, report.chain_hash.clone());
-                if at_index.len() == ids.len() {
-                    return;
+                match hashes.add(report.node, index, &report.chain_hash) {
+                    Ok(count) if count == ids.len() => return,
+                    Ok(_) => {}
+                    Err(found) => return self.find("replicas", found.anomaly, found.reason),
                 }
             }
             sleep(COMPARE_PAUSE).await;

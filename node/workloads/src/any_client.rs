@@ -13,6 +13,7 @@ use kelp_client::{Client, Executed};
 use crate::Target;
 use crate::raw::RawClient;
 use crate::redis::RedisClient;
+pub(crate) use kelp::request_options;
 use kelp_history::{Operation, Outcome};
 
 /// A reply that violates the protocol, which is always a bug in the node.

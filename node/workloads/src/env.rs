@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::rate::Rate;
 use crate::tally::Tally;
-use crate::{Random, Target, Violation, Workload, lock};
+use crate::{Random, Target, Violation, WatchLoss, WatchLosses, Workload, lock};
 use kelp_history::{Anomaly, CallId, History, Note, Operation, Outcome, ProcessId};
 
 /// The number of a machine that runs clients. A simulated network can separate them.
@@ -68,6 +68,7 @@ struct Shared {
     processes: AtomicU32,
     deltas: AtomicI64,
     may_lose_watches: AtomicBool,
+    watch_losses: OnceLock<WatchLosses>,
 }
 
 impl Env {
@@ -87,6 +88,7 @@ impl Env {
             processes: AtomicU32::new(0),
             deltas: AtomicI64::new(0),
             may_lose_watches: AtomicBool::new(false),
+            watch_losses: OnceLock::new(),
         };
         Self {
             shared: Arc::new(shared),
@@ -155,7 +157,16 @@ impl Env {
         lock(&self.shared.gone).insert(node);
     }
 
-    /// Records whether a WATCH can be lost now: in a split, or with the node that it was relayed to.
+    /// Sets what decides whether a WATCH can have been lost. Only the first call counts.
+    pub fn explain_lost_watches(&self, losses: WatchLosses) {
+        self.shared.watch_losses.get_or_init(|| losses);
+    }
+
+    pub(crate) fn watch_loss(&self, host: ClientHost, watched: Monotonic) -> Option<WatchLoss> {
+        self.shared.watch_losses.get()?(host, watched)
+    }
+
+    /// Accepts the loss of any WATCH while it is set. [`Self::explain_lost_watches`] is stricter.
     pub fn set_may_lose_watches(&self, may_lose_watches: bool) {
         self.shared
             .may_lose_watches

@@ -173,7 +173,8 @@ impl ClientFactory {
         reach.map_or_else(|| self.env.nodes().to_vec(), |node| vec![node])
     }
 
-    fn client(&self, env: &Env, reach: Option<NodeId>) -> Client {
+    /// A client that knows the node `reach`, or else all.
+    pub(crate) fn client(&self, env: &Env, reach: Option<NodeId>) -> Client {
         let nodes = self.nodes(reach);
         let builder = Client::builder()
             .endpoints(nodes.iter().map(|node| env.client_endpoint(*node)))

@@ -45,6 +45,7 @@ mod tally;
 mod target;
 mod tls_transport;
 mod uploads;
+mod watch_loss;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -60,6 +61,7 @@ pub use redis_port::{ListResult, ListStep, all as of_redis_port};
 pub use steady::NAME as STEADY;
 pub use tally::{Counts, Tally};
 pub use target::{Addresses, Target};
+pub use watch_loss::{WatchLoss, WatchLosses};
 
 /// A kind of traffic, and what must be true of it.
 pub trait Workload: Send + Sync {
@@ -94,7 +96,7 @@ pub struct Violation {
     pub text: String,
 }
 
-/// All workloads, in an order that does not change with their number.
+/// All workloads that suit the simulator, in an order that does not change with their number.
 pub fn all() -> Vec<Arc<dyn Workload>> {
     let others = vec![Arc::new(steady::workload()), redis_port::fresh()];
     [general(), of_redis_port(), others].concat()
@@ -120,9 +122,13 @@ pub fn general() -> Vec<Arc<dyn Workload>> {
     ]
 }
 
-/// The workload of this name.
+/// The workload of this name: one of [`all`], `ttl` or `mutex`. Those two need TTLs that count
+/// elapsed time, which is not promised if all machines reboot, as they do in the simulator.
 pub fn named(name: &str) -> Option<Arc<dyn Workload>> {
-    all().into_iter().find(|workload| workload.name() == name)
+    all()
+        .into_iter()
+        .chain(redis_port::timed())
+        .find(|workload| workload.name() == name)
 }
 
 /// Ignores poison: the run fails with the panic itself, and its report must still be made.

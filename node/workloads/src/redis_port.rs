@@ -1,18 +1,21 @@
-//! Workloads with commands that only the Redis port has.
+//! Workloads with commands that only the Redis port has, and two that send TTLs through both ports.
 //!
 //! The general checkers and the reference model do not cover them. Each records its requests and
 //! replies in the history as JSON, and checks them itself, without any code of the product.
 
 mod call;
 mod cycles;
+mod expiring;
 mod fresh;
 mod lists;
 mod locks;
+mod mutexes;
 mod pages;
 mod pubsub;
 mod queues;
 mod scripts;
 mod session;
+mod ttls;
 mod watches;
 
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -53,6 +56,14 @@ pub(crate) fn fresh() -> Arc<dyn Workload> {
     Arc::new(Runner::<fresh::Fresh>::default())
 }
 
+/// The workloads that measure TTLs with the clock of the clients.
+pub(crate) fn timed() -> [Arc<dyn Workload>; 2] {
+    [
+        Arc::new(Runner::<ttls::Ttls>::default()),
+        Arc::new(Runner::<mutexes::Mutexes>::default()),
+    ]
+}
+
 /// What the clients of one workload share, with their code and its check.
 trait Traffic: Default + Send + 'static {
     /// What a client asks, as the history has it.
@@ -61,6 +72,9 @@ trait Traffic: Default + Send + 'static {
     const NAME: &'static str;
     /// By default enough for two on each side of a queue or channel.
     const CLIENTS: usize = 4;
+    /// Otherwise `last_read` runs once, through any node. It may then write, which a replica of
+    /// Redis refuses.
+    const ENDS_AT_EACH_NODE: bool = true;
 
     /// Runs client `number` until the stop signal.
     fn client(
@@ -120,14 +134,19 @@ impl<T: Traffic> Workload for Runner<T> {
         async move {
             shared.running.closed().await;
             let host = env.next_host();
-            for node in env.healthy_nodes() {
+            let healthy = env.healthy_nodes();
+            for nodes in healthy.chunks(if T::ENDS_AT_EACH_NODE { 1 } else { usize::MAX }) {
                 let deadline = Instant::now() + final_reads::TIME_MAX;
-                let mut session = Session::new(&env, host, None).for_last_reads(node);
+                let mut session = Session::new(&env, host, None).for_last_reads(nodes);
                 while T::last_read(&shared, &mut session).await.is_none() {
                     env.verify_reports()?;
                     if Instant::now() >= deadline {
+                        let server = match nodes {
+                            [node] => format!("node {node}"),
+                            _ => "the cluster".to_owned(),
+                        };
                         let text = format!(
-                            "node {node} does not serve in the end: {}",
+                            "{server} does not serve in the end: {}",
                             session.last_problem
                         );
                         return Err(Violation { workload, text });

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kelp_history::Mark;
+use kelp_server::base::lock::lock;
 use kelp_workloads::Random;
 use tokio::time::timeout;
 
@@ -11,7 +12,6 @@ use crate::deck::Deck;
 use crate::effect::report;
 use crate::fault::{Fault, FaultKind, NewShard};
 use crate::names;
-use crate::routes::Routes;
 use crate::servers::{Servers, View, leader};
 
 /// From the end of the copy, a split without faults is committed in about this time.
@@ -21,12 +21,12 @@ impl Injector<'_> {
     /// Returns the servers of the parent once the keys have left them.
     pub(crate) async fn split(
         &mut self,
-        routes: &Routes,
         kinds: &[FaultKind],
         rng: Random,
         say: &mut dyn FnMut(&str),
     ) -> Option<Servers> {
-        self.env.set_may_lose_watches(true);
+        let routes = self.routes;
+        lock(&routes.losses).begin_split();
         let (from, planned) = (self.env.now(), self.nemesis.split().await);
         let new = planned.map_err(|problem| self.give_up(problem)).ok()?;
         routes.lead_to(vec![
@@ -40,12 +40,13 @@ impl Injector<'_> {
             .history()
             .nemesis(self.env.now(), &text, Mark::Begun);
         if let Some(fault) = fault {
+            // While the slots are suspended, every node relays, if only to itself.
+            lock(&routes.losses).begin_fault(&fault.actions, Vec::new());
             self.strike(&fault, &View::new()).await;
         }
         let child = self.child(&new).await;
         let parent = child.map(|child| std::mem::replace(&mut self.servers, child));
         routes.lead_to(vec![self.servers.ports()]);
-        self.is_relayed |= parent.is_some();
         let effect = parent.as_ref().map(|_| "the keys moved".to_owned());
         self.end("split".to_owned(), text, from, effect, say).await;
         parent

@@ -18,16 +18,7 @@ pub(super) async fn ask(
     time_limit: Duration,
     target: &Target,
 ) -> Result<Outcome, InvalidReply> {
-    let options = RequestOptions {
-        database: target.database,
-        timeout: Some(time_limit),
-        consistency: target
-            .stale_reads
-            .map_or(Consistency::Linearizable, |max_age| Consistency::Stale {
-                max_age,
-            }),
-        ..RequestOptions::default()
-    };
+    let options = request_options(target, time_limit);
     let result = match operation {
         Operation::Read { key } => read(client, key, &options).await,
         Operation::StaleRead { key, age_millis } => {
@@ -81,6 +72,19 @@ pub(super) async fn ask(
             }
             Ok(outcome_of_error(operation.is_write(), executed, text))
         }
+    }
+}
+
+pub(crate) fn request_options(target: &Target, time_limit: Duration) -> RequestOptions {
+    RequestOptions {
+        database: target.database,
+        timeout: Some(time_limit),
+        consistency: target
+            .stale_reads
+            .map_or(Consistency::Linearizable, |max_age| Consistency::Stale {
+                max_age,
+            }),
+        ..RequestOptions::default()
     }
 }
 

@@ -44,10 +44,10 @@ pub(super) fn multi(commands: impl IntoIterator<Item = Command>) -> Vec<Command>
 
 pub(super) struct Session {
     pub(super) env: Env,
-    host: ClientHost,
+    pub(super) host: ClientHost,
     nodes: Vec<NodeId>,
     pace: Pace,
-    time_limit: Duration,
+    pub(super) time_limit: Duration,
     link: Option<Link>,
     /// How many connections it has opened.
     pub(super) link_count: usize,
@@ -90,9 +90,9 @@ impl Session {
         }
     }
 
-    pub(super) fn for_last_reads(self, node: NodeId) -> Self {
+    pub(super) fn for_last_reads(self, nodes: &[NodeId]) -> Self {
         Self {
-            nodes: vec![node],
+            nodes: nodes.to_vec(),
             time_limit: HEALED_TIME_MAX,
             ..self
         }

@@ -3,7 +3,7 @@
 //! Each transaction writes or removes a key and appends its id to a journal. A client reads the
 //! length of the journal after WATCH. The entries from there to its own must not change the key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kelp_history::{Anomaly, Finding};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::call::{Call, Id, Recorded, damaged, items, number, numbers, padded, verify_once};
 use super::session::{Command, Session, command, multi};
 use super::{Shared, Traffic};
-use crate::RespValue;
+use crate::{RespValue, WatchLoss};
 
 /// A string, a hash that is not inline, and a list.
 const KEYS: usize = 3;
@@ -49,7 +49,9 @@ struct Transaction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum ExecReply {
-    /// Null, while the key could leave its shard or the relay could lose the watching node.
+    /// Null, and this cause can have struck the connection of this client since its WATCH.
+    NullAfter { cause: WatchLoss, client: u8 },
+    /// Null during any split or fault, as 0.3.0 records it.
     NullInFault,
     /// The new length of the journal.
     #[serde(untagged)]
@@ -124,7 +126,7 @@ impl Traffic for Watches {
 }
 
 async fn transact(session: &mut Session, id: Id) -> Option<()> {
-    let env = session.env.clone();
+    let (env, host, started) = (session.env.clone(), session.host, session.env.now());
     let (mut watch, began_in_fault) = (None, env.may_lose_watches());
     if session.rng().chance(500) {
         let (key, began) = (session.rng().index(KEYS), session.now_millis());
@@ -148,7 +150,13 @@ async fn transact(session: &mut Session, id: Id) -> Option<()> {
         RespValue::Null if watch.is_none() => None,
         // A fault can begin while EXEC is in flight.
         RespValue::Null if began_in_fault || env.may_lose_watches() => Some(ExecReply::NullInFault),
-        RespValue::Null => Some(ExecReply::Null),
+        RespValue::Null => Some(match env.watch_loss(host, started) {
+            Some(cause) => ExecReply::NullAfter {
+                cause,
+                client: host.0,
+            },
+            None => ExecReply::Null,
+        }),
         reply => number(items(reply)?.get(1)?).map(ExecReply::Length),
     };
     let request = Request::Exec {
@@ -204,17 +212,37 @@ fn verify_journal(transactions: &BTreeMap<Id, Transaction>, journal: &[Id]) -> R
             changes.push((position, transaction));
         }
     }
+    verify_failures(transactions, &changes)
+}
+
+/// Each null EXEC needs a change of its key, or a cause for the loss of its WATCH.
+fn verify_failures(
+    transactions: &BTreeMap<Id, Transaction>,
+    changes: &[Vec<Change<'_>>],
+) -> Result<(), Finding> {
+    let mut used_splits = BTreeSet::new();
     for Transaction { watch, call, .. } in transactions.values() {
-        let (Some(watch), Some(ExecReply::Null)) = (watch, call.reply()) else {
+        let split = match call.reply() {
+            Some(ExecReply::Null) => None,
+            Some(ExecReply::NullAfter {
+                cause: WatchLoss::Split(number),
+                client,
+            }) => Some((number, client)),
+            _ => continue,
+        };
+        let Some(watch) = watch else {
             continue;
         };
         let overlaps = |(_, other): &Change<'_>| {
             other.call.began <= call.ended && !other.call.is_done_before(watch.began)
         };
-        let (before, after) = watch.split(&changes);
+        let (before, after) = watch.split(changes);
         let mut nearest_first = after.iter().take(1).chain(before.iter().rev()).chain(after);
         // A node that installs a snapshot must assume that absent keys have changed.
-        if exists_after(before) && !nearest_first.any(overlaps) {
+        if exists_after(before)
+            && !nearest_first.any(overlaps)
+            && !split.is_some_and(|split| used_splits.insert(split))
+        {
             let reason = "EXEC failed without a change";
             return Err(Finding::new(Anomaly::WrongCondition, reason).by([call.id]));
         }
@@ -242,6 +270,11 @@ mod tests {
     use super::super::call::{Outcome, assert_finds};
     use super::ExecReply::{Length, Null, NullInFault};
     use super::*;
+
+    const IN_SPLIT: ExecReply = ExecReply::NullAfter {
+        cause: WatchLoss::Split(1),
+        client: 7,
+    };
 
     /// Two transactions write or remove the key at time 10. A third one has watched it.
     fn verify(
@@ -281,13 +314,14 @@ mod tests {
     #[test]
     fn exec_may_fail_without_a_change_while_its_watch_can_be_lost() {
         assert_eq!(verify([false, false], 2, 20, NullInFault), Ok(()));
+        assert_eq!(verify([false, false], 2, 20, IN_SPLIT), Ok(()));
     }
 
     #[test]
     fn a_history_keeps_the_replies_of_exec_apart() {
         let (replies, json) = (
-            [Length(3), Null, NullInFault],
-            r#"[3,null,"null_in_fault"]"#,
+            [Length(3), Null, NullInFault, IN_SPLIT],
+            r#"[3,null,"null_in_fault",{"null_after":{"cause":{"split":1},"client":7}}]"#,
         );
         assert_eq!(serde_json::to_string(&replies).unwrap(), json);
         assert_eq!(serde_json::from_str(json).ok(), Some(replies));
