@@ -1,5 +1,10 @@
 //! Each workload detects its anomalies in synthetic histories.
 
+mod lying_servers;
+mod ports;
+mod server;
+mod trial;
+
 use bytes::Bytes;
 use kelp_history::{Change, History, Operation, Outcome, Page, ProcessId, Record, Reply, Seen};
 use kelp_seams::Monotonic;
