@@ -39,6 +39,8 @@ struct Measurement {
     volume: WriteVolume,
     /// In another term, a snapshot may have replaced the state.
     term: Term,
+    /// Apply publishes a new limit before the writes that precede it in its entry.
+    limit: u64,
     refresh_at: Monotonic,
 }
 
@@ -77,7 +79,10 @@ impl Evictor {
             return None;
         }
         let (limit, volume) = (settings.maxmemory, raft.write_volume());
-        let Some(last) = last.filter(|last| last.term == raft.status().term) else {
+        let holds = |last: &Measurement| last.term == raft.status().term && last.limit == limit;
+        let Some(last) = last.filter(holds) else {
+            // A walk that misses an eviction in flight would free the same bytes with other keys.
+            maintenance::catch_up(&self.replica).await?;
             return self.enforce(settings, u64::MAX, PAUSE_FACTOR).await;
         };
         let estimate = last.bytes + (volume.bytes - last.volume.bytes);
@@ -139,6 +144,7 @@ impl Evictor {
             bytes,
             volume,
             term,
+            limit,
             refresh_at,
         })
     }

@@ -26,6 +26,16 @@ pub(super) async fn read<T: Send + 'static>(
         .ok()
 }
 
+/// Waits until the state has all earlier commands of this node and of former leaders, also those
+/// with an unknown outcome. It logs a command that changes nothing.
+pub(super) async fn catch_up(replica: &Replica) -> Option<()> {
+    let nothing = Operation::RaiseFeatures { version: 1 };
+    let WriteOutcome::Done { index, .. } = replica.execute(&nothing, DEADLINE).await else {
+        return None;
+    };
+    replica.raft.wait_applied(index, DEADLINE).await.ok()
+}
+
 /// Executes an internal command. `None` unless it is known to have taken effect.
 pub(super) async fn propose(replica: &Replica, command: Vec<Bytes>) -> Option<Reply> {
     let request = Request::command(command, RespVersion::V3).encode();

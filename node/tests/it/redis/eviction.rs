@@ -55,6 +55,34 @@ fn new_keys_with_a_ttl_do_not_let_other_keys_exceed_the_limit() {
 }
 
 #[test]
+fn an_eviction_with_an_unknown_outcome_is_not_made_twice() {
+    let mut cluster = TestCluster::start(1);
+    let executor = cluster.restart_holdable(0);
+    let mut wire = cluster.wire(0);
+    wire.until(
+        "CONFIG SET maxmemory 25000 maxmemory-policy allkeys-random",
+        "OK",
+    );
+    fill(&mut wire, "a", "NX");
+    until_info(&mut wire, "used_memory_for_eviction", 10_000..25_000);
+
+    // The walk waits until the disk has stalled.
+    executor.hold_blocking_work();
+    let value = "v".repeat(1_000);
+    let pairs: Vec<_> = (10..30).map(|key| format!("{key} {value}")).collect();
+    wire.check(&format!("MSET {}", pairs.join(" ")), "OK");
+    let stall = cluster.nodes[0].disk.syncs.hold();
+    executor.release();
+    // Longer than the leader waits for its eviction.
+    thread::sleep(Duration::from_secs(6));
+    drop(stall);
+
+    until_info(&mut wire, "evicted_keys", 1..u64::MAX);
+    // This write follows all that the leader has queued.
+    wire.check("DEL none; DBSIZE", ":0; :23");
+}
+
+#[test]
 fn each_policy_evicts_its_keys_by_what_a_follower_has_seen() {
     let cluster = TestCluster::start(3);
     let [_, follower, _] = cluster.roles();
