@@ -2,17 +2,26 @@
 
 use super::*;
 
-/// A hash, a list, a sorted set and a stream with the elements 1 to 1,000.
-const FILL: &str = "for n = 1, 1000 do redis.call('hset', 'h', n, n) redis.call('rpush', 'l', n) \
+/// Adds 50 numbers to a hash, a list, a sorted set and a stream.
+const FILL: &str = "for n = ARGV[1] + 1, ARGV[1] + 50 do \
+    redis.call('hset', 'h', n, n) redis.call('rpush', 'l', n) \
     redis.call('zadd', 'z', n, n) redis.call('xadd', 'x', n, 'f', n) end";
 
 const READS: &str = "HGET h 7; LRANGE l 0 999; HGETALL h; ZRANGE z 0 999; XRANGE x - +; \
     XREAD COUNT 2 STREAMS x 0; OBJECT ENCODING l; MGET a b; LLEN h; MULTI; LRANGE l 0 1; EXEC";
 
+/// Adds the elements 1 to 1,000. Unoptimised and on a busy machine, one script would pass its deadline.
 fn fill(wire: &mut Wire) {
     wire.until("SET a 1", "OK");
-    wire.send_words(&[b"EVAL", FILL.as_bytes(), b"0"]);
-    wire.expect("nil");
+    for before in (0..1_000).step_by(50) {
+        wire.send_words(&[
+            b"EVAL",
+            FILL.as_bytes(),
+            b"0",
+            before.to_string().as_bytes(),
+        ]);
+        wire.expect("nil");
+    }
 }
 
 fn replies(wire: &mut Wire, lines: &str) -> Vec<String> {
