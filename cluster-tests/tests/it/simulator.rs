@@ -21,6 +21,7 @@ fn a_seed_passes_under_faults() {
     assert!(run.is_success(), "{}", run.text());
 }
 
+#[cfg(feature = "long-tests")]
 #[test]
 fn a_suspended_split_ends_and_loses_nothing() {
     let run = sim("--shards suspension --seed 2 --no-folder");

@@ -262,7 +262,9 @@ impl Queue {
     /// Adds an empty frame to an unwritten file, to witness the previous file's sync. The queue
     /// must be empty, so that the frame does not count as submitted bytes.
     pub(crate) fn push_witness(&mut self) {
-        debug_assert_eq!(self.waiting_bytes(), 0, "a witness goes alone");
+        if cfg!(any(test, debug_assertions)) {
+            assert_eq!(self.waiting_bytes(), 0, "a witness goes alone");
+        }
         self.mark_frame(FrameKind::Data);
         self.opening_bytes = self.bytes.len();
     }

@@ -270,7 +270,9 @@ impl ManifestWriter {
             state_end,
         };
         bytes[..FILE_HEADER_BYTES].copy_from_slice(&header.encode());
-        debug_assert!(bytes.len() <= index(file_bytes));
+        if cfg!(any(test, debug_assertions)) {
+            assert!(bytes.len() <= index(file_bytes));
+        }
         Ok((bytes, file_bytes))
     }
 }
