@@ -21,7 +21,7 @@ use kelp_node::status_report::StatusReport;
 use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, RestoreError, Timing};
 use kelp_seams::{OsRng, SystemClock};
-use kelp_storage::{BackupFolder, RealFs};
+use kelp_storage::{BackupFolder, OpenError, RealFs};
 use kelp_test_kit::Kelp;
 use tempfile::TempDir;
 use tokio::task::block_in_place;
@@ -156,7 +156,7 @@ impl TestCluster {
 
     /// Starts a node that is not running.
     pub(crate) fn start_node(&mut self, at: usize) {
-        block_in_place(|| self.launch(at)).expect("the node starts");
+        self.launch_when_free(at).expect("the node starts");
     }
 
     /// Starts all nodes, none of which is running.
@@ -166,7 +166,7 @@ impl TestCluster {
 
     /// Starts a node that must not serve, and returns why it does not.
     pub(crate) fn start_refused(&mut self, at: usize) -> String {
-        match block_in_place(|| self.launch(at)) {
+        match self.launch_when_free(at) {
             Err(error) => error.to_string(),
             Ok(()) => self.wait_for_failure(at),
         }
@@ -219,6 +219,15 @@ impl TestCluster {
         let http_tls = PortTls::with_logins(&material, &[], !self.options.is_http_public);
         let http_tls = http_tls.expect("usable bundle");
         (material, [client_tls.clone(), client_tls, http_tls])
+    }
+
+    /// A kill does not end this process, so the node's threads hold its directory a little longer.
+    fn launch_when_free(&mut self, at: usize) -> Result<(), StartError> {
+        let was_killed = std::mem::take(&mut self.nodes[at].was_killed);
+        eventually(|| match block_in_place(|| self.launch(at)) {
+            Err(StartError::Directory(OpenError::Locked { .. })) if was_killed => None,
+            result => Some(result),
+        })
     }
 
     fn launch(&mut self, at: usize) -> Result<(), StartError> {

@@ -51,6 +51,7 @@ pub(crate) struct TestNode {
     /// If set, the next start uses it.
     pub(super) executor: Option<Arc<HoldingExecutor>>,
     running: Option<(Runtime, Node)>,
+    pub(super) was_killed: bool,
 }
 
 impl TestNode {
@@ -71,6 +72,7 @@ impl TestNode {
             disk: LimitedFs::default(),
             executor: None,
             running: None,
+            was_killed: false,
         }
     }
 
@@ -139,6 +141,7 @@ impl TestNode {
                 ended.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Disconnected);
             assert!(has_ended || std::thread::panicking(), "the worker hangs");
             drop(node);
+            self.was_killed = true;
         }
     }
 

@@ -32,11 +32,19 @@ impl Stall {
         let leader = usize::from(leader) - 1;
         let address = &cluster.nodes[leader].resp;
         let mut wire = Wire::open(address);
+        // Nothing of an earlier try is then in flight.
+        wire.until("SET other 1", "OK");
         wire.check(CONTENTS, ALL_THERE);
         let nodes = cluster.nodes.iter().enumerate();
         let needed = nodes.filter(|(at, _)| *at != leader || cluster.nodes.len() == 1);
         let held = needed.map(|(_, node)| node.disk.syncs.hold()).collect();
         wire.start(pops);
+        // A blocking pop reads first, so the next write would overtake it. After a stall, a node
+        // refuses what is behind a write in flight.
+        wait_until(|| {
+            let report = cluster.report(leader);
+            wire.has_input() || report.is_ok_and(|report| report.last_log > report.committed)
+        });
         outlast_the_deadline(address);
         thread::sleep(Duration::from_millis(500));
         if !wire.has_input() {
