@@ -181,7 +181,8 @@ impl Lock {
         self.lease.transaction()
     }
 
-    /// Whether the lock is surely held, by this machine's clock. Once false, it stays so.
+    /// Whether the lock is surely held, by this machine's clock, which stops while the machine
+    /// sleeps. Once false, it stays so.
     pub fn is_held(&self) -> bool {
         Instant::now() < self.lease.end()
     }

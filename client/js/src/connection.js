@@ -3,6 +3,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Command } = require("ioredis");
+const { now } = require("./clock.js");
 const errors = require("./errors.js");
 
 /** @import { Cluster, Redis, RedisOptions } from "ioredis" */
@@ -37,7 +38,7 @@ const attemptsInFlight = new WeakMap();
  * @returns {Promise<unknown>}
  */
 async function call(redis, request) {
-  const deadline = performance.now() + request.withinMs;
+  const deadline = now() + request.withinMs;
   let firstFailure;
   for (let failures = 0; ; failures++) {
     request.signal?.throwIfAborted();
@@ -46,12 +47,16 @@ async function call(redis, request) {
     } catch (error) {
       request.signal?.throwIfAborted();
       const cause = /** @type {Error} */ (error);
+      // These come before the server looks for an earlier attempt.
+      if (failures > 0 && /^(NOAUTH|NOPERM|WRONGPASS)/.test(cause.message)) {
+        throw new errors.UnavailableError(`${firstFailure}; then ${cause.message}`, { cause });
+      }
       if (!isTransient(cause)) throw translate(cause);
       if (redis.status === "end") throw new errors.UnavailableError("the connection is closed", { cause });
       firstFailure ??= cause.message;
       refreshSlots(redis);
       await sleep(pauseMs(failures));
-      if (performance.now() >= deadline) {
+      if (now() >= deadline) {
         const reasons = [...new Set([firstFailure, cause.message])].join("; then ");
         const message = `no reply within ${Math.round(request.withinMs)} ms: ${reasons}`;
         throw new errors.UnavailableError(message, { cause });
@@ -75,7 +80,7 @@ async function attempt(redis, { key, words, signal }, deadline) {
   let fail = () => {};
   const failure = new Promise((_, reject) => (fail = reject));
   const giveUp = () => fail(new Error(`the status of the connection is "${redis.status}"`));
-  const timer = setTimeout(giveUp, Math.max(1, deadline - performance.now()));
+  const timer = setTimeout(giveUp, Math.max(1, deadline - now()));
   const refresher = redis.isCluster ? setInterval(refreshSlots, SLOW_ATTEMPT_MS, redis) : undefined;
   signal?.addEventListener("abort", giveUp);
   const attempts = attemptsOf(redis).add(fail);

@@ -7,6 +7,7 @@
 const { randomBytes } = require("node:crypto");
 const { setTimeout: sleep } = require("node:timers/promises");
 const check = require("./arguments.js");
+const { now } = require("./clock.js");
 const { pauseMs } = require("./connection.js");
 const { LockLostError, LockTimeoutError } = require("./errors.js");
 
@@ -37,7 +38,7 @@ class Lock {
   #ttlMs;
   #keepAlive;
   #owner = "";
-  /** The key cannot expire before this time. */
+  /** The end of the TTL, counted from before it was sent. */
   #end = 0;
   #loss = new AbortController();
   #isReleased = false;
@@ -52,11 +53,11 @@ class Lock {
    */
   static async acquire(commands, key, options) {
     const { waitMs = Infinity } = check.known(options, ["ttlMs", "waitMs", "keepAlive"]);
-    const end = performance.now() + check.integer("waitMs", waitMs, 0);
+    const end = now() + check.integer("waitMs", waitMs, 0);
     const lock = new Lock(commands, key, options);
     for (let grants = 0; grants < LATE_GRANTS_MAX; grants++) {
       for (let failures = 0; !(await lock.#take()); failures++) {
-        const left = end - performance.now();
+        const left = end - now();
         if (left <= 0) throw new LockTimeoutError(`the lock "${key}" was not free within ${waitMs} ms`);
         await sleep(Math.min(pauseMs(failures), left));
       }
@@ -150,7 +151,7 @@ class Lock {
     const [, , revision] = await this.#commands.get(this.#key);
     if (String(revision) !== "0") return false;
     this.#owner = `${randomBytes(16).toString("hex")}:`;
-    this.#end = performance.now() + this.#ttlMs;
+    this.#end = now() + this.#ttlMs;
     this.token = (await this.#commands.set(this.#key, [this.#owner, "NX", "PX", this.#ttlMs])) ?? 0n;
     return this.token !== 0n;
   }
@@ -174,7 +175,7 @@ class Lock {
    * @returns {Promise<number>} The new end.
    */
   async #extend(withinMs) {
-    const end = performance.now() + this.#ttlMs;
+    const end = now() + this.#ttlMs;
     await this.#commands.call(this.#key, this.#ifHeld(["PEXPIRE", this.#key, this.#ttlMs]), withinMs);
     return end;
   }
@@ -198,7 +199,7 @@ class Lock {
 
   /** @returns {number} */
   #msLeft() {
-    return this.#end - performance.now();
+    return this.#end - now();
   }
 
   /** @returns {number} */

@@ -284,3 +284,16 @@ test("wrong connections and arguments are refused", async () => {
   await rejects(kelp.lock(key, { ttlMs: 0 }), /ttlMs/);
   equal(await other.exists(key), 0);
 });
+
+test("a denied repetition leaves the outcome unknown", async () => {
+  proxy.answer("KELP.ONCE", "-INDOUBT unknown\r\n");
+  proxy.answer("KELP.ONCE", "-NOPERM no longer allowed\r\n");
+  await rejects(new Kelp(proxied()).once("INCR", key), { name: "OutcomeUnknownError" });
+});
+
+test("a lock is lost after the machine has slept", async (context) => {
+  const [lock, read] = [await kelp.lock(key), Date.now];
+  context.mock.method(Date, "now", () => read() + 60_000);
+  equal(lock.held, false);
+  await rejects(lock.release(), LockLostError);
+});

@@ -90,8 +90,8 @@ class Kelp(Generic[Data]):
 
     def watch(self, prefix: Key = "", *, after: int | None = None) -> Watch[Data]:
         """Iterates over the changes of keys with the prefix, after a revision or from now on."""
-        watch = Watch(self, prefix)
-        self._run(watch._start(after))
+        watch = Watch(self, prefix, after)
+        self._run(watch._start())
         return watch
 
     def lock(
@@ -121,6 +121,8 @@ class Kelp(Generic[Data]):
                     step = steps.send(reply)
         except StopIteration as end:
             return cast(Result, end.value)
+        finally:
+            steps.close()
 
     def _perform(self, step: Send | float) -> Any:
         if not isinstance(step, Send):
@@ -150,8 +152,8 @@ class Range(RangeState, Generic[Data]):
 class Watch(WatchState, Generic[Data]):
     """An iterator over changes. It uses a connection of the pool only while it waits."""
 
-    def __init__(self, kelp: Kelp[Data], prefix: Key) -> None:
-        super().__init__(kelp._commands, prefix)
+    def __init__(self, kelp: Kelp[Data], prefix: Key, after: int | None) -> None:
+        super().__init__(kelp._commands, prefix, after)
         self._kelp = kelp
 
     def poll(self, timeout: Seconds = 0) -> Entry[Data] | None:

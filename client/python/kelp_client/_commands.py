@@ -5,13 +5,14 @@ asyncio client both run: it yields a `Send` and gets the reply or error, or yiel
 """
 
 import random
-import time
+import threading
 import uuid
 from collections.abc import Generator, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from . import _errors
+from ._clock import now
 from ._values import Entry, Key, Seconds, Word, integer, seconds
 
 # Half the time for which the cluster keeps a reply. A later repetition could execute again.
@@ -43,6 +44,21 @@ def pauses() -> Iterator[float]:
         pause = min(pause * 2, PAUSE_SECONDS_MAX)
 
 
+class OneReader:
+    """Refuses a second thread or task, which would get the same page."""
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()
+
+    def run(self, steps: Steps[Result]) -> Steps[Result]:
+        if not self._mutex.acquire(blocking=False):
+            raise _errors.KelpError("another thread or task is reading this watch or range")
+        try:
+            return (yield from steps)
+        finally:
+            self._mutex.release()
+
+
 class Commands:
     """The commands for one client of redis-py, of which only the settings are read."""
 
@@ -66,7 +82,7 @@ class Commands:
         # A word that cannot be encoded fails here, where it is not taken for a broken connection.
         for word in words:
             self._encoder.encode(word)
-        send, backoff = Send(words, key, time.monotonic() + within), pauses()
+        send, backoff = Send(words, key, now() + within), pauses()
         first_failure = ""
         while True:
             try:
@@ -74,11 +90,14 @@ class Commands:
             except _errors.CLIENT_ERRORS as error:
                 if translated := _errors.translate(error):
                     raise translated from None
+                # This comes before the server looks for an earlier attempt.
+                if first_failure and _errors.is_denial(error):
+                    raise _errors.UnavailableError(f"{first_failure}; then {error}") from error
                 if not _errors.is_transient(error):
                     raise
-                first_failure, failure = first_failure or str(error), error
+                first_failure, failure = first_failure or str(error) or repr(error), error
             yield next(backoff)
-            if time.monotonic() >= send.deadline:
+            if now() >= send.deadline:
                 reasons = "; then ".join(dict.fromkeys([first_failure, str(failure)]))
                 message = f"no reply within {within:.3g} s: {reasons}"
                 raise _errors.UnavailableError(message) from failure

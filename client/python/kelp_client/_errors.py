@@ -58,10 +58,19 @@ _TRANSIENT = (
 )
 
 
+def is_denial(error: BaseException) -> bool:
+    """Whether the login or a right is missing."""
+    kinds = (
+        exceptions.AuthenticationError,
+        exceptions.AuthorizationError,
+        exceptions.NoPermissionError,
+    )
+    return isinstance(error, kinds) or isinstance(error.__cause__, kinds)
+
+
 def is_transient(error: BaseException) -> bool:
     """Whether the same command may succeed later."""
-    refused_login = (exceptions.AuthenticationError, exceptions.AuthorizationError)
-    if isinstance(error, refused_login) or isinstance(error.__cause__, refused_login):
+    if is_denial(error):
         return False
     text = str(error)
     if isinstance(error, exceptions.RedisClusterException):

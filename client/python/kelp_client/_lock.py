@@ -7,12 +7,12 @@ while the revision changes. The token is the revision of the write that took the
 import logging
 import math
 import threading
-import time
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
+from ._clock import now
 from ._commands import Commands, Steps, pauses
 from ._errors import CLIENT_ERRORS, LockLostError, LockTimeoutError
 from ._values import Key, Seconds, Word, seconds
@@ -48,7 +48,7 @@ class LockState:
         self._ttl = seconds("ttl", ttl, TTL_SECONDS_MIN, TTL_SECONDS_MAX)
         self._owner = ""
         self._mutex = threading.RLock()
-        # The key cannot expire before this time.
+        # The end of the TTL, counted from before it was sent.
         self._end = 0.0
         self._loss: str | None = None
         self._is_released = False
@@ -68,10 +68,10 @@ class LockState:
 
     def _acquire(self, wait: Seconds | None) -> Steps[None]:
         wait = math.inf if wait is None else seconds("wait", wait, 0)
-        end, backoff = time.monotonic() + wait, pauses()
+        end, backoff = now() + wait, pauses()
         for _ in range(LATE_GRANTS_MAX):
             while not (yield from self._take()):
-                left = end - time.monotonic()
+                left = end - now()
                 if left <= 0:
                     raise LockTimeoutError(f"the lock {self.key!r} was not free within {wait} s")
                 yield min(next(backoff), left)
@@ -88,12 +88,12 @@ class LockState:
         _, revision, _ = yield from self._commands.call(self.key, ["KELP.GET", self.key])
         if int(revision) != 0:
             return False
-        self._owner, self._end = f"{uuid.uuid4().hex}:", time.monotonic() + self._ttl
+        self._owner, self._end = f"{uuid.uuid4().hex}:", now() + self._ttl
         self.token = (yield from self._commands.set(self.key, self._owner, 0, self._ttl, None)) or 0
         return self.token != 0
 
     def _extend(self, within: float) -> Steps[float]:
-        end = time.monotonic() + self._ttl
+        end = now() + self._ttl
         words = self._if_held(["PEXPIRE", self.key, math.ceil(self._ttl * 1000)])
         yield from self._commands.call(self.key, words, within)
         return end
@@ -150,7 +150,7 @@ class LockState:
         return ["EVAL", _IF_HELD, 1, self.key, self._owner, *words]
 
     def _time_left(self) -> float:
-        return self._end - time.monotonic()
+        return self._end - now()
 
     def _time_to_renewal(self) -> float:
         return self._time_left() - self._ttl * (1 - 1 / RENEWALS_PER_TTL)

@@ -3,7 +3,7 @@
 from collections import deque
 from typing import Any
 
-from ._commands import Commands, Steps
+from ._commands import Commands, OneReader, Steps
 from ._errors import KelpError
 from ._values import Entry, Key, Word, integer
 
@@ -17,6 +17,7 @@ class RangeState:
     def __init__(self, commands: Commands, words: list[Word], key: Key, limit: int | None) -> None:
         self._commands, self._words, self._key = commands, words, key
         self._left = float("inf") if limit is None else integer("limit", limit)
+        self._reader = OneReader()
         self._page: deque[Any] = deque()
         # The words that ask for the next page, or None after the last.
         self._cursor: list[Word] | None = []
@@ -30,6 +31,9 @@ class RangeState:
         return self._revision
 
     def _next(self) -> Steps[Entry | None]:
+        return self._reader.run(self._read())
+
+    def _read(self) -> Steps[Entry | None]:
         while not self._page:
             if self._cursor is None or self._left == 0:
                 return None

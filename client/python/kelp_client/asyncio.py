@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import time
-from collections.abc import AsyncIterator, Awaitable, Generator
+from collections.abc import Awaitable, Generator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, cast
 
 import redis.asyncio
 from redis.client import NEVER_DECODE
 
+from ._clock import now
 from ._commands import Commands, Result, Send, Steps
 from ._errors import CLIENT_ERRORS, LockLostError
 from ._lock import LockState
@@ -80,18 +80,18 @@ class Kelp(Generic[Data]):
         words = range_words(start, end, prefix, reverse, values, snapshot)
         return Range(self, words, prefix or start, limit)
 
-    def watch(self, prefix: Key = "", *, after: int | None = None) -> _StartingWatch[Data]:
+    def watch(self, prefix: Key = "", *, after: int | None = None) -> Watch[Data]:
         """The changes of keys with the prefix. `await`, `async with` or `async for` starts it."""
-        return _StartingWatch(Watch(self, prefix)._open(after))
+        return Watch(self, prefix, after)
 
     def lock(
         self, key: Key, *, ttl: Seconds = 30, wait: Seconds | None = None, keep_alive: bool = True
-    ) -> _Starting[Lock]:
+    ) -> _StartingLock:
         """Takes the lock at `await` or `async with`. With `keep_alive`, a task renews it.
 
         If the call is cancelled, the lock may be taken until its TTL ends.
         """
-        return _Starting(Lock(self, key, ttl)._open(wait, keep_alive))
+        return _StartingLock(Lock(self, key, ttl)._open(wait, keep_alive))
 
     async def _run(self, steps: Steps[Result]) -> Result:
         try:
@@ -105,6 +105,8 @@ class Kelp(Generic[Data]):
                     step = steps.send(reply)
         except StopIteration as end:
             return cast(Result, end.value)
+        finally:
+            steps.close()
 
     async def _perform(self, step: Send | float) -> Any:
         if not isinstance(step, Send):
@@ -114,7 +116,7 @@ class Kelp(Generic[Data]):
         # Without this, asyncio logs the error of an attempt that was given up.
         attempt.add_done_callback(lambda task: task.cancelled() or task.exception())
         try:
-            await asyncio.wait([attempt], timeout=step.deadline - time.monotonic())
+            await asyncio.wait([attempt], timeout=step.deadline - now())
         finally:
             attempt.cancel()
         if not attempt.done():
@@ -156,9 +158,12 @@ class Range(RangeState, Generic[Data]):
 class Watch(WatchState, Generic[Data]):
     """An asynchronous iterator over changes. A cancelled wait loses none."""
 
-    def __init__(self, kelp: Kelp[Data], prefix: Key) -> None:
-        super().__init__(kelp._commands, prefix)
+    def __init__(self, kelp: Kelp[Data], prefix: Key, after: int | None) -> None:
+        super().__init__(kelp._commands, prefix, after)
         self._kelp = kelp
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        return self.__aenter__().__await__()
 
     async def poll(self, timeout: Seconds = 0) -> Entry[Data] | None:
         """Returns the next change, or None if there is none within `timeout` seconds."""
@@ -173,14 +178,11 @@ class Watch(WatchState, Generic[Data]):
         raise StopAsyncIteration
 
     async def __aenter__(self) -> Self:
+        await self._kelp._run(self._reader.run(self._start()))
         return self
 
     async def __aexit__(self, *_: object) -> None:
         self.close()
-
-    async def _open(self, after: int | None) -> Self:
-        await self._kelp._run(self._start(after))
-        return self
 
 
 class Lock(LockState):
@@ -232,27 +234,18 @@ class Lock(LockState):
                 await self.renew()
 
 
-_Started = TypeVar("_Started", bound=Lock | Watch[Any])
-
-
-class _Starting(Generic[_Started]):
+class _StartingLock:
     """Lets the caller choose between `await` and `async with`."""
 
-    def __init__(self, start: Awaitable[_Started]) -> None:
+    def __init__(self, start: Awaitable[Lock]) -> None:
         self._start = start
 
-    def __await__(self) -> Generator[Any, None, _Started]:
+    def __await__(self) -> Generator[Any, None, Lock]:
         return self._start.__await__()
 
-    async def __aenter__(self) -> _Started:
+    async def __aenter__(self) -> Lock:
         self._started = await self
         return self._started
 
     async def __aexit__(self, kind: object, raised: BaseException | None, trace: object) -> None:
         await self._started.__aexit__(kind, raised, trace)
-
-
-class _StartingWatch(_Starting[Watch[Data]]):
-    async def __aiter__(self) -> AsyncIterator[Entry[Data]]:
-        async for change in await self:
-            yield change

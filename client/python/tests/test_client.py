@@ -189,6 +189,26 @@ class BlockingClient(unittest.TestCase):
             self.proxied(retry_for=0.5, socket_timeout=0.5).once("INCR", self.key)
         assert self.kelp.once("INCR", self.key, id=caught.exception.id) == 1
 
+    def test_a_denied_repetition_leaves_the_outcome_unknown(self):
+        self.proxy.answer(b"INCR", b"-INDOUBT unknown\r\n")
+        self.proxy.answer(b"INCR", b"-NOPERM no longer allowed\r\n")
+        self.assertRaises(kelp_client.OutcomeUnknownError, self.proxied().once, "INCR", self.key)
+
+    def test_a_lock_is_lost_after_the_machine_has_slept(self):
+        lock, read = self.kelp.lock(self.key), time.clock_gettime
+        with mock.patch("time.clock_gettime", lambda clock: read(clock) + 60):
+            assert not lock.held
+        self.assertRaises(LockLostError, lock.release)
+
+    def test_a_watch_refuses_a_second_reader(self):
+        watch = self.proxied().watch(self.key)
+        with ThreadPoolExecutor() as threads:
+            first = threads.submit(watch.poll, TIMEOUT)
+            until(lambda: any(b"BLOCK" in request for request in self.proxy.requests))
+            self.assertRaisesRegex(KelpError, "is reading", watch.poll)
+            other.set(self.key, 1)
+            assert first.result() and not watch.poll()
+
     def test_a_lock_outlives_its_ttl_with_one_token(self):
         with self.kelp.lock(self.key, ttl=3) as lock:
             token = lock.token
@@ -266,3 +286,13 @@ class AsyncioClient(BlockingClient):
 
         assert resolve(cancel_and_resume()) == next(watch)
         assert not other.exists(self.key)
+
+    def test_a_watch_that_a_loop_has_started_continues_in_another(self):
+        before, *written = [self.kelp.set(self.key, value) for value in range(3)]
+        watch = self.kelp.inner.watch(self.key, after=before)
+
+        async def next_revision():
+            async for change in watch:
+                return change.revision
+
+        assert [resolve(next_revision()) for _ in written] == written
