@@ -12,7 +12,8 @@
 //!
 //! Only a history that continues the target gets a [`Writer`] (ADR 71). [`Repository`] is the blocking
 //! interface of release 0.3.0, without that check. The crate knows neither nodes nor clients, and needs
-//! no async runtime. Format: docs/formats/repository.md.
+//! no async runtime. The large futures are boxed, so that they are compiled here and not in each caller
+//! (ADR 43). Format: docs/formats/repository.md.
 
 mod admission;
 mod blocking;
