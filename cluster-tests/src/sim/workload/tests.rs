@@ -1,18 +1,16 @@
 //! Runs the workloads against a single node without faults.
 
-mod local;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::NodeId;
+use kelp_server::testing::local::{self, LocalNetwork, VirtualClock};
 use kelp_test_kit::quick_or_full;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::{Env, EnvParts, Workload, all, named};
 use crate::sim::SimRng;
-use local::{LocalNetwork, VirtualClock};
 
 /// Runs one workload for `time`, then its final reads and its check.
 async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {

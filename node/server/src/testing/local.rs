@@ -7,34 +7,32 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::certs::{Authority, NodeRequest};
+use crate::features::KNOWN_FEATURES;
+use crate::node::{
+    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, TelemetryMode, resident_memory,
+};
+use crate::tls::{PortTls, TlsMaterial, default_provider};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use kelp_client::{BoxStream, Datagrams, Listener, Transport};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing};
-use kelp_seams::{Clock, Monotonic, SteppedExecutor, WallMillis};
-use kelp_server::certs::{Authority, NodeRequest};
-use kelp_server::features::KNOWN_FEATURES;
-use kelp_server::node::{
-    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, TelemetryMode, resident_memory,
-};
-use kelp_server::tls::{PortTls, TlsMaterial, default_provider};
+use kelp_seams::{Clock, Monotonic, SeededRng, SteppedExecutor, WallMillis};
 use kelp_storage::{DatabaseOptions, MemFs, Seams};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::sim::{Host, SimRng};
-
 /// The buffer size of a connection, per direction.
 const STREAM_BYTES: usize = 64 << 10;
 
 /// A clock that follows tokio's.
-pub(super) struct VirtualClock {
+pub struct VirtualClock {
     start: Instant,
 }
 
 impl VirtualClock {
-    pub(super) fn new() -> Self {
+    pub fn new() -> Self {
         Self {
             start: Instant::now(),
         }
@@ -56,7 +54,7 @@ type Listening = BTreeMap<SocketAddr, mpsc::UnboundedSender<BoxStream>>;
 
 /// Connections in memory, without any delay.
 #[derive(Clone, Default)]
-pub(super) struct LocalNetwork {
+pub struct LocalNetwork {
     listening: Arc<Mutex<Listening>>,
 }
 
@@ -133,28 +131,28 @@ impl Transport for LocalNetwork {
 }
 
 /// A node, and the task that does its background work.
-pub(super) struct LocalNode {
+pub struct LocalNode {
     node: Node,
     work: JoinHandle<()>,
 }
 
 impl LocalNode {
-    pub(super) async fn stop(self) {
+    pub async fn stop(self) {
         self.node.stop(Duration::from_secs(5)).await;
         self.work.abort();
     }
 }
 
 /// Starts node 1, alone in its cluster.
-pub(super) async fn start_node(network: &LocalNetwork, clock: &Arc<VirtualClock>) -> LocalNode {
+pub async fn start_node(network: &LocalNetwork, clock: &Arc<VirtualClock>) -> LocalNode {
     let clock = Arc::clone(clock) as Arc<dyn Clock>;
-    let rng = SimRng::new(1);
+    let rng = SeededRng::new(1);
     let authority = Authority::generate(ClusterId::new([7; 16]), clock.as_ref(), &rng).unwrap();
     let id = NodeId::new(1);
     let bundle = authority
         .issue_node(&NodeRequest::local(id), clock.as_ref(), &rng)
         .unwrap();
-    let address = |port| SocketAddr::new(Host::Node(id).address(), port);
+    let address = |port| SocketAddr::from(([10, 0, 0, 1], port));
     let member = Member {
         name: "n1".to_owned(),
         peer: address(4_801).to_string(),
