@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::NodeId;
-use kelp_server::testing::local::{self, LocalNetwork, VirtualClock};
+use kelp_server::testing::local::{LocalCluster, VirtualClock};
 use kelp_test_kit::quick_or_full;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -14,9 +14,10 @@ use crate::sim::SimRng;
 
 /// Runs one workload for `time`, then its final reads and its check.
 async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
-    let clock = Arc::new(VirtualClock::new());
-    let network = LocalNetwork::default();
-    let node = local::start_node(&network, &clock).await;
+    let clock = Arc::new(VirtualClock::at(Duration::ZERO));
+    let cluster = LocalCluster::new(1, 1);
+    let node = cluster.prepare(1, Arc::clone(&clock) as _).start().await;
+    let network = cluster.network;
     let (stop, stopped) = watch::channel(false);
     let env = Env::new(EnvParts {
         transports: Arc::new(move |_| Arc::new(network.clone())),
@@ -45,7 +46,7 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
         .last_reads(&env.of(&*workload))
         .await
         .expect("the node serves");
-    node.stop().await;
+    node.stop(Duration::from_secs(5)).await;
     env
 }
 
