@@ -4,6 +4,7 @@ pub mod administration;
 pub mod backup;
 pub mod client_port;
 pub mod connections;
+mod failure;
 pub mod http;
 pub mod members;
 pub(crate) mod redis_port;

@@ -62,7 +62,7 @@ impl From<ShardError> for AccessError {
         match error {
             ShardError::Refused(text) => Self::Invalid(text),
             ShardError::Unavailable(text) => Self::Unavailable(text),
-            ShardError::Unknown(text) => Self::Unconfirmed(text),
+            ShardError::Unknown(text) | ShardError::Unconfirmed(text) => Self::Unconfirmed(text),
         }
     }
 }

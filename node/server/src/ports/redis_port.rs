@@ -14,7 +14,6 @@
 mod acl;
 mod answer;
 mod blocking;
-mod causes;
 mod changes;
 mod clients;
 mod cluster;

@@ -25,5 +25,5 @@ pub(crate) use inbound::{Accepted, Inbound, accept};
 pub(crate) use message::{Origin, RELAY, Service, decode_all};
 pub(crate) use outbound::Outbound;
 pub(crate) use page::Page;
-pub(crate) use query::{PageQuery, PartError, Query};
+pub(crate) use query::{PageQuery, Query};
 pub(crate) use spread::{Spread, is_flush, is_spread};

@@ -29,7 +29,7 @@ use super::proposer::Proposer;
 pub(crate) use calls::ShardError;
 pub(crate) use message::{SHARDS, decode_all, is_for_any_group};
 pub(crate) use report::{Host, ShardReport};
-pub(crate) use tables::{TableChange, UNCONFIRMED};
+pub(crate) use tables::TableChange;
 
 /// It does nothing before the first split is planned.
 pub(crate) struct Shards {

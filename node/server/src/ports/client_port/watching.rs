@@ -141,7 +141,10 @@ impl WatchJob {
                         Status::RevisionGone,
                         "a split has moved the keys: read everything again, and watch from there",
                     ),
-                    placement => Answer::new(Status::Unavailable, placement.refusal(raft, target)),
+                    placement => Answer::new(
+                        Status::Unavailable,
+                        placement.refusal(raft, target).to_string(),
+                    ),
                 }
             }
             Err(WatchFailure::NoMajority(error)) => {

@@ -9,12 +9,13 @@ use kelp_redis::acl::{Action, CATEGORIES, Denial, MissingRight, Rights, in_categ
 use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::route::AclCommand;
 use kelp_redis::table::{self, Flag, Spec};
-use kelp_redis::{DATABASE_COUNT, Error, Reply, Result};
+use kelp_redis::{DATABASE_COUNT, Reply};
 
 use super::RedisContext;
-use super::answer::{NO_LOGIN, refusal_error};
+use super::answer::access_failure;
 use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
 use crate::ports::client_port::check_backup;
+use crate::ports::failure::{Failure, Result};
 
 /// The default and the most bits of ACL GENPASS, as in Redis.
 const PASSWORD_BITS: usize = 256;
@@ -38,7 +39,7 @@ impl RedisContext {
         let table = self.port.access.table();
         let user = self.port.access.user_of(&table, &credential);
         user.map(|user| Arc::clone(&user.rights))
-            .ok_or(Error::of(NO_LOGIN))
+            .ok_or(Failure::NO_LOGIN)
     }
 
     /// Runs an ACL command other than WHOAMI.
@@ -74,7 +75,7 @@ impl RedisContext {
             AclCommand::GetUser => user(&*table().await?, &rest[0]).map_or(Reply::Null, describe),
             AclCommand::DryRun => dry_run(&*table().await?, &rest[0], &rest[1..])?,
             AclCommand::File => {
-                return Err(Error::of(
+                return Err(Failure::of(
                     "ERR Kelp has no ACL file: each change of a user is replicated and durable",
                 ));
             }
@@ -89,7 +90,7 @@ impl RedisContext {
         rules: &[Bytes],
     ) -> Result<Reply> {
         let edit =
-            UserEdit::parse(name, rules).map_err(|text| Error::new(format!("ERR {text}")))?;
+            UserEdit::parse(name, rules).map_err(|text| Failure::new(format!("ERR {text}")))?;
         let check = |rights: &Rights| rights.check(Action::SetUser);
         let edited = self.port.access.edit_user(actor, &check, &edit, None).await;
         edited.map_err(|error| self.access_error(actor, error))?;
@@ -108,7 +109,7 @@ impl RedisContext {
         let table = self.port.access.table();
         let mut filters = filters.chunks_exact(2);
         match filters.find(|pair| is(&pair[0], "user") && user(&table, &pair[1]).is_none()) {
-            Some(pair) => Err(Error::new(format!(
+            Some(pair) => Err(Failure::new(format!(
                 "ERR No such user '{}'",
                 shown(&pair[1])
             ))),
@@ -116,17 +117,17 @@ impl RedisContext {
         }
     }
 
-    pub(super) fn access_error(&self, actor: Actor, error: AccessError) -> Error {
+    pub(super) fn access_error(&self, actor: Actor, error: AccessError) -> Failure {
         match error {
             AccessError::Refused(refusal) => match self.rights_of(actor.credential) {
-                Ok(rights) => refusal_error(&refusal, rights.user()),
+                Ok(rights) => access_failure(&refusal, rights.user()),
                 Err(no_login) => no_login,
             },
-            AccessError::Invalid(text) => Error::new(format!("ERR {text}")),
-            AccessError::Unavailable(text) => Error::new(format!("TRYAGAIN {text}; not executed")),
-            AccessError::Unconfirmed(text) => Error::new(format!("INDOUBT {text}")),
-            AccessError::Unknown => Error::of(
-                "INDOUBT no leader has confirmed the change of the users; it may or may not be executed",
+            AccessError::Invalid(text) => Failure::new(format!("ERR {text}")),
+            AccessError::Unavailable(text) => Failure::unavailable(format!("{text}; not executed")),
+            AccessError::Unconfirmed(text) => Failure::unknown(text),
+            AccessError::Unknown => Failure::unknown(
+                "no leader has confirmed the change of the users; it may or may not be executed",
             ),
         }
     }
@@ -140,7 +141,7 @@ impl RedisContext {
             None => PASSWORD_BITS,
             Some(Ok(bits @ 1..=PASSWORD_BITS_MAX)) => bits,
             Some(_) => {
-                return Err(Error::new(format!(
+                return Err(Failure::new(format!(
                     "ERR ACL GENPASS argument must be the number of bits for the output password, \
                      a positive number up to {PASSWORD_BITS_MAX}"
                 )));
@@ -174,13 +175,13 @@ fn categories(name: Option<&Bytes>) -> Result<Reply> {
     let names = match name.map(|name| shown(name)) {
         None => CATEGORIES.to_vec(),
         Some(name) => in_category(&name.to_lowercase())
-            .ok_or_else(|| Error::new(format!("ERR Unknown category '{name}'")))?,
+            .ok_or_else(|| Failure::new(format!("ERR Unknown category '{name}'")))?,
     };
     Ok(Reply::bulks(names.into_iter().map(Bytes::from)))
 }
 
 fn dry_run(table: &AccessTable, name: &[u8], command: &[Bytes]) -> Result<Reply> {
-    let not_found = |what, name| Error::new(format!("ERR {what} '{}' not found", shown(name)));
+    let not_found = |what, name| Failure::new(format!("ERR {what} '{}' not found", shown(name)));
     let user = user(table, name).ok_or_else(|| not_found("User", name))?;
     table::find(&command[0])
         .filter(|spec| !spec.has(Flag::Internal))
@@ -196,11 +197,7 @@ fn dry_run(table: &AccessTable, name: &[u8], command: &[Bytes]) -> Result<Reply>
 }
 
 /// The rights that a command checks only when it runs.
-fn check_execution(
-    rights: &Rights,
-    spec: &Spec,
-    command: &[Bytes],
-) -> std::result::Result<(), Denial> {
+fn check_execution(rights: &Rights, spec: &Spec, command: &[Bytes]) -> Result<(), Denial> {
     let mut parameters = command.iter().skip(2).step_by(2);
     match spec.name {
         "bgsave" | "sync" => check_backup(rights),

@@ -1,22 +1,17 @@
-//! Encodes write outcomes as Redis replies and errors.
-//!
-//! `CLUSTERDOWN` and `TRYAGAIN` mean that the write was not executed; `INDOUBT` that it may be.
+//! Turns the outcomes of writes, and the refusals of the lane, into replies and failures.
 
 use kelp_raft::{CommandReply, ReplyStatus, value_bytes_max};
-use kelp_redis::Error;
-use kelp_wire::RespEncoder;
+use kelp_wire::{RespEncoder, Status};
 
 use crate::access;
-use crate::observe::CommandResult;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::lane::LaneRefusal;
+use crate::ports::failure::Failure;
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
-pub(super) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
-pub(super) const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
 pub(super) const FULL: &str = "ERR max number of clients reached";
-pub(super) const NO_LOGIN: &str = "NOAUTH Authentication required.";
-pub(super) const SYNTAX: &str = "ERR syntax error";
+
+const FORGOTTEN: &str = "the write was executed, but its reply is no longer known";
 
 /// The reply format of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,120 +28,96 @@ pub(super) enum Answer {
     Number,
 }
 
-/// Appends the reply to a write.
-pub(super) fn write_outcome(
-    encoder: &mut RespEncoder<'_>,
-    answer: Answer,
-    outcome: &WriteOutcome,
-    port: &PortContext,
-) -> CommandResult {
-    let Some(text) = error_text(answer, outcome, port) else {
-        match outcome {
-            WriteOutcome::Done { reply, .. } => done(encoder, answer, reply),
-            _ => encoder.simple("OK"),
-        }
-        return CommandResult::Success;
-    };
-    encoder.error(&text);
-    match outcome {
-        WriteOutcome::NotExecuted(_) => CommandResult::Refusal,
-        _ => CommandResult::Failure,
-    }
-}
-
-/// The error that [`write_outcome`] appends, if it appends one.
+/// Why a write has no normal reply, if it has none.
 #[inline]
-pub(super) fn error_text(
+pub(super) fn write_failure(
     answer: Answer,
     outcome: &WriteOutcome,
     port: &PortContext,
-) -> Option<String> {
+) -> Option<Failure> {
     match outcome {
         WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::ValueTooLarge => {
-            Some(too_large_text(port.replica.raft.features()))
+            Some(value_too_large(port.replica.raft.features()))
         }
-        WriteOutcome::Done { reply, .. } => refusal_text(reply),
+        WriteOutcome::Done { reply, .. } => apply_failure(reply),
         WriteOutcome::Executed if answer == Answer::Ok => None,
-        other => Some(outcome_text(other, port)),
+        other => Some(outcome_failure(other, port)),
     }
 }
 
-/// The error for a write without a reply from the state machine.
-pub(super) fn outcome_text(outcome: &WriteOutcome, port: &PortContext) -> String {
-    let text = match outcome {
-        WriteOutcome::NotExecuted(WriteRefusal::NoLeader) => return leaderless_text(port),
+/// The failure of a write without a reply from the state machine.
+pub(super) fn outcome_failure(outcome: &WriteOutcome, port: &PortContext) -> Failure {
+    match outcome {
+        WriteOutcome::NotExecuted(WriteRefusal::NoLeader) => {
+            lane_failure(LaneRefusal::Leaderless, port)
+        }
         WriteOutcome::NotExecuted(WriteRefusal::Overloaded) => {
-            "TRYAGAIN this node has too many writes without an answer; not executed"
+            Failure::overloaded("this node has too many writes without an answer; not executed")
         }
         WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed) => {
-            "TRYAGAIN deadline passed before any leader took the write; not executed"
+            Failure::unavailable("deadline passed before any leader took the write; not executed")
         }
-        WriteOutcome::Executed | WriteOutcome::Done { .. } => {
-            "INDOUBT the write was executed, but its reply is no longer known"
-        }
-        WriteOutcome::Unknown => {
-            "INDOUBT deadline passed after the write was handed to the leader; \
-             it may or may not be executed"
-        }
-    };
-    text.to_owned()
-}
-
-/// The error for a request that the lane refused.
-pub(super) fn lane_text(refusal: LaneRefusal, port: &PortContext) -> String {
-    match refusal {
-        LaneRefusal::Leaderless => leaderless_text(port),
-        refusal => format!("TRYAGAIN {}", refusal.text()),
+        WriteOutcome::Executed | WriteOutcome::Done { .. } => Failure::executed(FORGOTTEN),
+        WriteOutcome::Unknown => Failure::unknown(
+            "deadline passed after the write was handed to the leader; it may or may not be executed",
+        ),
     }
 }
 
-/// The error for a login or a command of `user` that access control has refused.
-pub(super) fn refusal_error(refusal: &access::AccessRefusal, user: &str) -> Error {
+pub(super) fn lane_failure(refusal: LaneRefusal, port: &PortContext) -> Failure {
     match refusal {
-        access::AccessRefusal::NoLogin => Error::of(NO_LOGIN),
+        LaneRefusal::Leaderless => Failure::no_leader(port.view.hints().no_leader_text.clone()),
+        refusal => Failure::unavailable(refusal.text()),
+    }
+}
+
+/// The failure of a login or a command of `user` that access control has refused.
+pub(super) fn access_failure(refusal: &access::AccessRefusal, user: &str) -> Failure {
+    match refusal {
+        access::AccessRefusal::NoLogin => Failure::NO_LOGIN,
         access::AccessRefusal::WrongLogin => {
-            Error::of("WRONGPASS invalid username-password pair or user is disabled.")
+            Failure::of("WRONGPASS invalid username-password pair or user is disabled.")
+                .caused_by(Status::Refused)
         }
-        access::AccessRefusal::Denied(denial) => denial.error(user),
-        temporary => Error::new(format!("TRYAGAIN {}", temporary.text(user))),
+        access::AccessRefusal::Denied(denial) => denial.error(user).into(),
+        temporary => Failure::unavailable(temporary.text(user)),
     }
 }
 
-fn leaderless_text(port: &PortContext) -> String {
-    format!("CLUSTERDOWN {}", port.view.hints().no_leader_text)
-}
-
-/// The error text, if the state machine's reply is an error.
-pub(super) fn refusal_text(reply: &CommandReply) -> Option<String> {
-    let text = match reply.status {
+/// The failure in a reply of the state machine, if it has one.
+pub(super) fn apply_failure(reply: &CommandReply) -> Option<Failure> {
+    Some(match reply.status {
         ReplyStatus::Ok | ReplyStatus::NotFound | ReplyStatus::ConditionFalse => return None,
-        ReplyStatus::ExecutedForgotten => {
-            "INDOUBT the write was executed, but its reply is no longer known"
+        ReplyStatus::ExecutedForgotten => Failure::executed(FORGOTTEN),
+        ReplyStatus::WrongType => kelp_redis::Error::wrong_type().into(),
+        ReplyStatus::NotANumber => kelp_redis::Error::not_integer().into(),
+        ReplyStatus::OutOfRange => Failure::of("ERR increment or decrement would overflow"),
+        ReplyStatus::TryAgain => Failure::unavailable(
+            "the log entry reached its work limit; not executed, send it again",
+        ),
+        ReplyStatus::KeyEmpty => Failure::of("ERR the key is empty"),
+        ReplyStatus::KeyTooLong => Failure::of("ERR the key is too long"),
+        ReplyStatus::ValueTooLarge => Failure::of("ERR string exceeds maximum allowed size"),
+        ReplyStatus::Forbidden => {
+            Failure::of("NOPERM this user may not do that").caused_by(Status::Refused)
         }
-        ReplyStatus::WrongType => {
-            "WRONGTYPE Operation against a key holding the wrong kind of value"
-        }
-        ReplyStatus::NotANumber => NOT_AN_INTEGER,
-        ReplyStatus::OutOfRange => "ERR increment or decrement would overflow",
-        ReplyStatus::TryAgain => {
-            "TRYAGAIN the log entry reached its work limit; not executed, send it again"
-        }
-        ReplyStatus::KeyEmpty => "ERR the key is empty",
-        ReplyStatus::KeyTooLong => "ERR the key is too long",
-        ReplyStatus::ValueTooLarge => "ERR string exceeds maximum allowed size",
-        ReplyStatus::Forbidden => "NOPERM this user may not do that",
-        ReplyStatus::CrossSlot | ReplyStatus::Moved => &String::from_utf8_lossy(&reply.value),
-        status => return Some(format!("ERR refused: {status:?}")),
-    };
-    Some(text.to_owned())
+        ReplyStatus::CrossSlot | ReplyStatus::Moved => Failure::parse(&reply.value),
+        status => Failure::new(format!("ERR refused: {status:?}")),
+    })
 }
 
-pub(super) fn too_large_text(features: u32) -> String {
+pub(super) fn value_too_large(features: u32) -> Failure {
     let bytes_max = value_bytes_max(features);
-    format!("ERR string exceeds maximum allowed size ({bytes_max} bytes)")
+    Failure::new(format!(
+        "ERR string exceeds maximum allowed size ({bytes_max} bytes)"
+    ))
 }
 
-fn done(encoder: &mut RespEncoder<'_>, answer: Answer, reply: &CommandReply) {
+/// Appends the reply to a write that has no [`write_failure`].
+pub(super) fn put_outcome(encoder: &mut RespEncoder<'_>, answer: Answer, outcome: &WriteOutcome) {
+    let WriteOutcome::Done { reply, .. } = outcome else {
+        return encoder.simple("OK");
+    };
     let executed = reply.status == ReplyStatus::Ok;
     match answer {
         Answer::Ok => encoder.simple("OK"),

@@ -16,13 +16,12 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use kelp_raft::shard::Served;
 use kelp_raft::{StateError, StateView};
+use kelp_redis::Reply;
 use kelp_redis::command::Command;
-use kelp_redis::{Error, Reply, Result};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RedisContext;
-use super::answer::NO_LOGIN;
 use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
 use super::proposal::Purpose;
@@ -30,6 +29,7 @@ use super::registry::WAIT_MAX;
 use super::timeouts::REPLY_TIME_MAX;
 use super::watches::Key;
 use crate::access::Access;
+use crate::ports::failure::{Failure, Result};
 pub(super) use queues::WaitQueues;
 use queues::Waiter;
 
@@ -157,7 +157,7 @@ fn admit(
     access: &Access,
     seed: u64,
     changed: Vec<(Key, Vec<Arc<Waiter>>)>,
-) -> std::result::Result<Vec<Admitted>, StateError> {
+) -> Result<Vec<Admitted>, StateError> {
     let table = access.table();
     let mut view = view.redis(seed)?;
     let (mut admitted, mut tried, mut has_written) = (Vec::new(), BTreeSet::new(), false);
@@ -177,7 +177,7 @@ fn admit(
                 continue;
             }
             let Some(user) = access.user_of(&table, &waiter.call.credential) else {
-                admitted.push((waiter, Some(Error::of(NO_LOGIN).into())));
+                admitted.push((waiter, Some(Failure::NO_LOGIN.into())));
                 continue;
             };
             view = view.with_rights(&user.rights);

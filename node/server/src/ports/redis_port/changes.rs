@@ -5,19 +5,19 @@ use std::time::Duration;
 use kelp_raft::{Revision, Trimmed, TypedChange, Watched};
 use kelp_redis::own::changes::ChangesQuery;
 use kelp_redis::own::{KeyState, revision_reply};
-use kelp_redis::{Error, Kind, Reply, Result};
+use kelp_redis::{Kind, Reply};
 use kelp_wire::Watch;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RedisContext;
-use super::answer::BROKEN_READ;
 use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
-use super::long_trial::shortage_error;
+use super::long_trial::shortage_failure;
 use super::registry::WAIT_MAX;
 use crate::ports::connections::change_reader::{ChangeFailure, ChangeReader};
 use crate::ports::connections::disk_read::Shortage;
+use crate::ports::failure::{Failure, Result};
 
 /// How often a majority confirms that nothing has changed. A node that is cut off then returns an
 /// error, so its client can continue on another.
@@ -101,19 +101,19 @@ fn entry((change, kind): TypedChange) -> Reply {
     state.entry(change.key)
 }
 
-fn error_of(failure: ChangeFailure) -> Error {
+fn error_of(failure: ChangeFailure) -> Failure {
     match failure {
-        ChangeFailure::Trimmed(Trimmed { kept_from }) => Error::new(format!(
+        ChangeFailure::Trimmed(Trimmed { kept_from }) => Failure::new(format!(
             "TRIMMED changes are kept from revision {kept_from} on; read the keys again with KELP.RANGE, and continue from its revision"
         )),
-        ChangeFailure::Ahead(reached) => Error::new(format!(
+        ChangeFailure::Ahead(reached) => Failure::new(format!(
             "TRIMMED this cluster has only reached revision {reached}; read the keys again with KELP.RANGE, and continue from its revision"
         )),
         ChangeFailure::Unserved(target) => target.into(),
-        ChangeFailure::NoMemory | ChangeFailure::Abandoned => shortage_error(Shortage::Busy),
+        ChangeFailure::NoMemory | ChangeFailure::Abandoned => shortage_failure(Shortage::Busy),
         ChangeFailure::Unreadable(error) => {
             tracing::error!(%error, "a watch cannot read the state");
-            Error::of(BROKEN_READ)
+            Failure::BROKEN_READ
         }
     }
 }

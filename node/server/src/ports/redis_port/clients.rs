@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use kelp_raft::Revision;
-use kelp_redis::{Error, Reply};
+use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 use kelp_wire::RespVersion;
 use tokio::sync::{Notify, oneshot};
@@ -19,6 +19,7 @@ use crate::base::lock::lock;
 use crate::observe::MemoryMetrics;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
+use crate::ports::failure::Failure;
 pub(super) use shared_message::SharedMessage;
 
 /// A client with this many bytes of unsent messages is closed, as in Redis.
@@ -94,15 +95,15 @@ pub(super) enum Interrupt {
     Timeout,
     Error,
     /// Its user is gone, or has lost the right.
-    Refused(Error),
+    Refused(Failure),
 }
 
 impl Interrupt {
     /// The error of the command, unless it only ends as at its timeout.
-    pub(super) fn into_result(self) -> Result<(), Error> {
+    pub(super) fn into_result(self) -> Result<(), Failure> {
         match self {
             Self::Timeout => Ok(()),
-            Self::Error => Err(Error::of("UNBLOCKED client unblocked via CLIENT UNBLOCK")),
+            Self::Error => Err(Failure::of("UNBLOCKED client unblocked via CLIENT UNBLOCK")),
             Self::Refused(error) => Err(error),
         }
     }

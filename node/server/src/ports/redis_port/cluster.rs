@@ -13,13 +13,14 @@ use kelp_redis::acl::KeyAccess;
 use kelp_redis::arguments::integer;
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
 use kelp_redis::route::ClusterCommand;
-use kelp_redis::{Error, Glob, Reply, Result};
+use kelp_redis::{Glob, Reply};
 
 use super::RedisContext;
 use super::execute::UserView;
 use super::key_count::KeyCount;
 use super::node_call::NodeCall;
 use super::read::{keys, records};
+use crate::ports::failure::{Failure, Result};
 
 pub(super) use topology::{Topology, follow_peers};
 
@@ -32,7 +33,9 @@ const LISTED_BYTES_MAX: usize = 64 << 20;
 impl NodeCall {
     pub(super) async fn cluster(self, command: ClusterCommand) -> Result<Reply> {
         if !self.is_cluster {
-            return Err(Error::of("ERR This instance has cluster support disabled"));
+            return Err(Failure::of(
+                "ERR This instance has cluster support disabled",
+            ));
         }
         let (context, arguments) = (&self.context, &self.arguments);
         match command {
@@ -43,14 +46,14 @@ impl NodeCall {
                 Ok(slot @ ..SLOT_COUNT) => {
                     context.count_keys(self.view().await?, slot..slot + 1).await
                 }
-                _ => Err(Error::of("ERR Invalid slot")),
+                _ => Err(Failure::of("ERR Invalid slot")),
             },
             ClusterCommand::GetKeysInSlot => {
                 match [integer(&arguments[2])?, integer(&arguments[3])?].map(usize::try_from) {
                     [Ok(slot @ ..SLOT_COUNT), Ok(count)] => {
                         context.keys_in_slot(self.view().await?, slot, count).await
                     }
-                    _ => Err(Error::of("ERR Invalid slot or number of keys")),
+                    _ => Err(Failure::of("ERR Invalid slot or number of keys")),
                 }
             }
             ClusterCommand::Info => Ok(context.cluster_info().await),
@@ -67,9 +70,7 @@ impl NodeCall {
         let slots = self.context.own_slots();
         let filter = move |limit| keys(&view, &rights, (0, Some(&slots)), &pattern, limit);
         let _permit = self.context.walk_permit().await?;
-        self.context
-            .within_memory(|reply: &Reply| reply, filter)
-            .await
+        self.context.within_memory(Reply::bytes, filter).await
     }
 
     /// DBSIZE, within the slots of this node.
@@ -140,7 +141,7 @@ impl RedisContext {
             Ok(Some(Reply::bulks(keys)))
         };
         let _permit = self.walk_permit().await?;
-        self.on_disk(list).await?.ok_or(Error::of(
+        self.on_disk(list).await?.ok_or(Failure::of(
             "ERR the command reads too many keys; ask for fewer, or use SCAN",
         ))
     }

@@ -18,19 +18,18 @@ use kelp_raft::{
 use kelp_redis::acl::Rights;
 use kelp_redis::command::Command;
 use kelp_redis::{
-    Context, Environment, Error, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, Result,
-    table,
+    Context, Environment, Lookups, MemoryStore, Outcome, Overlay, Reply, Request, table,
 };
 
 use super::RedisContext;
-use super::answer::{BROKEN_READ, lane_text};
-use super::long_trial::{shortage_error, without_dropped_results};
+use super::answer::lane_failure;
+use super::long_trial::without_dropped_results;
 use super::proposal::Purpose;
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
-use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::check_read;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -62,11 +61,8 @@ pub(super) struct Executed {
 
 impl Executed {
     /// Fails if the reply is an error.
-    pub(super) fn into_result(mut self) -> Result<()> {
-        match Reply::decode(&mut self.reply) {
-            Some(Reply::Error(text)) => Err(Error::Reply(text)),
-            _ => Ok(()),
-        }
+    pub(super) fn into_result(self) -> Result<()> {
+        Failure::of_reply(&self.reply).map_or(Ok(()), Err)
     }
 }
 
@@ -91,6 +87,7 @@ impl Call {
             self.database,
         )
         .execute(&self.request)
+        .map_err(Failure::from)
     }
 
     /// A reply that did not come from the log.
@@ -123,7 +120,7 @@ impl RedisContext {
             .in_time(rounds)
             .await
             .unwrap_or(Err(LaneRefusal::LateRead));
-        view.map_err(|refusal| Error::new(lane_text(refusal, &self.port)))
+        view.map_err(|refusal| lane_failure(refusal, &self.port))
     }
 
     /// Like `view`, for a command that is checked again on it.
@@ -151,28 +148,28 @@ impl RedisContext {
             .on_disk(move || Ok((view.applied()?, view.revision()?)))
             .await?;
         let waited = self.applied(applied.unwrap_or(LogIndex::new(0)));
-        let waited = self.in_time(waited).await.and_then(std::result::Result::ok);
+        let waited = self.in_time(waited).await.and_then(Result::ok);
         waited
             .map(|()| revision)
-            .ok_or_else(|| Error::new(lane_text(LaneRefusal::LateRead, &self.port)))
+            .ok_or_else(|| lane_failure(LaneRefusal::LateRead, &self.port))
     }
 
     /// Runs a read on a thread that may block.
     pub(super) async fn on_disk<T: Send + 'static>(
         &self,
-        read: impl FnOnce() -> std::result::Result<T, StateError> + Send + 'static,
+        read: impl FnOnce() -> Result<T, StateError> + Send + 'static,
     ) -> Result<T> {
         let result = kelp_seams::blocking(&*self.port.executor, read);
         tokio::time::timeout(DEADLINE, result)
             .await
-            .map_err(|_| Error::new(lane_text(LaneRefusal::LateDisk, &self.port)))?
-            .map_err(|_| Error::new(lane_text(LaneRefusal::Stopping, &self.port)))?
+            .map_err(|_| lane_failure(LaneRefusal::LateDisk, &self.port))?
+            .map_err(|_| lane_failure(LaneRefusal::Stopping, &self.port))?
             .map_err(|error| {
                 tracing::error!(
                     error = &error as &dyn std::error::Error,
                     "a read failed in the storage engine"
                 );
-                Error::of(BROKEN_READ)
+                Failure::BROKEN_READ
             })
     }
 
@@ -189,7 +186,7 @@ impl RedisContext {
             let time_max = self.outage.time_max(REPLY_TIME_MAX);
             let permit = tokio::time::timeout(time_max, self.long_trials.acquire()).await;
             Some(permit.map_err(|_| {
-                Error::of("TRYAGAIN this node is busy with long scripts; not executed")
+                Failure::overloaded("this node is busy with long scripts; not executed")
             })?)
         };
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
@@ -197,7 +194,7 @@ impl RedisContext {
         let metrics = Arc::clone(&self.metrics);
         let slot_guard = Arc::clone(self.replica().raft.slot_guard());
         self.within_memory(
-            |outcome: &Outcome| &outcome.reply,
+            |outcome: &Outcome| outcome.reply.bytes(),
             move |limit| {
                 let view = view.redis(seed)?.for_trials(settings).with_rights(&rights);
                 let mut view = view
@@ -250,7 +247,7 @@ impl RedisContext {
     /// Runs a `*STORE` command, in steps if a trial shows that it would delay other writes for long.
     pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
         let work = match self.trial(call).await {
-            Err(error) if error == shortage_error(Shortage::TooLarge) => u64::MAX,
+            Err(error) if error.is_too_large() => u64::MAX,
             Ok(trial) if trial.is_over_budget => u64::MAX,
             trial => trial?.work,
         };
@@ -286,7 +283,7 @@ impl RedisContext {
                     step.request.commands[0][1] = state
                         .first()
                         .and_then(super::peers::bytes_of)
-                        .ok_or(Error::Corrupt("staging reply"))?;
+                        .ok_or(Failure::of("ERR malformed staging reply"))?;
                 }
                 _ => return Ok(Some(executed)),
             }
@@ -330,9 +327,9 @@ fn request_bytes_max(features: u32) -> usize {
     command_bytes_max(features) - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES
 }
 
-pub(super) fn request_too_large(features: u32) -> Error {
+pub(super) fn request_too_large(features: u32) -> Failure {
     let bytes_max = request_bytes_max(features);
-    Error::new(format!(
+    Failure::new(format!(
         "ERR the keys and values are over {bytes_max} bytes together"
     ))
 }

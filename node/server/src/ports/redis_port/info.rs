@@ -9,12 +9,13 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use kelp_raft::access::Credential;
 use kelp_raft::{LogIndex, NodeId, Role};
+use kelp_redis::Reply;
 use kelp_redis::arguments::is;
-use kelp_redis::{Reply, Result};
 use sha2::{Digest, Sha256};
 
 use super::RedisContext;
 use crate::base::lock::lock;
+use crate::ports::failure::Result;
 
 pub(super) use counts::{InfoCounts, sample_rates};
 

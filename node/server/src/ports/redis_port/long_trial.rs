@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use kelp_raft::StateError;
-use kelp_redis::{Error, Outcome, Reply, Result};
+use kelp_redis::{Outcome, Reply};
+use kelp_wire::Status;
 use tokio::sync::SemaphorePermit;
 
 use super::RedisContext;
@@ -11,34 +12,37 @@ use super::execute::{Call, Executed};
 use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
+use crate::ports::failure::{Failure, Result};
 
 /// The work budget of the first try: enough to compile a large script and to read the largest value.
 const SHORT_WORK_MAX: u64 = 12 << 20;
 
-const BUSY: &str = "TRYAGAIN this node is busy with long reads; not executed";
+const BUSY: &str = "this node is busy with long reads; not executed";
 
 impl RedisContext {
     /// Runs `trial` once or twice on a thread that may block. It returns `None` over its limit.
     pub(super) async fn within_memory<T: Send + 'static>(
         &self,
-        reply_of: fn(&T) -> &Reply,
-        trial: impl Fn(ReadLimit) -> std::result::Result<Option<T>, StateError> + Send + Sync + 'static,
+        reply_bytes: fn(&T) -> usize,
+        trial: impl Fn(ReadLimit) -> Result<Option<T>, StateError> + Send + Sync + 'static,
     ) -> Result<T> {
         let (budget, trial) = (&self.port.budget, Arc::new(trial));
         let (first, limit) = (Arc::clone(&trial), ReadLimit::short(budget, SHORT_WORK_MAX));
         if let Some(outcome) = self.on_disk(move || first(limit)).await? {
             return Ok(outcome);
         }
-        let busy = || shortage_error(Shortage::Busy);
+        let busy = || shortage_failure(Shortage::Busy);
         let time_max = self.outage.time_max(REPLY_TIME_MAX);
         let permit = tokio::time::timeout(time_max, budget.long_read_permit()).await;
-        let _permit = permit.map_err(|_| Error::of(BUSY))?.ok_or_else(busy)?;
+        let _permit = permit
+            .map_err(|_| Failure::overloaded(BUSY))?
+            .ok_or_else(busy)?;
         let limit = ReadLimit::long(budget);
         let Some(outcome) = self.on_disk(move || trial(limit)).await? else {
             budget.memory().count_refusal();
-            return Err(shortage_error(Shortage::TooLarge));
+            return Err(shortage_failure(Shortage::TooLarge));
         };
-        let bytes = reply_of(&outcome).bytes();
+        let bytes = reply_bytes(&outcome);
         if bytes > SMALL_REPLY_BYTES {
             // The session counts the reply when it has it. This only waits until it would fit.
             drop(budget.reserve(bytes).await.ok_or_else(busy)?);
@@ -49,7 +53,7 @@ impl RedisContext {
     /// Waits for the turn of a read that may pass all keys.
     pub(super) async fn walk_permit(&self) -> Result<SemaphorePermit<'_>> {
         let permit = tokio::time::timeout(DEADLINE, self.port.disk_reads.walk_permit()).await;
-        permit.map_err(|_| Error::of(BUSY))
+        permit.map_err(|_| Failure::overloaded(BUSY))
     }
 
     /// Encodes a reply from a view once it has memory. One write may wake thousands of readers.
@@ -59,7 +63,7 @@ impl RedisContext {
             return Ok(call.answered(reply));
         }
         let share = self.port.budget.reserve(bytes).await;
-        let share = share.ok_or_else(|| shortage_error(Shortage::Busy))?;
+        let share = share.ok_or_else(|| shortage_failure(Shortage::Busy))?;
         let mut executed = call.answered(reply);
         executed.reply = share.attach(executed.reply);
         Ok(executed)
@@ -77,10 +81,11 @@ pub(super) fn without_dropped_results(mut outcome: Outcome) -> Outcome {
 }
 
 /// The error for a command that was not executed for lack of memory.
-pub(super) fn shortage_error(shortage: Shortage) -> Error {
-    let code = match shortage {
-        Shortage::Busy => "TRYAGAIN",
-        Shortage::TooLarge => "OOM",
-    };
-    Error::new(format!("{code} {}", shortage.text()))
+pub(super) fn shortage_failure(shortage: Shortage) -> Failure {
+    match shortage {
+        Shortage::Busy => Failure::overloaded(shortage.text()),
+        Shortage::TooLarge => {
+            Failure::new(format!("OOM {}", shortage.text())).caused_by(Status::TooLarge)
+        }
+    }
 }

@@ -7,10 +7,10 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::SyncMode;
+use kelp_redis::Reply;
 use kelp_redis::arguments::integer;
 use kelp_redis::command::Command;
 use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand};
-use kelp_redis::{Error, Reply, Result};
 use kelp_wire::RespVersion;
 
 use super::RedisContext;
@@ -19,6 +19,7 @@ use super::info::{REDIS_VERSION, human};
 use super::peers::{bytes_of, sum};
 use crate::access::Actor;
 use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::failure::{Failure, Result};
 
 /// One such command, which has passed the check of rights. It can run in a task of its own.
 pub(super) struct NodeCall {
@@ -123,13 +124,12 @@ impl NodeCall {
     }
 }
 
-/// Encodes the reply or the error of `work`.
+/// Encodes the reply of `work`.
 pub(super) fn encoded(
     work: impl Future<Output = Result<Reply>> + Send + 'static,
     version: RespVersion,
-) -> BoxFuture<'static, BytesMut> {
-    work.map(move |result| result.unwrap_or_else(Reply::from).encode(version))
-        .boxed()
+) -> BoxFuture<'static, Result<BytesMut>> {
+    work.map(move |result| Ok(result?.encode(version))).boxed()
 }
 
 /// As in INFO, a node that cannot serve is a replica that must connect to its master.
@@ -154,7 +154,7 @@ fn role(context: &RedisContext) -> Reply {
 /// WAIT and WAITAOF: an acknowledged write is already on a majority.
 fn copies(context: &RedisContext, numbers: &[Bytes]) -> Result<Reply> {
     if numbers.iter().try_fold(0, |_, number| integer(number))? < 0 {
-        return Err(Error::of("ERR timeout is negative"));
+        return Err(Failure::of("ERR timeout is negative"));
     }
     let raft = &context.replica().raft;
     let others = Reply::count(
@@ -183,7 +183,7 @@ fn merge(command: AllNodesCommand, arguments: &[Bytes], answers: &[Reply]) -> Re
         AllNodesCommand::ClientKill if arguments.len() == 1 => answers
             .first()
             .map(|_| Reply::ok())
-            .ok_or(Error::of("ERR No such client"))?,
+            .ok_or(Failure::of("ERR No such client"))?,
         AllNodesCommand::ClientKill | AllNodesCommand::ClientUnblock => Reply::count(answers.len()),
         AllNodesCommand::ClientPause | AllNodesCommand::ClientUnpause => Reply::ok(),
         AllNodesCommand::Channels(_) => Reply::bulks(texts.collect::<BTreeSet<_>>()),

@@ -13,7 +13,7 @@ use kelp_raft::{SyncMode, SyncModeError, value_bytes_max};
 use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::refusal;
-use kelp_redis::{DATABASE_COUNT, Error, Glob, Reply, Request, Result, Settings};
+use kelp_redis::{DATABASE_COUNT, Glob, Reply, Request, Settings};
 use kelp_seams::ColdCollect;
 use kelp_wire::RespVersion;
 
@@ -22,6 +22,7 @@ use super::execute::Call;
 use crate::access::Actor;
 use crate::base::lock::lock;
 use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::failure::{Effect, Failure, Result};
 
 /// More than there are parameters.
 const PATTERN_COUNT_MAX: usize = 128;
@@ -117,7 +118,7 @@ impl Parameters {
 impl RedisContext {
     pub(super) async fn config_get(&self, patterns: &[Bytes]) -> Result<Reply> {
         if patterns.len() > PATTERN_COUNT_MAX {
-            return Err(Error::new(format!(
+            return Err(Failure::new(format!(
                 "ERR CONFIG GET takes at most {PATTERN_COUNT_MAX} patterns"
             )));
         }
@@ -190,7 +191,7 @@ impl RedisContext {
                 credential: actor.credential,
             };
             match self.propose(&call).await {
-                Err(error) if super::shard::is_unconfirmed(&error) => confirmed = Err(error),
+                Err(error) if error.effect == Effect::Executed => confirmed = Err(error),
                 executed => executed?.into_result()?,
             }
             // It is executed; this only lets the connection's next command see it.
@@ -217,7 +218,7 @@ impl RedisContext {
 
     fn check(&self, pairs: &[Bytes]) -> Result<Update> {
         if !pairs.len().is_multiple_of(2) {
-            return Err(Error::syntax());
+            return Err(Failure::SYNTAX);
         }
         let (current, mut update, mut seen) =
             (self.all_parameters(), Update::default(), BTreeSet::new());
@@ -228,7 +229,7 @@ impl RedisContext {
                     .replace("ziplist", "listpack"),
                 &pair[1],
             );
-            let refuse = |reason: &str| Err(refusal(&pair[0], reason));
+            let refuse = |reason: &str| Err(refusal(&pair[0], reason).into());
             if name == "requirepass" {
                 if update.password.replace(value.clone()).is_some() {
                     return refuse("duplicate parameter");
@@ -236,7 +237,7 @@ impl RedisContext {
                 continue;
             }
             let Some(now) = current.get(&name) else {
-                return Err(Error::new(format!(
+                return Err(Failure::new(format!(
                     "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
                     shown(&pair[0])
                 )));
@@ -313,6 +314,6 @@ impl RedisContext {
     }
 }
 
-fn sync_refusal(error: &SyncModeError) -> Error {
-    refusal(b"appendfsync", &error.to_string())
+fn sync_refusal(error: &SyncModeError) -> Failure {
+    refusal(b"appendfsync", &error.to_string()).into()
 }

@@ -11,13 +11,13 @@ use kelp_raft::{Operation, ReplyStatus, Revision, ScanRange, StateView};
 use kelp_redis::acl::{MissingRight, Rights};
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{DirectCommand, Route};
-use kelp_redis::{Error, Glob, Reply, Request};
+use kelp_redis::{Glob, Reply, Request};
 use kelp_wire::{LARGE_VALUE_BYTES_MAX, RespVersion, ScanEntry, Status, VALUE_BYTES_MAX};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Registry;
-use super::answer::{BROKEN_READ, refusal_text};
+use super::answer::apply_failure;
 use super::execute::Call;
 use super::key_count::KeyCount;
 use super::read::{Access, KeyFilter, keys};
@@ -29,10 +29,9 @@ use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage, Tried
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::connections::scan::cursor::Cursor;
 use crate::ports::connections::scan::{PageEnd, PageReader, Place, ScanJob, check_range};
-use crate::ports::relay::{self, Accepted, Origin, Page, PageQuery, PartError, Query, Service};
+use crate::ports::failure::{Failure, Result};
+use crate::ports::relay::{self, Accepted, Origin, Page, PageQuery, Query, Service};
 use crate::replica::proposer::outbox::WriteOutcome;
-
-type Result<T> = std::result::Result<T, PartError>;
 
 struct Part<'a> {
     port: &'a PortContext,
@@ -82,7 +81,7 @@ impl Part<'_> {
         if let Some(page) = &self.query.page {
             return self.page(command, page).await;
         }
-        let command = command.ok_or_else(PartError::malformed)?;
+        let command = command.ok_or_else(Failure::malformed_message)?;
         let reply = match command.route {
             Route::Direct(DirectCommand::Scan) => return self.scan(command).await,
             Route::Direct(listing) => self.list(command, listing).await?,
@@ -91,10 +90,7 @@ impl Part<'_> {
             _ if command.may_write() => self.write_to_all_slots(command).await?,
             _ => self.read(command).await?,
         };
-        match reply.strip_prefix(b"-") {
-            Some(text) => Err(Error::new(text.trim_ascii_end().to_vec()).into()),
-            None => Ok(reply),
-        }
+        Failure::of_reply(&reply).map_or(Ok(reply), Err)
     }
 
     async fn page(&self, command: Option<&Command>, query: &PageQuery) -> Result<Bytes> {
@@ -110,7 +106,7 @@ impl Part<'_> {
                 check_range(&rights, &range.start, &range.end).map_err(MissingRight::from);
             let checked = checked.and_then(|()| rights.check_named_database(range.database));
             checked.map_err(|missing| {
-                PartError::new(Status::Refused, missing.detailed_text(rights.user()))
+                Failure::with_status(Status::Refused, missing.detailed_text(rights.user()))
             })?;
         }
         let job = ScanJob {
@@ -240,7 +236,7 @@ impl Part<'_> {
         // Only an entry moves the clock by which keys expire.
         self.write()
             .await
-            .map_err(|error| PartError::new(Status::Unavailable, error.text))
+            .map_err(|error| Failure::with_status(Status::Unavailable, error.status_text()))
     }
 
     /// Apply flushes the slots that the shard has by then. They only shrink, so those that it has
@@ -265,7 +261,7 @@ impl Part<'_> {
         let is_known = self.view().await.is_ok();
         match self.served() {
             served if is_known && served.paused_end >= self.query.slots.end => Ok(reply),
-            _ => Err(PartError::new(
+            _ => Err(Failure::with_status(
                 Status::OutcomeUnknown,
                 "a split may have moved slots before it was executed",
             )),
@@ -277,8 +273,9 @@ impl Part<'_> {
         let (request, time_max) = call.encode(&replica.raft)?;
         let mut command = Operation::Redis { request }.command(call.database);
         command.identity = self.query.identity;
-        let error =
-            |status, what: &str| PartError::new(status, format!("shard {} {what}", replica.group));
+        let error = |status, what: &str| {
+            Failure::with_status(status, format!("shard {} {what}", replica.group))
+        };
         let (reply, index) = match replica
             .execute_as(call.credential, &command, time_max)
             .await
@@ -312,9 +309,7 @@ impl Part<'_> {
             // The kept reply of a DEL from before the split also counts keys of the parent.
             _ if is_inherited && reply.value.starts_with(b":") => Err(lost()),
             ReplyStatus::ExecutedForgotten => Err(lost()),
-            _ if reply.value.is_empty() => {
-                Err(refusal_text(&reply).map_or_else(lost, |text| Error::new(text).into()))
-            }
+            _ if reply.value.is_empty() => Err(apply_failure(&reply).unwrap_or_else(lost)),
             _ => replica
                 .raft
                 .whole_reply(&reply, index)
@@ -328,7 +323,7 @@ impl Part<'_> {
         let (view, table) = (self.view().await?, self.port.access.table());
         let user = self.port.access.user_of(&table, &self.origin.credential);
         let rights = &user
-            .ok_or_else(|| PartError::new(Status::Refused, "the user is gone"))?
+            .ok_or_else(|| Failure::with_status(Status::Refused, "the user is gone"))?
             .rights;
         if let Some(command) = command {
             let checked = rights.check_in(self.query.database, command, &self.query.words);
@@ -356,12 +351,12 @@ impl Part<'_> {
         }
         let view = timeout(REPLY_TIME_MAX, start_round(replica)).await;
         let late = || {
-            PartError::new(
+            Failure::with_status(
                 Status::NoLeader,
                 format!("no majority of shard {} answers", replica.group),
             )
         };
-        view.ok().and_then(std::result::Result::ok).ok_or_else(late)
+        view.ok().and_then(Result::ok).ok_or_else(late)
     }
 
     async fn on_disk(
@@ -371,13 +366,13 @@ impl Part<'_> {
     ) -> Result<Bytes> {
         let served = timeout(DEADLINE, self.port.disk_reads.read(class, Box::new(read))).await;
         let served = served
-            .map_err(|_| PartError::new(Status::Unavailable, LaneRefusal::LateDisk.text()))?;
+            .map_err(|_| Failure::with_status(Status::Unavailable, LaneRefusal::LateDisk.text()))?;
         let served = served.map_err(|error| {
             tracing::error!(%error, "a read failed in the storage engine");
-            Error::of(BROKEN_READ)
+            Failure::BROKEN_READ
         })?;
         match Shortage::of(&served) {
-            Some(shortage) => Err(PartError::new(served.status, shortage.text())),
+            Some(shortage) => Err(Failure::with_status(served.status, shortage.text())),
             None => Ok(served.reply.freeze()),
         }
     }
@@ -411,12 +406,12 @@ impl Part<'_> {
         self.query.slots.start.into()..self.query.slots.end.into()
     }
 
-    fn unserved(&self) -> PartError {
+    fn unserved(&self) -> Failure {
         let text = format!(
             "a split or a recovery has suspended or moved slots of shard {}",
             self.port.replica.group
         );
-        PartError::new(Status::Unavailable, text)
+        Failure::with_status(Status::Unavailable, text)
     }
 }
 

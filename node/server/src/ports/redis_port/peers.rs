@@ -9,12 +9,13 @@ use kelp_raft::{
     BusError, HandleError, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply, PeerRequest,
     REDIS_FEATURES, SendPermit,
 };
-use kelp_redis::{Error, Reply, Result};
+use kelp_redis::Reply;
 use kelp_wire::RespVersion;
 
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 use crate::base::task;
+use crate::ports::failure::{Failure, Result};
 use crate::replica::shard::all_nodes;
 
 /// The kind of the message.
@@ -54,7 +55,7 @@ impl RedisContext {
         features: u32,
         node: NodeId,
         body: &Reply,
-    ) -> std::result::Result<Reply, BusError> {
+    ) -> Result<Reply, BusError> {
         let body = body.encode(RespVersion::V3).freeze();
         let request = PeerRequest {
             kind: REDIS,
@@ -103,7 +104,7 @@ impl RedisContext {
         for answer in [own].into_iter().chain(others.into_iter().flatten()) {
             match answer {
                 Reply::Array(items) => all.extend(items),
-                Reply::Error(text) => return Err(Error::Reply(text)),
+                Reply::Error(text) => return Err(Failure::parse(&text)),
                 other => all.push(other),
             }
         }
@@ -113,11 +114,7 @@ impl RedisContext {
 
 impl Registry {
     /// Handles the message and returns the encoded reply.
-    pub(crate) fn answer_peer(
-        &self,
-        from: NodeId,
-        mut body: Bytes,
-    ) -> std::result::Result<Bytes, HandleError> {
+    pub(crate) fn answer_peer(&self, from: NodeId, mut body: Bytes) -> Result<Bytes, HandleError> {
         let answer = match Reply::decode(&mut body) {
             Some(Reply::Array(items)) if body.is_empty() => self.handle(from, &items),
             _ => None,
@@ -176,8 +173,8 @@ pub(super) fn bytes_of(reply: &Reply) -> Option<Bytes> {
     }
 }
 
-pub(super) fn too_large() -> Error {
-    Error::new(format!(
+pub(super) fn too_large() -> Failure {
+    Failure::new(format!(
         "ERR a message between nodes has at most {BODY_BYTES_MAX} bytes"
     ))
 }

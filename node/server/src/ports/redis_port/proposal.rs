@@ -6,15 +6,15 @@ use kelp_raft::shard::SharedTable;
 use kelp_raft::{
     Command, CommandReply, LogIndex, Operation, REDIS_FEATURES, ReadError, ReplyStatus, is_digest,
 };
-use kelp_redis::{Error, Result};
 use kelp_seams::Monotonic;
 
 use super::RedisContext;
-use super::answer::{outcome_text, refusal_text};
+use super::answer::{apply_failure, outcome_failure};
 use super::clients::Client;
 use super::execute::{Call, Executed};
 use super::outage::WAIT_TIME_MAX;
 use super::timeouts::REPLY_TIME_MAX;
+use crate::ports::failure::{Failure, Result};
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 
 /// The pause before a write that was not executed is sent again: about one commit.
@@ -55,8 +55,8 @@ impl RedisContext {
                 .wait_for_features(REDIS_FEATURES, REPLY_TIME_MAX)
                 .await
         {
-            return Err(Error::new(format!(
-                "TRYAGAIN this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
+            return Err(Failure::unavailable(format!(
+                "this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
             )));
         }
         let (request, time_max) = call.encode(&replica.raft)?;
@@ -97,12 +97,12 @@ impl RedisContext {
         outcome: WriteOutcome,
         purpose: Purpose<'_>,
     ) -> Result<Executed> {
-        let unknown = || Error::new(outcome_text(&outcome, &self.port));
+        let unknown = || outcome_failure(&outcome, &self.port);
         let WriteOutcome::Done { reply, index } = &outcome else {
             return Err(unknown());
         };
         if reply.value.is_empty() || reply.status == ReplyStatus::Moved {
-            return Err(refusal_text(reply).map_or_else(unknown, Error::new));
+            return Err(apply_failure(reply).unwrap_or_else(unknown));
         }
         if is_digest(reply) {
             // Only this node's own apply has the reply.
@@ -133,7 +133,7 @@ impl RedisContext {
     }
 
     /// Waits until this node has applied `index`, or stops.
-    pub(super) async fn applied(&self, index: LogIndex) -> std::result::Result<(), ReadError> {
+    pub(super) async fn applied(&self, index: LogIndex) -> Result<(), ReadError> {
         loop {
             match self.replica().raft.wait_applied(index, WAIT_TIME_MAX).await {
                 Err(ReadError::Timeout) => {}

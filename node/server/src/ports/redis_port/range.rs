@@ -10,7 +10,7 @@ use kelp_raft::shard::Target;
 use kelp_raft::{Revision, StateError, StateView};
 use kelp_redis::own::range::RangeQuery;
 use kelp_redis::own::{KeyState, revision_reply};
-use kelp_redis::{Error, Kind, Reply, Request, Result};
+use kelp_redis::{Kind, Reply, Request};
 use kelp_wire::{CollectionType, LARGE_VALUE_BYTES_MAX, RespVersion, Scan, ScanBound, ScanEntry};
 
 use super::execute::Call;
@@ -21,6 +21,7 @@ use crate::ports::connections::disk_read::ReadLimit;
 use crate::ports::connections::scan::{
     PageEnd, PageReader, Place, ScanFault, ScanJob, TOO_MANY_SNAPSHOTS,
 };
+use crate::ports::failure::{Effect, Failure, Result};
 use crate::ports::relay::Origin;
 use crate::ports::shard::check_read;
 
@@ -34,7 +35,7 @@ impl NodeCall {
             served.check_range(database, start, end.as_deref())
         }) {
             Ok(()) => match self.own_range(database, &query).await {
-                Err(Error::Reply(text)) if let Some(target) = Target::of_error(&text) => target,
+                Err(failure) if let Effect::Moved(target) = failure.effect => target,
                 result => return result,
             },
             Err(target) => target,
@@ -60,7 +61,7 @@ impl NodeCall {
             .next()
             .await?
             .reply;
-        Reply::decode(&mut reply).ok_or(Error::Corrupt("relayed reply"))
+        Reply::decode(&mut reply).ok_or(Failure::of("ERR malformed relayed reply"))
     }
 
     async fn own_range(&self, database: u8, query: &RangeQuery) -> Result<Reply> {
@@ -85,7 +86,8 @@ impl NodeCall {
             };
             page(&job, &view, reader)
         };
-        context.within_memory(|reply| reply, read).await
+        let bytes = |page: &Result<Reply>| page.as_ref().map_or(0, Reply::bytes);
+        context.within_memory(bytes, read).await?
     }
 }
 
@@ -94,7 +96,7 @@ fn job_of(query: &RangeQuery, database: u8, port: &PortContext) -> Result<ScanJo
         .cursor
         .as_ref()
         .map(|text| URL_SAFE_NO_PAD.decode(text));
-    let cursor = cursor.transpose().map_err(|_| Error::of(BAD_CURSOR))?;
+    let cursor = cursor.transpose().map_err(|_| Failure::of(BAD_CURSOR))?;
     let (start, end) = &query.range;
     let scan = Scan {
         database,
@@ -123,7 +125,7 @@ fn job_of(query: &RangeQuery, database: u8, port: &PortContext) -> Result<ScanJo
     if starts_within && ends_within {
         Ok(job)
     } else {
-        Err(Error::of(BAD_CURSOR))
+        Err(Failure::of(BAD_CURSOR))
     }
 }
 
@@ -132,17 +134,15 @@ fn page(
     job: &ScanJob,
     view: &StateView,
     reader: PageReader,
-) -> std::result::Result<Option<Reply>, StateError> {
+) -> Result<Option<Result<Reply>>, StateError> {
     let mut entries = Vec::new();
     let end = job.page(view, reader, &mut |entry, collection| {
         entries.push(entry_reply(job, entry, collection));
     })?;
     Ok(match end {
-        PageEnd::Complete { cursor, revision } => Some(page_reply(&cursor, revision, entries)),
+        PageEnd::Complete { cursor, revision } => Some(Ok(page_reply(&cursor, revision, entries))),
         PageEnd::OverLimit => None,
-        PageEnd::TooManySnapshots => {
-            Some(Error::new(format!("TRYAGAIN {TOO_MANY_SNAPSHOTS}")).into())
-        }
+        PageEnd::TooManySnapshots => Some(Err(Failure::overloaded(TOO_MANY_SNAPSHOTS))),
     })
 }
 
@@ -165,8 +165,8 @@ fn page_reply(cursor: &[u8], revision: Revision, entries: Vec<Reply>) -> Reply {
     ])
 }
 
-fn error_of(fault: ScanFault) -> Error {
-    Error::of(match fault {
+fn error_of(fault: ScanFault) -> Failure {
+    Failure::of(match fault {
         ScanFault::Bad(_) => BAD_CURSOR,
         ScanFault::Gone => {
             "NOSNAPSHOT the snapshot has ended or is on another node; start again without a cursor"

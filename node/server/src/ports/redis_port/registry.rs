@@ -10,7 +10,7 @@ use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::Command;
 use kelp_redis::route::{AllNodesCommand, DirectCommand, NodeCommand, Route, SentinelCommand};
 use kelp_redis::subscribers::Topic;
-use kelp_redis::{Error, Event, Reply, Result};
+use kelp_redis::{Event, Reply};
 use kelp_seams::{Clock, Monotonic};
 use tokio::sync::watch;
 
@@ -27,6 +27,7 @@ use super::tracking::TrackingTable;
 use super::watches::Watches;
 use crate::base::lock::lock;
 use crate::observe::MemoryMetrics;
+use crate::ports::failure::{Failure, Result};
 use crate::replica::eviction::Usage;
 use crate::replica::subscribers::{self, SubscriberCounts, SubscriberParts};
 
@@ -100,7 +101,7 @@ impl Registry {
                 return Ok(self.sentinel.own_endpoint());
             }
             // A newer node may ask about more commands.
-            _ => return Err(Error::syntax()),
+            _ => return Err(Failure::SYNTAX),
         };
         match command {
             AllNodesCommand::ClientList => self.clients.list(rest, self.clock.monotonic()),
@@ -169,11 +170,11 @@ impl Registry {
             [] => 0,
             [mode] if is(mode, "all") => 0,
             [mode] if is(mode, "write") => 1,
-            _ => return Err(Error::of("ERR CLIENT PAUSE mode must be WRITE or ALL")),
+            _ => return Err(Failure::of("ERR CLIENT PAUSE mode must be WRITE or ALL")),
         };
         let millis = integer(&arguments[0])
-            .map_err(|_| Error::of("ERR timeout is not an integer or out of range"))?;
-        let millis = u64::try_from(millis).map_err(|_| Error::of("ERR timeout is negative"))?;
+            .map_err(|_| Failure::of("ERR timeout is not an integer or out of range"))?;
+        let millis = u64::try_from(millis).map_err(|_| Failure::of("ERR timeout is negative"))?;
         let end = self.clock.monotonic() + WAIT_MAX.min(Duration::from_millis(millis));
         self.pause.send_modify(|until| {
             for until in &mut until[first..] {

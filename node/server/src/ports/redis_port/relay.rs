@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use kelp_raft::shard::{Coverage, Target};
+use kelp_redis::Reply;
 use kelp_redis::command::Command;
-use kelp_redis::{Error, Reply, Result};
 use kelp_seams::Monotonic;
 use kelp_wire::{RespEncoder, RespVersion};
 use tokio::sync::oneshot;
@@ -18,6 +18,7 @@ use super::RedisContext;
 use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
 use super::timeouts::REPLY_TIME_MAX;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit, Spread};
 use crate::ports::shard::Placement;
 
@@ -46,7 +47,7 @@ pub(super) struct Relayed {
     /// Set by the first of several failures in a row.
     failing_since: Option<Monotonic>,
     /// The error for all remaining calls.
-    error: Option<Error>,
+    error: Option<Failure>,
 }
 
 struct Unanswered {
@@ -106,15 +107,8 @@ impl Relayed {
         self.calls.pop_front();
         let reply = result.inspect_err(|error| self.error = Some(error.clone()))?;
         self.failing_since = None;
-        match reply
-            .strip_prefix(b"-LOADING ")
-            .filter(|_| self.context.outage.reconnects())
-        {
-            // So this node stops the pipeline too.
-            Some(cause) => Err(Error::new([b"TRYAGAIN ", cause.trim_ascii_end()].concat())),
-            None if reply.starts_with(b"-INDOUBT ") => {
-                Err(Error::new(reply[1..].trim_ascii_end().to_vec()))
-            }
+        match Failure::of_relayed_reply(&reply, self.context.outage.reconnects()) {
+            Some(failure) => Err(failure),
             None => Ok(executed(reply)),
         }
     }
@@ -131,7 +125,7 @@ impl Relayed {
         let ending = tokio::select! {
             biased;
             result = self.next() => return match result {
-                Err(Error::Reply(text)) if text.starts_with(b"INDOUBT ") => Ok(None),
+                Err(failure) if failure.is_in_doubt() => Ok(None),
                 result => result.map(Some),
             },
             ending = interrupt => ending.ok(),
@@ -194,7 +188,7 @@ impl Relayed {
         {
             Placement::Shard(shard) => shard,
             Placement::Here => raft.group(),
-            other => return Err(Error::new(other.refusal(raft, self.target))),
+            other => return Err(other.refusal(raft, self.target)),
         };
         // As on their own node, these wait for their outcome.
         let is_pop = self.calls[0].has(|command| command.pop().is_some());
@@ -224,17 +218,12 @@ impl Relayed {
         };
         let request = &self.calls[0].call.request;
         if self.calls.iter().any(is_in_doubt) {
-            Some(Err(Error::new(format!("INDOUBT {}", broken.doubt()))))
+            Some(Err(Failure::unknown(broken.doubt())))
         } else if self.is_pinned && request.is_transaction {
             Some(Ok(Reply::NullArray.encode(request.version)))
         } else {
             let is_late = self.is_pinned || now + RETRY_PAUSE >= since + self.context.retry_time();
-            is_late.then(|| {
-                Err(Error::new(format!(
-                    "CLUSTERDOWN {}; not executed",
-                    broken.text
-                )))
-            })
+            is_late.then(|| Err(Failure::no_leader(format!("{}; not executed", broken.text))))
         }
     }
 }

@@ -8,12 +8,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
+use kelp_redis::Reply;
 use kelp_redis::eviction::key_hash;
-use kelp_redis::{Reply, Result};
 
 use super::execute::Call;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
+use crate::ports::failure::Result;
 
 /// The pause between reports, which equals the period of the leader's checks.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -62,7 +63,7 @@ impl RedisContext {
 impl Registry {
     /// The uses of the key with this hash that this node has recorded or not yet reported.
     pub(super) fn use_count(&self, mut hash: &[u8]) -> Result<Reply> {
-        let hash = hash.try_get_u64()?;
+        let hash = hash.try_get_u64().map_err(kelp_redis::Error::from)?;
         let unreported = lock(&self.samples.0).get(&hash).copied().unwrap_or(0);
         Ok(Reply::count(
             self.usage

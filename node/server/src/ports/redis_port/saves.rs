@@ -1,13 +1,14 @@
 //! BGSAVE and LASTSAVE, which are about the backups that the cluster takes itself.
 
 use bytes::Bytes;
+use kelp_redis::Reply;
 use kelp_redis::arguments::is;
-use kelp_redis::{Error, Reply, Result};
 
 use super::RedisContext;
 use crate::access::Actor;
 use crate::observe::status_report::ReportedBackups;
 use crate::ports::client_port::check_backup;
+use crate::ports::failure::{Failure, Result};
 use crate::replica::backups::Start;
 
 impl RedisContext {
@@ -17,17 +18,17 @@ impl RedisContext {
             [option] if is(option, "schedule") => {
                 (Start::AfterRunning, "Background saving scheduled")
             }
-            _ => return Err(Error::of("ERR syntax error")),
+            _ => return Err(Failure::of("ERR syntax error")),
         };
         if self.backups().is_none() {
             let text = "ERR BGSAVE needs the option backup_to; every write is on disk without it";
-            return Err(Error::of(text));
+            return Err(Failure::of(text));
         }
         self.record_backup(actor, "bgsave").await?;
         let backups = &self.port.scheduled_backups;
         let started = backups.start(self.replica(), &self.peers.links, start);
         let started = started.await;
-        started.map_err(|text| Error::new(format!("ERR {text}")))?;
+        started.map_err(|text| Failure::new(format!("ERR {text}")))?;
         Ok(Reply::simple(reply))
     }
 

@@ -57,7 +57,7 @@ use std::sync::Arc;
 
 use kelp_raft::{ReadError, StateView, copy_step};
 use kelp_seams::Monotonic;
-use kelp_wire::{RespError, RespLimits, RespParser, RespStep, RespVersion};
+use kelp_wire::{RespError, RespLimits, RespParser, RespStep, RespVersion, Status};
 
 use super::RedisContext;
 use super::clients::{Addresses, Client};
@@ -73,6 +73,7 @@ use crate::ports::connections::lane::Lane;
 use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
+use crate::ports::failure::Failure;
 
 use cached_reads::CachedReads;
 use login::Login;
@@ -224,7 +225,7 @@ impl ProtocolSession for Session {
     }
 
     fn out_of_memory(&mut self, _input: &[u8], text: &str) {
-        self.closing_message(&format!("OOM {text}"));
+        self.closing_message(&Failure::new(format!("OOM {text}")).caused_by(Status::Overloaded));
     }
 
     fn is_idle(&self) -> bool {
@@ -283,7 +284,7 @@ impl ProtocolSession for Session {
         if guard::is_binary(input) && self.replies.is_unused() {
             let detail = "it speaks the protocol of the client port";
             guard::note_wrong_protocol(&self.context, &self.login.caller, &detail);
-            self.closing_message(guard::BINARY);
+            self.closing_message(&Failure::new(guard::BINARY));
             return Frame::Broken;
         }
         let fresh = RespParser::new(RespLimits::LARGE);
@@ -330,16 +331,21 @@ impl ProtocolSession for Session {
 
     fn too_slow(&mut self, _input: &[u8]) {
         let seconds = self.context.port.frame_time_max.as_secs();
-        let problem = if self.is_greeted() {
-            "ERR Protocol error: the command was not complete"
+        let (problem, cause) = if self.is_greeted() {
+            (
+                "ERR Protocol error: the command was not complete",
+                Status::BadRequest,
+            )
         } else {
-            "NOAUTH Authentication required"
+            ("NOAUTH Authentication required", Status::Refused)
         };
         if !self.is_greeted() && !self.output().is_empty() {
             // Reading slowly must not extend the time for a login.
             self.client.kill();
         }
-        self.closing_message(&format!("{problem} within {seconds} s"));
+        self.closing_message(
+            &Failure::new(format!("{problem} within {seconds} s")).caused_by(cause),
+        );
     }
 
     fn take_completions(&mut self) {
@@ -460,7 +466,7 @@ impl Session {
         if self.replies.is_unused() {
             guard::note_wrong_protocol(&self.context, &self.login.caller, &error);
         }
-        self.closing_message(&format!("ERR {error}"));
+        self.closing_message(&Failure::new(format!("ERR {error}")));
         Frame::Broken
     }
 }

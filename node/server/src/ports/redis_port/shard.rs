@@ -6,7 +6,6 @@ use std::time::Duration;
 use kelp_raft::shard::{Coverage, SharedTable, Target};
 use kelp_raft::{Command, Operation};
 use kelp_redis::table::{self, Flag};
-use kelp_redis::{Error, Result};
 use kelp_seams::Monotonic;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -15,9 +14,10 @@ use super::execute::Call;
 use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::base::lock::lock;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::shard::{self, Placement};
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
-use crate::replica::shard::{ShardError, TableChange, UNCONFIRMED};
+use crate::replica::shard::{ShardError, TableChange};
 
 /// Longer than a suspension while shard 0 answers.
 const DECISION_TIME_MAX: Duration = Duration::from_secs(15);
@@ -59,23 +59,23 @@ impl RedisContext {
         target: Target,
         coverage: Coverage,
         since: Monotonic,
-    ) -> Error {
+    ) -> Failure {
         match (
             self.settled_placement(target, coverage, since).await,
             target,
         ) {
             (Placement::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
-                Error::new(match self.address_of(slot.into()).await {
-                    Some(address) => format!("MOVED {slot} {address}"),
-                    None => format!(
-                        "CLUSTERDOWN no cluster-mode port of shard {shard} is known; not executed"
-                    ),
-                })
+                match self.address_of(slot.into()).await {
+                    Some(address) => Failure::new(format!("MOVED {slot} {address}")),
+                    None => Failure::no_leader(format!(
+                        "no cluster-mode port of shard {shard} is known; not executed"
+                    )),
+                }
             }
             (Placement::Shard(_), _) if coverage == Coverage::OwnShard => {
-                Error::of("ERR the other databases need the ordinary Redis port")
+                Failure::of("ERR the other databases need the ordinary Redis port")
             }
-            (placement, _) => Error::new(placement.refusal(&self.replica().raft, target)),
+            (placement, _) => placement.refusal(&self.replica().raft, target),
         }
     }
 
@@ -98,15 +98,16 @@ impl RedisContext {
             adds,
         };
         match self.replica().shards.change_table(change, time_max).await {
-            Ok(WriteOutcome::NotExecuted(WriteRefusal::NoLeader)) => Err(Error::of(
-                "CLUSTERDOWN no leader of shard 0 took the change; not executed",
+            Ok(WriteOutcome::NotExecuted(WriteRefusal::NoLeader)) => Err(Failure::no_leader(
+                "no leader of shard 0 took the change; not executed",
             )),
             Ok(outcome) => Ok(outcome),
-            Err(ShardError::Refused(text)) => Err(Error::new(format!("ERR {text}"))),
+            Err(ShardError::Refused(text)) => Err(Failure::new(format!("ERR {text}"))),
             Err(ShardError::Unavailable(text)) => {
-                Err(Error::new(format!("TRYAGAIN {text}; not executed")))
+                Err(Failure::unavailable(format!("{text}; not executed")))
             }
-            Err(ShardError::Unknown(text)) => Err(Error::new(format!("INDOUBT {text}"))),
+            Err(ShardError::Unconfirmed(text)) => Err(Failure::executed(text)),
+            Err(ShardError::Unknown(text)) => Err(Failure::unknown(text)),
         }
     }
 
@@ -148,11 +149,6 @@ impl RedisContext {
         }
         Ok(WriteOutcome::NotExecuted(WriteRefusal::DeadlinePassed))
     }
-}
-
-/// Whether the command has taken effect in shard 0, despite this error.
-pub(super) fn is_unconfirmed(error: &Error) -> bool {
-    matches!(error, Error::Reply(text) if text.starts_with(format!("INDOUBT {UNCONFIRMED}").as_bytes()))
 }
 
 /// Wakes blocked clients and invalidates tracked keys when slots leave this shard: their next

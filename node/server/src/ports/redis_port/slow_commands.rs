@@ -9,12 +9,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_redis::Reply;
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::route::SlowCommand;
-use kelp_redis::{Error, Reply, Result};
 
 use crate::base::lock::lock;
 use crate::ports::connections::KeyStart;
+use crate::ports::failure::{Failure, Result};
 
 /// The limits of a kept command, as in Redis.
 const ARGUMENT_COUNT_MAX: usize = 32;
@@ -101,8 +102,9 @@ impl SlowCommands {
                     .map_or(Ok(10), |count| integer(count))
                     .ok()
                     .filter(|count| *count >= -1);
-                let count =
-                    count.ok_or(Error::of("ERR count should be greater than or equal to -1"))?;
+                let count = count.ok_or(Failure::of(
+                    "ERR count should be greater than or equal to -1",
+                ))?;
                 Reply::Array(
                     entries
                         .iter()

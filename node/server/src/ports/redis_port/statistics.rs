@@ -11,6 +11,7 @@ use kelp_redis::table::{self, Spec};
 use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::observe::CommandResult;
+use crate::ports::failure::Failure;
 
 /// Powers of two of microseconds, up to half a minute.
 const BUCKET_COUNT: usize = 26;
@@ -83,23 +84,15 @@ impl Statistics {
             count;
     }
 
-    /// Counts an encoded reply if it is an error, and returns whether it is.
-    pub(super) fn count_error(&self, reply: &[u8]) -> bool {
-        let Some(text) = reply.strip_prefix(b"-") else {
-            return false;
-        };
-        let code = text
-            .iter()
-            .take(CODE_BYTES_MAX)
-            .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_');
-        let (code, mut errors) = (code.copied().map(char::from).collect(), lock(&self.errors));
+    /// Counts an error reply by its code.
+    pub(super) fn count_error(&self, failure: &Failure) {
+        let (code, mut errors) = (failure.code(CODE_BYTES_MAX), lock(&self.errors));
         let code = if errors.len() < CODE_COUNT_MAX || errors.contains_key(&code) {
             code
         } else {
             "ERR".to_owned()
         };
         *errors.get_or_default(code) += 1;
-        true
     }
 
     /// Commands and errors.

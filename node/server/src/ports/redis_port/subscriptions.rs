@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_redis::subscribers::Topic;
-use kelp_redis::{Error, Glob, Reply, Result};
+use kelp_redis::{Glob, Reply};
 use kelp_seams::Monotonic;
 
 use super::clients::{Client, Delivery, SharedMessage};
 use super::sentinel::is_event_channel;
+use crate::ports::failure::{Failure, Result};
 
 /// Matching steps for one log entry, message or listing: about half a second.
 pub(super) const MATCH_STEPS_MAX: u64 = 256 << 20;
@@ -133,7 +134,7 @@ impl Subscriptions {
         for name in names.keys() {
             if pattern
                 .matches_within(name, &mut steps)
-                .ok_or(Error::of("ERR the pattern takes too long to match"))?
+                .ok_or(Failure::of("ERR the pattern takes too long to match"))?
             {
                 found.push(name.clone());
             }

@@ -11,6 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::message::{StreamEnd, put_bytes, take_bytes};
 use super::{Accepted, Exchange, Origin, Service, SilenceLimit};
 use crate::ports::connections::PortContext;
+use crate::ports::failure::Failure;
 
 /// A longer query could be no command of the log.
 pub(super) const QUERY_BYTES_MAX: usize = LARGE_COMMAND_BYTES_MAX;
@@ -42,48 +43,6 @@ pub(crate) struct PageQuery {
     pub(crate) bytes_max: usize,
 }
 
-/// Why a query has no result. With `BadRequest`, the text is the error of its Redis command.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PartError {
-    pub(crate) status: Status,
-    pub(crate) text: String,
-}
-
-impl PartError {
-    pub(crate) fn new(status: Status, text: impl Into<String>) -> Self {
-        Self {
-            status,
-            text: text.into(),
-        }
-    }
-
-    pub(crate) fn malformed() -> Self {
-        Self::new(
-            Status::Unsupported,
-            "a message of another shard is malformed",
-        )
-    }
-}
-
-impl From<kelp_redis::Error> for PartError {
-    fn from(error: kelp_redis::Error) -> Self {
-        Self::new(Status::BadRequest, error.to_string())
-    }
-}
-
-impl From<PartError> for kelp_redis::Error {
-    fn from(PartError { status, text }: PartError) -> Self {
-        Self::new(match status {
-            Status::BadRequest => text,
-            Status::OutcomeUnknown | Status::AnswerLost => format!("INDOUBT {text}"),
-            Status::Refused => format!("NOPERM {text}"),
-            Status::NoLeader => format!("CLUSTERDOWN {text}; not executed"),
-            status if status.is_transient() => format!("TRYAGAIN {text}; not executed"),
-            _ => format!("ERR {text}"),
-        })
-    }
-}
-
 impl Query {
     /// Sends it once. `is_write` says whether a second execution would matter. Returns the log index
     /// of its write, and its result.
@@ -93,34 +52,36 @@ impl Query {
         shard: GroupId,
         origin: Origin,
         is_write: bool,
-    ) -> Result<(u64, Bytes), PartError> {
+    ) -> Result<(u64, Bytes), Failure> {
         let request = self.encode();
         if request.len() > QUERY_BYTES_MAX {
             let text = format!("the keys of one shard are over {QUERY_BYTES_MAX} bytes together");
-            return Err(PartError::new(Status::TooLarge, text));
+            return Err(Failure::with_status(Status::TooLarge, text));
         }
         let mut exchange = Exchange::open(port, shard, Service::Part, origin, SilenceLimit::Short);
         let position = exchange.send(request);
         exchange.close();
         let reply = exchange.reply().await.map_err(|broken| {
             if is_write && broken.may_have_executed(position) {
-                PartError::new(Status::OutcomeUnknown, broken.doubt())
+                Failure::with_status(Status::OutcomeUnknown, broken.doubt())
             } else {
-                PartError::new(Status::NoLeader, broken.text)
+                Failure::with_status(Status::NoLeader, broken.text)
             }
         })?;
         let Some(Reply::Bulk(mut reply)) = Reply::decode(&mut reply.freeze()) else {
-            return Err(PartError::malformed());
+            return Err(Failure::malformed_message());
         };
-        let index = reply.try_get_u64().map_err(|_| PartError::malformed())?;
+        let index = reply
+            .try_get_u64()
+            .map_err(|_| Failure::malformed_message())?;
         match reply.try_get_u8().ok().and_then(Status::from_byte) {
             Some(Status::Ok) => {
                 let mut memory = port.budget.share();
                 memory.set(reply.len());
                 Ok((index, memory.attach(reply)))
             }
-            Some(status) => Err(PartError::new(status, String::from_utf8_lossy(&reply))),
-            None => Err(PartError::malformed()),
+            Some(status) => Err(Failure::with_status(status, reply)),
+            None => Err(Failure::malformed_message()),
         }
     }
 
@@ -197,7 +158,7 @@ impl Query {
 
 impl Accepted {
     /// The query of a stream for [`Service::Part`].
-    pub(crate) async fn query(&mut self) -> Result<Query, PartError> {
+    pub(crate) async fn query(&mut self) -> Result<Query, Failure> {
         let (mut bytes, mut input) = (
             Vec::new(),
             (&mut self.stream).take(QUERY_BYTES_MAX as u64 + 1),
@@ -208,13 +169,13 @@ impl Accepted {
             .then(|| bytes.into());
         whole
             .and_then(Query::decode)
-            .ok_or_else(PartError::malformed)
+            .ok_or_else(Failure::malformed_message)
     }
 
     /// Answers that query. `index` is 0 unless it has written.
-    pub(crate) async fn answer(mut self, index: u64, result: Result<Bytes, PartError>) {
+    pub(crate) async fn answer(mut self, index: u64, result: Result<Bytes, Failure>) {
         let (status, body) = result.map_or_else(
-            |error| (error.status, error.text.into()),
+            |error| (error.status(), error.status_text().into()),
             |body| (Status::Ok, body),
         );
         let mut share = self.port.budget.share();

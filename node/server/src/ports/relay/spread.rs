@@ -17,12 +17,13 @@ use kelp_redis::table::Flag;
 use kelp_wire::{Executed, SessionToken, Status};
 use tokio::time::{Instant, sleep};
 
-use super::{Origin, Page, PageQuery, PartError, Query};
+use super::{Origin, Page, PageQuery, Query};
 use crate::base::lock::lock;
 use crate::base::task;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::scan::cursor::Cursor;
 use crate::ports::connections::scan::{ScanJob, half_open};
+use crate::ports::failure::Failure;
 
 /// About the time in which a new map or a new leader becomes known.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -61,8 +62,8 @@ impl Spread {
         &self,
         command: &Command,
         words: &[Bytes],
-    ) -> Result<Reply, PartError> {
-        let joined = Joined::of(self.database, command).ok_or_else(PartError::malformed)?;
+    ) -> Result<Reply, Failure> {
+        let joined = Joined::of(self.database, command).ok_or_else(Failure::malformed_message)?;
         if !command.is(Property::AtomicPerSlot) {
             // A second SCRIPT LOAD does no harm.
             let is_write = command.has(Flag::Write);
@@ -79,7 +80,7 @@ impl Spread {
             let seed = self.port.clock.monotonic().as_nanos();
             return joined
                 .join(replies(parts)?, seed)
-                .ok_or_else(PartError::malformed);
+                .ok_or_else(Failure::malformed_message);
         }
         // A session has one number for all steps.
         let is_stepped = command.may_write() && self.identity.is_none();
@@ -98,14 +99,14 @@ impl Spread {
                 }
             })?);
         }
-        joined.join(steps, 0).ok_or_else(PartError::malformed)
+        joined.join(steps, 0).ok_or_else(Failure::malformed_message)
     }
 
     /// A page of SCAN, whose cursor in `words` is a key. Returns the next such key, and the keys.
     pub(crate) async fn scan(
         &self,
         words: &[Bytes],
-    ) -> Result<(Option<Bytes>, Vec<Bytes>), PartError> {
+    ) -> Result<(Option<Bytes>, Vec<Bytes>), Failure> {
         let pages = self.pages(words, None).await?;
         let whole = PageQuery {
             entry_count_max: usize::MAX,
@@ -126,9 +127,9 @@ impl Spread {
         job: &ScanJob,
         lists_collections: bool,
         words: &[Bytes],
-    ) -> Result<(Page, Bytes), PartError> {
+    ) -> Result<(Page, Bytes), Failure> {
         if job.snapshot.is_some() {
-            return Err(PartError::new(
+            return Err(Failure::with_status(
                 Status::RevisionGone,
                 "a split has ended the snapshot; scan again",
             ));
@@ -158,11 +159,7 @@ impl Spread {
         Ok((page, cursor))
     }
 
-    async fn pages(
-        &self,
-        words: &[Bytes],
-        page: Option<&PageQuery>,
-    ) -> Result<Vec<Page>, PartError> {
+    async fn pages(&self, words: &[Bytes], page: Option<&PageQuery>) -> Result<Vec<Page>, Failure> {
         let query = |slots| {
             Some(Query {
                 page: page.cloned(),
@@ -171,7 +168,7 @@ impl Spread {
         };
         let parts = self.cover(false, &query).await?.into_iter();
         parts
-            .map(|(_, part)| Page::decode(part).ok_or_else(PartError::malformed))
+            .map(|(_, part)| Page::decode(part).ok_or_else(Failure::malformed_message))
             .collect()
     }
 
@@ -181,7 +178,7 @@ impl Spread {
         command: &Command,
         joined: Joined,
         keys: &[Bytes],
-    ) -> Result<Reply, PartError> {
+    ) -> Result<Reply, Failure> {
         let targets: Vec<_> = keys
             .iter()
             .map(|key| Target::of_key(self.database, key))
@@ -208,7 +205,7 @@ impl Spread {
                 Ok(Reply::Array(ordered))
             }
             Some(sum @ Reply::Integer(_)) => Ok(sum),
-            _ => Err(PartError::malformed()),
+            _ => Err(Failure::malformed_message()),
         }
     }
 
@@ -217,7 +214,7 @@ impl Spread {
         &self,
         is_write: bool,
         query_of: &(dyn Fn(Range<u16>) -> Option<Query> + Sync),
-    ) -> Result<Vec<(Range<u16>, Bytes)>, PartError> {
+    ) -> Result<Vec<(Range<u16>, Bytes)>, Failure> {
         let (end, mut done) = (Instant::now() + self.retry_time, Vec::new());
         let mut open: Vec<_> = std::iter::once(0..SLOT_END).collect();
         loop {
@@ -251,16 +248,16 @@ impl Spread {
                     }
                 }
             }
-            let gravity = |error: &PartError| {
+            let gravity = |error: &Failure| {
                 (
-                    error.status.executed() != Executed::No,
-                    !error.status.is_transient(),
+                    error.status().executed() != Executed::No,
+                    !error.status().is_transient(),
                 )
             };
             match errors.into_iter().max_by_key(gravity) {
                 None => return Ok(done),
                 Some(error)
-                    if error.status.is_transient() && Instant::now() + RETRY_PAUSE < end =>
+                    if error.status().is_transient() && Instant::now() + RETRY_PAUSE < end =>
                 {
                     sleep(RETRY_PAUSE).await;
                 }
@@ -282,18 +279,21 @@ impl Spread {
     }
 }
 
-fn partial(error: &PartError) -> PartError {
-    PartError::new(
+fn partial(error: &Failure) -> Failure {
+    Failure::with_status(
         Status::OutcomeUnknown,
-        format!("it is executed for some slots only: {}", error.text),
+        format!(
+            "it is executed for some slots only: {}",
+            error.status_text()
+        ),
     )
 }
 
-fn replies(parts: Vec<(Range<u16>, Bytes)>) -> Result<Vec<Reply>, PartError> {
+fn replies(parts: Vec<(Range<u16>, Bytes)>) -> Result<Vec<Reply>, Failure> {
     let decoded = parts
         .into_iter()
         .map(|(_, mut part)| Reply::decode(&mut part));
     decoded
         .collect::<Option<_>>()
-        .ok_or_else(PartError::malformed)
+        .ok_or_else(Failure::malformed_message)
 }

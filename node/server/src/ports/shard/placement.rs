@@ -4,6 +4,7 @@ use kelp_raft::shard::{Coverage, Served, Target};
 use kelp_raft::{GroupId, Raft, ReplyStatus};
 use kelp_seams::mutant;
 
+use crate::ports::failure::{Effect, Failure};
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// Only then does the node wait for all shards to have the change.
@@ -38,14 +39,14 @@ impl Placement {
     }
 
     /// The error for a request that a split has overtaken. It can be sent again.
-    pub(crate) fn refusal(self, raft: &Raft, target: Target) -> String {
+    pub(crate) fn refusal(self, raft: &Raft, target: Target) -> Failure {
         let is_rejoining = raft.shard_state().is_some_and(|state| state.is_rejoining);
         let cause = match self {
             Self::Shard(_) => "a split has just moved",
             _ if is_rejoining => "a recovery has suspended",
             _ => "a split has suspended",
         };
-        format!("TRYAGAIN {cause} {}; not executed", target.subject())
+        Failure::unavailable(format!("{cause} {}; not executed", target.subject()))
     }
 }
 
@@ -67,7 +68,10 @@ pub(crate) fn check_read(
 pub(crate) fn unserved(outcome: &WriteOutcome) -> Option<Target> {
     match outcome {
         WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::Moved => {
-            Target::of_error(&reply.value)
+            match Failure::parse(&reply.value).effect {
+                Effect::Moved(target) => Some(target),
+                _ => None,
+            }
         }
         _ => None,
     }

@@ -31,6 +31,8 @@ pub(crate) enum ShardError {
     /// It was not executed, and may succeed later.
     Unavailable(String),
     Unknown(String),
+    /// Shard 0 has made it, but another shard may not have it yet.
+    Unconfirmed(String),
 }
 
 impl Shards {

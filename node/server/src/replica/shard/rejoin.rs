@@ -71,7 +71,8 @@ impl Shards {
                 Err(
                     ShardError::Refused(cause)
                     | ShardError::Unavailable(cause)
-                    | ShardError::Unknown(cause),
+                    | ShardError::Unknown(cause)
+                    | ShardError::Unconfirmed(cause),
                 ) => {
                     if std::mem::replace(&mut *lock(&self.progress), cause.clone()) != cause {
                         tracing::warn!(cause, "this shard serves no slot until it has rejoined");

@@ -23,9 +23,6 @@ const CONFIRM_TIME_MAX: Duration = Duration::from_secs(3);
 /// About one commit.
 const CONFIRM_PAUSE: Duration = Duration::from_millis(10);
 
-/// The start of the error for a change that shard 0 has, and another shard may lack.
-pub(crate) const UNCONFIRMED: &str = "the change is made, but is not confirmed";
-
 /// A command that changes a shared table.
 pub(crate) struct TableChange<'a> {
     pub(crate) table: SharedTable,
@@ -135,8 +132,8 @@ impl Shards {
                     .iter()
                     .map(|shard| format!("shard {shard}"))
                     .collect();
-                return Err(ShardError::Unknown(format!(
-                    "{UNCONFIRMED} by {}; it takes effect there later",
+                return Err(ShardError::Unconfirmed(format!(
+                    "the change is made, but is not confirmed by {}; it takes effect there later",
                     shards.join(", ")
                 )));
             }

@@ -150,7 +150,11 @@ impl Session {
         match (Placement::of(raft, target, Coverage::Cluster), kept) {
             (Placement::Shard(shard), Some((_, frame))) => self.send_to(shard, mark, &frame, true),
             (placement, _) => {
-                self.refuse(mark, Status::Unavailable, &placement.refusal(raft, target));
+                self.refuse(
+                    mark,
+                    Status::Unavailable,
+                    &placement.refusal(raft, target).to_string(),
+                );
             }
         }
     }

@@ -20,7 +20,8 @@ use crate::ports::client_port::read::{add_entry, put_frame};
 use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::scan::ScanJob;
-use crate::ports::relay::{PartError, Spread};
+use crate::ports::failure::Failure;
+use crate::ports::relay::Spread;
 use crate::ports::shard::SHARED_ALONE;
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::replica::shard::{ShardError, TableChange};
@@ -28,7 +29,7 @@ use crate::replica::shard::{ShardError, TableChange};
 /// The other requests of the connection wait meanwhile, and its client tries again by itself.
 const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
 
-type Served = Result<ServedRead, PartError>;
+type Served = Result<ServedRead, Failure>;
 
 impl Session {
     pub(super) fn spread(&mut self, mark: RequestMark, request: &ExtendedRequest<'_>) {
@@ -98,10 +99,7 @@ impl Session {
                 return change_table(&spread, mark, (table, command, words), time_max).await;
             }
             let own = match spread.command(command, &words).await {
-                Err(PartError {
-                    status: Status::BadRequest,
-                    text,
-                }) => Reply::Error(text.into()),
+                Err(failure) if failure.status() == Status::BadRequest => failure.into(),
                 result => result?,
             };
             let (value, mut reply) = (
@@ -132,9 +130,9 @@ impl Session {
         let (pending, port) = (self.lane.pending_request(mark), Arc::clone(&self.port));
         (self.relay.spreading, self.relay.is_held) = (Some(mark.id), true);
         task::spawn(async move {
-            let served = work.await.unwrap_or_else(|PartError { status, text }| {
-                let mut reply = BytesMut::new();
-                answer::refusal(&mut reply, mark, status, &text, &port);
+            let served = work.await.unwrap_or_else(|failure| {
+                let (mut reply, status) = (BytesMut::new(), failure.status());
+                answer::refusal(&mut reply, mark, status, &failure.status_text(), &port);
                 ServedRead { status, reply }
             });
             let mut share = port.budget.share();
@@ -171,9 +169,11 @@ async fn change_table(
         .change_table(change, time_max)
         .await;
     let outcome = outcome.map_err(|error| match error {
-        ShardError::Refused(text) => PartError::new(Status::TooLarge, text),
-        ShardError::Unavailable(text) => PartError::new(Status::Unavailable, text),
-        ShardError::Unknown(text) => PartError::new(Status::OutcomeUnknown, text),
+        ShardError::Refused(text) => Failure::with_status(Status::TooLarge, text),
+        ShardError::Unavailable(text) => Failure::with_status(Status::Unavailable, text),
+        ShardError::Unknown(text) | ShardError::Unconfirmed(text) => {
+            Failure::with_status(Status::OutcomeUnknown, text)
+        }
     })?;
     let mut reply = BytesMut::new();
     let status = match &outcome {

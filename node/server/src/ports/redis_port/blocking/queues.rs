@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use kelp_raft::Change;
-use kelp_redis::{Blocked, Result};
+use kelp_redis::Blocked;
 use kelp_seams::mutant;
 use tokio::sync::{Notify, oneshot};
 
 use super::{Call, Client, Executed, Key};
 use crate::base::lock::lock;
+use crate::ports::failure::Result;
 
 /// At most one waiter per connection.
 #[derive(Default)]

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kelp_redis::Reply;
 use kelp_redis::arguments::{at_least, integer, is, keyword, shown};
-use kelp_redis::{Error, Reply, Result};
 use kelp_seams::Monotonic;
 
 use super::{Client, Clients, Details, Interrupt};
+use crate::ports::failure::{Failure, Result};
 
 impl Clients {
     pub(crate) fn list(&self, options: &[Bytes], now: Monotonic) -> Result<Reply> {
@@ -21,10 +22,10 @@ impl Clients {
                 let ids = ids
                     .iter()
                     .map(|id| at_least(id, 0, "ERR Invalid client ID"))
-                    .collect::<Result<BTreeSet<_>>>()?;
+                    .collect::<Result<BTreeSet<_>, _>>()?;
                 self.select(|client, _| ids.contains(&client.id))
             }
-            _ => return Err(Error::syntax()),
+            _ => return Err(Failure::SYNTAX),
         };
         Ok(Reply::bulks(
             selected.iter().map(|client| client.line(now).into()),
@@ -40,7 +41,7 @@ impl Clients {
             _ => (None, true, options),
         };
         for filter in filters.chunks(2) {
-            let value = filter.get(1).ok_or_else(Error::syntax)?;
+            let value = filter.get(1).ok_or(Failure::SYNTAX)?;
             match &keyword(&filter[0])[..] {
                 b"id" => {
                     id = Some(at_least(
@@ -55,7 +56,7 @@ impl Clients {
                 b"laddr" => listener = Some(value),
                 b"user" => user = Some(value),
                 b"skipme" if is(value, "yes") || is(value, "no") => skips_sender = is(value, "yes"),
-                _ => return Err(Error::syntax()),
+                _ => return Err(Failure::SYNTAX),
             }
         }
         let selected = self.select(|client, details| {
@@ -86,7 +87,7 @@ impl Clients {
             [how] if is(how, "timeout") => Interrupt::Timeout,
             [how] if is(how, "error") => Interrupt::Error,
             _ => {
-                return Err(Error::of(
+                return Err(Failure::of(
                     "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
                 ));
             }
@@ -155,7 +156,7 @@ fn client_type(name: &[u8]) -> Result<fn(&Details) -> bool> {
         b"normal" => Ok(|details| !details.is_subscriber()),
         b"pubsub" => Ok(Details::is_subscriber),
         b"master" | b"replica" | b"slave" => Ok(|_| false),
-        _ => Err(Error::new(format!(
+        _ => Err(Failure::new(format!(
             "ERR Unknown client type '{}'",
             shown(name)
         ))),

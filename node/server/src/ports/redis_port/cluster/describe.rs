@@ -1,10 +1,11 @@
 //! The replies that describe the nodes: CLUSTER SLOTS, SHARDS, NODES and INFO.
 
 use kelp_raft::NodeId;
+use kelp_redis::Reply;
 use kelp_redis::cluster::SLOT_COUNT;
-use kelp_redis::{Error, Reply, Result};
 use sha2::{Digest, Sha256};
 
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
 
@@ -66,7 +67,7 @@ impl RedisContext {
         let shards = self.shards();
         if self.replica().leadership.is_lost() {
             // An isolated node would claim all slots, and clients would forget the other nodes.
-            return Err(Error::of("CLUSTERDOWN The cluster is down"));
+            return Err(Failure::no_leader("The cluster is down"));
         }
         Ok(shards)
     }

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use super::inverse::{has_elements, inverse};
 use crate::base::task;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::proposal::Purpose;
@@ -141,7 +142,7 @@ impl PutBacks {
     pub(in crate::ports::redis_port) async fn finish(&self) {
         let finished = tokio::time::timeout(STOP_TIME_MAX, self.0.closed());
         if finished.await.is_err() {
-            warn_of_loss(&kelp_redis::Error::of("the node stops"));
+            warn_of_loss(&Failure::of("the node stops"));
         }
     }
 
@@ -158,7 +159,7 @@ impl PutBacks {
 }
 
 /// Executes the push at most once: it is repeated only when it was surely not executed.
-async fn push_chunk(context: &RedisContext, call: &Call) -> kelp_redis::Result<()> {
+async fn push_chunk(context: &RedisContext, call: &Call) -> Result<()> {
     let clock = &context.port.clock;
     let end = clock.monotonic() + RETRY_TIME_MAX;
     loop {
@@ -179,6 +180,6 @@ fn was_not_executed(outcome: &WriteOutcome) -> bool {
     }
 }
 
-fn warn_of_loss(error: &kelp_redis::Error) {
+fn warn_of_loss(error: &Failure) {
     tracing::warn!(%error, "an element that was popped for a closed Redis connection may be lost");
 }

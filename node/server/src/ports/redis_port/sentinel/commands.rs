@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use kelp_raft::NodeId;
+use kelp_redis::Reply;
 use kelp_redis::route::SentinelCommand;
-use kelp_redis::{Error, Reply, Result};
+use kelp_wire::Status;
 use tokio::time::{sleep, timeout};
 
 use crate::base::lock::lock;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::node_call::NodeCall;
 use crate::ports::redis_port::{Endpoint, RedisContext};
 use crate::replica::shard::all_nodes;
@@ -24,11 +26,12 @@ const ASKED_NAMES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 200;
 
 /// Clients take `LOADING` for a failed connection, and ask the next Sentinel.
-pub(in crate::ports::redis_port) const NO_MASTER: &str =
-    "LOADING this node knows no master that can serve; ask another Sentinel";
+pub(in crate::ports::redis_port) const NO_MASTER: Failure =
+    Failure::of("LOADING this node knows no master that can serve; ask another Sentinel")
+        .caused_by(Status::Unavailable);
 
 /// Checks a master name. As in Redis, it must fit into the line of a message.
-pub(crate) fn check_master_name(name: &[u8]) -> std::result::Result<&str, String> {
+pub(crate) fn check_master_name(name: &[u8]) -> Result<&str, String> {
     let text = str::from_utf8(name).ok();
     let text = text.filter(|text| (1..=NAME_BYTES_MAX).contains(&text.len()));
     text.filter(|text| !text.contains(char::is_control))
@@ -41,13 +44,13 @@ impl NodeCall {
         command: SentinelCommand,
     ) -> Result<Reply> {
         if self.is_cluster {
-            return Err(Error::of("ERR SENTINEL is not allowed in cluster mode"));
+            return Err(Failure::of("ERR SENTINEL is not allowed in cluster mode"));
         }
         let context = &self.context;
         let name = self.arguments.get(2).map(|name| check_master_name(name));
         let name = name
             .transpose()
-            .map_err(|text| Error::new(format!("ERR {text}")))?;
+            .map_err(|text| Failure::new(format!("ERR {text}")))?;
         name.inspect(|name| context.remember_name(name));
         let named = context.named_node().await;
         let others = context.other_sentinels(self.is_sentinel);
@@ -59,7 +62,7 @@ impl NodeCall {
             }),
             // After a master that is flagged as down, node-redis asks the same Sentinel again.
             SentinelCommand::Master if self.is_sentinel && named.is_none() => {
-                return Err(Error::of(NO_MASTER));
+                return Err(NO_MASTER);
             }
             SentinelCommand::Master => master(name.unwrap_or_default()),
             SentinelCommand::Masters => Reply::Array(

@@ -4,12 +4,12 @@
 //! events for its own subscribers, and drops all other messages on these channels.
 
 use bytes::Bytes;
-use kelp_redis::Error;
 use kelp_redis::arguments::shown;
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, Route};
 use kelp_seams::Monotonic;
 
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::Endpoint;
 use crate::ports::redis_port::subscriptions::Message;
 
@@ -73,10 +73,10 @@ pub(in crate::ports::redis_port) fn is_event_channel(channel: &[u8]) -> bool {
 pub(in crate::ports::redis_port) fn event_refusal(
     command: &Command,
     arguments: &[Bytes],
-) -> Option<Error> {
+) -> Option<Failure> {
     let is_publish = matches!(command.route, Route::Direct(DirectCommand::Publish(_)));
     (is_publish && is_event_channel(&arguments[1])).then(|| {
-        Error::new(format!(
+        Failure::new(format!(
             "ERR the channel '{}' is reserved for the events of Sentinel",
             shown(&arguments[1])
         ))

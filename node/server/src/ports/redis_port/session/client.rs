@@ -1,11 +1,12 @@
 //! The CLIENT commands about the connection itself.
 
 use bytes::Bytes;
+use kelp_redis::Reply;
 use kelp_redis::arguments::{keyword, shown};
 use kelp_redis::route::ClientCommand;
-use kelp_redis::{Error, Reply, Result};
 
 use super::{Mark, Session};
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::state::ReplyMode;
 
 /// Maximum length of a client name or library field. Redis has no limit; a listing needs one.
@@ -42,7 +43,7 @@ impl Session {
                     plain(&shown(&arguments[0]), &arguments[1])?;
             }
             (ClientCommand::SetInfo, _) => {
-                return Err(Error::new(format!(
+                return Err(Failure::new(format!(
                     "ERR Unrecognized option '{}'",
                     shown(&arguments[0])
                 )));
@@ -57,7 +58,7 @@ impl Session {
             (ClientCommand::Reply, b"off") => self.replies.set_mode(mark.slot, ReplyMode::Off),
             (ClientCommand::Reply, b"skip") => self.replies.set_mode(mark.slot, ReplyMode::Skip),
             (ClientCommand::NoEvict | ClientCommand::NoTouch | ClientCommand::Reply, _) => {
-                return Err(Error::syntax());
+                return Err(Failure::SYNTAX);
             }
         }
         Ok(Reply::ok())
@@ -83,12 +84,12 @@ pub(super) fn client_name(name: &[u8]) -> Result<String> {
 /// A text that is safe to print in CLIENT LIST.
 fn plain(subject: &str, text: &[u8]) -> Result<String> {
     if text.len() > NAME_BYTES_MAX {
-        return Err(Error::new(format!(
+        return Err(Failure::new(format!(
             "ERR {subject} cannot be longer than {NAME_BYTES_MAX} bytes."
         )));
     }
     if !text.iter().all(u8::is_ascii_graphic) {
-        return Err(Error::new(format!(
+        return Err(Failure::new(format!(
             "ERR {subject} cannot contain spaces, newlines or special characters."
         )));
     }

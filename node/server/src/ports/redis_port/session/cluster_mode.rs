@@ -3,14 +3,15 @@
 use bytes::Bytes;
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::command::{Command, Property};
+use kelp_redis::reply_if_in_effect;
 use kelp_redis::route::{DirectCommand, Route};
-use kelp_redis::{Error, Result, reply_if_in_effect};
 
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 
 /// The error for a command that names another database than 0.
-pub(super) fn cluster_refusal(command: &Command, arguments: &[Bytes]) -> Option<Error> {
+pub(super) fn cluster_refusal(command: &Command, arguments: &[Bytes]) -> Option<Failure> {
     let is_other = |database: &Bytes| integer(database).is_ok_and(|number| number != 0);
     let subject = if command.route == Route::Direct(DirectCommand::Select) {
         is_other(&arguments[1]).then(|| command.name.to_uppercase())?
@@ -23,7 +24,7 @@ pub(super) fn cluster_refusal(command: &Command, arguments: &[Bytes]) -> Option<
     } else {
         return None;
     };
-    Some(Error::new(format!(
+    Some(Failure::new(format!(
         "ERR {subject} is not allowed in cluster mode"
     )))
 }
@@ -32,7 +33,7 @@ pub(super) fn cluster_refusal(command: &Command, arguments: &[Bytes]) -> Option<
 /// to succeed, so one that another node has already made is no error.
 pub(super) async fn change_libraries(context: &RedisContext, call: &Call) -> Result<Executed> {
     let executed = context.propose(call).await?;
-    if !executed.reply.starts_with(b"-ERR Library ") {
+    if !Failure::of_reply(&executed.reply).is_some_and(|own| own.is_about_library()) {
         return Ok(executed);
     }
     let (view, arguments) = (context.view().await?, call.request.commands[0].clone());

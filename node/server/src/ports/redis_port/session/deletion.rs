@@ -8,12 +8,12 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use kelp_raft::{BatchBuilder, ENTRY_BYTES_TARGET, OperationRef};
-use kelp_redis::Error;
 use kelp_wire::RespArguments;
 
 use super::keys::size_error;
 use super::{Mark, Session, Wait};
-use crate::ports::redis_port::answer::{SYNTAX, outcome_text};
+use crate::ports::failure::Failure;
+use crate::ports::redis_port::answer::outcome_failure;
 use crate::ports::redis_port::state::ChunkedDelete;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -28,8 +28,8 @@ impl Session {
         let mut chunks = VecDeque::new();
         let mut chunk = BatchBuilder::new();
         for (count, key) in arguments.from(1).enumerate() {
-            if let Some(text) = size_error(&OperationRef::Delete { key }, || self.features()) {
-                return self.error(mark, &text);
+            if let Some(failure) = size_error(&OperationRef::Delete { key }, || self.features()) {
+                return self.refuse(mark, failure);
             }
             if count.is_multiple_of(CHUNK_KEYS_MAX) || chunk.bytes() >= ENTRY_BYTES_TARGET {
                 chunks.extend(std::mem::take(&mut chunk).finish());
@@ -51,7 +51,7 @@ impl Session {
         let mode = arguments.get(1).unwrap_or(b"sync");
         let known = mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async");
         if !known || arguments.len() > 2 {
-            return self.error(mark, SYNTAX);
+            return self.refuse(mark, Failure::SYNTAX);
         }
         self.submit_chunk(mark, ChunkedDelete::of_databases(databases));
     }
@@ -61,25 +61,25 @@ impl Session {
         let mut delete = self.delete.take().expect(IS_DELETING);
         let advanced = match outcome {
             WriteOutcome::Done { reply, .. } => delete.advance(reply),
-            other => Err(outcome_text(other, &self.context.port)),
+            other => Err(outcome_failure(other, &self.context.port)),
         };
         match advanced {
             Ok(None) => self.submit_chunk(mark, delete),
             Ok(Some(reply)) => self.answer(mark, Ok(reply)),
-            Err(text) => self.fail_delete(mark, &delete, &text),
+            Err(failure) => self.fail_delete(mark, &delete, failure),
         }
     }
 
     /// Takes the lane's refusal of one chunk.
-    pub(super) fn refuse_chunk(&mut self, mark: Mark, text: &str) {
+    pub(super) fn refuse_chunk(&mut self, mark: Mark, failure: Failure) {
         let delete = self.delete.take().expect(IS_DELETING);
-        self.fail_delete(mark, &delete, text);
+        self.fail_delete(mark, &delete, failure);
     }
 
-    fn fail_delete(&mut self, mark: Mark, delete: &ChunkedDelete, text: &str) {
-        match delete.in_doubt(text) {
-            Some(text) => self.answer(mark, Err(Error::new(text))),
-            None => self.error(mark, text),
+    fn fail_delete(&mut self, mark: Mark, delete: &ChunkedDelete, failure: Failure) {
+        match delete.in_doubt(&failure) {
+            Some(failure) => self.answer(mark, Err(failure)),
+            None => self.refuse(mark, failure),
         }
     }
 

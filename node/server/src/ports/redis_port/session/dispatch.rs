@@ -20,7 +20,7 @@ use kelp_redis::route::{
     ConnectionCommand, DirectCommand, NodeCommand, Opcode, Route, ServerCommand, TransactionCommand,
 };
 use kelp_redis::table::{Flag, Keys};
-use kelp_redis::{Error, Reply, Request, arguments};
+use kelp_redis::{Reply, Request, arguments};
 use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion, Status};
 
 use super::audit::audit_deletion;
@@ -36,6 +36,7 @@ use crate::observe::RequestKind;
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::connection::Flow;
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::node_call::encoded;
 use crate::ports::redis_port::read::Read;
@@ -80,7 +81,7 @@ impl Session {
                     found = Some(command);
                     self.check(command, &copy)?
                 }
-                Err(error) => Err(error),
+                Err(error) => Err(error.into()),
             };
             if let Err(error) = allowed {
                 return Some(self.reject_unopened(found, arguments, bytes, error));
@@ -89,7 +90,7 @@ impl Session {
         }
         let command = found.expect("an unknown command is refused");
         if let Some(text) = self.slot_refusal(command, arguments) {
-            return Some(self.reject_unopened(found, arguments, bytes, Error::new(text)));
+            return Some(self.reject_unopened(found, arguments, bytes, Failure::new(text)));
         }
         self.pass.served = self.context.replica().raft.slot_guard().served();
         if (self.pass.served.is_some() || self.relay.has_batch())
@@ -130,7 +131,7 @@ impl Session {
         command: Option<&'static Command>,
         arguments: RespArguments<'_>,
         bytes: usize,
-        error: Error,
+        error: Failure,
     ) -> Flow {
         let mut mark = self.open(command, arguments, bytes);
         mark.is_major = false;
@@ -214,14 +215,17 @@ impl Session {
             let allowed = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
             return self.reject(
                 mark,
-                Error::new(format!("ERR Can't execute '{name}': {allowed}")),
+                Failure::new(format!("ERR Can't execute '{name}': {allowed}")),
             );
         }
         if command.has(Flag::DenyOom)
             && let Some(reason) = self.context.port.disk_space.refusal()
             && self.is_for_own_shard(command, &arguments)
         {
-            return self.reject(mark, Error::new(format!("OOM {reason}")));
+            return self.reject(
+                mark,
+                Failure::new(format!("OOM {reason}")).caused_by(Status::Unavailable),
+            );
         }
         if let Some(error) = self.refusal(command, &arguments) {
             return self.reject(mark, error);
@@ -234,14 +238,14 @@ impl Session {
     }
 
     /// The error for a command that this port, the cluster or an open transaction does not take.
-    fn refusal(&self, command: &'static Command, arguments: &[Bytes]) -> Option<Error> {
+    fn refusal(&self, command: &'static Command, arguments: &[Bytes]) -> Option<Failure> {
         if self.transaction.is_open() && command.is(Property::OutsideTransactions) {
-            return Some(Error::of("ERR Command not allowed inside a transaction"));
+            return Some(Failure::of("ERR Command not allowed inside a transaction"));
         }
         if command.route == Route::Direct(DirectCommand::Once)
             && let Err(error) = once::wrapped(arguments)
         {
-            return Some(error);
+            return Some(error.into());
         }
         let (inner, inner_arguments) = command.innermost(arguments);
         let of_port = if self.is_cluster {
@@ -338,7 +342,7 @@ impl Session {
             Route::Node(node) if may_trail(node) => self.trail(mark, move |session| {
                 let reply = session.node_command(mark, command, node, arguments);
                 session.spawn(reply, move |session, reply| {
-                    session.answer_encoded(mark, reply);
+                    session.answer_work(mark, reply);
                 });
             }),
             Route::Node(NodeCommand::Server(ServerCommand::ConfigSet)) => {
@@ -350,7 +354,7 @@ impl Session {
             // It may change the connection or report on it, so the earlier commands finish first.
             Route::Node(node) => self.after_earlier(mark, move |session| {
                 let reply = session.node_command(mark, command, node, arguments);
-                session.reply_alone(mark, reply, Self::answer_encoded);
+                session.reply_alone(mark, reply, Self::answer_work);
             }),
         }
     }
@@ -371,12 +375,12 @@ impl Session {
             DirectCommand::ChangeLibraries => self.propose_alone(mark, self.single_call(arguments)),
             DirectCommand::DatabaseSize if self.is_cluster => {
                 let size = self.node_call(command, arguments).own_size();
-                self.reply_alone(mark, encoded(size, self.version), Self::answer_encoded);
+                self.reply_alone(mark, encoded(size, self.version), Self::answer_work);
             }
             DirectCommand::DatabaseSize => self.read(mark, Read::Size(self.database)),
             DirectCommand::Keys if self.is_cluster => {
                 let keys = self.node_call(command, arguments).own_keys();
-                self.reply_alone(mark, encoded(keys, self.version), Self::answer_encoded);
+                self.reply_alone(mark, encoded(keys, self.version), Self::answer_work);
             }
             DirectCommand::Keys => {
                 self.read(mark, Read::Keys(self.database, arguments[1].clone().into()));
@@ -406,7 +410,7 @@ impl Session {
             DirectCommand::Select => {
                 let result =
                     arguments::database(&arguments[1]).map(|database| self.database = database);
-                self.answer(mark, result.map(|()| Reply::ok()));
+                self.answer(mark, result.map(|()| Reply::ok()).map_err(Into::into));
             }
         }
     }

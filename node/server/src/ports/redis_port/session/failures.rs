@@ -3,47 +3,38 @@
 //! "Not executed" becomes `LOADING`, and "unknown" closes the connection after the earlier replies.
 //! The commands behind the failed one are refused.
 
-use kelp_raft::shard::Target;
-use kelp_redis::Error;
 use kelp_wire::Status;
 
 use super::{Mark, Session, Wait};
 use crate::observe::CommandResult;
-use crate::ports::redis_port::causes;
+use crate::ports::failure::{Effect, Failure};
 
 const BEHIND: &str = "LOADING an earlier command of this pipeline has failed; not executed";
 
 impl Session {
-    /// Sees each error of the node, given without its `-`. Returns true if it has replied in another
-    /// way, or closes the connection instead.
-    pub(super) fn replaces_error(&mut self, mark: Mark, text: &[u8]) -> bool {
+    /// Sees each failure. Returns true if it has replied in another way, or closes the connection.
+    pub(super) fn replaces_error(&mut self, mark: Mark, failure: &Failure) -> bool {
         if let Some(popped) = self.replies.undelivered_mut().remove(mark.slot) {
             popped.put_back(&self.context);
         }
-        if let Some(target) = Target::of_error(text) {
+        if let Effect::Moved(target) = failure.effect {
             self.redirect(mark, target);
             return true;
         }
-        if self.relay.slots.contains(&mark.slot) && text.starts_with(b"INDOUBT ") {
+        if self.relay.slots.contains(&mark.slot) && failure.is_in_doubt() {
             // A later write could pass it through another node of that shard.
             self.client.quit();
         }
-        if !self.context.outage.reconnects() {
-            return false;
-        }
-        let mut codes = ["CLUSTERDOWN ", "TRYAGAIN "].into_iter();
-        let reason = codes.find_map(|code| text.strip_prefix(code.as_bytes()));
-        if reason.is_none() && !text.starts_with(b"INDOUBT ") {
+        if !self.context.outage.reconnects() || failure.effect == Effect::Final {
             return false;
         }
         self.stop_pipeline(mark);
-        if let Some(reason) = reason.filter(|_| !self.may_be_overtaken(mark)) {
-            let text = [b"LOADING ", reason.trim_ascii_end()].concat();
-            self.refuse(mark, Error::new(text));
+        if failure.effect == Effect::NotExecuted && !self.may_be_overtaken(mark) {
+            self.refuse(mark, failure.clone().into_loading());
         } else {
             // Its slot stays open, or the client would take a later reply for this one.
             self.close_at(mark.slot);
-            self.context.metrics.count_cause(causes::cause(text, false));
+            self.context.metrics.count_cause(failure.cause());
             self.finished(mark, CommandResult::Failure);
         }
         true
@@ -68,7 +59,7 @@ impl Session {
             self.client.quit();
         }
         mark.is_major = false;
-        self.reject(mark, Error::of(BEHIND));
+        self.reject(mark, Failure::of(BEHIND).caused_by(Status::Unavailable));
     }
 
     /// Lets commands run again if the input that has just begun is no part of the failed pipeline.

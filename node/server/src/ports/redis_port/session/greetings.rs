@@ -3,14 +3,15 @@
 //! A login is part of the check of its command: it has succeeded when the command runs.
 
 use bytes::Bytes;
+use kelp_redis::Reply;
 use kelp_redis::arguments::{integer, is, shown};
-use kelp_redis::{Error, Reply, Result};
-use kelp_wire::RespVersion;
+use kelp_wire::{RespVersion, Status};
 
 use super::Session;
 use super::client::client_name;
 use crate::access::{AccessRefusal, RightsCheck, Verdict};
 use crate::ports::connections::connection::Frame;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::info::REDIS_VERSION;
 use crate::ports::redis_port::sentinel::NO_MASTER;
@@ -37,11 +38,11 @@ impl Session {
             [_] if self.context.is_default_open() => {
                 // Another node may just have set the password.
                 self.login.gate.wait_for_table()?;
-                Some(Err(Error::of(NO_PASSWORD)))
+                Some(Err(Failure::of(NO_PASSWORD)))
             }
             [password] => self.log_in(b"default", password),
             [user, password] => self.log_in(user, password),
-            _ => Some(Err(Error::syntax())),
+            _ => Some(Err(Failure::SYNTAX)),
         }
     }
 
@@ -51,9 +52,10 @@ impl Session {
             Err(error) => Some(Err(error)),
             Ok(Some((user, password))) => self.log_in(user, password),
             Ok(None) => match self.login.gate.decide(|_| Ok(RightsCheck::Repeated)) {
-                Verdict::Refused(AccessRefusal::NoLogin) => {
-                    Some(Err(Error::of(HELLO_WITHOUT_LOGIN)))
-                }
+                Verdict::Refused(AccessRefusal::NoLogin) => Some(Err(Failure::of(
+                    HELLO_WITHOUT_LOGIN,
+                )
+                .caused_by(Status::Refused))),
                 verdict => self.login.outcome_of(verdict),
             },
         }
@@ -63,7 +65,7 @@ impl Session {
         let hello = Hello::parse(arguments)?;
         // Lettuce stays with the first Sentinel whose handshake succeeds.
         if self.is_sentinel && self.context.registry().sentinel.is_down() {
-            return Err(Error::of(NO_MASTER));
+            return Err(NO_MASTER);
         }
         if let Some(name) = hello.name {
             self.client.details().name = name;
@@ -109,7 +111,9 @@ impl Session {
             Verdict::Allowed => Frame::Incomplete { needed },
             Verdict::Later => Frame::Later,
             Verdict::Refused(_) => {
-                self.closing_message("ERR Protocol error: unauthenticated bulk length");
+                self.closing_message(&Failure::new(
+                    "ERR Protocol error: unauthenticated bulk length",
+                ));
                 Frame::Broken
             }
         }
@@ -123,7 +127,7 @@ impl Session {
         }
         if self.transaction.is_open() {
             let text = "ERR Command not allowed inside a transaction";
-            return Some(Err(Error::of(text)));
+            return Some(Err(Failure::of(text)));
         }
         self.login.is_next = self.replies.len() > 0;
         if self.login.is_next {
@@ -132,7 +136,7 @@ impl Session {
         let verdict = self.login.gate.log_in(user, password);
         if verdict == Verdict::Allowed {
             if !self.login.take_slot(&self.context, &self.client) {
-                return Some(Err(Error::of(FULL)));
+                return Some(Err(Failure::of(FULL)));
             }
             self.follow_user();
         }
@@ -147,9 +151,9 @@ impl<'a> Hello<'a> {
             return Ok(hello);
         };
         let number = integer(version)
-            .map_err(|_| Error::of("ERR Protocol version is not an integer or out of range"))?;
+            .map_err(|_| Failure::of("ERR Protocol version is not an integer or out of range"))?;
         let version = RespVersion::from_number(number);
-        hello.version = Some(version.ok_or(Error::of("NOPROTO unsupported protocol version"))?);
+        hello.version = Some(version.ok_or(Failure::of("NOPROTO unsupported protocol version"))?);
         while let [option, values @ ..] = rest {
             rest = match values {
                 [name, rest @ ..] if is(option, "setname") => {
@@ -161,7 +165,7 @@ impl<'a> Hello<'a> {
                     rest
                 }
                 _ => {
-                    return Err(Error::new(format!(
+                    return Err(Failure::new(format!(
                         "ERR Syntax error in HELLO option '{}'",
                         shown(option)
                     )));

@@ -15,12 +15,13 @@ use kelp_redis::command::Command;
 use kelp_redis::opcode::{KeyOpcode, KeyWrite, Ttl};
 use kelp_redis::route::{Opcode, Route};
 use kelp_redis::{DATABASE_COUNT, Settings};
-use kelp_wire::RespArguments;
+use kelp_wire::{RespArguments, Status};
 
 use super::sizes::needs_large_sizes;
 use super::{Mark, Session, Wait};
 use crate::ports::connections::lane::footprint::Footprint;
-use crate::ports::redis_port::answer::{Answer, SYNTAX, too_large_text};
+use crate::ports::failure::Failure;
+use crate::ports::redis_port::answer::{Answer, value_too_large};
 use crate::ports::redis_port::execute::request_too_large;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::timeouts::{PIECE_TIME_MAX, REPLY_TIME_MAX};
@@ -97,8 +98,8 @@ impl Session {
         let mut pairs = arguments.from(1);
         while let (Some(key), Some(value)) = (pairs.next(), pairs.next()) {
             let put = OperationRef::put(key, value);
-            if let Some(text) = size_error(&put, || self.features()) {
-                return self.error(mark, &text);
+            if let Some(failure) = size_error(&put, || self.features()) {
+                return self.refuse(mark, failure);
             }
             if batch.put(key, value, Expiry::Never).is_err() {
                 batches.extend(std::mem::take(&mut batch).finish());
@@ -120,8 +121,8 @@ impl Session {
         }
         let mut batch = BatchBuilder::new();
         for key in arguments.from(1) {
-            if let Some(text) = size_error(&OperationRef::Delete { key }, || self.features()) {
-                return self.error(mark, &text);
+            if let Some(failure) = size_error(&OperationRef::Delete { key }, || self.features()) {
+                return self.refuse(mark, failure);
             }
             if batch.delete(key).is_err() {
                 return self.delete_in_chunks(mark, arguments);
@@ -132,19 +133,21 @@ impl Session {
     }
 
     pub(super) fn write(&mut self, mut mark: Mark, answer: Answer, operation: &OperationRef<'_>) {
-        if let Some(text) =
+        if let Some(failure) =
             size_error(operation, || self.features()).or_else(|| self.disk_full_error(operation))
         {
-            return self.error(mark, &text);
+            return self.refuse(mark, failure);
         }
         mark.wait = Wait::Write(answer);
         self.submit(mark, self.database, std::slice::from_ref(operation));
     }
 
     /// Why a write that adds data is refused while a disk is full.
-    fn disk_full_error(&self, operation: &OperationRef<'_>) -> Option<String> {
+    fn disk_full_error(&self, operation: &OperationRef<'_>) -> Option<Failure> {
         let reason = self.context.port.disk_space.refusal()?;
-        operation.may_add_data().then(|| format!("OOM {reason}"))
+        operation
+            .may_add_data()
+            .then(|| Failure::new(format!("OOM {reason}")).caused_by(Status::Unavailable))
     }
 
     /// Hands checked operations to the proposer, which are executed together.
@@ -171,7 +174,7 @@ impl Session {
             .map(|batch| OperationRef::Batch(batch.borrow()));
         let batches: Vec<_> = batches.collect();
         let Some(first) = batches.first() else {
-            return self.error(mark, SYNTAX);
+            return self.refuse(mark, Failure::SYNTAX);
         };
         let bytes = batches
             .iter()
@@ -180,8 +183,8 @@ impl Session {
         if bytes > VALUE_BYTES_MAX && bytes > command_bytes_max(self.features()) {
             return self.refuse(mark, request_too_large(self.features()));
         }
-        if let Some(text) = self.disk_full_error(first) {
-            return self.error(mark, &text);
+        if let Some(failure) = self.disk_full_error(first) {
+            return self.refuse(mark, failure);
         }
         mark.wait = Wait::Write(answer);
         self.submit(mark, self.database, &batches);
@@ -262,7 +265,7 @@ fn time_for(operations: &[OperationRef<'_>]) -> Duration {
 pub(super) fn size_error(
     operation: &OperationRef<'_>,
     features: impl FnOnce() -> u32,
-) -> Option<String> {
+) -> Option<Failure> {
     let (key, value_bytes) = match operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {
             (key, value.len())
@@ -274,10 +277,12 @@ pub(super) fn size_error(
         _ => return None,
     };
     if !is_valid_key(key) {
-        return Some(format!("ERR a key has 1 to {KEY_BYTES_MAX} bytes"));
+        return Some(Failure::new(format!(
+            "ERR a key has 1 to {KEY_BYTES_MAX} bytes"
+        )));
     }
     let features = (value_bytes > VALUE_BYTES_MAX).then(features)?;
-    (value_bytes > value_bytes_max(features)).then(|| too_large_text(features))
+    (value_bytes > value_bytes_max(features)).then(|| value_too_large(features))
 }
 
 fn is_valid_key(key: &[u8]) -> bool {
@@ -323,6 +328,8 @@ mod tests {
         assert_eq!(put(&key[1..], &value[1..]), None);
         assert!(put(&key, b"").is_some());
         assert!(put(b"", b"").is_some());
-        assert!(put(b"k", &value).is_some_and(|text| text.contains("maximum allowed size")));
+        assert!(
+            put(b"k", &value).is_some_and(|text| text.to_string().contains("maximum allowed size"))
+        );
     }
 }

@@ -2,7 +2,6 @@
 
 use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
-use kelp_redis::Result;
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_redis::command::{Command, Group};
 use kelp_redis::table::Handler;
@@ -11,8 +10,9 @@ use kelp_seams::Monotonic;
 use crate::access::{AccessGate, AccessRefusal, Verdict};
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection_slots::ClientSlot;
+use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::answer::refusal_error;
+use crate::ports::redis_port::answer::access_failure;
 use crate::ports::redis_port::clients::Client;
 
 /// Invariants:
@@ -102,17 +102,17 @@ impl Login {
         match verdict {
             Verdict::Allowed => Some(Ok(())),
             Verdict::Later => None,
-            Verdict::Refused(refusal) => Some(Err(refusal_error(&refusal, self.gate.user_name()))),
+            Verdict::Refused(refusal) => Some(Err(access_failure(&refusal, self.gate.user_name()))),
         }
     }
 
     /// Checks a command that has waited since `check`.
     pub(super) fn check_again<E: Into<MissingRight>>(
         &self,
-        check: impl FnOnce(&Rights) -> std::result::Result<(), E>,
+        check: impl FnOnce(&Rights) -> Result<(), E>,
     ) -> Result<()> {
         let checked = self.gate.check_again(check);
-        checked.map_err(|refusal| refusal_error(&refusal, self.gate.user_name()))
+        checked.map_err(|refusal| access_failure(&refusal, self.gate.user_name()))
     }
 
     /// Whether apply, which sees only the opcode, would allow the operation.

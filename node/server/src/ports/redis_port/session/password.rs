@@ -30,13 +30,13 @@ impl Session {
             let work = async move {
                 let reply = reply.await;
                 let credential = match login {
-                    Some(login) if reply.starts_with(b"+") => login.await,
+                    Some(login) if reply.is_ok() => login.await,
                     _ => None,
                 };
                 (reply, credential)
             };
             session.alone(mark, work, move |session, (reply, credential)| {
-                session.answer_encoded(mark, reply);
+                session.answer_work(mark, reply);
                 if session.login.gate.end_hold(credential) {
                     session.follow_user();
                 }

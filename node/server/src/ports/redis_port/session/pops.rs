@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_raft::{ReplyStatus, is_digest};
-use kelp_redis::Result;
 use kelp_seams::{ColdCollect, Monotonic};
 
 use super::tries::Tries;
 use super::{Input, Mark, Session, Wait};
+use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack};

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
+use kelp_redis::Reply;
 use kelp_redis::arguments::{is, shown};
-use kelp_redis::{Error, Reply, Result};
 
 use super::{Mark, Session};
 use crate::ports::backup::{BackupService, RdbDialect, RdbPiece, Wanted};
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::timeouts::DEADLINE;
 
 const NO_REPLICAS: &str = "ERR SYNC only serves `redis-cli --rdb` of Redis 6.2 or later; a Redis replica cannot follow Kelp";
@@ -38,7 +39,7 @@ impl Rdb {
     /// REPLCONF.
     pub(super) fn configure(&mut self, options: &[Bytes]) -> Result<Reply> {
         let (pairs, []) = options.as_chunks() else {
-            return Err(Error::of("ERR syntax error"));
+            return Err(Failure::of("ERR syntax error"));
         };
         for [name, value] in pairs {
             if is(name, "capa") {
@@ -47,7 +48,7 @@ impl Rdb {
                 self.wants_only_file = *value == "1";
             } else {
                 let name = shown(name);
-                return Err(Error::new(format!(
+                return Err(Failure::new(format!(
                     "ERR Unrecognized REPLCONF option: {name}"
                 )));
             }
@@ -60,14 +61,14 @@ impl Session {
     /// SYNC. All earlier commands are answered, and no later one is read.
     pub(super) fn start_rdb(&mut self, mark: Mark) {
         if !(self.rdb.reads_marks && self.rdb.wants_only_file) {
-            return self.error(mark, NO_REPLICAS);
+            return self.refuse(mark, Failure::of(NO_REPLICAS));
         }
         let (context, actor) = (Arc::clone(&self.context), self.login.gate.actor());
         let begun = async move {
             context.record_backup(actor, "sync").await?;
             let backups = Arc::clone(&context.port.backups);
             let begun = backups.begin(Wanted::default(), DEADLINE).await;
-            let mut begun = begun.map_err(|(_, text)| Error::new(format!("TRYAGAIN {text}")))?;
+            let mut begun = begun.map_err(|(_, text)| Failure::unavailable(text))?;
             Ok(PinnedCopy(backups, begun.get_u64()))
         };
         self.alone(mark, begun, move |session, copy| match copy {

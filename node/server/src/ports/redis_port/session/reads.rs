@@ -18,10 +18,10 @@ use super::{Mark, Session, Wait, requests::footprint_of_read};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage};
 use crate::ports::connections::mailbox::ServedRead;
-use crate::ports::redis_port::answer::BROKEN_READ;
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::key_count::KeyCount;
-use crate::ports::redis_port::long_trial::shortage_error;
+use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::ports::redis_port::read::{Access, Read, cached_value, keys};
 use crate::ports::redis_port::timeouts::DEADLINE;
 
@@ -50,7 +50,7 @@ impl Session {
     pub(super) fn served(&mut self, mark: Mark, result: Result<ServedRead, StateError>) {
         let ServedRead { status, reply } = match result {
             Ok(served) => match Shortage::of(&served) {
-                Some(shortage) => return self.refuse(mark, shortage_error(shortage)),
+                Some(shortage) => return self.refuse(mark, shortage_failure(shortage)),
                 None => served,
             },
             Err(error) => {
@@ -58,7 +58,7 @@ impl Session {
                     error = &error as &dyn Error,
                     "a read failed in the storage engine"
                 );
-                return self.error(mark, BROKEN_READ);
+                return self.refuse(mark, Failure::BROKEN_READ);
             }
         };
         if status == OVERDUE

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_raft::shard::{Coverage, Target};
+use kelp_redis::Reply;
 use kelp_redis::command::Command;
 use kelp_redis::route::{DirectCommand, NodeCommand, Route};
 use kelp_redis::table::Flag;
-use kelp_redis::{Reply, Result};
 use kelp_seams::mutant;
 use kelp_wire::{RespArguments, RespVersion};
 
@@ -29,6 +29,7 @@ use crate::observe::RequestKind;
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection_slots::ClientSlot;
+use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::listener::{PortMode, ServerKind};
@@ -353,7 +354,7 @@ impl Session {
                 Ok(reply) if !command.may_write() => {
                     session.answer_read(mark, reply.encode(mark.version));
                 }
-                result => session.answer(mark, result.map_err(Into::into)),
+                result => session.answer(mark, result),
             }
             session.invalidate(mark.command, &arguments);
         });

@@ -1,8 +1,8 @@
 //! Turns the results of commands into replies, metrics and slow log entries.
 
 use bytes::BytesMut;
+use kelp_redis::Reply;
 use kelp_redis::command::Group;
-use kelp_redis::{Error, Reply, Result};
 use kelp_wire::{RespEncoder, RespLimits};
 
 use super::recorder::Finished;
@@ -11,10 +11,9 @@ use crate::observe::{CommandResult, RequestKind};
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::RequestOutcome;
 use crate::ports::connections::{Answered, SMALL_REPLY_BYTES};
-use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::answer::{self, Answer};
-use crate::ports::redis_port::causes;
-use crate::ports::redis_port::long_trial::shortage_error;
+use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::answer::{Answer, lane_failure, put_outcome, write_failure};
+use crate::ports::redis_port::long_trial::shortage_failure;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A reply up to this size is refused only beyond the hard limit: enough for the largest string.
@@ -46,11 +45,11 @@ impl Session {
                 (RequestOutcome::Written(outcome), Wait::Pop) => self.popped(mark, outcome),
                 (RequestOutcome::Served(result), _) => self.served(mark, result),
                 (RequestOutcome::Refused(refusal), wait) => {
-                    let text = answer::lane_text(refusal, &self.context.port);
+                    let failure = lane_failure(refusal, &self.context.port);
                     self.pops.waiting.remove(&mark.slot);
                     match wait {
-                        Wait::Chunk => self.refuse_chunk(mark, &text),
-                        _ => self.error(mark, &text),
+                        Wait::Chunk => self.refuse_chunk(mark, failure),
+                        _ => self.refuse(mark, failure),
                     }
                 }
                 (RequestOutcome::Written(_), Wait::Read | Wait::SecondRead) => {
@@ -63,53 +62,44 @@ impl Session {
     }
 
     pub(super) fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
-        if let Some(text) = answer::error_text(answer, outcome, &self.context.port)
-            && self.replaces_error(mark, text.as_bytes())
-        {
-            return;
+        match (write_failure(answer, outcome, &self.context.port), outcome) {
+            (Some(failure), WriteOutcome::NotExecuted(_)) => self.refuse(mark, failure),
+            (Some(failure), _) => self.fail(mark, failure),
+            (None, _) => self.append(mark, CommandResult::Success, |out| {
+                put_outcome(&mut RespEncoder::new(out, mark.version), answer, outcome);
+            }),
         }
-        self.append(mark, |out, context| {
-            answer::write_outcome(
-                &mut RespEncoder::new(out, mark.version),
-                answer,
-                outcome,
-                &context.port,
-            )
-        });
     }
 
     /// Replies to a command that was executed.
     pub(super) fn answer(&mut self, mark: Mark, result: Result<Reply>) {
-        if let Err(Error::Reply(text)) = &result
-            && self.replaces_error(mark, text)
-        {
-            return;
+        match result {
+            Ok(reply @ Reply::Error(_)) => self.answer_copy(mark, &reply.encode(mark.version)),
+            Ok(reply) => self.append(mark, CommandResult::Success, |out| {
+                reply.encode_into(mark.version, out);
+            }),
+            Err(failure) => self.fail(mark, failure),
         }
-        let (reply, result) = match result {
-            Ok(reply) => (reply, CommandResult::Success),
-            Err(error) => (error.into(), CommandResult::Failure),
-        };
-        self.append(mark, |out, _| {
-            reply.encode_into(mark.version, out);
-            result
-        });
     }
 
     /// Like `answer`, with a short reply that is already encoded.
     pub(super) fn answer_copy(&mut self, mark: Mark, reply: &[u8]) {
-        // A script can return any error, and was executed all the same.
-        if let [b'-', text @ ..] = reply
-            && mark
-                .command
-                .is_none_or(|command| command.group != Group::Scripting)
-            && self.replaces_error(mark, text)
+        if reply.starts_with(b"-")
+            && let Some(failure) = failure_in(mark, reply)
         {
-            return;
+            return self.fail(mark, failure);
         }
-        self.append(mark, |out, _| {
+        self.append(mark, CommandResult::Success, |out| {
             out.extend_from_slice(reply);
-            CommandResult::Success
         });
+    }
+
+    /// Like `answer_encoded`, for work that can fail.
+    pub(super) fn answer_work(&mut self, mark: Mark, result: Result<BytesMut>) {
+        match result {
+            Ok(reply) => self.answer_encoded(mark, reply),
+            Err(failure) => self.fail(mark, failure),
+        }
     }
 
     /// Like `answer_copy`, for a reply that may be long.
@@ -120,9 +110,8 @@ impl Session {
             && self.memory_use.is_overflowing()
         {
             self.memory_use.note_refusal();
-            let text =
-                "INDOUBT the command was executed, but this node has no memory for its reply";
-            return self.answer(mark, Err(Error::of(text)));
+            let text = "the command was executed, but this node has no memory for its reply";
+            return self.fail(mark, Failure::executed(text));
         }
         self.answer_reserved(mark, reply);
     }
@@ -144,70 +133,51 @@ impl Session {
             self.answer_reserved(mark, reply);
         } else {
             self.memory_use.note_refusal();
-            self.refuse(mark, shortage_error(Shortage::Busy));
+            self.refuse(mark, shortage_failure(Shortage::Busy));
         }
     }
 
     /// Replies to a command that was not executed.
-    pub(super) fn refuse(&mut self, mark: Mark, error: Error) {
-        if let Error::Reply(text) = &error
-            && self.replaces_error(mark, text)
-        {
+    pub(super) fn refuse(&mut self, mark: Mark, failure: Failure) {
+        self.report(mark, failure, CommandResult::Refusal);
+    }
+
+    /// Replies to a command that has started.
+    pub(super) fn fail(&mut self, mark: Mark, failure: Failure) {
+        self.report(mark, failure, CommandResult::Failure);
+    }
+
+    fn report(&mut self, mark: Mark, failure: Failure, result: CommandResult) {
+        if self.replaces_error(mark, &failure) {
             return;
         }
-        self.append(mark, |out, _| {
-            Reply::from(error).encode_into(mark.version, out);
-            CommandResult::Refusal
+        self.context.metrics.count_cause(failure.cause());
+        self.context.statistics.count_error(&failure);
+        self.append(mark, result, |out| {
+            Reply::from(failure).encode_into(mark.version, out);
         });
     }
 
-    /// Like `refuse`, with the text.
-    pub(super) fn error(&mut self, mark: Mark, text: &str) {
-        self.refuse(mark, Error::new(text.to_owned()));
-    }
-
-    /// Replies with what `encode` appends. An error is never counted as a success.
-    fn append(
-        &mut self,
-        mark: Mark,
-        encode: impl FnOnce(&mut BytesMut, &RedisContext) -> CommandResult,
-    ) {
-        let result = self
-            .replies
+    /// Replies with what `encode` appends.
+    fn append(&mut self, mark: Mark, result: CommandResult, encode: impl FnOnce(&mut BytesMut)) {
+        self.replies
             .answer(mark.slot, &mut self.memory_use.output, |out| {
-                let start = out.len();
-                let result = encode(out, &self.context);
-                let is_error = self.context.statistics.count_error(&out[start..]);
-                if is_error {
-                    // An error that the node has not made is the command's own reply.
-                    let is_of_script = result == CommandResult::Success
-                        && mark
-                            .command
-                            .is_some_and(|command| command.group == Group::Scripting);
-                    let cause = causes::cause(&out[start..], is_of_script);
-                    self.context.metrics.count_cause(cause);
-                }
-                Some(if is_error && result == CommandResult::Success {
-                    CommandResult::Failure
-                } else {
-                    result
-                })
+                encode(out);
+                Some(())
             });
-        self.finished(mark, result.unwrap_or(CommandResult::Refusal));
+        self.finished(mark, result);
     }
 
     /// Queues the closing message after the pending replies.
-    pub(super) fn closing_message(&mut self, text: &str) {
+    pub(super) fn closing_message(&mut self, failure: &Failure) {
         let slot = self.replies.open();
         let (version, output) = (self.version, &mut self.memory_use.output);
         self.replies.answer(slot, output, |out| {
-            RespEncoder::new(out, version).error(text);
+            RespEncoder::new(out, version).error(&failure.to_string());
             Some(())
         });
         self.memory_use.waiting_bytes = self.replies.bytes();
-        self.context
-            .metrics
-            .failed(causes::cause(text.as_bytes(), false));
+        self.context.metrics.failed(failure.cause());
     }
 
     pub(super) fn finished(&mut self, mark: Mark, result: CommandResult) {
@@ -248,5 +218,17 @@ impl Session {
             is_major: mark.is_major,
         };
         self.context.port.slow_log.note(request, now);
+    }
+}
+
+#[cold]
+fn failure_in(mark: Mark, reply: &[u8]) -> Option<Failure> {
+    if mark
+        .command
+        .is_some_and(|command| command.group == Group::Scripting)
+    {
+        Failure::of_script_reply(reply)
+    } else {
+        Failure::of_reply(reply)
     }
 }

@@ -10,12 +10,12 @@ use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{ConnectionCommand, NodeCommand, Route};
 use kelp_redis::shard::needs_map;
 use kelp_redis::table::Flag;
-use kelp_redis::{Error, Result};
 
 use super::Session;
 use super::login::runs_on_node;
 use crate::access::RightsCheck;
-use crate::ports::redis_port::answer::{FULL, NO_LOGIN};
+use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::clients::Interrupt;
 use crate::ports::redis_port::state::Queued;
 
@@ -85,12 +85,12 @@ impl Session {
     pub(super) fn follow_user(&mut self) {
         self.show_user();
         if !self.login.take_slot(&self.context, &self.client) {
-            self.closing_message(FULL);
+            self.closing_message(&Failure::new(FULL));
         }
         if self.login.gate.user().is_none() {
             self.tasks.paused = None;
             self.recipient.stop();
-            return self.interrupt(Some(Error::of(NO_LOGIN)));
+            return self.interrupt(Some(Failure::NO_LOGIN));
         }
         if !self.recipient.is_allowed(&self.login, self.database) {
             self.recipient.stop();
@@ -119,7 +119,7 @@ impl Session {
     }
 
     /// Ends a blocking command with an error, or without a reply.
-    fn interrupt(&self, error: Option<Error>) {
+    fn interrupt(&self, error: Option<Failure>) {
         let sender = self.client.details().interrupt.take();
         if let Some((sender, error)) = sender.zip(error) {
             let _sent_or_served = sender.send(Interrupt::Refused(error));

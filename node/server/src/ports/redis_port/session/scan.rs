@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::{PeerBus, PeerClass};
-use kelp_redis::{Error, Result};
 use kelp_wire::RespEncoder;
 
 use super::{Mark, Session};
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::cursors::{self, Cursor, Form};
 use crate::ports::redis_port::read::{KeyFilter, Read, ScanJob};
@@ -66,7 +66,7 @@ impl Session {
         let cursor = str::from_utf8(&arguments[1])
             .ok()
             .and_then(|text| text.parse().ok())
-            .ok_or(Error::of("ERR invalid cursor"))?;
+            .ok_or(Failure::of("ERR invalid cursor"))?;
         let registry = Arc::clone(&self.context.peers.registry);
         let job = ScanJob {
             registry,

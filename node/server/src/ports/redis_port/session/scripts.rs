@@ -13,10 +13,10 @@
 use std::sync::Arc;
 
 use kelp_raft::StateView;
-use kelp_redis::Result;
 
 use super::cached_reads::Place;
 use super::{Mark, Session};
+use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::Call;
 
 impl Session {

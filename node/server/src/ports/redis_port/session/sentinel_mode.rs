@@ -1,9 +1,10 @@
 //! The commands that a connection to the Sentinel port may not send.
 
-use kelp_redis::Error;
 use kelp_redis::arguments::shown;
 use kelp_redis::command::Command;
 use kelp_redis::route::{ClientCommand, DirectCommand, NodeCommand, Route};
+
+use crate::ports::failure::Failure;
 
 /// The commands of Redis Sentinel, except SHUTDOWN, which Kelp lacks.
 const COMMANDS: [&str; 14] = [
@@ -32,19 +33,19 @@ pub(super) fn lacks(name: &[u8]) -> bool {
 
 /// Clients recognise the start of this error.
 #[cold]
-pub(super) fn unknown_command(name: &[u8]) -> Error {
-    Error::new(format!(
+pub(super) fn unknown_command(name: &[u8]) -> Failure {
+    Failure::new(format!(
         "ERR unknown command '{}' on the Sentinel port; SENTINEL MASTERS names the port for data",
         shown(name)
     ))
 }
 
 /// The error for a command that would send or receive messages of applications.
-pub(super) fn sentinel_refusal(command: &Command) -> Option<Error> {
+pub(super) fn sentinel_refusal(command: &Command) -> Option<Failure> {
     matches!(
         command.route,
         Route::Direct(DirectCommand::Publish(_))
             | Route::Node(NodeCommand::Client(ClientCommand::Tracking))
     )
-    .then(|| Error::of("ERR the Sentinel port carries no messages of applications"))
+    .then(|| Failure::of("ERR the Sentinel port carries no messages of applications"))
 }

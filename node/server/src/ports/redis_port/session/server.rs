@@ -6,15 +6,16 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use kelp_redis::Reply;
 use kelp_redis::arguments::shown;
 use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{ConnectionCommand, NodeCommand, ServerCommand};
 use kelp_redis::table::Flag;
-use kelp_redis::{Error, Reply, Result};
 
 use super::audit::audit_node_command;
 use super::{Mark, Session};
 use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::node_call::{NodeCall, encoded};
 use crate::ports::redis_port::state::Subscribed;
 
@@ -27,7 +28,7 @@ impl Session {
         command: &'static Command,
         node: NodeCommand,
         mut arguments: Vec<Bytes>,
-    ) -> BoxFuture<'static, BytesMut> {
+    ) -> BoxFuture<'static, Result<BytesMut>> {
         // INFO and CLIENT LIST must show the earlier commands of this pass.
         self.recorder.update_metrics(&self.context);
         self.update_details();
@@ -90,13 +91,13 @@ impl Session {
                 // After these replies, a client in RESP2 would take a message for the reply to a command.
                 self.send_messages_first();
                 self.replies.force_reply(mark.slot);
-                return std::future::ready(replies).boxed();
+                return std::future::ready(Ok(replies)).boxed();
             }
             // Only UNWATCH is queued, and EXEC has already forgotten the keys.
             NodeCommand::Transaction(_) => Ok(Reply::ok()),
         };
         // HELLO and RESET reply in the version that they have set.
-        std::future::ready(result.unwrap_or_else(Reply::from).encode(self.version)).boxed()
+        std::future::ready(result.map(|reply| reply.encode(self.version))).boxed()
     }
 
     pub(super) fn node_call(&self, command: &'static Command, arguments: Vec<Bytes>) -> NodeCall {
@@ -121,7 +122,7 @@ impl Session {
         audit_node_command(&self.context, &self.login, command, arguments);
         let count_max = command.arity.unsigned_abs() + 1;
         if command.is(Property::OneOptionalArgument) && arguments.len() as u64 > count_max {
-            return Err(Error::new(format!(
+            return Err(Failure::new(format!(
                 "ERR unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
                 shown(&arguments[1]),
                 shown(&arguments[0]).to_uppercase()
@@ -155,7 +156,7 @@ impl Session {
                 return Ok(Reply::simple("RESET"));
             }
             ConnectionCommand::Monitor if mark.command.is_some_and(Command::is_exec) => {
-                return Err(Error::of(
+                return Err(Failure::of(
                     "ERR MONITOR isn't allowed for DENY BLOCKING client",
                 ));
             }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_raft::shard::{Coverage, Served, Target};
-use kelp_redis::Error;
 use kelp_redis::cluster::SLOT_COUNT;
 use kelp_redis::command::{Command, Group};
 use kelp_redis::route::{DirectCommand, NodeCommand, Route, ServerCommand};
@@ -19,6 +18,7 @@ use kelp_wire::RespArguments;
 use super::audit::{audit_deletion, log_deletion};
 use super::dispatch::copied;
 use super::{Mark, Session};
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::read::Read;
 use crate::ports::relay::is_flush;
 use crate::ports::shard::{self, Placement, SHARED_ALONE, Way, check_read, is_shared};
@@ -71,7 +71,7 @@ impl Session {
                 Some(command),
                 arguments,
                 bytes,
-                Error::new(format!("ERR {text}")),
+                Failure::new(format!("ERR {text}")),
             );
             return Some(true);
         }

@@ -3,13 +3,13 @@
 //! Such a command is dropped as it arrives and then gets an error, so its connection stays usable.
 
 use kelp_raft::{COMMAND_BYTES_MAX, VALUE_BYTES_MAX, command_bytes_max};
-use kelp_redis::Error;
 use kelp_wire::{RespError, RespLimits, RespParser, RespSkipper, RespStep};
 
 use super::{Mark, STATE_BYTES_FREE, Session, UNAUTHENTICATED_BYTES_MAX};
 use crate::access::{RightsCheck, Verdict};
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
-use crate::ports::redis_port::answer::too_large_text;
+use crate::ports::failure::Failure;
+use crate::ports::redis_port::answer::value_too_large;
 use crate::ports::redis_port::execute::request_too_large;
 use crate::ports::redis_port::state::Queued;
 
@@ -19,7 +19,7 @@ type Step<'a> = Result<RespStep<'a>, RespError>;
 pub(super) struct Oversized {
     skipper: RespSkipper,
     /// Its error, which names the limit.
-    text: String,
+    failure: Failure,
 }
 
 impl Session {
@@ -55,19 +55,21 @@ impl Session {
                 (Verdict::Refused(_), Ok(_)) => return self.refuse_long_command(input.len() + 1),
             }
         }
-        let text = match step {
-            Err(RespError::BulkLength) => too_large_text(self.features()),
+        let failure = match step {
+            Err(RespError::BulkLength) => value_too_large(self.features()),
             Err(RespError::ArgumentCount) => {
                 let count_max = RespLimits::LARGE.argument_count_max;
-                format!("ERR a command has at most {count_max} arguments")
+                Failure::new(format!("ERR a command has at most {count_max} arguments"))
             }
             _ => {
                 let bytes_max = self.request_bytes_max();
-                format!("ERR a command has at most {bytes_max} bytes on this node")
+                Failure::new(format!(
+                    "ERR a command has at most {bytes_max} bytes on this node"
+                ))
             }
         };
         let skipper = RespSkipper::default();
-        self.oversized = Some(Box::new(Oversized { skipper, text }));
+        self.oversized = Some(Box::new(Oversized { skipper, failure }));
         self.skip_oversized(input)
     }
 
@@ -89,14 +91,14 @@ impl Session {
                 unreachable!("an empty array is a command without arguments")
             };
             let mark = self.open(None, arguments, 0);
-            self.reject(mark, Error::new(ended.text));
+            self.reject(mark, ended.failure);
         }
         let flow = Flow::Continue;
         Frame::Taken { bytes, flow }
     }
 
     /// The error for a write that makes the open transaction too long for the log.
-    pub(super) fn long_transaction_error(&self, next: &Queued) -> Option<Error> {
+    pub(super) fn long_transaction_error(&self, next: &Queued) -> Option<Failure> {
         let queued = self.transaction.queued().iter().chain([next]);
         let is_over = || argument_bytes(queued) > command_bytes_max(self.features());
         (next.command.may_write() && is_over()).then(|| request_too_large(self.features()))

@@ -2,6 +2,7 @@
 
 use super::{STATE_BYTES_FREE, Session};
 use crate::ports::connections::SMALL_REQUEST_BYTES;
+use crate::ports::failure::{Failure, Result};
 
 /// Enough for the largest transaction, or for 100,000 subscriptions.
 const STATE_BYTES_MAX: usize = 96 << 20;
@@ -16,7 +17,7 @@ impl Session {
     }
 
     /// Refuses to grow that state by `more` bytes beyond the connection's limit or the node's budget.
-    pub(super) fn may_hold(&self, more: usize) -> kelp_redis::Result<()> {
+    pub(super) fn may_hold(&self, more: usize) -> Result<()> {
         let bytes = self.state_bytes() + more;
         let budget = &self.context.port.budget;
         let has_memory = bytes <= SMALL_REQUEST_BYTES
@@ -26,7 +27,7 @@ impl Session {
             self.memory_use.note_refusal();
         }
         if bytes > STATE_BYTES_MAX || !has_memory {
-            return Err(kelp_redis::Error::of(
+            return Err(Failure::of(
                 "OOM too many queued commands, watched keys or subscriptions on this connection",
             ));
         }

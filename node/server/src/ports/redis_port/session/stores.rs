@@ -8,10 +8,11 @@ use std::sync::Arc;
 use kelp_raft::CachedRequest;
 use kelp_redis::command::Command;
 use kelp_redis::route::Route;
-use kelp_redis::{Overlay, Reply, Result};
+use kelp_redis::{Overlay, Reply};
 
 use super::requests::has_one_key;
 use super::{Mark, Session};
+use crate::ports::failure::Result;
 use crate::ports::redis_port::execute::Call;
 
 /// Commands of this size together add a small part of what one command may store.
@@ -22,7 +23,7 @@ const TRIAL_WORK_MAX: u64 = 16 << 20;
 
 /// Only the last command of a pipeline can continue in steps.
 pub(super) const GROWN: &str =
-    "TRYAGAIN a source has grown too large for one step within a pipeline; not executed";
+    "a source has grown too large for one step within a pipeline; not executed";
 
 #[derive(Default)]
 pub(super) struct Stores {

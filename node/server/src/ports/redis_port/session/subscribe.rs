@@ -5,19 +5,19 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use kelp_redis::Class;
 use kelp_redis::command::Command;
 use kelp_redis::route::NodeCommand;
 use kelp_redis::subscribers::Topic;
 use kelp_redis::table::Flag;
-use kelp_redis::{Class, Error, Reply};
 
 use super::{Mark, Session};
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::subscriptions::Message;
 
-const NOT_COUNTED: &str =
-    "TRYAGAIN no leader has recorded the subscription; connect and subscribe again";
+const NOT_COUNTED: &str = "no leader has recorded the subscription; connect and subscribe again";
 
 impl Session {
     /// A subscriber that reads after the message sees the publisher's earlier writes. Later commands
@@ -80,7 +80,7 @@ impl Session {
         let start = move |session: &mut Self| {
             let reply = session.node_command(mark, command, node, arguments);
             session.spawn(reply, move |session, reply| {
-                session.answer_encoded(mark, reply);
+                session.answer_work(mark, reply);
             });
         };
         if self.have_earlier_run() {
@@ -92,19 +92,19 @@ impl Session {
 
     /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the
     /// connection is closed after the error, because it may already have received messages.
-    pub(super) fn once_counted(&self, replies: BytesMut) -> BoxFuture<'static, BytesMut> {
+    pub(super) fn once_counted(&self, replies: BytesMut) -> BoxFuture<'static, Result<BytesMut>> {
         let logged = (!self.is_sentinel).then(|| self.context.subscriptions_logged());
         let Some(logged) = logged.flatten() else {
-            return std::future::ready(replies).boxed();
+            return std::future::ready(Ok(replies)).boxed();
         };
-        let (client, version) = (Arc::clone(&self.client), self.version);
+        let client = Arc::clone(&self.client);
         let context = Arc::clone(&self.context);
         async move {
             if context.in_time(logged).await.is_some() {
-                return replies;
+                return Ok(replies);
             }
             client.quit();
-            Reply::from(Error::of(NOT_COUNTED)).encode(version)
+            Err(Failure::unavailable(NOT_COUNTED))
         }
         .boxed()
     }

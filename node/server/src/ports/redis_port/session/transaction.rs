@@ -11,12 +11,13 @@ use kelp_redis::command::Command;
 use kelp_redis::route::{ClientCommand, DirectCommand, NodeCommand, Route, TransactionCommand};
 use kelp_redis::shard::check_transaction;
 use kelp_redis::table::Flag;
-use kelp_redis::{Error, Reply, Request, Result};
+use kelp_redis::{Reply, Request};
 use kelp_wire::RespEncoder;
 
 use super::audit::audit_deletion;
 use super::{Mark, Session};
 use crate::ports::connections::bulk_delete::deletes_much;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::state::{Queued, WatchedKeys};
@@ -47,7 +48,7 @@ impl Session {
     }
 
     /// Refuses a command, and with it an open transaction.
-    pub(super) fn reject(&mut self, mark: Mark, mut error: Error) {
+    pub(super) fn reject(&mut self, mark: Mark, mut error: Failure) {
         self.transaction.note_refusal();
         if mark.command.is_some_and(Command::is_exec) {
             self.transaction.clear();
@@ -65,7 +66,7 @@ impl Session {
             && self.settings().is_some_and(|settings| settings.is_full)
             && self.is_for_own_shard(command, &arguments)
         {
-            return self.reject(mark, Error::out_of_memory());
+            return self.reject(mark, kelp_redis::Error::out_of_memory().into());
         }
         let queued = Queued::new(command, arguments, mark.bytes);
         if let Err(error) = self.may_hold(queued.bytes) {
@@ -80,7 +81,7 @@ impl Session {
         if self.transaction.is_open() {
             return self.answer(
                 mark,
-                Err(Error::of("ERR WATCH inside MULTI is not allowed")),
+                Err(Failure::of("ERR WATCH inside MULTI is not allowed")),
             );
         }
         let keys = &arguments[1..];
@@ -124,7 +125,7 @@ impl Session {
             Err(error) => return self.answer(mark, Err(error)),
         };
         if let Some(text) = self.slot_refusal_of_queue(&queue, watched.as_ref()) {
-            return self.refuse(mark, Error::new(text));
+            return self.refuse(mark, Failure::new(text));
         }
         self.hold_until_answered(&mut mark, &queue);
         let call = self.transaction_call(&queue, watched.as_ref());
@@ -259,7 +260,9 @@ impl Session {
                 .unwrap_or(self.database);
             let before = replies.clone();
             Reply::decode(&mut replies);
-            parts.push(std::future::ready(before[..before.len() - replies.len()].into()).boxed());
+            parts.push(
+                std::future::ready(Ok(before[..before.len() - replies.len()].into())).boxed(),
+            );
         }
         if let Some(exec) = mark.command {
             self.forget_caching(exec);
@@ -268,7 +271,10 @@ impl Session {
             let mut out = BytesMut::new();
             RespEncoder::new(&mut out, mark.version).array(parts.len());
             for part in parts {
-                out.unsplit(part.await);
+                out.unsplit(
+                    part.await
+                        .unwrap_or_else(|failure| Reply::from(failure).encode(mark.version)),
+                );
             }
             out
         };

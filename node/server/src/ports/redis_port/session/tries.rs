@@ -25,13 +25,14 @@ use super::{Input, Mark, Session, Wait};
 use crate::observe::RequestKind;
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::lane::{GROUPED_BYTES_MAX, RequestOutcome};
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::state::Supply;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A supply fails if its push is refused, or if apply defers the pop and another client is faster.
 const NOT_SUPPLIED: &str =
-    "TRYAGAIN it would block, but later commands of its pipeline were sent already; not executed";
+    "it would block, but later commands of its pipeline were sent already; not executed";
 
 /// Invariant: until all slots of `run` are answered, only copies of `newest` are parsed.
 #[derive(Default)]
@@ -125,7 +126,7 @@ impl Session {
             tries.served_reader = None;
             if !tries.run.contains(&mark.slot) {
                 if !self.replies.is_last(mark.slot) {
-                    self.error(mark, NOT_SUPPLIED);
+                    self.refuse(mark, Failure::unavailable(NOT_SUPPLIED));
                     return None;
                 }
                 tries.run = mark.slot..mark.slot + 1;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use kelp_raft::{OWN_COMMANDS_FEATURES, REDIS_FEATURES};
-use kelp_redis::Error;
 use kelp_redis::command::Command;
 
+use crate::ports::failure::Failure;
 use crate::ports::redis_port::RedisContext;
 
 /// The error for a command that apply would not know yet.
@@ -12,7 +12,7 @@ pub(super) fn upgrade_refusal(
     context: &RedisContext,
     command: &Command,
     arguments: &[Bytes],
-) -> Option<Error> {
+) -> Option<Failure> {
     let features = context.replica().raft.features();
     // A new cluster starts below all these versions. Its commands wait for the first raise.
     if !(REDIS_FEATURES..OWN_COMMANDS_FEATURES).contains(&features) {
@@ -25,8 +25,8 @@ pub(super) fn upgrade_refusal(
         ""
     };
     (features < needed).then(|| {
-        Error::new(format!(
-            "TRYAGAIN this command needs feature version {needed}, which starts once all members are upgraded and reachable{hold}; not executed"
+        Failure::unavailable(format!(
+            "this command needs feature version {needed}, which starts once all members are upgraded and reachable{hold}; not executed"
         ))
     })
 }

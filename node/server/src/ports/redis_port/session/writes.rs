@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use kelp_raft::{ReplyStatus, is_digest};
-use kelp_redis::Result;
 use kelp_redis::route::{NodeCommand, Route};
 use tokio::sync::oneshot;
 
@@ -12,6 +11,7 @@ use super::sizes::needs_large_sizes;
 use super::stores::{GROWN, is_store};
 use super::subscribe::may_publish;
 use super::{Input, Mark, Session, Wait};
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::answer::Answer;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::pops::PutBack;
@@ -81,7 +81,9 @@ impl Session {
                 };
                 self.alone(mark, staged, then);
             }
-            (ReplyStatus::TransactionTooLarge, None) if is_store(mark) => self.error(mark, GROWN),
+            (ReplyStatus::TransactionTooLarge, None) if is_store(mark) => {
+                self.refuse(mark, Failure::unavailable(GROWN));
+            }
             _ => {
                 let executed = async move { context.executed(outcome, Purpose::Command).await };
                 self.spawn(executed.boxed(), then);

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use kelp_raft::{Batch, CommandReply, OperationRef, ReplyStatus};
 use kelp_redis::Reply;
 
-use crate::ports::redis_port::answer::refusal_text;
+use crate::ports::failure::{Failure, Result};
+use crate::ports::redis_port::answer::apply_failure;
 
 /// Bytes of the count in the answer to a removed range; the next key follows.
 const COUNT_BYTES: usize = 4;
@@ -68,9 +69,8 @@ impl ChunkedDelete {
         (self.database, operation)
     }
 
-    /// Takes the reply to that chunk. Returns the command's reply after the last one, or the text of
-    /// a refusal.
-    pub(crate) fn advance(&mut self, reply: &CommandReply) -> Result<Option<Reply>, String> {
+    /// Takes the reply to that chunk. Returns the command's reply after the last one.
+    pub(crate) fn advance(&mut self, reply: &CommandReply) -> Result<Option<Reply>> {
         let is_executed = reply.status == ReplyStatus::Ok;
         self.has_begun |= is_executed;
         match &mut self.rest {
@@ -95,16 +95,16 @@ impl ChunkedDelete {
             }
             // The entry was full: the same chunk again.
             Rest::Databases { .. } if reply.status == ReplyStatus::TryAgain => Ok(None),
-            _ => Err(refusal_text(reply).unwrap_or_default()),
+            _ => Err(apply_failure(reply)
+                .unwrap_or_else(|| Failure::of("ERR the reply to a chunk is malformed"))),
         }
     }
 
-    /// The error that replaces `text` if some keys were already removed.
-    pub(crate) fn in_doubt(&self, text: &str) -> Option<String> {
-        let reason = text.split_once(' ').map_or(text, |(_code, reason)| reason);
-        self.has_begun.then(|| format!(
-            "INDOUBT some keys were removed and others may be left; the next piece failed: {reason}"
-        ))
+    /// What replaces the failure of a chunk if some keys were already removed.
+    pub(crate) fn in_doubt(&self, failure: &Failure) -> Option<Failure> {
+        let start = b"some keys were removed and others may be left; the next piece failed: ";
+        self.has_begun
+            .then(|| Failure::unknown([start, &failure.reason()[..]].concat()))
     }
 }
 
@@ -114,11 +114,11 @@ mod tests {
 
     #[test]
     fn a_flush_that_was_begun_is_not_reported_as_not_executed() {
-        let refusal = "CLUSTERDOWN no leader: 1 of 3 voters answers";
+        let refusal = &Failure::no_leader("no leader: 1 of 3 voters answers");
         let mut flush = ChunkedDelete::of_databases(0..=1);
         assert_eq!(flush.in_doubt(refusal), None);
         flush.has_begun = true;
-        let text = flush.in_doubt(refusal).unwrap();
+        let text = flush.in_doubt(refusal).unwrap().to_string();
         assert!(text.starts_with("INDOUBT some keys were removed"), "{text}");
         assert!(text.ends_with("no leader: 1 of 3 voters answers"), "{text}");
     }

@@ -4,9 +4,10 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use kelp_raft::Revision;
+use kelp_redis::Reply;
 use kelp_redis::arguments::{integer, is, keyword, next, shown};
-use kelp_redis::{Error, Reply, Result};
 
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::tracking::prefix_of;
 
 /// As many as a connection has in flight. Beyond that, NOLOOP lets an invalidation through.
@@ -57,14 +58,14 @@ impl Tracking {
         while let Some(option) = rest.next() {
             match &keyword(option)[..] {
                 b"redirect" if new.redirect != 0 => {
-                    return Err(Error::of(
+                    return Err(Failure::of(
                         "ERR A client can only redirect to a single other client",
                     ));
                 }
                 b"redirect" => {
                     new.redirect = integer(next(&mut rest)?)?.cast_unsigned();
                     if !client_exists(new.redirect) {
-                        return Err(Error::of(
+                        return Err(Failure::of(
                             "ERR The client ID you want redirect to does not exist",
                         ));
                     }
@@ -74,7 +75,7 @@ impl Tracking {
                 b"optout" => new.is_opt_out = true,
                 b"noloop" => new.is_no_loop = true,
                 b"prefix" => prefixes.push(Bytes::copy_from_slice(next(&mut rest)?)),
-                _ => return Err(Error::syntax()),
+                _ => return Err(Failure::SYNTAX),
             }
         }
         // Redis reports a wrong option before a wrong switch, and even with OFF.
@@ -82,10 +83,10 @@ impl Tracking {
             return Ok(None);
         }
         if !is(&arguments[0], "on") {
-            return Err(Error::syntax());
+            return Err(Failure::SYNTAX);
         }
         let old = self.0.as_deref();
-        new.check(old, !prefixes.is_empty()).map_err(Error::of)?;
+        new.check(old, !prefixes.is_empty()).map_err(Failure::of)?;
         new.prefixes = old.map(|old| old.prefixes.clone()).unwrap_or_default();
         new.add_prefixes(prefixes)?;
         let prefixes = new.prefixes.iter();
@@ -118,21 +119,21 @@ impl Tracking {
 
     /// CLIENT CACHING.
     pub(crate) fn set_caching(&mut self, choice: &[u8]) -> Result<()> {
-        let options = self.0.as_mut().ok_or(Error::of(
+        let options = self.0.as_mut().ok_or(Failure::of(
             "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         ))?;
         match &keyword(choice)[..] {
-            b"yes" if !options.is_opt_in => Err(Error::of(
+            b"yes" if !options.is_opt_in => Err(Failure::of(
                 "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",
             )),
-            b"no" if !options.is_opt_out => Err(Error::of(
+            b"no" if !options.is_opt_out => Err(Failure::of(
                 "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.",
             )),
             b"yes" | b"no" => {
                 options.is_inverted = true;
                 Ok(())
             }
-            _ => Err(Error::syntax()),
+            _ => Err(Failure::SYNTAX),
         }
     }
 
@@ -230,11 +231,7 @@ impl Options {
         self.bytes
     }
 
-    fn check(
-        &self,
-        old: Option<&Self>,
-        has_prefixes: bool,
-    ) -> std::result::Result<(), &'static str> {
+    fn check(&self, old: Option<&Self>, has_prefixes: bool) -> Result<(), &'static str> {
         if has_prefixes && !self.is_broadcast {
             Err("ERR PREFIX option requires BCAST mode to be enabled")
         } else if old.is_some_and(|old| old.is_broadcast != self.is_broadcast) {
@@ -265,7 +262,7 @@ impl Options {
             .sum::<usize>()
             > PREFIX_BYTES_MAX
         {
-            return Err(Error::new(format!(
+            return Err(Failure::new(format!(
                 "ERR the prefixes of a connection have at most {PREFIX_BYTES_MAX} bytes"
             )));
         }
@@ -286,7 +283,7 @@ impl Options {
                     "another provided"
                 };
                 let (prefix, other) = (shown(&prefix), shown(other));
-                return Err(Error::new(format!(
+                return Err(Failure::new(format!(
                     "ERR Prefix '{prefix}' overlaps with {which} prefix '{other}'. Prefixes for a single client must not overlap."
                 )));
             }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_redis::command::Command;
 use kelp_redis::route::Route;
-use kelp_redis::{Error, Result};
 use kelp_seams::mutant;
 
 use super::WatchedKeys;
+use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::RedisContext;
 
 /// The memory of a queued command, besides its arguments.
@@ -51,7 +51,7 @@ impl Transaction {
     /// MULTI.
     pub(crate) fn begin(&mut self) -> Result<()> {
         if self.is_open() {
-            return Err(Error::of("ERR MULTI calls can not be nested"));
+            return Err(Failure::of("ERR MULTI calls can not be nested"));
         }
         self.open = Some(Open::default());
         Ok(())
@@ -60,7 +60,7 @@ impl Transaction {
     /// DISCARD.
     pub(crate) fn discard(&mut self) -> Result<()> {
         if !self.is_open() {
-            return Err(Error::of("ERR DISCARD without MULTI"));
+            return Err(Failure::of("ERR DISCARD without MULTI"));
         }
         self.clear();
         Ok(())
@@ -71,10 +71,10 @@ impl Transaction {
         let open = self
             .open
             .take()
-            .ok_or(Error::of("ERR EXEC without MULTI"))?;
+            .ok_or(Failure::of("ERR EXEC without MULTI"))?;
         let watched = self.watched.take();
         if open.has_failed {
-            return Err(Error::of(
+            return Err(Failure::of(
                 "EXECABORT Transaction discarded because of previous errors.",
             ));
         }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::{Revision, StateError, StateView};
-use kelp_redis::{Reply, Result, Watch};
+use kelp_redis::{Reply, Watch};
 use kelp_seams::mutant;
 
 use crate::base::lock::lock;
+use crate::ports::failure::Result;
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::watches::Key;
@@ -81,10 +82,7 @@ impl WatchedKeys {
     }
 
     /// Reads the revisions of added keys. It may block.
-    pub(crate) fn read(
-        view: &StateView,
-        keys: Vec<Key>,
-    ) -> std::result::Result<Vec<(Key, Seen)>, StateError> {
+    pub(crate) fn read(view: &StateView, keys: Vec<Key>) -> Result<Vec<(Key, Seen)>, StateError> {
         let (read_at, mut view) = (view.revision()?, view.redis(0)?);
         let seen = keys.into_iter().map(|key| {
             let found = view.head(key.0, &key.1)?;
