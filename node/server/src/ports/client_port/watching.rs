@@ -27,7 +27,7 @@ use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::{PortContext, Share};
 use crate::ports::members::Answer;
-use crate::ports::shard::Placement;
+use crate::ports::shard::Owner;
 
 /// How long a request without a deadline waits for a change.
 const WAIT_DEFAULT: Duration = Duration::from_secs(10);
@@ -136,15 +136,14 @@ impl WatchJob {
             }
             Err(WatchFailure::Read(ChangeFailure::Unserved(target))) => {
                 let raft = &self.port.replica.raft;
-                match Placement::of(raft, target, Coverage::Cluster) {
-                    Placement::Shard(_) if self.after.is_some() => Answer::new(
+                match Owner::of(raft, target, Coverage::Cluster) {
+                    Owner::Shard(_) if self.after.is_some() => Answer::new(
                         Status::RevisionGone,
                         "a split has moved the keys: read everything again, and watch from there",
                     ),
-                    placement => Answer::new(
-                        Status::Unavailable,
-                        placement.refusal(raft, target).to_string(),
-                    ),
+                    owner => {
+                        Answer::new(Status::Unavailable, owner.refusal(raft, target).to_string())
+                    }
                 }
             }
             Err(WatchFailure::NoMajority(error)) => {

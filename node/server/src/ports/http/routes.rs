@@ -19,13 +19,13 @@ use super::{Client, HttpPort, PLAIN_TYPE, page, verdict};
 /// The version of the text format that Prometheus expects to be named.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-const ROUTES: &[(&str, Route)] = &[
-    ("/metrics", Route::Page(Action::Metrics, metrics)),
-    ("/livez", Route::Probe(Action::Metrics, live)),
-    ("/readyz", Route::Probe(Action::Metrics, ready)),
+const ROUTES: &[(&str, Resource)] = &[
+    ("/metrics", Resource::Page(Action::Metrics, metrics)),
+    ("/livez", Resource::Probe(Action::Metrics, live)),
+    ("/readyz", Resource::Probe(Action::Metrics, ready)),
 ];
 
-enum Route {
+enum Resource {
     /// A content type and a text, for clients with this right.
     Page(Action, fn(&HttpPort) -> (&'static str, String)),
     /// A status and one word for all clients. Only the reasons need the right.
@@ -46,7 +46,7 @@ pub(super) fn router() -> Router<Arc<Client>> {
     })
 }
 
-impl Route {
+impl Resource {
     async fn answer(&self, client: Arc<Client>, request: Parts) -> Response {
         match *self {
             Self::Page(action, render) => {

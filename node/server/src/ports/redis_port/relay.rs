@@ -20,7 +20,7 @@ use super::execute::{Call, Executed};
 use super::timeouts::REPLY_TIME_MAX;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit, Spread};
-use crate::ports::shard::Placement;
+use crate::ports::shard::Owner;
 
 /// Sets the database and the RESP version of a relayed session, and may open a transaction. Unlike
 /// SELECT and MULTI it cannot be refused, after which the next commands would run wrongly.
@@ -183,11 +183,11 @@ impl Relayed {
         }
         let now = context.port.clock.monotonic();
         let shard = match context
-            .settled_placement(self.target, Coverage::Cluster, now)
+            .settled_owner(self.target, Coverage::Cluster, now)
             .await
         {
-            Placement::Shard(shard) => shard,
-            Placement::Here => raft.group(),
+            Owner::Shard(shard) => shard,
+            Owner::Here => raft.group(),
             other => return Err(other.refusal(raft, self.target)),
         };
         // As on their own node, these wait for their outcome.

@@ -15,7 +15,7 @@ use super::proposal::Purpose;
 use super::timeouts::REPLY_TIME_MAX;
 use crate::base::lock::lock;
 use crate::ports::failure::{Failure, Result};
-use crate::ports::shard::{self, Placement};
+use crate::ports::shard::{self, Owner};
 use crate::replica::proposer::outbox::{WriteOutcome, WriteRefusal};
 use crate::replica::shard::{ShardError, TableChange};
 
@@ -27,30 +27,30 @@ const CHILD_PAUSE: Duration = Duration::from_millis(20);
 
 impl RedisContext {
     /// Waits for the decision about a split, as long as a command that arrived at `since` may.
-    pub(super) async fn placement(
+    pub(super) async fn owner(
         &self,
         target: Target,
         coverage: Coverage,
         since: Monotonic,
-    ) -> Placement {
+    ) -> Owner {
         let end = since + self.outage.time_max(REPLY_TIME_MAX).min(DECISION_TIME_MAX);
         let left = end.saturating_duration_since(self.port.clock.monotonic());
         let decided = timeout(left, shard::decided(&self.replica().raft, target, coverage));
-        decided.await.unwrap_or(Placement::Paused)
+        decided.await.unwrap_or(Owner::Paused)
     }
 
-    /// Like `placement`, for a command that this shard may have refused.
-    pub(super) async fn settled_placement(
+    /// Like `owner`, for a command that this shard may have refused.
+    pub(super) async fn settled_owner(
         &self,
         target: Target,
         coverage: Coverage,
         since: Monotonic,
-    ) -> Placement {
+    ) -> Owner {
         // The leader reports an outcome before this node has applied the suspension.
-        if Placement::of(&self.replica().raft, target, coverage) == Placement::Here {
+        if Owner::of(&self.replica().raft, target, coverage) == Owner::Here {
             let _applied_or_late = self.view().await;
         }
-        self.placement(target, coverage, since).await
+        self.owner(target, coverage, since).await
     }
 
     /// The error for a command that was not executed.
@@ -60,11 +60,8 @@ impl RedisContext {
         coverage: Coverage,
         since: Monotonic,
     ) -> Failure {
-        match (
-            self.settled_placement(target, coverage, since).await,
-            target,
-        ) {
-            (Placement::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
+        match (self.settled_owner(target, coverage, since).await, target) {
+            (Owner::Shard(shard), Target::Slot(slot)) if coverage == Coverage::OwnShard => {
                 match self.address_of(slot.into()).await {
                     Some(address) => Failure::new(format!("MOVED {slot} {address}")),
                     None => Failure::no_leader(format!(
@@ -72,10 +69,10 @@ impl RedisContext {
                     )),
                 }
             }
-            (Placement::Shard(_), _) if coverage == Coverage::OwnShard => {
+            (Owner::Shard(_), _) if coverage == Coverage::OwnShard => {
                 Failure::of("ERR the other databases need the ordinary Redis port")
             }
-            (placement, _) => placement.refusal(&self.replica().raft, target),
+            (owner, _) => owner.refusal(&self.replica().raft, target),
         }
     }
 
@@ -131,8 +128,8 @@ impl RedisContext {
                 Some(shard::decided(raft, target, Coverage::Cluster).await)
             };
             match timeout_at(end, decided).await {
-                Ok(Some(Placement::Here)) => {}
-                Ok(Some(Placement::Shard(owner))) => {
+                Ok(Some(Owner::Here)) => {}
+                Ok(Some(Owner::Shard(owner))) => {
                     let (request, time_max) = call.encode(raft)?;
                     let command = Operation::Redis { request }.command(call.database);
                     let shards = &self.replica().shards;

@@ -22,14 +22,14 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit};
-use crate::ports::shard::{Placement, Way, hides_keys};
+use crate::ports::shard::{Locality, Owner, hides_keys};
 
 #[derive(Default)]
 pub(super) struct Relay {
     /// How many relays the connection's own input has passed.
     hops: u8,
-    routes: Vec<Route>,
-    /// The requests of all routes.
+    streams: Vec<ShardStream>,
+    /// The requests of all streams.
     pub(super) in_flight_count: usize,
     /// No request is parsed until all that keep an order are answered.
     pub(super) is_held: bool,
@@ -43,11 +43,11 @@ pub(super) struct Relay {
 }
 
 /// Invariant: it has a request.
-struct Route {
+struct ShardStream {
     shard: GroupId,
     /// That of the map by which it was chosen.
     shard_count: usize,
-    /// Watches wait long and keep no order, so they have routes of their own.
+    /// Watches wait long and keep no order, so they have streams of their own.
     is_for_watches: bool,
     exchange: Exchange,
     /// By id and position, because a client may use an id twice.
@@ -56,7 +56,7 @@ struct Route {
 
 /// What becomes of a request among shards.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Course {
+pub(super) enum Destination {
     /// Also for a suspended slot, which is refused in the usual way.
     Here,
     Kept,
@@ -93,36 +93,36 @@ impl Session {
 
     /// `None`: the request must be presented again.
     #[inline(never)]
-    pub(super) fn course_of(
+    pub(super) fn destination_of(
         &mut self,
         served: Served,
         request: &ExtendedRequest<'_>,
-    ) -> Option<Course> {
-        let course = course(&self.port.replica.raft, served, request);
-        let may_start = match course {
-            Course::Here => true,
-            Course::Kept | Course::Spread => self.is_settled(),
-            Course::Shard(shard) => {
+    ) -> Option<Destination> {
+        let destination = destination(&self.port.replica.raft, served, request);
+        let may_start = match destination {
+            Destination::Here => true,
+            Destination::Kept | Destination::Spread => self.is_settled(),
+            Destination::Shard(shard) => {
                 let count = self.shard_count();
                 let mut ordered = self
                     .relay
-                    .routes
+                    .streams
                     .iter()
-                    .filter(|route| !route.is_for_watches);
-                ordered.all(|route| {
-                    route.shard_count == count && (route.shard != shard || self.may_use(route))
+                    .filter(|stream| !stream.is_for_watches);
+                ordered.all(|stream| {
+                    stream.shard_count == count && (stream.shard != shard || self.may_use(stream))
                 })
             }
         };
         self.relay.is_held = !may_start;
-        may_start.then_some(course)
+        may_start.then_some(destination)
     }
 
-    /// Starts a request whose course is not `Here`. Returns false if this shard tries it.
+    /// Starts a request whose destination is not `Here`. Returns false if this shard tries it.
     #[inline(never)]
     pub(super) fn divert(
         &mut self,
-        course: Course,
+        destination: Destination,
         mut mark: RequestMark,
         request: &ExtendedRequest<'_>,
         frame: &[u8],
@@ -130,15 +130,15 @@ impl Session {
         if !request.is_write() && mark.kind == RequestKind::Write {
             mark.kind = RequestKind::Read;
         }
-        match course {
-            Course::Here | Course::Kept => {
+        match destination {
+            Destination::Here | Destination::Kept => {
                 (self.relay.kept, self.relay.is_held) =
                     (Some((mark.id, Bytes::copy_from_slice(frame))), true);
                 return false;
             }
             _ if !self.admits(mark) => {}
-            Course::Shard(shard) => self.send_to(shard, mark, frame, request.is_write()),
-            Course::Spread => self.spread(mark, request),
+            Destination::Shard(shard) => self.send_to(shard, mark, frame, request.is_write()),
+            Destination::Spread => self.spread(mark, request),
         }
         true
     }
@@ -147,13 +147,13 @@ impl Session {
     pub(super) fn refuse_unserved(&mut self, mark: RequestMark, target: Target) {
         let raft = &self.port.replica.raft;
         let kept = self.relay.kept.take_if(|(id, _)| *id == mark.id);
-        match (Placement::of(raft, target, Coverage::Cluster), kept) {
-            (Placement::Shard(shard), Some((_, frame))) => self.send_to(shard, mark, &frame, true),
-            (placement, _) => {
+        match (Owner::of(raft, target, Coverage::Cluster), kept) {
+            (Owner::Shard(shard), Some((_, frame))) => self.send_to(shard, mark, &frame, true),
+            (owner, _) => {
                 self.refuse(
                     mark,
                     Status::Unavailable,
-                    &placement.refusal(raft, target).to_string(),
+                    &owner.refusal(raft, target).to_string(),
                 );
             }
         }
@@ -163,23 +163,24 @@ impl Session {
     #[inline(never)]
     pub(super) fn continue_relay(&mut self) {
         let waker = Waker::from(Arc::clone(self.lane.mailbox()));
-        let mut routes = std::mem::take(&mut self.relay.routes);
-        for route in &mut routes {
-            while !route.requests.is_empty()
+        let mut streams = std::mem::take(&mut self.relay.streams);
+        for stream in &mut streams {
+            while !stream.requests.is_empty()
                 && self.memory_use.may_serve()
-                && let Poll::Ready(result) = route.exchange.poll_reply(&Context::from_waker(&waker))
+                && let Poll::Ready(result) =
+                    stream.exchange.poll_reply(&Context::from_waker(&waker))
             {
                 match result {
-                    Ok(reply) => self.pass_on(route, reply),
-                    Err(broken) => self.fail_route(route, &broken),
+                    Ok(reply) => self.pass_on(stream, reply),
+                    Err(broken) => self.fail_stream(stream, &broken),
                 }
             }
         }
-        routes.retain(|route| !route.requests.is_empty());
+        streams.retain(|stream| !stream.requests.is_empty());
         // So that a busy shard does not take all of a slow client's output.
-        let first = routes.len().min(1);
-        routes.rotate_left(first);
-        self.relay.routes = routes;
+        let first = streams.len().min(1);
+        streams.rotate_left(first);
+        self.relay.streams = streams;
         if self.relay.is_held && !self.relay.is_in_doubt && self.is_settled() {
             (self.relay.is_held, self.relay.kept) = (false, None);
             waker.wake();
@@ -190,12 +191,12 @@ impl Session {
     pub(super) fn end_relayed_watches(&mut self) {
         let ended: Vec<_> = self
             .relay
-            .routes
-            .extract_if(.., |route| route.is_for_watches)
+            .streams
+            .extract_if(.., |stream| stream.is_for_watches)
             .collect();
         for (mark, _) in ended
             .into_iter()
-            .flat_map(|route| route.requests.into_values())
+            .flat_map(|stream| stream.requests.into_values())
         {
             self.relay.in_flight_count -= 1;
             self.refuse(
@@ -221,14 +222,14 @@ impl Session {
     }
 
     fn send_to(&mut self, shard: GroupId, mark: RequestMark, frame: &[u8], is_write: bool) {
-        let mut routes = self.relay.routes.iter();
-        // `course_of` has checked the route that keeps the order.
-        let known = routes.position(|route| {
-            (route.shard, route.is_for_watches) == (shard, mark.waits)
-                && (!mark.waits || self.may_use(route))
+        let mut streams = self.relay.streams.iter();
+        // `destination_of` has checked the stream that keeps the order.
+        let known = streams.position(|stream| {
+            (stream.shard, stream.is_for_watches) == (shard, mark.waits)
+                && (!mark.waits || self.may_use(stream))
         });
         let at = known.unwrap_or_else(|| {
-            let route = Route {
+            let stream = ShardStream {
                 shard,
                 shard_count: self.shard_count(),
                 is_for_watches: mark.waits,
@@ -241,22 +242,22 @@ impl Session {
                 ),
                 requests: BTreeMap::new(),
             };
-            self.relay.routes.push(route);
-            self.relay.routes.len() - 1
+            self.relay.streams.push(stream);
+            self.relay.streams.len() - 1
         });
-        let route = &mut self.relay.routes[at];
-        let position = route.exchange.send(frame.into());
-        route
+        let stream = &mut self.relay.streams[at];
+        let position = stream.exchange.send(frame.into());
+        stream
             .requests
             .insert((mark.id.get(), position), (mark, is_write));
         self.relay.in_flight_count += 1;
     }
 
-    fn pass_on(&mut self, route: &mut Route, reply: BytesMut) {
+    fn pass_on(&mut self, stream: &mut ShardStream, reply: BytesMut) {
         let header = ResponseHeader::decode(reply.first_chunk().expect("a reply has a frame"));
         let with_id = (header.id.get(), 0)..=(header.id.get(), u64::MAX);
         // A reply to no request precedes the end of the stream.
-        if let Some((_, (mark, _))) = route.requests.extract_if(with_id, |_, _| true).next() {
+        if let Some((_, (mark, _))) = stream.requests.extract_if(with_id, |_, _| true).next() {
             self.relay.in_flight_count -= 1;
             self.memory_use.output.append(reply);
             let status = Status::from_byte(header.status).expect("the framing has decoded it");
@@ -265,8 +266,8 @@ impl Session {
         }
     }
 
-    fn fail_route(&mut self, route: &mut Route, broken: &Broken) {
-        for ((_, position), (mark, is_write)) in std::mem::take(&mut route.requests) {
+    fn fail_stream(&mut self, stream: &mut ShardStream, broken: &Broken) {
+        for ((_, position), (mark, is_write)) in std::mem::take(&mut stream.requests) {
             self.relay.in_flight_count -= 1;
             if is_write && broken.may_have_executed(position) {
                 self.relay.note(Status::OutcomeUnknown);
@@ -277,15 +278,19 @@ impl Session {
         }
     }
 
-    fn may_use(&self, route: &Route) -> bool {
-        route.exchange.origin == self.origin() && !route.exchange.is_retired()
+    fn may_use(&self, stream: &ShardStream) -> bool {
+        stream.exchange.origin == self.origin() && !stream.exchange.is_retired()
     }
 
     /// Whether no later request can pass an earlier one.
     fn is_settled(&self) -> bool {
         !(self.lane.is_writing() || self.lane.is_timed())
             && self.relay.spreading.is_none()
-            && self.relay.routes.iter().all(|route| route.is_for_watches)
+            && self
+                .relay
+                .streams
+                .iter()
+                .all(|stream| stream.is_for_watches)
     }
 
     fn shard_count(&self) -> usize {
@@ -293,8 +298,8 @@ impl Session {
     }
 }
 
-fn course(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> Course {
-    let way = match (request.plain(), request) {
+fn destination(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> Destination {
+    let locality = match (request.plain(), request) {
         (
             Some(Request::Session {
                 action: SessionAction::Close(session),
@@ -307,46 +312,46 @@ fn course(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> Course 
                 .shard_state()
                 .is_some_and(|state| shard != state.own && state.map.shards.contains_key(&shard));
             return if is_other {
-                Course::Shard(shard)
+                Destination::Shard(shard)
             } else {
-                Course::Here
+                Destination::Here
             };
         }
-        (Some(plain), _) => Way::of_request(served, &plain),
+        (Some(plain), _) => Locality::of_request(served, &plain),
         (
             None,
             ExtendedRequest::Redis {
                 database, commands, ..
             },
-        ) => way_of_redis(raft, *database, commands.to_vec()),
-        (None, _) => Way::Here,
+        ) => locality_of_redis(raft, *database, commands.to_vec()),
+        (None, _) => Locality::Here,
     };
-    let placement = |target: Target| Placement::of(raft, target, Coverage::Cluster);
-    match way {
-        Way::Elsewhere(target) if let Placement::Shard(shard) = placement(target) => {
-            Course::Shard(shard)
+    let owner = |target: Target| Owner::of(raft, target, Coverage::Cluster);
+    match locality {
+        Locality::Elsewhere(target) if let Owner::Shard(shard) = owner(target) => {
+            Destination::Shard(shard)
         }
-        Way::Here | Way::Elsewhere(_) => Course::Here,
-        Way::MayMove => Course::Kept,
-        Way::Spread => Course::Spread,
+        Locality::Here | Locality::Elsewhere(_) => Destination::Here,
+        Locality::MayMove => Destination::Kept,
+        Locality::Spread => Destination::Spread,
     }
 }
 
-fn way_of_redis(raft: &Raft, database: u8, commands: Vec<Vec<Bytes>>) -> Way {
+fn locality_of_redis(raft: &Raft, database: u8, commands: Vec<Vec<Bytes>>) -> Locality {
     let request = kelp_redis::Request {
         commands,
         ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
     };
-    let way = match &request.commands[..] {
-        _ if SharedTable::changed_in(&request).is_some() => Way::Spread,
+    let locality = match &request.commands[..] {
+        _ if SharedTable::changed_in(&request).is_some() => Locality::Spread,
         [only] if let Ok(command) = Command::resolve(only) => {
-            Way::of_command(raft, database, command, only)
+            Locality::of_command(raft, database, command, only)
         }
-        _ => Way::of_transaction(raft, database, &request),
+        _ => Locality::of_transaction(raft, database, &request),
     };
-    if way == Way::MayMove && !hides_keys(&request) {
-        Way::Here
+    if locality == Locality::MayMove && !hides_keys(&request) {
+        Locality::Here
     } else {
-        way
+        locality
     }
 }

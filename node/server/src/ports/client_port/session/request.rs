@@ -14,7 +14,7 @@ use kelp_wire::{
     encode_error,
 };
 
-use super::relay::Course;
+use super::relay::Destination;
 use super::{RequestMark, Session, translate};
 use crate::access::Verdict;
 use crate::base::task;
@@ -87,9 +87,9 @@ impl Session {
         if verdict == Verdict::Later {
             return None;
         }
-        let course = match self.port.replica.raft.slot_guard().served() {
-            Some(served) if verdict == Verdict::Allowed => self.course_of(served, &request)?,
-            _ => Course::Here,
+        let destination = match self.port.replica.raft.slot_guard().served() {
+            Some(served) if verdict == Verdict::Allowed => self.destination_of(served, &request)?,
+            _ => Destination::Here,
         };
         self.memory_use.in_flight_bytes += bytes;
         if let Verdict::Refused(refusal) = verdict {
@@ -103,7 +103,8 @@ impl Session {
             return Some(Flow::Continue);
         }
         match (plain, request) {
-            _ if course != Course::Here && self.divert(course, mark, &request, frame) => {}
+            _ if destination != Destination::Here
+                && self.divert(destination, mark, &request, frame) => {}
             (Some(plain), _) => self.dispatch(mark, plain),
             (
                 None,

@@ -36,7 +36,7 @@ use crate::ports::redis_port::listener::{PortMode, ServerKind};
 use crate::ports::redis_port::relay::{PREAMBLE, Relayed};
 use crate::ports::redis_port::state::{Queued, SentScripts, WatchedKeys};
 use crate::ports::relay::{Origin, is_spread};
-use crate::ports::shard::{Placement, Way};
+use crate::ports::shard::{Locality, Owner};
 
 /// Invariant: while a `batch` has not started, no command but its own is executed.
 #[derive(Default)]
@@ -54,7 +54,7 @@ pub(super) struct Relay {
 }
 
 struct Batch {
-    placement: Placement,
+    owner: Owner,
     relayed: Relayed,
     /// The commands without a reply; never empty.
     commands: VecDeque<(Mark, Arc<Call>)>,
@@ -142,11 +142,11 @@ impl Session {
     }
 
     /// Whether a command must be presented again after the replies to the batch.
-    pub(super) fn waits_for_batch(&mut self, command: &Command, way: Way) -> bool {
+    pub(super) fn waits_for_batch(&mut self, command: &Command, locality: Locality) -> bool {
         let Some(batch) = &self.relay.batch else {
             return false;
         };
-        let joins = matches!(way, Way::Elsewhere(target) if self.placement_of(target) == batch.placement)
+        let joins = matches!(locality, Locality::Elsewhere(target) if self.owner_of(target) == batch.owner)
             && is_batched(command)
             && !self.is_paused(command);
         if !joins {
@@ -171,18 +171,18 @@ impl Session {
             self.relay.batch = Some(batch);
             return None;
         }
-        match self.way_of(command, &arguments) {
+        match self.locality_of(command, &arguments) {
             // It first notes its keys.
             _ if command.route == WATCH => return Some(arguments),
-            Way::Here => return Some(arguments),
-            Way::MayMove => {
+            Locality::Here => return Some(arguments),
+            Locality::MayMove => {
                 self.keep(mark, self.single_call(arguments.clone()), Vec::new());
                 return Some(arguments);
             }
-            Way::Elsewhere(target) => {
+            Locality::Elsewhere(target) => {
                 self.send_elsewhere(mark, command, self.single_call(arguments), target);
             }
-            Way::Spread => self.spread(mark, command, arguments),
+            Locality::Spread => self.spread(mark, command, arguments),
         }
         None
     }
@@ -194,13 +194,13 @@ impl Session {
         command: &'static Command,
         arguments: &[Bytes],
     ) -> bool {
-        match self.way_of(command, arguments) {
-            Way::Elsewhere(target) => {
+        match self.locality_of(command, arguments) {
+            Locality::Elsewhere(target) => {
                 self.watch_elsewhere(mark, self.single_call(arguments.to_vec()), target);
                 return true;
             }
-            Way::MayMove => self.keep(mark, self.single_call(arguments.to_vec()), Vec::new()),
-            Way::Here | Way::Spread => {}
+            Locality::MayMove => self.keep(mark, self.single_call(arguments.to_vec()), Vec::new()),
+            Locality::Here | Locality::Spread => {}
         }
         false
     }
@@ -218,17 +218,20 @@ impl Session {
         }
         let exchange = watched.and_then(WatchedKeys::take_complete_exchange);
         let exchange = exchange.filter(|exchange| exchange.origin == self.origin());
-        let target =
-            match Way::of_transaction(&self.context.replica().raft, call.database, &call.request) {
-                Way::Elsewhere(target) => target,
-                // The exchange decides, and not the target.
-                _ if exchange.is_some() => Target::FirstShard,
-                Way::MayMove => {
-                    self.keep(mark, Arc::clone(call), queue.to_vec());
-                    return false;
-                }
-                Way::Here | Way::Spread => return false,
-            };
+        let target = match Locality::of_transaction(
+            &self.context.replica().raft,
+            call.database,
+            &call.request,
+        ) {
+            Locality::Elsewhere(target) => target,
+            // The exchange decides, and not the target.
+            _ if exchange.is_some() => Target::FirstShard,
+            Locality::MayMove => {
+                self.keep(mark, Arc::clone(call), queue.to_vec());
+                return false;
+            }
+            Locality::Here | Locality::Spread => return false,
+        };
         let mut relayed = self.relayed(mark, target, call);
         let is_watched_there = exchange.is_some();
         relayed.pin(exchange);
@@ -307,8 +310,8 @@ impl Session {
         });
     }
 
-    pub(super) fn placement_of(&self, target: Target) -> Placement {
-        Placement::of(&self.context.replica().raft, target, Coverage::Cluster)
+    pub(super) fn owner_of(&self, target: Target) -> Owner {
+        Owner::of(&self.context.replica().raft, target, Coverage::Cluster)
     }
 
     fn send_elsewhere(
@@ -320,9 +323,9 @@ impl Session {
     ) {
         let mut relayed = self.relayed(mark, target, &call);
         if is_batched(command) {
-            let (placement, commands) = (self.placement_of(target), [(mark, call)].into());
+            let (owner, commands) = (self.owner_of(target), [(mark, call)].into());
             self.relay.batch = Some(Box::new(Batch {
-                placement,
+                owner,
                 relayed,
                 commands,
                 has_started: false,

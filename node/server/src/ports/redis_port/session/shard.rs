@@ -21,7 +21,7 @@ use super::{Mark, Session};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::read::Read;
 use crate::ports::relay::is_flush;
-use crate::ports::shard::{self, Placement, SHARED_ALONE, Way, check_read, is_shared};
+use crate::ports::shard::{self, Locality, Owner, SHARED_ALONE, check_read, is_shared};
 
 impl Session {
     /// EXEC checks the data commands of a transaction together.
@@ -53,7 +53,7 @@ impl Session {
         let (raft, database) = (&self.context.replica().raft, self.next_database());
         let is_usual = |key| match self.pass.served {
             Some(served) if self.is_cluster => served.check_key(database, key).is_ok(),
-            _ => !self.relay.has_batch() && Way::of_key(raft, database, key) == Way::Here,
+            _ => !self.relay.has_batch() && Locality::of_key(raft, database, key) == Locality::Here,
         };
         if has_only_one_key(command) && arguments.get(1).is_some_and(is_usual) {
             return Some(false);
@@ -62,8 +62,8 @@ impl Session {
         let Ok(command) = Command::resolve(&words) else {
             return Some(false);
         };
-        let way = self.way_of(command, &words);
-        if self.waits_for_batch(command, way) {
+        let locality = self.locality_of(command, &words);
+        if self.waits_for_batch(command, locality) {
             return None;
         }
         if let Some(text) = self.refusal_among_shards(command, &words) {
@@ -96,19 +96,19 @@ impl Session {
             self.wait_or_turn_away(mark, command, words, served, target);
             return Some(true);
         }
-        if way == Way::Here
+        if locality == Locality::Here
             && command.group != Group::Scripting
             && !is_shared(command, &words)
             && !finds_keys(command)
         {
             return Some(false);
         }
-        let command = self.complete_script(command, &mut words, way);
+        let command = self.complete_script(command, &mut words, locality);
         let mark = self.open(Some(command), arguments, bytes);
         // The serving node records what is relayed to it.
         self.admit_audited(
             Mark {
-                is_major: mark.is_major && !matches!(way, Way::Elsewhere(_)),
+                is_major: mark.is_major && !matches!(locality, Locality::Elsewhere(_)),
                 ..mark
             },
             command,
@@ -117,12 +117,12 @@ impl Session {
         Some(true)
     }
 
-    /// The way of a command of the ordinary port.
-    pub(super) fn way_of(&self, command: &'static Command, arguments: &[Bytes]) -> Way {
+    /// The locality of a command of the ordinary port.
+    pub(super) fn locality_of(&self, command: &'static Command, arguments: &[Bytes]) -> Locality {
         if self.pass.served.is_none() || self.is_cluster {
-            return Way::Here;
+            return Locality::Here;
         }
-        Way::of_command(
+        Locality::of_command(
             &self.context.replica().raft,
             self.next_database(),
             command,
@@ -132,7 +132,10 @@ impl Session {
 
     /// Whether the state of this shard, such as a full disk, concerns the command.
     pub(super) fn is_for_own_shard(&self, command: &'static Command, arguments: &[Bytes]) -> bool {
-        matches!(self.way_of(command, arguments), Way::Here | Way::MayMove)
+        matches!(
+            self.locality_of(command, arguments),
+            Locality::Here | Locality::MayMove
+        )
     }
 
     fn next_database(&self) -> u8 {
@@ -157,16 +160,16 @@ impl Session {
         &mut self,
         command: &'static Command,
         words: &mut [Bytes],
-        way: Way,
+        locality: Locality,
     ) -> &'static Command {
         if self.is_cluster || command.group != Group::Scripting {
             return command;
         }
-        let placement = match way {
-            Way::Elsewhere(target) => self.placement_of(target),
-            _ => Placement::Here,
+        let owner = match locality {
+            Locality::Elsewhere(target) => self.owner_of(target),
+            _ => Owner::Here,
         };
-        let is_changed = self.relay.scripts.complete(command, words, placement);
+        let is_changed = self.relay.scripts.complete(command, words, owner);
         is_changed
             .then(|| Command::find(&words[0]))
             .flatten()
@@ -175,7 +178,8 @@ impl Session {
 
     fn admit_audited(&mut self, mark: Mark, command: &'static Command, words: Vec<Bytes>) {
         let is_audited = mark.is_major && !self.transaction.is_open();
-        let has_parts = || is_flush(command) && self.way_of(command, &words) == Way::Spread;
+        let has_parts =
+            || is_flush(command) && self.locality_of(command, &words) == Locality::Spread;
         if is_audited && has_parts() && self.context.port.access.has_flush_ids() {
             // Each shard writes its record.
             log_deletion(&self.login, command, words.len() - 1, self.database);
@@ -212,13 +216,13 @@ impl Session {
         let context = Arc::clone(&self.context);
         let decided = async move {
             context
-                .placement(target, Coverage::OwnShard, mark.started)
+                .owner(target, Coverage::OwnShard, mark.started)
                 .await
         };
-        self.alone(mark, decided, move |session, placement| {
+        self.alone(mark, decided, move |session, owner| {
             // A flush or a listing was meant for the child's slots too.
             let has_shrunk = session.context.served_slots().end < served.paused_end.into();
-            if placement != Placement::Here || (target == Target::AllSlots && has_shrunk) {
+            if owner != Owner::Here || (target == Target::AllSlots && has_shrunk) {
                 return session.turn_away(refused, target);
             }
             let started = session.now();
@@ -291,8 +295,8 @@ impl Session {
     /// A WATCH of another shard's key must not fail the connection's next transaction. Its own
     /// transaction is refused anyway.
     fn turn_away(&mut self, mark: Mark, target: Target) {
-        let placement = Placement::of(&self.context.replica().raft, target, self.coverage());
-        if matches!(placement, Placement::Shard(_)) && !self.transaction.is_open() {
+        let owner = Owner::of(&self.context.replica().raft, target, self.coverage());
+        if matches!(owner, Owner::Shard(_)) && !self.transaction.is_open() {
             self.redirect(mark, target);
         } else {
             self.reject(mark, target.into());

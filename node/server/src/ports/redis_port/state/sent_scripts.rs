@@ -9,7 +9,7 @@ use bytes::Bytes;
 use kelp_redis::command::Command;
 use kelp_redis::script_name;
 
-use crate::ports::shard::Placement;
+use crate::ports::shard::Owner;
 
 /// Several times the scripts of a job queue. Further ones get `NOSCRIPT` in other shards.
 const BYTES_MAX: usize = 1 << 20;
@@ -19,7 +19,7 @@ const SCRIPT_BYTES: usize = 256;
 
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct SentScripts {
-    by_name: BTreeMap<Vec<u8>, (Bytes, Vec<Placement>)>,
+    by_name: BTreeMap<Vec<u8>, (Bytes, Vec<Owner>)>,
     bytes: usize,
 }
 
@@ -28,12 +28,12 @@ impl SentScripts {
         self.bytes
     }
 
-    /// Sees a scripting command for `placement`. Returns whether it has changed its words.
+    /// Sees a scripting command for `owner`. Returns whether it has changed its words.
     pub(crate) fn complete(
         &mut self,
         command: &Command,
         words: &mut [Bytes],
-        placement: Placement,
+        owner: Owner,
     ) -> bool {
         match command.name {
             "script|flush" => *self = Self::default(),
@@ -42,15 +42,14 @@ impl SentScripts {
                     .entry(script_name(&words[1]).into())
                     .or_insert_with(|| {
                         self.bytes += SCRIPT_BYTES + words[1].len();
-                        (Bytes::copy_from_slice(&words[1]), vec![placement])
+                        (Bytes::copy_from_slice(&words[1]), vec![owner])
                     });
             }
             "evalsha" | "evalsha_ro" => {
                 let known = self.by_name.get_mut(&words[1].to_ascii_lowercase());
-                if let Some((source, shards)) =
-                    known.filter(|(_, shards)| !shards.contains(&placement))
+                if let Some((source, shards)) = known.filter(|(_, shards)| !shards.contains(&owner))
                 {
-                    shards.push(placement);
+                    shards.push(owner);
                     (words[0], words[1]) = (command.name.replace("sha", "").into(), source.clone());
                     return true;
                 }

@@ -11,9 +11,9 @@ use crate::replica::proposer::outbox::WriteOutcome;
 pub(crate) const SHARED_ALONE: &str =
     "with several shards, functions are changed only outside of transactions";
 
-/// The place of a [`Target`], by this node's copy of the map.
+/// The shard that serves a [`Target`], by this node's copy of the map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Placement {
+pub(crate) enum Owner {
     /// A split has been aborted since, so the request can be sent again.
     Here,
     /// A split is not decided.
@@ -23,7 +23,7 @@ pub(crate) enum Placement {
     Nowhere,
 }
 
-impl Placement {
+impl Owner {
     pub(crate) fn of(raft: &Raft, target: Target, coverage: Coverage) -> Self {
         let state = raft.shard_state();
         let Some((served, state)) = state.and_then(|state| Some((state.served_part()?, state)))
@@ -78,12 +78,12 @@ pub(crate) fn unserved(outcome: &WriteOutcome) -> Option<Target> {
 }
 
 /// Waits while `target` is paused.
-pub(crate) async fn decided(raft: &Raft, target: Target, coverage: Coverage) -> Placement {
+pub(crate) async fn decided(raft: &Raft, target: Target, coverage: Coverage) -> Owner {
     let mut states = raft.shard_watch();
     loop {
-        let placement = Placement::of(raft, target, coverage);
-        if placement != Placement::Paused || states.changed().await.is_err() {
-            return placement;
+        let owner = Owner::of(raft, target, coverage);
+        if owner != Owner::Paused || states.changed().await.is_err() {
+            return owner;
         }
     }
 }

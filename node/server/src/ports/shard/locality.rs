@@ -1,4 +1,4 @@
-//! How a request reaches its keys from a port that relays.
+//! Whether the keys of a request are in this shard. [`super::Owner`] finds the shard that has them.
 
 use bytes::Bytes;
 use kelp_raft::Raft;
@@ -13,7 +13,7 @@ use crate::ports::connections::scan::range_of;
 use crate::ports::relay::is_spread;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum Locality {
     Here,
     /// This shard may turn out not to serve it: its slot is about to leave, or only a script knows it.
     MayMove,
@@ -23,8 +23,8 @@ pub(crate) enum Way {
     Spread,
 }
 
-impl Way {
-    /// The way of a Redis command that is sent alone.
+impl Locality {
+    /// The locality of a Redis command that is sent alone.
     pub(crate) fn of_command(
         raft: &Raft,
         database: u8,
@@ -38,9 +38,11 @@ impl Way {
         let check =
             |served: Served| served.check_command(database, command, words, Coverage::Cluster);
         match Self::by(raft, &check, || has_hidden_keys(command, words)) {
-            way @ (Self::Here | Self::MayMove) if command.is(Property::AtomicPerSlot) => way,
+            locality @ (Self::Here | Self::MayMove) if command.is(Property::AtomicPerSlot) => {
+                locality
+            }
             _ if is_spread(database, command, words) => Self::Spread,
-            way => way,
+            locality => locality,
         }
     }
 
@@ -59,7 +61,7 @@ impl Way {
         )
     }
 
-    /// The way of a request of the client port, whose clients repeat what a split has refused.
+    /// The locality of a request of the client port, whose clients repeat what a split has refused.
     pub(crate) fn of_request(served: Served, request: &Request<'_>) -> Self {
         let steps = |database, steps: Operations<'_>| {
             steps
