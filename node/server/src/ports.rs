@@ -1,6 +1,7 @@
 //! The client-facing ports and their services.
 
 pub mod administration;
+mod admission;
 pub mod backup;
 pub mod client_port;
 pub mod connections;

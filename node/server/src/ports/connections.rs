@@ -2,7 +2,6 @@
 
 mod backlog;
 mod budget;
-pub(crate) mod bulk_delete;
 pub(crate) mod caller;
 pub(crate) mod change_reader;
 pub(crate) mod client_timeouts;

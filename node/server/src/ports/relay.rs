@@ -26,4 +26,4 @@ pub(crate) use message::{Origin, RELAY, Service, decode_all};
 pub(crate) use outbound::Outbound;
 pub(crate) use page::Page;
 pub(crate) use query::{PageQuery, Query};
-pub(crate) use spread::{Spread, is_flush, is_spread};
+pub(crate) use spread::Spread;

@@ -15,7 +15,7 @@ pub(crate) use admission::change_members;
 pub(crate) use arrival::{check_binary, check_redis, refusal};
 pub use backup::ExpectedShard;
 pub(crate) use backup::{check_pinned, rdb_part};
-pub(crate) use locality::{Locality, hides_keys, is_shared};
+pub(crate) use locality::{Locality, OwnSlots, hides_keys, is_flush, is_shared, is_spread};
 pub(crate) use operator::execute;
 pub use operator::{CHECK_TIME_MAX, ShardRequest};
 pub(crate) use owner::{Owner, SHARED_ALONE, check_read, decided, unserved};

@@ -24,6 +24,7 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::scan::cursor::Cursor;
 use crate::ports::connections::scan::{ScanJob, half_open};
 use crate::ports::failure::Failure;
+use crate::ports::shard::is_flush;
 
 /// About the time in which a new map or a new leader becomes known.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -41,19 +42,6 @@ pub(crate) struct Spread {
     pub(crate) retry_time: Duration,
     /// That of the highest shard that has written. In the others it makes a read linearizable.
     pub(crate) token: Mutex<Option<SessionToken>>,
-}
-
-/// Whether a command that one shard cannot serve is for [`Spread::command`].
-pub(crate) fn is_spread(database: u8, command: &Command, words: &[Bytes]) -> bool {
-    let slot = |key: &Bytes| Target::of_key(database, key);
-    Joined::of(database, command).is_some()
-        && (!command.is(Property::AtomicPerSlot)
-            || words[2..].iter().any(|key| slot(key) != slot(&words[1])))
-}
-
-/// Whether it is FLUSHALL or FLUSHDB.
-pub(crate) fn is_flush(command: &Command) -> bool {
-    command.is(Property::ClearsAllDatabases) || command.is(Property::ClearsDatabase)
 }
 
 impl Spread {

@@ -5,12 +5,12 @@ use kelp_raft::Raft;
 use kelp_raft::shard::{Coverage, Served, SharedTable, Target, check_served};
 use kelp_redis::command::{Command, Group, Property};
 use kelp_redis::route::{NodeCommand, Route};
+use kelp_redis::shard::Joined;
 use kelp_redis::table::Keys;
 use kelp_wire::{Operations, Request};
 
 use crate::ports::client_port::operation_of_step;
 use crate::ports::connections::scan::range_of;
-use crate::ports::relay::is_spread;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Locality {
@@ -23,10 +23,27 @@ pub(crate) enum Locality {
     Spread,
 }
 
+/// The slots of one shard among several, at one time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OwnSlots {
+    pub(crate) served: Served,
+    /// The first slot that a planned split will move.
+    pub(crate) leaving: Option<u16>,
+}
+
+impl OwnSlots {
+    pub(crate) fn new(raft: &Raft, served: Served) -> Self {
+        let leaving = raft
+            .shard_state()
+            .and_then(|state| Some(state.split()?.first_slot));
+        Self { served, leaving }
+    }
+}
+
 impl Locality {
     /// The locality of a Redis command that is sent alone.
     pub(crate) fn of_command(
-        raft: &Raft,
+        slots: OwnSlots,
         database: u8,
         command: &'static Command,
         words: &[Bytes],
@@ -37,7 +54,7 @@ impl Locality {
         }
         let check =
             |served: Served| served.check_command(database, command, words, Coverage::Cluster);
-        match Self::by(raft, &check, || has_hidden_keys(command, words)) {
+        match Self::by(slots, &check, || has_hidden_keys(command, words)) {
             locality @ (Self::Here | Self::MayMove) if command.is(Property::AtomicPerSlot) => {
                 locality
             }
@@ -46,16 +63,20 @@ impl Locality {
         }
     }
 
-    pub(crate) fn of_transaction(raft: &Raft, database: u8, request: &kelp_redis::Request) -> Self {
+    pub(crate) fn of_transaction(
+        slots: OwnSlots,
+        database: u8,
+        request: &kelp_redis::Request,
+    ) -> Self {
         let check = |served: Served| served.check_request(database, request, Coverage::Cluster);
-        Self::by(raft, &check, || hides_keys(request))
+        Self::by(slots, &check, || hides_keys(request))
     }
 
     #[inline]
-    pub(crate) fn of_key(raft: &Raft, database: u8, key: &[u8]) -> Self {
+    pub(crate) fn of_key(slots: OwnSlots, database: u8, key: &[u8]) -> Self {
         let target = Target::of_key(database, key);
         Self::by(
-            raft,
+            slots,
             &|served| served.check(target, Coverage::Cluster),
             || false,
         )
@@ -105,19 +126,15 @@ impl Locality {
     }
 
     fn by(
-        raft: &Raft,
+        slots: OwnSlots,
         check: &dyn Fn(Served) -> Result<(), Target>,
         is_hidden: impl FnOnce() -> bool,
     ) -> Self {
-        let Some(served) = raft.slot_guard().served() else {
-            return Self::Here;
-        };
+        let OwnSlots { served, leaving } = slots;
         if let Err(target) = check(served) {
             return Self::Elsewhere(target);
         }
-        let leaving = raft
-            .shard_state()
-            .and_then(|state| Some(state.split()?.first_slot));
+
         if leaving.is_some_and(|end| check(Served { end, ..served }).is_err()) || is_hidden() {
             Self::MayMove
         } else {
@@ -143,4 +160,17 @@ fn has_hidden_keys(command: &'static Command, words: &[Bytes]) -> bool {
     command.group == Group::Scripting
         && matches!(command.keys, Keys::Counted(_))
         && command.keys_of(words).is_empty()
+}
+
+/// Whether a command that one shard cannot serve is executed in parts.
+pub(crate) fn is_spread(database: u8, command: &Command, words: &[Bytes]) -> bool {
+    let slot = |key: &Bytes| Target::of_key(database, key);
+    Joined::of(database, command).is_some()
+        && (!command.is(Property::AtomicPerSlot)
+            || words[2..].iter().any(|key| slot(key) != slot(&words[1])))
+}
+
+/// Whether it is FLUSHALL or FLUSHDB.
+pub(crate) fn is_flush(command: &Command) -> bool {
+    command.is(Property::ClearsAllDatabases) || command.is(Property::ClearsDatabase)
 }

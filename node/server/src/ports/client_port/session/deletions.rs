@@ -5,7 +5,7 @@ use kelp_wire::{Operation, Operations};
 
 use super::{RequestMark, Session};
 use crate::observe::logs::AUDIT_TARGET;
-use crate::ports::connections::bulk_delete::KEYS_MANY;
+use crate::ports::admission::KEYS_MANY;
 
 /// Whether these steps delete a range, or many keys.
 fn delete_much(operations: Operations<'_>) -> bool {

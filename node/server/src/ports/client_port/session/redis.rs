@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{
-    CommandReply, LogIndex, OperationRef, REDIS_FEATURES, RELEASE_0_3_FEATURES, is_digest,
-};
+use kelp_raft::{CommandReply, LogIndex, OperationRef, is_digest};
 use kelp_redis::command::Command;
 use kelp_redis::table::{Flag, Handler};
 use kelp_redis::{DATABASE_COUNT, Error, Request};
@@ -14,9 +12,9 @@ use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 use super::{RequestMark, Session};
 use crate::access::AccessRefusal;
 use crate::base::task;
+use crate::ports::admission::{Admission, bulk_delete};
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
-use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::mailbox::ServedRead;
 
 impl Session {
@@ -35,11 +33,11 @@ impl Session {
             Ok(specs) => specs,
             Err(text) => return self.refuse(mark, Status::BadRequest, &text),
         };
-        let disk_refusal = self.port.disk_space.refusal();
+        let admission = Admission::of(&self.port);
         let request = Request {
             version: RespVersion::V2,
             is_transaction: true,
-            is_disk_full: disk_refusal.is_some(),
+            is_disk_full: admission.full_disk.is_some(),
             watches: Vec::new(),
             absent_through: 0,
             commands,
@@ -64,27 +62,19 @@ impl Session {
                 options,
             );
         }
-        let mut calls = specs.iter().zip(&request.commands);
-        let needed = if calls.any(|(spec, command)| spec.needs_0_3(command)) {
-            RELEASE_0_3_FEATURES
-        } else {
-            REDIS_FEATURES
-        };
-        if self.lane.replica().raft.features() < needed {
+        let calls = || specs.iter().zip(&request.commands);
+        let missing = calls().filter_map(|(spec, words)| admission.missing_features(spec, words));
+        if let Some(needed) = missing.max() {
             let text = format!(
                 "Redis writes need feature version {needed}, which starts once all members \
                  are upgraded and reachable"
             );
             return self.refuse(mark, Status::Unavailable, &text);
         }
-        if let Some(reason) = disk_refusal
-            && specs.iter().any(|spec| spec.has(Flag::DenyOom))
-        {
-            return self.refuse(mark, Status::Unavailable, &reason);
+        if let Some(reason) = specs.iter().find_map(|spec| admission.disk_refusal(spec)) {
+            return self.refuse(mark, Status::Unavailable, reason);
         }
-        let mut calls = specs.iter().zip(&request.commands);
-        if let Some((spec, _)) = calls.find(|(spec, command)| deletes_much(spec, command.len() - 1))
-        {
+        if let Some((spec, _)) = calls().find_map(|(spec, words)| bulk_delete(spec, words)) {
             mark = self.note_bulk_delete(mark, &format!("{} in database {database}", spec.name));
         }
         let request = &request.encode();

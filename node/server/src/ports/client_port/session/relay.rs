@@ -22,7 +22,7 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit};
-use crate::ports::shard::{Locality, Owner, hides_keys};
+use crate::ports::shard::{Locality, OwnSlots, Owner, hides_keys};
 
 #[derive(Default)]
 pub(super) struct Relay {
@@ -323,7 +323,7 @@ fn destination(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> De
             ExtendedRequest::Redis {
                 database, commands, ..
             },
-        ) => locality_of_redis(raft, *database, commands.to_vec()),
+        ) => locality_of_redis(OwnSlots::new(raft, served), *database, commands.to_vec()),
         (None, _) => Locality::Here,
     };
     let owner = |target: Target| Owner::of(raft, target, Coverage::Cluster);
@@ -337,7 +337,7 @@ fn destination(raft: &Raft, served: Served, request: &ExtendedRequest<'_>) -> De
     }
 }
 
-fn locality_of_redis(raft: &Raft, database: u8, commands: Vec<Vec<Bytes>>) -> Locality {
+fn locality_of_redis(slots: OwnSlots, database: u8, commands: Vec<Vec<Bytes>>) -> Locality {
     let request = kelp_redis::Request {
         commands,
         ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
@@ -345,9 +345,9 @@ fn locality_of_redis(raft: &Raft, database: u8, commands: Vec<Vec<Bytes>>) -> Lo
     let locality = match &request.commands[..] {
         _ if SharedTable::changed_in(&request).is_some() => Locality::Spread,
         [only] if let Ok(command) = Command::resolve(only) => {
-            Locality::of_command(raft, database, command, only)
+            Locality::of_command(slots, database, command, only)
         }
-        _ => Locality::of_transaction(raft, database, &request),
+        _ => Locality::of_transaction(slots, database, &request),
     };
     if locality == Locality::MayMove && !hides_keys(&request) {
         Locality::Here

@@ -15,9 +15,9 @@ use super::request::deadline_of;
 use super::{RequestMark, Session, redis, translate};
 use crate::base::lock::lock;
 use crate::base::task;
+use crate::ports::admission::bulk_delete;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::{add_entry, put_frame};
-use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::scan::ScanJob;
 use crate::ports::failure::Failure;
@@ -83,8 +83,8 @@ impl Session {
             Ok(_) => return self.refuse(mark, Status::BadRequest, SHARED_ALONE),
             Err(text) => return self.refuse(mark, Status::BadRequest, text),
         };
-        if deletes_much(command, words.len() - 1) {
-            mark = self.note_bulk_delete(mark, &format!("{} in database {database}", command.name));
+        if let Some((inner, _)) = bulk_delete(command, &words) {
+            mark = self.note_bulk_delete(mark, &format!("{} in database {database}", inner.name));
         }
         let spread = Spread {
             identity: options

@@ -35,8 +35,8 @@ use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::listener::{PortMode, ServerKind};
 use crate::ports::redis_port::relay::{PREAMBLE, Relayed};
 use crate::ports::redis_port::state::{Queued, SentScripts, WatchedKeys};
-use crate::ports::relay::{Origin, is_spread};
-use crate::ports::shard::{Locality, Owner};
+use crate::ports::relay::Origin;
+use crate::ports::shard::{Locality, Owner, is_spread};
 
 /// Invariant: while a `batch` has not started, no command but its own is executed.
 #[derive(Default)]
@@ -213,16 +213,12 @@ impl Session {
         queue: &[Queued],
         watched: Option<&mut WatchedKeys>,
     ) -> bool {
-        if self.pass.served.is_none() || self.is_cluster {
+        let Some(slots) = self.own_slots() else {
             return false;
-        }
+        };
         let exchange = watched.and_then(WatchedKeys::take_complete_exchange);
         let exchange = exchange.filter(|exchange| exchange.origin == self.origin());
-        let target = match Locality::of_transaction(
-            &self.context.replica().raft,
-            call.database,
-            &call.request,
-        ) {
+        let target = match Locality::of_transaction(slots, call.database, &call.request) {
             Locality::Elsewhere(target) => target,
             // The exchange decides, and not the target.
             _ if exchange.is_some() => Target::FirstShard,

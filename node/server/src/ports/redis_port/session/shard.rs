@@ -20,8 +20,8 @@ use super::dispatch::copied;
 use super::{Mark, Session};
 use crate::ports::failure::Failure;
 use crate::ports::redis_port::read::Read;
-use crate::ports::relay::is_flush;
 use crate::ports::shard::{self, Locality, Owner, SHARED_ALONE, check_read, is_shared};
+use crate::ports::shard::{OwnSlots, is_flush};
 
 impl Session {
     /// EXEC checks the data commands of a transaction together.
@@ -50,10 +50,15 @@ impl Session {
         arguments: RespArguments<'_>,
         bytes: usize,
     ) -> Option<bool> {
-        let (raft, database) = (&self.context.replica().raft, self.next_database());
+        let database = self.next_database();
         let is_usual = |key| match self.pass.served {
             Some(served) if self.is_cluster => served.check_key(database, key).is_ok(),
-            _ => !self.relay.has_batch() && Locality::of_key(raft, database, key) == Locality::Here,
+            _ => {
+                !self.relay.has_batch()
+                    && self.own_slots().is_none_or(|slots| {
+                        Locality::of_key(slots, database, key) == Locality::Here
+                    })
+            }
         };
         if has_only_one_key(command) && arguments.get(1).is_some_and(is_usual) {
             return Some(false);
@@ -119,15 +124,10 @@ impl Session {
 
     /// The locality of a command of the ordinary port.
     pub(super) fn locality_of(&self, command: &'static Command, arguments: &[Bytes]) -> Locality {
-        if self.pass.served.is_none() || self.is_cluster {
+        let Some(slots) = self.own_slots() else {
             return Locality::Here;
-        }
-        Locality::of_command(
-            &self.context.replica().raft,
-            self.next_database(),
-            command,
-            arguments,
-        )
+        };
+        Locality::of_command(slots, self.next_database(), command, arguments)
     }
 
     /// Whether the state of this shard, such as a full disk, concerns the command.
@@ -136,6 +136,11 @@ impl Session {
             self.locality_of(command, arguments),
             Locality::Here | Locality::MayMove
         )
+    }
+
+    pub(super) fn own_slots(&self) -> Option<OwnSlots> {
+        let served = self.pass.served.filter(|_| !self.is_cluster)?;
+        Some(OwnSlots::new(&self.context.replica().raft, served))
     }
 
     fn next_database(&self) -> u8 {

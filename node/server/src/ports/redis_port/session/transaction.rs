@@ -16,7 +16,7 @@ use kelp_wire::RespEncoder;
 
 use super::audit::audit_deletion;
 use super::{Mark, Session};
-use crate::ports::connections::bulk_delete::deletes_much;
+use crate::ports::admission::deletes_much;
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::read::Read;
