@@ -113,11 +113,15 @@ impl Calls {
     ///
     /// Returns whether the id was ever sent; if not, the peer violates the protocol.
     pub(crate) fn complete(&mut self, id: u64, reply: Bytes) -> bool {
+        // Before the removal, which would answer an unsent call and move `sent` past it.
+        if id >= self.sent {
+            return false;
+        }
         if let Some(call) = self.remove(id) {
             // The caller may have dropped the receiver.
             drop(call.sender.send(Ok(reply)));
         }
-        id < self.sent
+        true
     }
 
     /// Removes the expired call `id` and returns its error.
@@ -162,5 +166,24 @@ impl Calls {
         }
         self.sent = self.sent.max(self.first);
         call
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_to_an_unsent_call_is_refused_and_the_call_stays() {
+        let (mut calls, request) = (Calls::new(100), Bytes::from("request"));
+        let (id, mut reply) = calls
+            .enqueue(request.clone(), SendPermit::default())
+            .unwrap();
+        assert!(!calls.complete(id, "early".into()));
+        assert!(reply.try_recv().is_err());
+        assert_eq!(calls.take_unsent(0), Some((id, request)));
+        assert!(calls.complete(id, "reply".into()));
+        assert_eq!(reply.try_recv().unwrap().unwrap(), "reply");
+        assert_eq!(calls.unsent_bytes, 0);
     }
 }
