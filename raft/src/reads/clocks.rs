@@ -178,7 +178,7 @@ impl ReplicatedClock {
             let time = self.applied();
             let ahead = time.unix_offset.saturating_neg();
             let clock = StampMillis::new(unix.get().saturating_add_signed(ahead));
-            self.counted.set(clock.max(time.clock));
+            self.counted.start_at(clock.max(time.clock));
         }
     }
 

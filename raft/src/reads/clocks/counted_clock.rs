@@ -56,8 +56,10 @@ impl CountedClock {
         self.ahead.lock().is_some()
     }
 
-    pub(crate) fn set(&self, now: StampMillis) {
-        *self.ahead.lock() = Some(difference(now, self.boottime_millis()));
+    /// Starts at `now`, unless the time is known: another thread may have started it meanwhile.
+    pub(crate) fn start_at(&self, now: StampMillis) {
+        let ahead = difference(now, self.boottime_millis());
+        self.ahead.lock().get_or_insert(ahead);
     }
 
     /// Syncs to a leader time `leader_time`, read within the last `within_millis`. The clock moves only

@@ -54,7 +54,7 @@ fn it_counts_what_passes_and_not_what_the_wall_clock_says() {
     let machine = Machine::started(1);
     let counted = machine.count();
     assert_eq!(counted.now(stamp(7)), None);
-    counted.set(stamp(100 * SECOND));
+    counted.start_at(stamp(100 * SECOND));
     machine.pass(5);
     machine.time.suspend(Duration::from_mins(1));
     for wall in [0, 3_600_000, u64::MAX / 2] {
@@ -67,7 +67,7 @@ fn it_counts_what_passes_and_not_what_the_wall_clock_says() {
 fn it_is_never_behind_what_an_entry_has_shown() {
     let machine = Machine::started(1);
     let counted = machine.count();
-    counted.set(stamp(SECOND));
+    counted.start_at(stamp(SECOND));
     assert_eq!(counted.now(stamp(3 * SECOND)), Some(stamp(3 * SECOND)));
     machine.pass(1);
     assert_eq!(counted.now(stamp(0)), Some(stamp(4 * SECOND)));
@@ -84,7 +84,7 @@ fn it_follows_the_leader_only_as_far_as_the_answer_proves_something() {
     ] {
         let counted = Machine::started(1).count();
         if let Some(own) = own {
-            counted.set(stamp(own));
+            counted.start_at(stamp(own));
         }
         counted.follow(stamp(shown), within);
         let now = counted.now(stamp(0));
@@ -98,7 +98,7 @@ fn an_old_reply_is_ignored() {
     let counted = Machine::started(1).count();
     counted.follow(stamp(150), 3_000);
     assert_eq!(counted.now(stamp(0)), None);
-    counted.set(stamp(100));
+    counted.start_at(stamp(100));
     counted.follow(stamp(9_000), 3_000);
     assert_eq!(counted.now(stamp(0)), Some(stamp(100)));
 }
@@ -109,17 +109,26 @@ fn the_next_process_resumes_unless_the_machine_rebooted() {
     machine.pass(50);
     let counted = machine.count();
     assert_eq!(counted.machine_clock(), None);
-    counted.set(stamp(20 * SECOND));
+    counted.start_at(stamp(20 * SECOND));
     let noted = counted.machine_clock().unwrap();
     machine.pass(10);
     machine.time.set_wall(WallMillis::new(1 << 50));
     let next = machine.count();
     assert!(next.resume(noted));
     assert_eq!(next.now(stamp(0)), Some(stamp(30 * SECOND)));
-    counted.set(stamp(7 * SECOND));
+    counted.follow(stamp(7 * SECOND), 0);
     assert!(counted.resume(noted));
     assert_eq!(counted.now(stamp(0)), Some(stamp(7 * SECOND)));
     let other = Machine::started(2).count();
     assert!(!other.resume(noted));
     assert_eq!(other.now(stamp(0)), None);
+}
+
+#[test]
+fn a_second_start_does_not_move_it() {
+    let counted = Machine::started(1).count();
+    for millis in [100, 50, 150] {
+        counted.start_at(stamp(millis));
+        assert_eq!(counted.now(stamp(0)), Some(stamp(100)));
+    }
 }
