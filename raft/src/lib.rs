@@ -15,19 +15,32 @@
 //!                     observer, then the proposer's outcome
 //! ```
 //!
+//! The public API uses Kelp's own types. `deny.toml` lets no other crate depend on openraft.
+//!
 //! Invariants:
-//! - openraft's types stay inside this crate; the public API uses Kelp's own types.
 //! - Disk and wire formats are defined by `kelp-state` and `rpc::message`, never by openraft
-//!   (`docs/formats/entry.md`, `docs/formats/peer.md`).
+//!   (`docs/formats/entry.md`, `docs/formats/peer.md`). Test: `messages_keep_their_bytes`.
+//!   Test: `an_entry_is_stored_as_the_bytes_that_were_proposed`.
 //! - A vote is durable before it is granted, an entry before it is acknowledged; both go through
-//!   one ordered WAL (`log::store`). Only a group of one member may relax this for entries
-//!   (`log::sync_mode`).
-//! - A restarted leader never resumes its term: it may have lost entries
-//!   that it sent.
+//!   one ordered WAL (`log::store`). Test: `a_vote_is_on_disk_when_it_is_saved`.
+//!   Test: `an_append_is_readable_before_it_is_durable_and_its_callback_waits_for_the_sync`.
+//! - Only a group of one member may relax this for entries (`log::sync_mode`).
+//!   Test: `a_relaxed_mode_and_a_second_member_exclude_each_other`.
+//! - A restarted leader never resumes its term: it may have lost entries that it sent.
+//!   Test: `a_restarted_leader_that_lost_its_tail_does_not_rewrite_it`.
 //! - Reads depend neither on a lease nor on a disk (`reads`).
-//! - The log is discarded only as far as the state is flushed (`snapshot::retention`). Committed but
-//!   unflushed entries are replayed at startup (`replica::recovery`).
+//!   Test: `a_leader_that_was_cut_off_gives_no_read_point`.
+//!   Test: `reads_continue_while_follower_disks_stall`.
+//! - The log is discarded only as far as the state is flushed (`snapshot::retention`). Committed
+//!   but unflushed entries are replayed at startup (`replica::recovery`).
+//!   Test: `needed_entries_are_never_purged`.
+//!   Test: `the_log_is_discarded_behind_the_flushes_and_a_restart_still_knows_all`.
 //! - A node whose next entry was discarded installs the flushed state atomically (`snapshot`).
+//!   Test: `a_power_cut_at_any_sync_of_an_install_leaves_a_group_that_recovers`.
+//! - An append and an apply only queue their work, so that openraft's core does not block.
+//!   Test: `an_append_is_readable_before_it_is_durable_and_its_callback_waits_for_the_sync`.
+//!   Test: `proposals_are_committed_while_the_applier_stands_still`.
+//! - No node id is assigned twice. Test: `no_id_is_given_twice`.
 
 mod applier;
 mod base;

@@ -1,13 +1,16 @@
 //! Decides when the only voter may serve a linearizable read from its newest state, without a round.
 //!
-//! Two things must hold:
-//!
+//! Invariants, while it may:
 //! - *No other node can lead.* A round finds that this node leads as the only voter and grants the
-//!   permission. The log store revokes it before it stores a vote or a membership entry. Another node
-//!   can become a voter only through such an entry, which replication reads from that store.
+//!   permission. The log store revokes it before it stores a vote or a membership entry. Another
+//!   node can become a voter only through such an entry, which replication reads from that store.
+//!   Test: `only_a_running_sole_voter_reads_without_a_round`.
+//!   Test: `a_membership_entry_ends_the_reads_without_a_round`.
+//!   Test: `a_round_that_began_before_a_revocation_grants_nothing`.
 //! - *Everything acknowledged is applied here.* That includes the round's position, which covers
-//!   earlier terms. A learner acknowledges a forwarded write when it has applied it, possibly before
-//!   this node has. So once the log was replicated to any node, all appended entries must be applied.
+//!   earlier terms. A learner acknowledges a forwarded write when it has applied it, possibly
+//!   before this node has. So once the log was replicated to any node, all appended entries must be
+//!   applied. Test: `a_sole_voter_needs_a_round_while_its_learner_is_ahead`.
 
 use kelp_seams::mutant;
 use kelp_state::LogIndex;

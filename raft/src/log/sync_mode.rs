@@ -80,6 +80,7 @@ pub enum SyncModeError {
 /// Appends to the log in the current mode.
 ///
 /// Invariant: the marker is durable while an acknowledged entry may be unsynced.
+/// Test: `revisions_after_a_power_cut_are_above_those_of_lost_writes`.
 pub(crate) struct LogSync {
     log: Log,
     seams: Seams,

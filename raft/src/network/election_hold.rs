@@ -23,6 +23,7 @@ use crate::snapshot::state_machine::OpenRaft;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Invariant: openraft's elections are off exactly while `awaited` is set.
+/// Test: `it_does_not_elect_itself_before_it_has_an_entry_of_its_leader`.
 pub(crate) struct ElectionHold {
     node: NodeId,
     raft: OpenRaft,

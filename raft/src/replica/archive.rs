@@ -13,7 +13,8 @@ pub const ENTRY_REVISIONS: u64 = 1 << 16;
 
 /// Consecutive applied entries.
 ///
-/// Invariant: there is at least one.
+/// Invariant: [`Raft::entries_after`] returns at least one.
+/// Test: `an_archive_gets_at_least_one_entry_or_nothing`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchivedEntries {
     /// The last revision before the first entry.

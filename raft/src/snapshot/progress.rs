@@ -3,6 +3,7 @@
 use crate::rpc::message::Position;
 
 /// Invariant: `at` is before the end of a non-empty file, or at offset 0 after the last file.
+/// Asserted in `advance`. Test: `pieces_are_taken_only_where_they_belong`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Progress {
     lengths: Vec<u64>,
@@ -36,6 +37,11 @@ impl Progress {
 
     /// Advances by `count` written bytes, which [`Self::accepts`] must have accepted.
     pub(crate) fn advance(&mut self, count: usize) {
+        assert!(
+            self.accepts(self.at, count),
+            "{count} bytes at {:?} pass the end of the file",
+            self.at
+        );
         self.at.offset += u64::try_from(count).expect("it was found to fit");
         self.skip_complete_files();
     }

@@ -90,8 +90,10 @@ pub enum ApplyError {
 
 /// Applies entries one after the other.
 ///
-/// Caches the few records that every entry needs. Invariant: the cache equals the state once all
-/// batches are written, so a reloaded applier behaves identically.
+/// Caches the few records that every entry needs.
+///
+/// Invariant: the cache equals the state once all batches are written, so a reloaded applier
+/// behaves identically. Test: `replicas_agree_however_the_log_is_cut`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryApplier {
     applied: Option<AppliedRecord>,
@@ -298,6 +300,7 @@ impl EntryApplier {
             sub_batches.reserve(entry.sub_batches.len());
             for sub_batch in &entry.sub_batches {
                 let outcome = self.apply_sub_batch(sub_batch, &mut execution, &mut hasher)?;
+                execution.redis.assert_stored();
                 outcomes.push(outcome);
                 let operation_count = execution.batch.len();
                 sub_batches.push(AppliedSubBatch {

@@ -10,8 +10,12 @@
 //!
 //! Invariants:
 //! - The result of an entry depends only on the state and the entry, so all replicas agree.
+//!   Test: `replicas_agree_however_the_log_is_cut`.
+//!   Test: `replicas_agree_however_entries_are_batched_and_flushed`.
 //! - What an entry writes, answers and charges is part of the log format (`docs/formats/entry.md`).
 //!   A change needs a new feature version.
+//!   Test: `operations_of_version_1_leave_their_golden_state`.
+//!   Test: `every_data_command_has_its_golden_reply_work_and_writes`.
 
 pub mod access;
 mod apply;

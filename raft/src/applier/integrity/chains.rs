@@ -10,6 +10,7 @@ use crate::base::lock::Lock;
 const ENTRIES_MAX: usize = 4_096;
 
 /// Invariant: the hashes belong to consecutive entries, the last of which is `end - 1`.
+/// Asserted in `extend`.
 #[derive(Debug, Default)]
 struct Recent {
     end: u64,
@@ -35,7 +36,7 @@ impl RecentChains {
     pub(crate) fn extend(&self, entries: impl Iterator<Item = (LogIndex, ChainHash)>) {
         let mut recent = self.0.lock();
         for (index, chain) in entries {
-            debug_assert_eq!(index.get(), recent.end, "entries are applied in order");
+            assert_eq!(index.get(), recent.end, "entries are applied in order");
             if recent.hashes.len() == ENTRIES_MAX {
                 recent.hashes.pop_front();
             }

@@ -14,7 +14,10 @@ const ANSWER_MILLIS_MAX: u64 = 1_000;
 ///
 /// Invariants:
 /// - Once known, it advances with [`Clock::boottime`], never because a wall clock was set.
+///   Test: `it_counts_what_passes_and_not_what_the_wall_clock_says`.
 /// - It goes back only when the leader's clock proves that it was ahead.
+///   Test: `it_follows_the_leader_only_as_far_as_the_answer_proves_something`.
+///   Test: `a_second_start_does_not_move_it`.
 pub(crate) struct CountedClock {
     clock: Arc<dyn Clock>,
     /// Replicated clock minus boottime, in milliseconds; `None` while unknown.

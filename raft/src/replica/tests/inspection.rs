@@ -100,3 +100,14 @@ async fn what_was_flushed_is_known_before_the_log_is_discarded() {
     let now = cluster.raft(node).inspect();
     assert!(now.flushed >= flushed && now.written >= now.flushed);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_gets_at_least_one_entry_or_nothing() {
+    let mut cluster = Cluster::settled(ClusterOptions::new(1)).await;
+    let raft = cluster.raft(FIRST).clone();
+    let revision = raft.state().view().revision().unwrap();
+    assert_eq!(raft.entries_after(revision, usize::MAX).unwrap(), None);
+    cluster.put_many("key", "value", 2).await;
+    let archived = raft.entries_after(revision, 0).unwrap().unwrap();
+    assert_eq!(archived.entries.len(), 1);
+}

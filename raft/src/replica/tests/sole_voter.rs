@@ -53,3 +53,17 @@ async fn a_sole_voter_needs_a_round_while_its_learner_is_ahead() {
     proposal.await.unwrap();
     assert!(raft.view_alone().is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_membership_entry_ends_the_reads_without_a_round() {
+    let cluster = Cluster::start(ClusterOptions::new(1)).await;
+    let raft = cluster.raft(cluster.leader().await);
+    raft.read_index(DEADLINE).await.unwrap();
+    assert!(raft.view_alone().is_some());
+    add_learner(raft).await.unwrap();
+    assert_eq!(
+        raft.inspect().applied,
+        raft.inspect().last.map(|last| last.index)
+    );
+    assert!(raft.view_alone().is_none());
+}

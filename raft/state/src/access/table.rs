@@ -12,7 +12,12 @@ pub const USERS_MAX: usize = 10_000;
 ///
 /// Invariants:
 /// - The built-in users exist, and `admin` is on, has all rights and has the certificate `admin`.
+///   Test: `no_change_removes_a_built_in_user_or_weakens_admin`.
 /// - The indexes list each name and each certificate name of `users` once.
+///   Test: `the_indexes_follow_a_replaced_and_a_removed_user`.
+///   Test: `a_change_from_an_older_table_or_against_an_invariant_is_not_made`.
+/// - The number of a user is never reused.
+///   Test: `a_new_user_of_an_old_name_inherits_no_connection`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessTable {
     pub(super) revision: u64,
@@ -134,5 +139,54 @@ impl AccessTable {
                 self.by_certificate.remove(&CertificateId::of(name));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::{AccessChange, ChangeError};
+
+    #[test]
+    fn no_change_removes_a_built_in_user_or_weakens_admin() {
+        let table = AccessTable::default();
+        for name in ["default", "admin", "legacy"] {
+            let removal = AccessChange::DeleteUsers(vec![name.into()]);
+            assert_eq!(
+                table.check(&removal, 0),
+                Err(ChangeError::BuiltIn(name.into()))
+            );
+        }
+        let check = |change: fn(&mut User)| {
+            let mut admin = User::clone(table.user("admin").unwrap());
+            change(&mut admin);
+            table.check(&AccessChange::SetUser(admin), 0)
+        };
+        assert_eq!(check(|_| ()), Ok(()));
+        let refused = Err(ChangeError::Admin);
+        assert_eq!(check(|admin| admin.is_on = false), refused);
+        assert_eq!(check(|admin| admin.certificates.clear()), refused);
+        assert_eq!(
+            check(|admin| admin.rights = User::new("admin").rights),
+            refused
+        );
+    }
+
+    #[test]
+    fn the_indexes_follow_a_replaced_and_a_removed_user() {
+        let (mut table, id) = (AccessTable::default(), UserId(9));
+        for name in ["old", "new"] {
+            let certificates = vec![name.to_owned()];
+            table.insert(User {
+                id,
+                certificates,
+                ..User::new(name)
+            });
+            assert_eq!(table.user(name).unwrap().id, id);
+            assert_eq!(table.user_with_certificate(name).unwrap().id, id);
+            assert_eq!((table.by_name.len(), table.by_certificate.len()), (4, 2));
+        }
+        table.remove(id);
+        assert_eq!(table, AccessTable::default());
     }
 }

@@ -12,8 +12,10 @@ use crate::state::{SessionRecord, StateError, StateKey};
 /// A cache of all session records, including changes by the entry being applied.
 ///
 /// Invariants:
-/// - `by_use` lists each session once, with its last use.
+/// - `by_use` lists each session once, with its last use. Asserted in `store`.
+///   Test: `the_least_recently_used_session_is_evicted`.
 /// - `changed` is empty between entries.
+///   Test: `copies_of_a_command_are_executed_once_also_after_a_restart`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     records: BTreeMap<SessionId, SessionRecord>,
@@ -97,6 +99,11 @@ impl Sessions {
 
     /// Writes the records that the entry has changed.
     pub(super) fn store(&mut self, batch: &mut IndexedBatch) {
+        assert_eq!(
+            self.by_use.len(),
+            self.records.len(),
+            "each session has one last use"
+        );
         for session in std::mem::take(&mut self.changed) {
             if let Some(record) = self.records.get(&session) {
                 batch.put(key_of(session), record.encode_owned(self.owner(session)));

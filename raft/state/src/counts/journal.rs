@@ -32,6 +32,7 @@ impl Position {
 }
 
 /// Invariant: `batches` has each write to a record or the expiry index within `covered`, in order.
+/// Test: `counts_equal_scans`.
 #[derive(Default)]
 pub(super) struct Journal {
     /// The first and the last position; `None` while it does not record.

@@ -23,7 +23,8 @@ pub(super) type ByHash = BuildHasherDefault<KeyHasher>;
 
 /// Invariants:
 /// - `shift <= counted_shift`. They differ only while a walk adds the rows between them.
-/// - `total` is the weight of the rows at `counted_shift`.
+///   Asserted in `assert_invariants`.
+/// - `total` is the weight of the rows at `counted_shift`. Asserted in `assert_invariants`.
 pub(super) struct Sample<T> {
     rows: HashMap<u64, Row<T>, ByHash>,
     held_bytes: usize,
@@ -143,6 +144,7 @@ impl<T> Sample<T> {
     /// Halves the share of kept rows until a third of the capacity is free.
     #[cold]
     pub(super) fn shrink(&mut self) {
+        self.assert_invariants();
         while self.rows.len() > ROW_COUNT_MAX / 3 * 2 || self.held_bytes > HELD_BYTES_MAX / 3 * 2 {
             self.shift += 1;
             let shift = self.shift;
@@ -164,8 +166,27 @@ impl<T> Sample<T> {
     }
 
     pub(super) fn count_at_shift(&mut self) {
+        self.assert_invariants();
         self.counted_shift = self.shift;
         self.add_up();
+    }
+
+    /// Call it before `add_up`, which would hide a wrong total.
+    fn assert_invariants(&self) {
+        let (shift, counted) = (self.shift, self.counted_shift);
+        assert!(
+            shift <= counted,
+            "rows are kept at shift {shift} and counted at {counted}"
+        );
+        let weights = self
+            .rows
+            .iter()
+            .map(|(hash, row)| weight(*hash, row.size, counted));
+        assert_eq!(
+            self.total,
+            weights.sum::<u128>(),
+            "the total is the weight of the rows"
+        );
     }
 
     fn add_up(&mut self) {

@@ -56,6 +56,7 @@ impl BatchBuilder {
 /// An owned batch.
 ///
 /// Invariant: the bytes are those of at least one part, each a put or a delete.
+/// Test: `batch_holds_puts_and_deletes_and_nothing_else`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub(super) bytes: Bytes,

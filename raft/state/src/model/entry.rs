@@ -25,9 +25,12 @@ const _: () = assert!(
 
 /// One entry of the log.
 ///
-/// Invariants:
+/// Invariants, which decoding checks:
 /// - At most [`ENTRY_COMMANDS_MAX`] commands in total.
+///   Test: `entry_with_more_commands_than_positions_is_refused`.
+///   Test: `entry_is_full_at_its_last_position`.
 /// - At most [`LARGE_ENTRY_BYTES_MAX`] bytes when encoded.
+///   Test: `a_sub_batch_or_an_entry_over_its_limits_is_refused`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Replicated time when the entry was proposed.

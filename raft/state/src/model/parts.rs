@@ -58,7 +58,9 @@ impl Default for PartsBuilder {
     }
 }
 
-/// A borrowed list of operations. Invariant: all of them decode.
+/// A borrowed list of operations.
+///
+/// Invariant: all of them decode. Test: `a_damaged_transaction_is_refused_or_has_all_its_parts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Parts<'a> {
     bytes: &'a [u8],

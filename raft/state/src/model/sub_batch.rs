@@ -32,9 +32,12 @@ pub struct SubBatchId {
 
 /// A group of commands that one node sends together.
 ///
-/// Invariants (decoding checks the limits, [`check_commands`](Self::check_commands) the count):
-/// - `command_count` is the number of commands in `commands`, at most [`ENTRY_COMMANDS_MAX`].
-/// - `commands` is at most [`LARGE_COMMAND_BYTES_MAX`] long.
+/// Invariants:
+/// - `command_count` is the number of commands in `commands`, which
+///   [`check_commands`](Self::check_commands) checks.
+///   Test: `sub_batch_with_a_wrong_count_fails_validation`.
+/// - It has at most [`ENTRY_COMMANDS_MAX`] commands and [`LARGE_COMMAND_BYTES_MAX`] bytes of them,
+///   which decoding checks. Test: `a_sub_batch_or_an_entry_over_its_limits_is_refused`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubBatch {
     /// Its id.

@@ -93,7 +93,9 @@ impl Transaction {
     }
 }
 
-/// A borrowed transaction. Invariant: all of it decodes.
+/// A borrowed transaction.
+///
+/// Invariant: all of it decodes. Test: `a_damaged_transaction_is_refused_or_has_all_its_parts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionRef<'a> {
     bytes: &'a [u8],
@@ -210,5 +212,35 @@ impl TransactionReply {
 
     pub(crate) fn finish(self) -> Bytes {
         self.bytes.freeze()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::operations::{get, set, transaction};
+
+    #[test]
+    fn a_damaged_transaction_is_refused_or_has_all_its_parts() {
+        let comparisons = [(&b"key"[..], ConditionRef::Value(b"old"))];
+        let operation = transaction(
+            &comparisons,
+            &[set("key", "new"), get("key")],
+            &[set("a", "b")],
+        );
+        let (body, mut accepted_count) = (operation.command(0).body, 0);
+        for position in 0..body.len() {
+            for byte in [0, 1, 2, 0x7F] {
+                let mut damaged = body.to_vec();
+                damaged[position] = byte;
+                if let Ok(read) = TransactionRef::decode(&damaged) {
+                    let count =
+                        usize::from(damaged[1]) + read.then.count() + read.otherwise.count();
+                    assert_eq!(read.all_parts().count(), count, "{byte} at {position}");
+                    accepted_count += 1;
+                }
+            }
+        }
+        assert!(accepted_count > 0);
     }
 }

@@ -27,9 +27,12 @@ pub(super) const MEMBER_COUNT_MAX: usize = 64;
 pub type Members = BTreeMap<NodeId, Member>;
 
 /// Invariants:
-/// - Each slot is in one shard.
+/// - Each slot is in one shard. Test: `no_order_of_changes_loses_a_slot_or_repeats_a_number`.
 /// - A shard loses slots only by the commit of its split, and never gains any.
+///   Test: `no_order_of_changes_loses_a_slot_or_repeats_a_number`.
 /// - No node id and no shard number is assigned twice.
+///   Test: `no_order_of_changes_loses_a_slot_or_repeats_a_number`.
+///   Test: `a_plan_can_choose_numbers_that_were_never_used`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardMap {
     /// The revision of its last change, in shard 0.
@@ -411,3 +414,6 @@ pub(super) fn listed(node: NodeId, member: &Member) -> Member {
         ..member.clone()
     }
 }
+
+#[cfg(test)]
+mod tests;

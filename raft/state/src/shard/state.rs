@@ -21,6 +21,7 @@ use crate::state::{MembershipRecord, MetaKey, StateError, StateKey, StateView};
 /// The record of a group. There is none before the first split is planned.
 ///
 /// Invariant: a `suspension` names a split that is pending in `map`.
+/// Test: `a_suspension_ends_with_the_decision_about_its_split`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardState {
     pub own: GroupId,

@@ -7,8 +7,12 @@ use crate::model::{BatchNumber, Boot, DecodeError, SliceReader};
 /// How far the sub-batches of one node are executed.
 ///
 /// Invariants:
-/// - `1 <= floor <= last`.
+/// - `1 <= floor <= last`, and `floor` never decreases within a boot.
+///   Test: `floor_beyond_the_batch_keeps_the_batch_and_never_goes_back`.
+///   Test: `progress_whose_floor_is_outside_its_batches_is_refused`.
 /// - For this node, the state holds exactly the replies of `floor..=last` of `boot`.
+///   Test: `results_below_the_floor_are_dropped_and_their_sub_batches_stay_executed`.
+///   Test: `newer_boot_drops_the_results_of_the_older_one_and_supersedes_it`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeProgress {
     /// The newest boot with an executed sub-batch.

@@ -9,7 +9,8 @@ use crate::model::{DecodeError, LogIndex, SESSION_WINDOW, SliceReader};
 ///
 /// Invariants:
 /// - The state holds replies only for commands in `floor..=highest`.
-/// - `highest < floor` while there are none.
+///   Test: `the_record_of_a_session_bounds_its_replies`.
+/// - `highest < floor` while there are none. Test: `the_record_of_a_session_bounds_its_replies`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionRecord {
     /// The client has its answers to all commands below this one.

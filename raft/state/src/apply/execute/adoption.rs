@@ -1,7 +1,10 @@
 //! Sessions of other shards (docs/adr/0069).
 //!
-//! A shard takes such a session with its first command. It must never take one a second time, because
-//! a late duplicate would then be executed again. So it keeps the highest id that it has forgotten.
+//! A shard takes such a session with its first command. It keeps the highest id that it has
+//! forgotten.
+//!
+//! Invariant: it never takes one a second time, because a late duplicate would be executed again.
+//! Test: `an_evicted_session_is_not_taken_again_but_a_newer_one_is`.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

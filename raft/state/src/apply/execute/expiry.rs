@@ -7,6 +7,8 @@
 //!
 //! Invariant: index entries are written only with future deadlines, so none appears below the time
 //! that a sweep has reached. For dates, this holds until the wall clocks are set back.
+//! Test: `a_deadline_that_has_passed_removes_the_key`.
+//! Test: `no_index_entry_is_written_behind_the_sweep`.
 
 use bytes::{BufMut, Bytes};
 use kelp_redis::expiry_index::{filing_time, row_value};

@@ -1,7 +1,11 @@
 //! Runs `kelp-redis` within an entry.
 //!
 //! Consecutive Redis requests of a sub-batch share an overlay, so each row is written once.
-//! Invariant: the overlay is empty whenever another command runs and when a sub-batch ends.
+//!
+//! Invariants:
+//! - The overlay is empty whenever another command starts.
+//!   Test: `another_opcode_sees_the_requests_before_it_in_its_sub_batch`.
+//! - It is empty when a sub-batch ends. Asserted in `assert_stored`.
 
 mod buffers;
 
@@ -114,6 +118,14 @@ impl RedisExecution {
             removals_since,
             ..Self::default()
         }
+    }
+
+    /// Call it when a sub-batch ends: its view has only what is in the batch.
+    pub(in crate::apply) fn assert_stored(&self) {
+        assert!(
+            self.overlay.is_empty(),
+            "the overlay outlasts its sub-batch"
+        );
     }
 
     /// Follows a rollback of the batch, which leaves `change_count` changes.

@@ -201,3 +201,26 @@ fn a_node_stores_its_clock_offset() {
     let noted = [1, 2].map(|node| replica.view().machine_of(NodeId::new(node)).unwrap());
     assert_eq!(noted, [Some(clock), None]);
 }
+
+#[test]
+fn no_index_entry_is_written_behind_the_sweep() {
+    let mut replica = Replica::new();
+    replica.run_at(SECOND, &[raise(PAGES_FEATURES)]);
+    let mut now = SECOND;
+    for left in [1, SECOND, 60 * SECOND, 3_600 * SECOND] {
+        let end = now + 2 * left;
+        replica.run_at(
+            now,
+            &[
+                set_expiring("a", Expiry::After(left)),
+                expire("a", Expiry::After(2 * left)),
+            ],
+        );
+        while let Some(first) = replica.view().first_deadline(clock(0)).unwrap() {
+            assert!(first.millis() > now, "{first:?} at {now}");
+            now = first.millis();
+            replica.run_at(now, &[sweep(clock(0), 10)]);
+        }
+        assert_eq!(now, end);
+    }
+}

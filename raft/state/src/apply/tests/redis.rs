@@ -289,3 +289,11 @@ fn absent_watched_key_that_came_and_went_after_the_nodes_check_is_noticed() {
         [ReplyStatus::Ok, ReplyStatus::ConditionFalse]
     );
 }
+
+#[test]
+fn another_opcode_sees_the_requests_before_it_in_its_sub_batch() {
+    let mut replica = Replica::new();
+    replica.run(&[raise(REDIS_FEATURES)]);
+    replica.run(&[redis("set k a"), append("k", "b"), redis("append k c")]);
+    assert_eq!(replica.value(b"k").unwrap(), "abc");
+}

@@ -111,3 +111,30 @@ fn the_least_recently_used_session_is_evicted() {
         assert_eq!(replica.execute(&[command])[0].status, ReplyStatus::Ok);
     }
 }
+
+#[test]
+fn the_record_of_a_session_bounds_its_replies() {
+    let mut replica = Replica::new();
+    replica.execute(&[]);
+    let session = open(&mut replica);
+    let check = |replica: &Replica| {
+        let record = replica.applier.sessions.get(session).unwrap();
+        let mut has_reply = false;
+        for (key, _) in replica.dump() {
+            if let Ok(StateKey::SessionReply { sequence, .. }) = StateKey::decode(&key) {
+                assert!(
+                    (record.floor..=record.highest).contains(&sequence),
+                    "{sequence}: {record:?}"
+                );
+                has_reply = true;
+            }
+        }
+        assert_eq!(has_reply, record.floor <= record.highest, "{record:?}");
+    };
+    check(&replica);
+    // The command 9,000 is too far ahead, and only raises the floor.
+    for (sequence, floor) in [(3, 1), (2, 1), (5, 3), (1, 1), (9_000, 7), (8, 20)] {
+        replica.execute(&[identified(&append("k", "x"), session, sequence, floor)]);
+        check(&replica);
+    }
+}

@@ -435,3 +435,18 @@ fn the_record_and_the_commands_keep_their_bytes() {
     golden::check("entry_shard.bin", &payload);
     assert_eq!(ShardCommand::all_in(&payload), all);
 }
+
+#[test]
+fn a_suspension_ends_with_the_decision_about_its_split() {
+    for decision in [COMMIT, abort()] {
+        let mut parent = Replica::planned();
+        let other = GroupId::new(2);
+        parent.refuses(&ShardCommand::Suspend { child: other }, "another step");
+        let mut child = parent.fork();
+        assert_eq!(child.shards().suspension.unwrap().child, CHILD);
+        parent.log(&decision);
+        child.log(&ShardCommand::CopyMap(parent.shards().map));
+        assert_eq!(parent.shards().suspension, None);
+        assert_eq!(child.shards().suspension, None);
+    }
+}

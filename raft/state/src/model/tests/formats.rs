@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::*;
-use crate::model::limits::COMMAND_HEAD_BYTES_MIN;
+use crate::model::limits::{COMMAND_HEAD_BYTES_MIN, LARGE_ENTRY_BYTES_MAX};
 use crate::testing::golden;
 
 /// An entry that uses every feature of version 1.
@@ -364,6 +364,40 @@ fn cluster_id_is_written_as_hexadecimal_digits_and_read_back() {
             wrong.parse::<ClusterId>(),
             Err(ParseClusterIdError),
             "{wrong}"
+        );
+    }
+}
+
+#[test]
+fn a_sub_batch_or_an_entry_over_its_limits_is_refused() {
+    let empty = sub_batch(id(1, 1, 1), &[]).encode();
+    let name = &empty[..empty.len() - 8];
+    let number = |value: usize| u32::try_from(value).unwrap().to_be_bytes();
+    // Takes the count and the bytes of each sub-batch. Only the heads are written, so the zeros
+    // between them take no memory.
+    let decodes = |sizes: &[(usize, usize)]| {
+        let mut bytes = vec![0; LARGE_ENTRY_BYTES_MAX + 1];
+        bytes[0] = 1;
+        bytes[9..13].copy_from_slice(&number(sizes.len()));
+        let mut end = 13;
+        for &(count, length) in sizes {
+            let head = [name, &number(count), &number(length)].concat();
+            bytes[end..][..head.len()].copy_from_slice(&head);
+            end += head.len() + length;
+        }
+        let bytes = Bytes::from(bytes).slice(..end);
+        match sizes {
+            [_] => SubBatch::decode(&bytes.slice(13..)).is_ok(),
+            _ => Entry::decode(&bytes).is_ok(),
+        }
+    };
+    let rest = LARGE_ENTRY_BYTES_MAX - LARGE_COMMAND_BYTES_MAX - 13 - 2 * empty.len();
+    for over in [0, 1] {
+        assert_eq!(decodes(&[(ENTRY_COMMANDS_MAX + over, 1 << 20)]), over == 0);
+        assert_eq!(decodes(&[(1, LARGE_COMMAND_BYTES_MAX + over)]), over == 0);
+        assert_eq!(
+            decodes(&[(1, LARGE_COMMAND_BYTES_MAX), (1, rest + over)]),
+            over == 0
         );
     }
 }
