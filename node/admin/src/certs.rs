@@ -71,7 +71,9 @@ pub const PREVIOUS_AUTHORITIES_FILE: &str = "previous.crt";
 
 /// The CA of one cluster.
 ///
-/// Invariants: the key belongs to the certificate, and `cluster` is the id written in it.
+/// Invariants:
+/// - The key belongs to the certificate. Test: `authority_with_the_key_of_another_is_refused`.
+/// - `cluster` is the id written in it. Test: `authority_on_disk_is_the_one_that_was_made`.
 pub struct Authority {
     cluster: ClusterId,
     certificate_pem: String,

@@ -54,7 +54,9 @@ enum WaitResult {
 
 /// The access state of one connection.
 ///
-/// Invariant: `user` is the user of `credential` in the table that `tables` has taken last.
+/// Invariant: `user`, if any, is the user of `credential` in the table that `tables` has taken
+/// last. Test: `a_connection_stays_while_its_password_does_and_is_closed_with_it`.
+/// Test: `a_change_holds_at_once_on_every_node_and_after_a_restart`.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct AccessGate {
     access: Arc<Access>,

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use super::when_woken::WhenWoken;
 
 /// Invariant: `change` waits for a table after the one that was taken last.
+/// Test: `a_table_is_a_change_only_until_it_is_taken`.
 pub(super) struct TableWatch {
     tables: watch::Receiver<Arc<AccessTable>>,
     /// Holds the task's waker until the table changes.
@@ -60,5 +61,29 @@ impl TableWatch {
         let changed = change.poll();
         self.change.take_if(|_| changed.is_ready());
         changed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    #[test]
+    fn a_table_is_a_change_only_until_it_is_taken() {
+        let (sender, receiver) = watch::channel(Arc::default());
+        let (mut tables, context) = (
+            TableWatch::new(receiver),
+            Context::from_waker(Waker::noop()),
+        );
+        for _ in 0..3 {
+            assert!(tables.poll(&context).is_pending());
+            sender.send_replace(Arc::default());
+            assert!(tables.poll(&context).is_ready());
+            assert!(tables.change.as_mut().unwrap().poll().is_ready());
+            tables.take();
+            assert!(tables.change.is_none());
+        }
     }
 }

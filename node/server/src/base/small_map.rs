@@ -7,7 +7,7 @@ use std::borrow::Borrow;
 /// The methods of a `BTreeMap` on a vector. An insert or a removal moves the later entries, so
 /// the number of entries needs a limit of a few thousand at most.
 ///
-/// Invariant: the keys ascend strictly.
+/// Invariant: the keys ascend strictly. Test: `it_behaves_like_a_btree_map`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SmallMap<K, V>(Vec<(K, V)>);
 

@@ -16,8 +16,9 @@ pub(super) const SLICES_MAX: usize = 16;
 /// A queue of bytes to write, in order.
 ///
 /// Invariants:
-/// - No element of `chunks` is empty.
+/// - No element of `chunks` is empty. Asserted in `advance`.
 /// - `tail` comes after all of `chunks`; `bytes` counts both.
+///   Test: `output_keeps_the_order_of_small_and_large_payloads`.
 #[derive(Default)]
 pub(super) struct Output {
     chunks: VecDeque<Bytes>,
@@ -36,6 +37,7 @@ impl Output {
             return;
         }
         self.bytes += self.tail.len() - before + payload.len();
+        // The tail goes first: it ends with the header of this payload.
         self.chunks.push_back(self.tail.split().freeze());
         self.chunks.push_back(payload.clone());
     }
@@ -56,6 +58,7 @@ impl Output {
     pub(super) fn advance(&mut self, mut count: usize) {
         self.bytes -= count;
         while let Some(chunk) = self.chunks.front_mut() {
+            assert!(!chunk.is_empty(), "an empty chunk is queued");
             let taken = count.min(chunk.len());
             chunk.advance(taken);
             count -= taken;

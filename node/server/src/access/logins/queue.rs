@@ -51,7 +51,10 @@ impl Source {
 ///
 /// Invariants:
 /// - `turns` lists each source with attempts once, and `count` is the number of their attempts.
+///   Asserted in `finish`.
 /// - Only [`LoginQueue::finish`] removes the attempt that [`LoginQueue::next`] has returned.
+///   Test: `a_source_that_fills_the_queue_keeps_no_other_out`.
+///   Test: `attempts_that_find_no_space_count_as_guesses`.
 pub(super) struct LoginQueue<T> {
     sources: BTreeMap<Source, SourceState<T>>,
     turns: VecDeque<Source>,
@@ -142,13 +145,21 @@ impl<T> LoginQueue<T> {
         if has_failed {
             state.fail(now);
         }
+        let turn_count = self.turns.len();
         self.turns.retain(|other| *other != source);
+        assert_eq!(turn_count, self.turns.len() + 1, "a source has one turn");
         if !state.attempts.is_empty() {
             self.turns.push_back(source);
             self.shorten_if_slowed(source, now);
         } else if state.failures(now) == 0 {
             self.sources.remove(&source);
         }
+        assert_eq!(
+            self.turns.is_empty(),
+            self.count == 0,
+            "{} attempts are counted",
+            self.count
+        );
         attempt
     }
 

@@ -14,7 +14,10 @@ const _: () = assert!(LOSS_WINDOW <= REMEMBERED);
 ///
 /// Invariants:
 /// - `boot` never decreases; within a boot, neither does `highest`.
+///   Test: `a_newer_boot_resets_the_window_and_an_older_one_is_refused`.
+///   Test: `the_window_agrees_with_a_set`.
 /// - Bit `n` of `seen` is set if `highest - n` has arrived, so bit 0 is set after any arrival.
+///   Test: `the_window_agrees_with_a_set`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Window {
     boot: u64,

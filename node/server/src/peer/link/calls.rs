@@ -20,7 +20,9 @@ type Reply = Result<Bytes, BusError>;
 ///
 /// Invariants:
 /// - `first <= sent <= end`, and the front of the ring is never an empty slot.
+///   Asserted in `enqueue`.
 /// - A request is held exactly while its call is unsent; `unsent_bytes` is their total size.
+///   Asserted in `take_unsent`. Test: `a_reply_to_an_unsent_call_is_refused_and_the_call_stays`.
 pub(crate) struct Calls {
     first: u64,
     sent: u64,
@@ -64,6 +66,15 @@ impl Calls {
         }
         self.unsent_bytes = bytes;
         let id = self.end();
+        assert!(
+            (self.first..=id).contains(&self.sent),
+            "the next call to send, {}, is outside the ring",
+            self.sent
+        );
+        assert!(
+            !matches!(self.ring.front(), Some(None)),
+            "the ring begins with an empty slot"
+        );
         let (sender, receiver) = oneshot::channel();
         let request = Some(request);
         self.ring.push_back(Some(Call {
@@ -91,9 +102,7 @@ impl Calls {
             } else {
                 call.permit.claim_on(features)
             };
-            let Some(request) = call.request.take() else {
-                continue;
-            };
+            let request = call.request.take().expect("an unsent call has its request");
             self.unsent_bytes -= request.len();
             let Err(error) = claimed else {
                 return Some((id, request));
@@ -102,6 +111,7 @@ impl Calls {
                 drop(call.sender.send(Err(error)));
             }
         }
+        assert_eq!(self.unsent_bytes, 0, "all calls are sent");
         None
     }
 

@@ -62,6 +62,7 @@ impl Future for Running {
 /// The state of one accepted connection.
 ///
 /// Invariant: `running_bytes` is the sum of the requests in `running`.
+/// Asserted in `check_progress`.
 pub(crate) struct Session<S> {
     pipe: FramePipe<S>,
     from: NodeId,
@@ -213,6 +214,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
 
     /// Gives up on a peer that neither pings nor reads.
     fn check_progress(&mut self) -> io::Result<()> {
+        let bytes: usize = self.running.iter().map(|running| running.bytes).sum();
+        assert_eq!(self.running_bytes, bytes, "the bytes of running requests");
         // A full session does not read, so silence is not the peer's fault.
         if self.is_full() {
             self.until_heard.renew();

@@ -18,8 +18,9 @@ const PIECE_BYTES_MAX: usize = 1 << 20;
 /// The read-ahead bytes of one connection.
 ///
 /// Invariants:
-/// - `bytes` is the total size of `pieces`.
+/// - `bytes` is the total size of `pieces`. Asserted in `move_into`.
 /// - `all` includes `counted` bytes for this backlog and the connection's input.
+///   Test: `input_comes_out_as_it_went_in`.
 pub(crate) struct Backlog {
     /// None for a protocol whose clients read while they send.
     all: Option<ReadAhead>,
@@ -101,6 +102,11 @@ impl Backlog {
             return false;
         };
         self.bytes -= part.len();
+        assert!(
+            self.has_piece() || self.bytes == 0,
+            "{} bytes are counted without a piece",
+            self.bytes
+        );
         if input.is_empty() {
             *input = part;
         } else {
@@ -160,6 +166,9 @@ mod tests {
         assert_eq!(input[..6], *b"before");
         assert!(input[6..] == sent[..], "the bytes differ");
         backlog.count(0);
+        assert_eq!(all.bytes(), 0);
+        backlog.count(5);
+        drop(backlog);
         assert_eq!(all.bytes(), 0);
     }
 }

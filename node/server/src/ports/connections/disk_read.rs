@@ -176,6 +176,7 @@ pub(crate) struct DiskReads {
 }
 
 /// Invariant: reads wait in `queue` only while some work with the executor will take them.
+/// Asserted in `start`. Test: `first_tries_take_only_their_part_of_the_threads`.
 struct FirstTries {
     queue: DiskReadQueue<Job>,
     /// How many more pieces of work the executor may get.
@@ -223,6 +224,10 @@ impl DiskReads {
         if first_tries.free_count == 0 {
             return first_tries.queue.push(job, last);
         }
+        assert!(
+            first_tries.queue.is_empty(),
+            "reads wait although a thread is free"
+        );
         first_tries.free_count -= 1;
         drop(first_tries);
         Arc::clone(self).submit(job);

@@ -46,6 +46,10 @@ impl<T> DiskReadQueue<T> {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.small.is_empty() && self.unknown.is_empty() && self.large.is_empty()
+    }
+
     pub(super) fn pop(&mut self) -> Option<T> {
         self.turn = (self.turn + 1) % (2 * FAIR_TURN);
         let fair = match self.turn {

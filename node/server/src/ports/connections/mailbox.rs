@@ -99,7 +99,7 @@ impl Mailbox {
 
     /// Takes all messages, in order of arrival, by swapping them with an empty vector.
     pub(crate) fn take(&self, completions: &mut Vec<Completion>) {
-        debug_assert!(
+        assert!(
             completions.is_empty(),
             "earlier messages must be handled first"
         );

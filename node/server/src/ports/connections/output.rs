@@ -9,6 +9,8 @@ pub(crate) const BYTES_KEPT: usize = 64 << 10;
 ///
 /// Invariant: while the capacity of `bytes` equals `capacity`, the `front` bytes before it belong
 /// to the same allocation. A different capacity means that it was reallocated or moved.
+/// Test: `sent_bytes_still_count_until_their_memory_is_given_back`.
+/// Test: `a_small_buffer_is_used_again`.
 #[derive(Default)]
 pub(crate) struct Output {
     /// Replies are appended here. Only [`Output::sent`] may remove bytes.

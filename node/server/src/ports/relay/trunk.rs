@@ -36,7 +36,7 @@ pub(super) struct Trunk {
     has_segments: Notify,
 }
 
-/// Invariant: a pipe with `is_due` is in `due`.
+/// Invariant: a pipe with `is_due` is in `due`. Asserted in `next_segments`.
 struct State {
     pipes: BTreeMap<u64, Pipe>,
     /// Those with little to send come first, so that they do not wait for the windows of all others.
@@ -140,8 +140,7 @@ impl Trunk {
     /// The segments for the next call. They may be none after [`COLLECT_TIME_MAX`].
     pub(super) async fn next_segments(&self) -> Bytes {
         lock(&self.state).note_asked();
-        let _due_or_idle =
-            tokio::time::timeout(COLLECT_TIME_MAX, self.has_segments.notified()).await;
+        let waited = tokio::time::timeout(COLLECT_TIME_MAX, self.has_segments.notified()).await;
         let State { pipes, due, .. } = &mut *lock(&self.state);
         let mut out = BytesMut::new();
         for queue in &mut *due {
@@ -159,6 +158,12 @@ impl Trunk {
         }
         if !due.iter().all(VecDeque::is_empty) {
             self.has_segments.notify_one();
+        } else if waited.is_err() {
+            // Only while idle, because it visits every stream.
+            assert!(
+                pipes.values().all(|pipe| !pipe.is_due),
+                "a stream is due and in no queue"
+            );
         }
         out.freeze()
     }

@@ -104,10 +104,19 @@ pub(crate) type Outcomes<W> = Vec<(W, WriteOutcome)>;
 pub(crate) struct Superseded;
 
 /// Invariants:
-/// - `closed` is contiguous in batch numbers and ends at `next_batch - 1`;
-/// - `sent <= closed.len()`; those before `sent` are answered or in flight, the rest await sending;
-/// - `bytes` is the sum of the command bytes of `closed` and `open`;
-/// - the window counts the sub-batches of `closed` that are in flight.
+/// - `closed` is contiguous in batch numbers and ends at `next_batch - 1`.
+///   Asserted in `assert_invariants`.
+/// - `sent <= closed.len()`, and those before `sent` are answered or in flight.
+///   Asserted in `assert_invariants`.
+/// - `bytes` is the sum of the command bytes of `closed` and `open`.
+///   Asserted in `assert_invariants`.
+/// - The window counts the sub-batches of `closed` that are in flight.
+///   Asserted in `assert_invariants`.
+/// - A sub-batch that may execute is sent again unchanged.
+///   Test: `a_broken_route_sends_everything_again_unchanged_and_in_order`.
+///   Test: `a_deadline_after_sending_is_unknown_and_the_sub_batch_stays`.
+/// - Each write executes at most once, and its waiter gets one outcome.
+///   Test: `every_write_executes_at_most_once_and_gets_a_correct_outcome`.
 pub(crate) struct Outbox<W, R> {
     node: NodeId,
     boot: Boot,
@@ -269,6 +278,7 @@ impl<W, R> Outbox<W, R> {
     /// Expires writes, and refuses unsent ones that a slow cluster would answer too late. Call it
     /// at regular intervals longer than the usual reply time; it is the outbox's time source.
     pub(crate) fn expire(&mut self, now: Monotonic) -> Outcomes<W> {
+        self.assert_invariants();
         self.window.tick(now);
         let oldest = self.closed.front().map(|closed| closed.sub_batch.id.batch);
         self.is_slow = oldest.is_some() && oldest == self.oldest;
@@ -279,6 +289,7 @@ impl<W, R> Outbox<W, R> {
             .closed
             .iter()
             .position(|closed| is_late(closed.deadline_first, now));
+        // Before `unsent_from`, so that withdrawn writes end as "not executed" and not as unknown.
         if let Some(first_late) = first_late {
             self.withdraw(first_late);
         }
@@ -343,6 +354,30 @@ impl<W, R> Outbox<W, R> {
     pub(crate) fn is_empty(&self) -> bool {
         let has_readers = !(self.readers.is_empty() && self.passed_readers.is_empty());
         self.closed.is_empty() && self.open.pending.is_empty() && !has_readers
+    }
+
+    /// It visits every sub-batch, so it runs with the deadline check and not with each write.
+    fn assert_invariants(&self) {
+        let (sent, count) = (self.sent, self.closed.len());
+        assert!(sent <= count, "{sent} of {count} sub-batches are sent");
+        let mut bytes = self.open.commands.len();
+        for (at, closed) in self.closed.iter().enumerate() {
+            let batch = closed.sub_batch.id.batch.get();
+            assert_eq!(
+                batch + (count - at) as u64,
+                self.next_batch,
+                "the batch numbers have a gap"
+            );
+            assert!(
+                at >= sent || closed.answered || closed.in_flight.is_some(),
+                "sub-batch {batch} counts as sent without an attempt"
+            );
+            bytes += closed.bytes();
+        }
+        assert_eq!(self.bytes, bytes, "the bytes of the queued commands");
+        let attempts = self.closed.iter().flat_map(|closed| &closed.in_flight);
+        self.window
+            .assert_in_flight(attempts.map(|attempt| &attempt.submit));
     }
 
     fn open_is_full(&self, more_writes: usize) -> bool {

@@ -58,7 +58,9 @@ struct Awaited {
 
 /// Invariants:
 /// - Each sub-batch in `waiting` that was not withdrawn is in `awaited`, with the same permit.
-/// - `command_count` is the sum over `waiting`.
+///   Test: `a_copy_gets_the_outcome_of_the_one_that_waits_or_is_in_the_log`.
+///   Test: `a_withdrawn_sub_batch_is_refused_and_its_next_version_is_not`.
+/// - `command_count` is the sum over `waiting`. Asserted in `pack`.
 #[derive(Default)]
 pub(super) struct Queue {
     waiting: VecDeque<Waiting>,
@@ -164,6 +166,11 @@ impl Queue {
                 self.answer(&SubBatchCopy { id, permit }, Err(SubmitError::Overloaded));
             }
         }
+        assert!(
+            !self.is_empty() || self.command_count == 0,
+            "an empty queue counts {} commands",
+            self.command_count
+        );
         contents.is_large = entry.bytes() > COMMAND_BYTES_MAX;
         Packed { entry, contents }
     }

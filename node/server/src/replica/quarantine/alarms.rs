@@ -14,6 +14,8 @@ const NODES_MAX: usize = 1024;
 /// Quarantine notices. In memory only: peers send them again after a restart.
 ///
 /// Invariant: no notice is about this node, or about a boot older than the one in `seen`.
+/// Test: `a_node_keeps_no_alarm_about_itself_or_non_members`.
+/// Test: `an_alarm_is_new_once_and_ends_when_its_member_is_back`.
 pub(crate) struct Alarms {
     own: NodeId,
     state: Mutex<State>,

@@ -35,6 +35,7 @@ pub(super) type Known = BTreeMap<NodeId, DiskPosition>;
 /// The open file.
 ///
 /// Invariant: the slot that holds the newest content is never the one that is written next.
+/// Test: `a_damaged_slot_leaves_the_one_before`.
 pub(super) struct PeersFile {
     vfs: Arc<dyn Vfs>,
     path: PathBuf,
@@ -72,6 +73,7 @@ impl PeersFile {
         let sequence = self.sequence + 1;
         file.write_at(&encode(sequence, self.database, known), offset(sequence))?;
         file.sync_data()?;
+        // Only after the sync: after a failure, the next write must go to the same slot.
         self.sequence = sequence;
         Ok(())
     }

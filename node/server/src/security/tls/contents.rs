@@ -34,6 +34,7 @@ pub(super) struct Contents {
 }
 
 /// Invariant: the key belongs to the certificate, which the summary describes.
+/// Test: `files_that_do_not_fit_change_nothing_and_the_error_names_the_cause`.
 #[derive(Clone, Debug)]
 pub(super) struct Certified {
     pub(super) key: Arc<CertifiedKey>,

@@ -26,8 +26,10 @@ const BYTES_MAX: usize = 64 << 10;
 pub(crate) const GROUPED_BYTES_MAX: usize = 16 << 10;
 
 /// Invariants:
-/// - The first request is a write, and no write touches the key of an earlier read.
-/// - All requests have the same deadline, and are queued or refused together.
+/// - The first request is a write. Asserted in `submit_requests`.
+/// - No write touches the key of an earlier read. Asserted in `write_in_group`.
+///   Test: `a_write_conflicts_with_the_reads_of_its_keys`.
+/// - All requests have the same deadline, and are queued or refused together. Asserted in `clear`.
 pub(super) struct Group<M, R> {
     /// Grows whenever the group becomes empty.
     number: u64,
@@ -60,6 +62,10 @@ impl<M: Copy, R> Lane<M, R> {
             return self.write(mark, Footprint::Everything, deadline, credential, encode);
         }
         let group = &mut self.group;
+        assert!(
+            joins || group.is_empty(),
+            "a write enters a group that it may not join"
+        );
         let start = group.commands.len();
         encode(&mut group.commands);
         credential.attach(&mut group.commands, start);
@@ -104,9 +110,14 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     fn submit_requests(&mut self) -> bool {
+        // The view of an earlier read that waits for its round could otherwise contain these writes.
         if self.is_in_round(Footprint::Everything) {
             return false;
         }
+        assert!(
+            matches!(self.group.requests[0], Request::Write(..)),
+            "a group begins with a read"
+        );
         let head = GroupHead {
             waiter: &*self.mailbox,
             after_reads: self.piggybacked.waiting_count() > 0,
@@ -187,11 +198,12 @@ impl<M: Copy, R> Group<M, R> {
 
     /// Drops the requests if `keep` refuses them, which it decides by the deadline alone.
     pub(super) fn retain(&mut self, keep: &mut impl FnMut(M, Monotonic, LaneRefusal) -> bool) {
+        let count = self.len();
         self.requests.retain(|request| match request {
             Request::Write(mark, _) => keep(*mark, self.deadline, LaneRefusal::LateWrite),
             Request::Read(mark, _) => keep(*mark, self.deadline, LaneRefusal::LateRead),
         });
-        if self.is_empty() {
+        if self.len() < count {
             self.clear();
         }
     }
@@ -204,9 +216,29 @@ impl<M: Copy, R> Group<M, R> {
     }
 
     fn clear(&mut self) {
+        assert!(self.is_empty(), "only a part of the group has left");
         self.number += 1;
         self.commands.clear();
         self.write_count = 0;
         self.read_keys.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_conflicts_with_the_reads_of_its_keys() {
+        let mut group = Group::<(), ()>::new();
+        let [read, other] = [b"a", b"b"].map(|key| Footprint::of_key(0, key));
+        let writes = [read, other, Footprint::Everything];
+        group.read_keys.insert(read);
+        assert_eq!(
+            writes.map(|write| group.has_read(write)),
+            [true, false, true]
+        );
+        group.clear();
+        assert_eq!(writes.map(|write| group.has_read(write)), [false; 3]);
     }
 }

@@ -9,8 +9,8 @@ use super::{Footprint, ReadJob};
 ///
 /// Invariants:
 /// - A refused read keeps its slot until the proposer's message comes, which would otherwise reach
-///   the next read in that slot.
-/// - `refused_count` is the number of those.
+///   the next read in that slot. Test: `a_refused_read_keeps_its_token_until_its_message_comes`.
+/// - `refused_count` is the number of those. Asserted in `refuse_unless`.
 pub(super) struct PiggybackedReads<M, R> {
     jobs: Slab<ReadJob<M, R>>,
     refused_count: usize,
@@ -43,6 +43,8 @@ impl<M: Copy, R> PiggybackedReads<M, R> {
 
     /// Marks the reads as refused for which `keep` returns false.
     pub(super) fn refuse_unless(&mut self, mut keep: impl FnMut(&ReadJob<M, R>) -> bool) {
+        let refused = self.jobs.iter().filter(|(_, job)| job.is_refused);
+        assert_eq!(self.refused_count, refused.count(), "the refused reads");
         for (_, job) in self.jobs.iter_mut().filter(|(_, job)| !job.is_refused) {
             job.is_refused = !keep(job);
             self.refused_count += usize::from(job.is_refused);
@@ -75,5 +77,23 @@ impl<M: Copy, R> PiggybackedReads<M, R> {
 
     pub(super) fn shrink_to_fit(&mut self) {
         self.jobs.shrink_to_fit();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_read_keeps_its_token_until_its_message_comes() {
+        let job = |mark| ReadJob::new(mark, Footprint::Everything, Monotonic::default(), ());
+        let mut reads = PiggybackedReads::new();
+        let refused = reads.insert(job("refused"));
+        reads.refuse_unless(|_| false);
+        let next = reads.insert(job("next"));
+        assert_eq!(reads.waiting_count(), 1);
+        assert!(reads.remove(refused).is_none());
+        assert_eq!(reads.waiting_count(), 1);
+        assert_eq!(reads.remove(next).unwrap().mark, "next");
     }
 }

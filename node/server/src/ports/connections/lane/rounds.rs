@@ -15,7 +15,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// The waiting reads share the round that starts now.
     pub(crate) fn begin_round(&mut self) {
-        debug_assert!(self.running.is_empty(), "one round at a time");
+        assert!(self.running.is_empty(), "one round at a time");
         std::mem::swap(&mut self.waiting, &mut self.running);
     }
 

@@ -23,7 +23,8 @@ const CURSOR_VERSION_SNAPSHOT: u8 = 2;
 /// The one Raft group that there is today.
 const GROUP: u32 = 0;
 
-/// Invariants: `prefix_bytes` is at most the length of `last_key`, which is not empty.
+/// Invariant: in a decoded cursor, `prefix_bytes` is at most the length of `last_key`, which is not
+/// empty. Test: `a_cursor_needs_a_key_that_holds_its_prefix`.
 pub(crate) struct Cursor<'a> {
     pub(crate) prefix_bytes: u16,
     /// The node that holds the scan snapshot, and the snapshot's number.
@@ -68,5 +69,31 @@ impl<'a> Cursor<'a> {
             snapshot_id,
             last_key: bytes,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_needs_a_key_that_holds_its_prefix() {
+        for (prefix_bytes, key, is_valid) in [
+            (0, "", false),
+            (0, "a", true),
+            (2, "ab", true),
+            (3, "ab", false),
+        ] {
+            let cursor = Cursor {
+                prefix_bytes,
+                snapshot_id: None,
+                last_key: key.as_bytes(),
+            };
+            assert_eq!(
+                Cursor::decode(&cursor.encode()).is_some(),
+                is_valid,
+                "{prefix_bytes} of {key:?}"
+            );
+        }
     }
 }

@@ -28,6 +28,7 @@ const SUB_BATCH_COST: usize = 2 << 10;
 const SUB_BATCH_BYTES_MIN: usize = 16 << 10;
 
 /// Invariant: `in_flight` is the total cost of attempts that were neither answered nor released.
+/// Asserted in `assert_in_flight`.
 pub(super) struct Window {
     bytes: usize,
     bytes_max: usize,
@@ -132,6 +133,12 @@ impl Window {
     /// The size at which a sub-batch is closed, so that several fit into the window.
     pub(super) fn sub_batch_bytes(&self, target: usize) -> usize {
         target.min(SUB_BATCH_BYTES_MIN.max(self.bytes / 8))
+    }
+
+    /// Asserts that it counts exactly these attempts.
+    pub(super) fn assert_in_flight<'a>(&self, attempts: impl Iterator<Item = &'a Submission>) {
+        let cost: usize = attempts.map(|attempt| attempt.cost).sum();
+        assert_eq!(self.in_flight, cost, "the cost of the attempts in flight");
     }
 
     fn time_since(&self, submit: &Submission) -> Option<Duration> {
