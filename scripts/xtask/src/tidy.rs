@@ -5,6 +5,7 @@
 //! outside of `system`, and crates that `dist` does not optimise. Remarks are only printed: files,
 //! functions and lines over the style's size limits, which are guidelines.
 
+mod invariants;
 mod layers;
 mod lexer;
 mod links;
@@ -28,7 +29,9 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     let mut fault_count = 0_usize;
     let page = std::fs::read_to_string(root.join(layers::PAGE)).context(layers::PAGE)?;
     let layers = Layers::of(&page);
-    for path in repository::files(root)? {
+    let files = repository::files(root)?;
+    let checks = invariants::Checks::of(root, &files)?;
+    for path in files {
         let bytes = std::fs::read(root.join(&path)).with_context(|| path.display().to_string())?;
         // Skip binary files.
         let Ok(text) = String::from_utf8(bytes) else {
@@ -39,6 +42,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         findings.extend(words::banned(&path, &text));
         findings.extend(profiles::left_low(&path, &text));
         findings.extend(systems::misplaced(&path, &text));
+        findings.extend(checks.missing(&path, &text));
         if path.extension().is_some_and(|extension| extension == "md") {
             findings.extend(links::broken(root, &path, &text));
         }

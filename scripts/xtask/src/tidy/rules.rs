@@ -187,7 +187,7 @@ fn long_functions(lines: &[Line]) -> Vec<Finding> {
 }
 
 /// The name of the function whose signature begins on this line of code.
-fn function_name(code: &str) -> Option<String> {
+pub(super) fn function_name(code: &str) -> Option<String> {
     let (before, after) = code.split_once("fn ")?;
     let starts_a_word = !before.ends_with(|last: char| last.is_alphanumeric() || last == '_');
     let name: String = after
