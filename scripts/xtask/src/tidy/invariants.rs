@@ -87,10 +87,12 @@ impl Checks {
                 is_marked = false;
             }
         }
-        if !is_covered(path) {
+        let product = text.split("\nmod tests {").next().unwrap_or(text);
+        // Most files have neither a statement nor an assertion, and lexing them would take seconds.
+        let mut marks = ASSERTIONS.iter().chain(&["Invariant"]);
+        if !is_covered(path) || !marks.any(|mark| product.contains(mark)) {
             return;
         }
-        let product = text.split("\nmod tests {").next().unwrap_or(text);
         let mut functions = Vec::new();
         for line in lexer::lines(product) {
             functions.extend(function_name(&line.code).map(|name| Function {

@@ -15,6 +15,7 @@ const HOST_BYTES_MAX: usize = 253;
 /// A host and a port at which clients reach a node.
 ///
 /// Invariant: the host is a name or an IP address without brackets, so it is one word in a reply.
+/// Test: `only_a_host_with_a_port_is_an_endpoint`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     pub(super) host: String,

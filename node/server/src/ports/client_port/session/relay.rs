@@ -42,7 +42,7 @@ pub(super) struct Relay {
     pub(super) kept: Option<(RequestId, Bytes)>,
 }
 
-/// Invariant: it has a request.
+/// Invariant: it has a request, except while replies are passed on. Asserted in `continue_relay`.
 struct ShardStream {
     shard: GroupId,
     /// That of the map by which it was chosen.
@@ -165,6 +165,7 @@ impl Session {
         let waker = Waker::from(Arc::clone(self.lane.mailbox()));
         let mut streams = std::mem::take(&mut self.relay.streams);
         for stream in &mut streams {
+            assert!(!stream.requests.is_empty(), "an idle exchange was kept");
             while !stream.requests.is_empty()
                 && self.memory_use.may_serve()
                 && let Poll::Ready(result) =

@@ -28,7 +28,7 @@ pub(crate) const GROUPED_BYTES_MAX: usize = 16 << 10;
 /// Invariants:
 /// - The first request is a write. Asserted in `submit_requests`.
 /// - No write touches the key of an earlier read. Asserted in `write_in_group`.
-///   Test: `a_write_conflicts_with_the_reads_of_its_keys`.
+///   Transcript: `grouped_reads`.
 /// - All requests have the same deadline, and are queued or refused together. Asserted in `clear`.
 pub(super) struct Group<M, R> {
     /// Grows whenever the group becomes empty.
@@ -221,24 +221,5 @@ impl<M: Copy, R> Group<M, R> {
         self.commands.clear();
         self.write_count = 0;
         self.read_keys.clear();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_write_conflicts_with_the_reads_of_its_keys() {
-        let mut group = Group::<(), ()>::new();
-        let [read, other] = [b"a", b"b"].map(|key| Footprint::of_key(0, key));
-        let writes = [read, other, Footprint::Everything];
-        group.read_keys.insert(read);
-        assert_eq!(
-            writes.map(|write| group.has_read(write)),
-            [true, false, true]
-        );
-        group.clear();
-        assert_eq!(writes.map(|write| group.has_read(write)), [false; 3]);
     }
 }

@@ -7,6 +7,7 @@ use kelp_seams::ColdCollect;
 use super::Popped;
 
 /// Invariant: `bytes` is the size of all replies in `by_slot`.
+/// Test: `an_element_is_kept_until_the_last_byte_of_its_reply_is_written`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Undelivered {
     /// Each reply, with the value of `sent` at its end once it is in the output.

@@ -15,7 +15,10 @@ const COUNT_BYTES: usize = 4;
 
 /// Invariants:
 /// - It has a next chunk until [`ChunkedDelete::advance`] returns the reply or an error.
-/// - Once a chunk was executed, no error says "not executed".
+///   Test: `each_chunk_is_sent_once_and_the_last_one_gives_the_reply`.
+/// - Once a chunk was executed, each error is INDOUBT.
+///   Test: `a_flush_that_was_begun_is_not_reported_as_not_executed`.
+///   Test: `each_chunk_is_sent_once_and_the_last_one_gives_the_reply`.
 pub(in crate::ports::redis_port) struct ChunkedDelete {
     /// The database of the next chunk.
     database: u8,
@@ -110,6 +113,8 @@ impl ChunkedDelete {
 
 #[cfg(test)]
 mod tests {
+    use kelp_raft::BatchBuilder;
+
     use super::*;
 
     #[test]
@@ -121,5 +126,26 @@ mod tests {
         let text = flush.in_doubt(refusal).unwrap().to_string();
         assert!(text.starts_with("INDOUBT some keys were removed"), "{text}");
         assert!(text.ends_with("no leader: 1 of 3 voters answers"), "{text}");
+    }
+
+    #[test]
+    fn each_chunk_is_sent_once_and_the_last_one_gives_the_reply() {
+        let chunks = [b"a", b"b"].map(|key| {
+            let mut chunk = BatchBuilder::new();
+            chunk.delete(key).unwrap();
+            chunk.finish().unwrap()
+        });
+        let mut delete = ChunkedDelete::of_keys(3, chunks.clone().into());
+        for (chunk, reply) in chunks.iter().zip([None, Some(Reply::count(2))]) {
+            assert_eq!(
+                delete.next_chunk(),
+                (3, OperationRef::Batch(chunk.borrow()))
+            );
+            assert_eq!(
+                delete.advance(&CommandReply::of(ReplyStatus::Ok)).ok(),
+                Some(reply)
+            );
+            assert!(delete.has_begun);
+        }
     }
 }

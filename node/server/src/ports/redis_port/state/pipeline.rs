@@ -16,6 +16,7 @@ use kelp_seams::Monotonic;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Invariant: `failed` names the earliest command that has failed, until its pipeline has ended.
+/// Test: `the_earliest_failure_counts_until_the_client_pauses`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Pipeline {
     failed: Option<Failed>,
@@ -76,5 +77,25 @@ impl Pipeline {
 
     pub(crate) fn has_executed_after(&self, slot: u64) -> bool {
         self.last_executed > slot
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_earliest_failure_counts_until_the_client_pauses() {
+        let (mut pipeline, now) = (Pipeline::default(), Monotonic::default());
+        for slot in [5, 3, 4] {
+            pipeline.fail(slot, now, |slot| slot == 5);
+        }
+        assert!(!pipeline.end(now + PAUSE / 2));
+        assert_eq!(
+            [3, 4].map(|slot| pipeline.has_failed_before(slot)),
+            [false, true]
+        );
+        assert!(pipeline.end(now + PAUSE));
+        assert!(!pipeline.has_failed());
     }
 }

@@ -15,8 +15,12 @@ use crate::ports::redis_port::pops::Undelivered;
 ///
 /// Invariants:
 /// - The first slot is empty, because its reply is sent as soon as it is known.
+///   Test: `replies_leave_in_the_order_of_commands_whatever_the_order_of_answers`.
 /// - `bytes` is the size of the replies in `waiting`, and `silent` names only unanswered slots.
+///   Test: `replies_leave_in_the_order_of_commands_whatever_the_order_of_answers`.
+///   Test: `client_reply_silences_commands_and_no_messages`.
 /// - `repeatable` belongs to the last command. An earlier one would overtake it if it ran again.
+///   Test: `only_the_last_command_is_repeated_and_only_once`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct ReplyOrder {
     /// The number of the front.
@@ -150,7 +154,7 @@ impl ReplyOrder {
 
     /// Passes over a command that is answered at once. No slot may be open.
     pub(crate) fn skip(&mut self) {
-        debug_assert!(self.waiting.is_empty(), "its reply would overtake others");
+        assert!(self.waiting.is_empty(), "its reply would overtake others");
         self.first += 1;
     }
 

@@ -10,7 +10,9 @@ const SUBSCRIPTION_BYTES: usize = 512;
 
 /// Invariants:
 /// - `bytes` is the memory of all `names`, so it is 0 exactly if there are none.
-/// - The registry gets each name that is added or removed here, and no other.
+///   Test: `a_name_counts_once_in_each_topic`.
+/// - `add` and `remove` report exactly the changes, which the caller passes to the registry.
+///   Test: `a_name_counts_once_in_each_topic`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Subscribed {
     /// By the number of their topic.

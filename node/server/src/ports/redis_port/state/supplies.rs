@@ -14,6 +14,7 @@ use crate::ports::connections::lane::footprint::Footprint;
 
 /// Invariant: after the writes of `group` so far, each key of `by_key` has at least its supply, or
 /// has another type. The size of a group limits their number.
+/// Test: `only_a_push_that_must_succeed_and_is_not_undone_supplies_a_pop`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Supplies {
     /// Set by the first question, so that other connections keep no account.

@@ -19,8 +19,12 @@ const PREFIX_BYTES_MAX: usize = 256 << 10;
 ///
 /// Invariants:
 /// - At most one of BCAST, OPTIN and OPTOUT is set. BCAST changes only while tracking is off.
+///   Test: `options_that_break_an_invariant_are_refused`.
 /// - There are prefixes exactly with BCAST, and none of them starts with another.
+///   Asserted in `turn_on`. Test: `options_that_break_an_invariant_are_refused`.
 /// - Only OPTIN and OPTOUT are ever inverted, and only NOLOOP keeps the connection's own writes.
+///   Test: `caching_needs_the_mode_that_it_inverts`.
+///   Test: `only_noloop_hides_the_writes_of_the_connection`.
 #[derive(Default)]
 pub(in crate::ports::redis_port) struct Tracking(Option<Box<Options>>);
 
@@ -97,6 +101,11 @@ impl Tracking {
     }
 
     pub(crate) fn turn_on(&mut self, options: Options) {
+        assert_ne!(
+            options.is_broadcast,
+            options.prefixes.is_empty(),
+            "there are prefixes exactly with BCAST"
+        );
         self.0 = Some(Box::new(options));
     }
 
@@ -359,6 +368,22 @@ mod tests {
                 expected,
                 "{line}"
             );
+        }
+    }
+
+    #[test]
+    fn caching_needs_the_mode_that_it_inverts() {
+        for (line, expected) in [
+            ("on", [false, false]),
+            ("on bcast", [false, false]),
+            ("on optin", [true, false]),
+            ("on optout", [false, true]),
+        ] {
+            let mut tracking = Tracking::default();
+            set(&mut tracking, line).unwrap();
+            let accepted =
+                ["yes", "no"].map(|choice| tracking.set_caching(choice.as_bytes()).is_ok());
+            assert_eq!(accepted, expected, "{line}");
         }
     }
 }

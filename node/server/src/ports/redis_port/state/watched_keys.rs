@@ -27,8 +27,8 @@ const RELAYED: u64 = u64::MAX - 1;
 
 /// Invariants:
 /// - Each key is in the registry, from before its revision is read until this is dropped. So no
-///   write after that read is missed.
-/// - A key whose read is pending or has failed counts as changed.
+///   write after that read is missed. Transcript: `watch_lifetime`.
+/// - A key whose read is pending or has failed counts as changed. Transcript: `watch_lifetime`.
 pub(in crate::ports::redis_port) struct WatchedKeys {
     context: Arc<RedisContext>,
     keys: BTreeMap<Key, Seen>,
