@@ -8,9 +8,9 @@ use kelp_raft::{Boot, NodeId};
 use kelp_seams::ManualClock;
 
 use crate::access::{UserEdit, read_any_lookup};
-use crate::ports::administration::AccessRequest;
 use crate::ports::redis_port::Registry;
 use crate::ports::relay;
+use crate::ports::services::administration::AccessRequest;
 use crate::replica::{certificates, rollback, shard};
 
 /// Decodes a slot of the PEERS file, both unchanged and with a corrected checksum.

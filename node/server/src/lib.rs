@@ -33,7 +33,9 @@ pub mod testing;
 
 pub use observe::{reports, status_report};
 #[doc(inline)]
-pub use ports::{administration, backup, http, members};
+pub use ports::http;
+#[doc(inline)]
+pub use ports::services::{administration, backup, members};
 #[doc(inline)]
 pub use replica::features;
 #[doc(inline)]

@@ -1,13 +1,15 @@
 //! The client-facing ports and their services.
+//!
+//! ARCHITECTURE.md lists the folders in the order in which they may import each other.
 
-pub mod administration;
 mod admission;
-pub mod backup;
 pub mod client_port;
 pub mod connections;
 mod failure;
 pub mod http;
-pub mod members;
 pub(crate) mod redis_port;
 pub(crate) mod relay;
+pub mod services;
 mod shard;
+
+pub use services::{administration, backup, members};

@@ -31,7 +31,7 @@ use kelp_seams::{Clock, Monotonic};
 
 use apply_lag::ApplyLag;
 use features::UpgradeHold;
-use leadership::{Leadership, Route};
+use leadership::{LeaderLocation, Leadership};
 use proposer::Proposer;
 use proposer::outbox::{WriteOutcome, WriteRefusal};
 use proposer::own_write::QueuedWrite;
@@ -81,7 +81,7 @@ impl Replica {
 
     /// Whether this node leads the group.
     pub(crate) fn leads(&self) -> bool {
-        self.leadership.route() == Some(Route::Here)
+        self.leadership.route() == Some(LeaderLocation::Here)
     }
 
     /// Proposes an internal write and waits for its outcome.

@@ -63,7 +63,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "standing_of_any_shard",
-        place: "node/server/src/ports/administration/request.rs",
+        place: "node/server/src/ports/services/administration/request.rs",
         bug: "A pod gives up its data on the word of another shard.",
         needs: Shards(ShardRun::Backups),
         finder: "a member counts as removed",

@@ -119,7 +119,7 @@ pub(in crate::sim) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "slots_before_view",
-        place: "node/server/src/ports/shard/owner.rs",
+        place: "node/server/src/ports/connections/read_check.rs",
         bug: "A read is checked only when it arrives, by a node that may not know of `suspend`.",
         needs: Shards(Suspension),
         finder: "a node executes only what its shard serves",

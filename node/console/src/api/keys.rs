@@ -121,7 +121,7 @@ async fn as_caller<F: Future<Output = Answer>>(
     // The client port has one status for a missing login and a missing right; HTTP has two.
     call.check(|_| Ok(RightsCheck::Repeated)).await?;
     let work = |client| work(Database::new(client, number));
-    with_client(call.node, call.gate, work).await
+    with_client(&call.api.parts.services, call.gate, work).await
 }
 
 /// The key of a request, and its other parameters.

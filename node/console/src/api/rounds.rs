@@ -72,7 +72,7 @@ impl Api {
         node: u16,
         request: String,
     ) -> Result<String, Unanswered> {
-        let (node, members) = (NodeId::new(node), &self.parts.node.members);
+        let (node, members) = (NodeId::new(node), &self.parts.services.members);
         let heartbeats = || {
             let mut peers = self.parts.heartbeats.peers().into_iter();
             let peer = peers.find(|peer| peer.node == node);

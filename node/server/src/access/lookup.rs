@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};
 use crate::base::task;
 use crate::replica::discovery::Addresses;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 use message::Reply;
 
 pub(crate) use message::{USER_LOOKUP, answer_lookup, read_any_lookup};
@@ -69,7 +69,7 @@ impl Access {
     /// The reply with the highest revision. That of the leader ends the wait for further ones.
     async fn newest_reply(&self, credential: Credential) -> Option<Reply> {
         let (leader, time_max) = match self.parts.replica.leadership.route() {
-            Some(Route::Peer(leader)) => (Some(leader), ANSWER_TIME_MAX),
+            Some(LeaderLocation::Peer(leader)) => (Some(leader), ANSWER_TIME_MAX),
             _ => (None, CONFIRM_BRIEFLY),
         };
         if self.parts.links.known().is_empty() {

@@ -13,7 +13,9 @@ use super::NodeOptions;
 use super::startup::StartedParts;
 use crate::base::small_map::SmallMap;
 use crate::peer::PeerLinks;
-use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, RequestedMember};
+use crate::ports::services::members::{
+    ChangeRequest, MemberService, RequestedChange, RequestedMember,
+};
 use crate::replica::shard::{Shards, all_nodes};
 
 /// Timeout for publishing this node's new addresses, and the pause before a retry.

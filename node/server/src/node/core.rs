@@ -33,9 +33,9 @@ use crate::observe::{MemoryMetrics, log_leaders};
 use crate::peer::heartbeat::{Heartbeats, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::http::{HttpPort, ReadinessSource};
-use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Outage, RedisListener, Registry};
 use crate::ports::relay::Inbound;
+use crate::ports::services::members::MemberService;
 use crate::replica::Replica;
 use crate::replica::backups::{BackupTask, Backups};
 use crate::replica::certificates::Certificates;
@@ -307,6 +307,7 @@ impl Core {
         let mut port = self.port_context(&options, &seams, &stopping, &observer, &history, access);
         port.frame_time_max = extras.frame_time_max.unwrap_or(port.frame_time_max);
         let port = Arc::new(port);
+        let services = self.services(&port, &seams, &observer);
         writers.extend(memory::reclaim(&port, &options, &self.vitals));
         let peers = self.links.book();
         let readiness = Readiness::new(
@@ -321,9 +322,9 @@ impl Core {
             observer: observer.clone(),
             readiness: Arc::clone(&readiness),
             access: Some(Arc::clone(&port.access)),
-            console: extras
-                .console
-                .map(|open| open(self.console_parts(&port, history, extras.http_names, &seams))),
+            console: extras.console.map(|open| {
+                open(self.console_parts(&services, history, extras.http_names, &seams))
+            }),
         };
         let (stop_ports, stop) = watch::channel(false);
         let resp = self
@@ -344,7 +345,7 @@ impl Core {
             resp: resp.into_iter().flatten().collect(),
             sentinel_names: extras.sentinel_names,
             outage: Outage::new(extras.resp_outage, Arc::clone(&readiness)),
-            context: port,
+            services,
             database: self.database.clone(),
             links: self.links.clone(),
             redis: self.redis,

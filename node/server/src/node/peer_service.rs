@@ -13,9 +13,9 @@ use kelp_raft::{Boot, HandleError, NODE_KIND_FIRST, NodeId, PeerClass, PeerHandl
 use kelp_seams::Clock;
 
 use crate::access;
-use crate::ports::members;
 use crate::ports::redis_port::{self, Registry};
 use crate::ports::relay::{Inbound, RELAY};
+use crate::ports::services::members;
 use crate::replica::backups::{BACKUPS, Backups};
 use crate::replica::certificates::{self, Certificates};
 use crate::replica::features::UpgradeHold;

@@ -10,7 +10,7 @@ use kelp_raft::LogIndex;
 use crate::peer::PeerBook;
 use crate::ports::http::{ReadinessCheck, ReadinessSource};
 use crate::replica::Replica;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 
 /// A node is ready if it knows a leader, has caught up with it and is not stopping.
 pub(super) struct Readiness {
@@ -40,8 +40,8 @@ impl ReadinessSource for Readiness {
     fn checks(&self) -> Vec<ReadinessCheck> {
         let status = self.replica.raft.status();
         let leader = self.replica.leadership.route().map(|route| match route {
-            Route::Here => "this node leads".to_owned(),
-            Route::Peer(leader) => format!("node {leader} leads"),
+            LeaderLocation::Here => "this node leads".to_owned(),
+            LeaderLocation::Peer(leader) => format!("node {leader} leads"),
         });
         let index = |index: Option<LogIndex>| {
             index.map_or("none".to_owned(), |index| index.get().to_string())

@@ -25,12 +25,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
-pub(crate) use needs::check_backup;
-
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
-use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
+use super::connections::{ConnectionSlots, connection, log_panic};
 use super::relay::{self, Service};
+use super::services::Services;
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::task;
@@ -41,7 +40,6 @@ use crate::security::tls::{Accepted, PortTls};
 pub use in_process::with_client;
 
 use session::Session;
-pub(super) use session::translate::operation as operation_of_step;
 
 /// The name of the port in logs.
 const PORT: &str = "client";
@@ -63,9 +61,10 @@ const CROWDED: &str = "too many connections have not said hello yet; try again o
 pub(crate) async fn run(
     listener: Box<dyn Listener>,
     tls: PortTls,
-    port: Arc<PortContext>,
+    services: Arc<Services>,
     mut stop: watch::Receiver<bool>,
 ) {
+    let port = &services.port;
     let mut accepting = AcceptLoop::new(listener, PORT);
     let mut connections = JoinSet::new();
     let mut rejected = JoinSet::new();
@@ -86,10 +85,10 @@ pub(crate) async fn run(
             accepted = accept(&mut accepting, &port.slots) => accepted,
         };
         if let Some(unauthenticated) = unauthenticated {
-            let (tls, port, stop) = (tls.clone(), Arc::clone(&port), stop.clone());
+            let (tls, services, stop) = (tls.clone(), Arc::clone(&services), stop.clone());
             connections.spawn(task::boxed(async move {
                 let ended =
-                    greet_and_serve(stream, address, unauthenticated, &tls, port, stop).await;
+                    greet_and_serve(stream, address, unauthenticated, &tls, services, stop).await;
                 tracing::debug!(?ended, "client connection ended");
             }));
             continue;
@@ -106,12 +105,15 @@ pub(crate) async fn run(
 }
 
 /// Serves the requests that other nodes relay, until `stop` is set.
-pub(crate) async fn serve_relayed(port: Arc<PortContext>, stop: watch::Receiver<bool>) {
-    let serve = |accepted: relay::Accepted| {
-        let (port, origin) = (Arc::clone(&accepted.port), accepted.origin);
-        task::boxed(accepted.serve(move |gate, slot| Session::relayed(port, origin, gate, slot)))
+pub(crate) async fn serve_relayed(services: Arc<Services>, stop: watch::Receiver<bool>) {
+    let (port, outbound) = (Arc::clone(&services.port), Arc::clone(&services.relay));
+    let serve = move |accepted: relay::Accepted| {
+        let (services, origin) = (Arc::clone(&services), accepted.origin);
+        task::boxed(
+            accepted.serve(move |gate, slot| Session::relayed(services, origin, gate, slot)),
+        )
     };
-    relay::accept(port, Service::Client, stop, Arc::new(serve)).await;
+    relay::accept(port, &outbound, Service::Client, stop, Arc::new(serve)).await;
 }
 
 /// The next connection, with a slot if one is free. Cancel-safe.
@@ -131,9 +133,10 @@ async fn greet_and_serve(
     address: SocketAddr,
     unauthenticated: UnauthenticatedSlot,
     tls: &PortTls,
-    port: Arc<PortContext>,
+    services: Arc<Services>,
     stop: watch::Receiver<bool>,
 ) -> io::Result<connection::End> {
+    let port = Arc::clone(&services.port);
     let met = tokio::time::timeout(GREETING_TIME_MAX, tls.meet(stream)).await?;
     if let Err(error) = &met {
         port.slots.metrics().handshake_failed(PORT, address, error);
@@ -142,11 +145,7 @@ async fn greet_and_serve(
         Accepted::Ready(stream) => {
             let caller = Caller::of(address, &stream);
             let peer = Peer::of(PortKind::Client, tls, address, &stream);
-            let session = Session::new(
-                Arc::clone(&port),
-                caller,
-                AccessGate::new(&port.access, peer),
-            );
+            let session = Session::new(services, caller, AccessGate::new(&port.access, peer));
             connection::serve(stream, Some(unauthenticated), session, port, stop).await
         }
         Accepted::NotTls(stream) => {

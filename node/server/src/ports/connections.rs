@@ -15,6 +15,7 @@ pub(crate) mod lane;
 pub(crate) mod mailbox;
 pub(crate) mod memory_use;
 pub(crate) mod output;
+mod read_check;
 pub(crate) mod reclaim;
 pub(crate) mod scan;
 mod slow_log;
@@ -26,6 +27,7 @@ pub use budget::{SMALL_REPLY_BYTES, Share};
 pub(crate) use connection_slots::ConnectionSlots;
 pub use context::PortContext;
 pub(crate) use context::{ClusterView, Hints, NodeReports};
+pub(crate) use read_check::check_read;
 pub use slow_log::KeyStart;
 pub(crate) use slow_log::{Answered, SlowLog};
 

@@ -72,6 +72,7 @@ use super::connections::connection;
 use super::connections::connection::End;
 use super::connections::connection_slots::{ClientSlot, UnauthenticatedSlot};
 use super::connections::log_panic;
+use super::services::Services;
 use crate::access::{AccessGate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
@@ -124,6 +125,7 @@ enum Slot {
 pub(crate) struct RedisContext {
     /// State shared with the client port.
     port: Arc<PortContext>,
+    services: Arc<Services>,
     database: Database,
     peers: RedisPeers,
     metrics: Arc<RespMetrics>,
@@ -159,18 +161,20 @@ pub(crate) struct RedisPeers {
 impl RedisContext {
     /// The context of a port that listens at `address`.
     pub(crate) fn new(
-        port: Arc<PortContext>,
+        services: Arc<Services>,
         database: Database,
         peers: RedisPeers,
         metrics: Arc<RespMetrics>,
         address: SocketAddr,
         outage: Outage,
     ) -> Self {
+        let port = Arc::clone(&services.port);
         port.replica
             .raft
             .listen(Arc::<Registry>::downgrade(&peers.registry));
         Self {
             seed: AtomicU64::new(port.clock.wall().get() << 20 ^ u64::from(port.node.get()) << 48),
+            services,
             publisher: publish::Publisher::default(),
             parameters: parameters::Parameters::default(),
             statistics: statistics::Statistics::new(),
@@ -285,13 +289,21 @@ pub(crate) async fn run(
 /// Serves the commands that other nodes relay.
 async fn serve_relayed(context: Arc<RedisContext>, stop: watch::Receiver<bool>) {
     let port = Arc::clone(&context.port);
+    let outbound = Arc::clone(&context.services.relay);
     let serve = move |accepted: super::relay::Accepted| {
         let (context, origin) = (Arc::clone(&context), accepted.origin);
         task::boxed(
             accepted.serve(move |gate, slot| Session::of_relay(context, origin, gate, slot)),
         )
     };
-    super::relay::accept(port, super::relay::Service::Redis, stop, Arc::new(serve)).await;
+    super::relay::accept(
+        port,
+        &outbound,
+        super::relay::Service::Redis,
+        stop,
+        Arc::new(serve),
+    )
+    .await;
 }
 
 async fn accept(

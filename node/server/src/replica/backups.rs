@@ -34,7 +34,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::Replica;
 use super::disk_space::DiskSpace;
 use super::epochs::term_as_leader;
-use super::leadership::Route;
+use super::leadership::LeaderLocation;
 use crate::base::lock::lock;
 
 pub(crate) use message::{BACKUPS, Start};
@@ -122,8 +122,10 @@ impl Backups {
         start: Start,
     ) -> Result<(), String> {
         let was_running = match replica.leadership.route() {
-            Some(Route::Here) => self.request(start),
-            Some(Route::Peer(leader)) => self.ask(replica, bus, leader, Some(start)).await?,
+            Some(LeaderLocation::Here) => self.request(start),
+            Some(LeaderLocation::Peer(leader)) => {
+                self.ask(replica, bus, leader, Some(start)).await?
+            }
             None => return Err("the cluster has no leader, which takes the backups".to_owned()),
         };
         match start {
@@ -189,7 +191,7 @@ impl BackupTask {
         let archived = || lock(&self.backups.progress).archived_revision;
         let finished = timeout_at(until, async {
             // A leader that answers does this when it stops. One that has just begun may not get to it.
-            if let Some(Route::Peer(leader)) = self.replica.leadership.route()
+            if let Some(LeaderLocation::Peer(leader)) = self.replica.leadership.route()
                 && !self.backups.has_led.load(Ordering::Relaxed)
                 && self
                     .backups
@@ -237,7 +239,7 @@ impl BackupTask {
                     () = deposed => {}
                     () = leader::Leader::new(self, schedule).run() => {}
                 }
-            } else if let Some(Route::Peer(leader)) = self.replica.leadership.route() {
+            } else if let Some(LeaderLocation::Peer(leader)) = self.replica.leadership.route() {
                 let asked = self.backups.ask(&self.replica, &*self.bus, leader, None);
                 if let Err(cause) = asked.await {
                     tracing::debug!(cause, "the progress of backups is not known");

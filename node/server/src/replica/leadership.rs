@@ -20,7 +20,7 @@ const SILENT_AFTER_ELECTIONS: u32 = 2;
 
 /// Where this node's sub-batches go, if there is a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Route {
+pub(crate) enum LeaderLocation {
     /// This node leads.
     Here,
     /// That peer leads.
@@ -37,7 +37,7 @@ pub(crate) struct Leadership {
 
 #[derive(Clone, Copy)]
 struct State {
-    route: Option<Route>,
+    route: Option<LeaderLocation>,
     is_sole_voter: bool,
     /// Since when there is no route.
     leaderless_since: Option<Monotonic>,
@@ -64,7 +64,7 @@ impl Leadership {
     }
 
     /// The route as of the last refresh.
-    pub(crate) fn route(&self) -> Option<Route> {
+    pub(crate) fn route(&self) -> Option<LeaderLocation> {
         self.state().route
     }
 
@@ -101,7 +101,7 @@ impl Leadership {
         };
         state.route = route;
         let voters = status.members.values().filter(|member| member.voter);
-        state.is_sole_voter = route == Some(Route::Here) && voters.count() == 1;
+        state.is_sole_voter = route == Some(LeaderLocation::Here) && voters.count() == 1;
         state.refresh_count += 1;
     }
 
@@ -120,13 +120,13 @@ impl Leadership {
     }
 }
 
-fn route_of(status: &RaftStatus, silent_after: Duration) -> Option<Route> {
+fn route_of(status: &RaftStatus, silent_after: Duration) -> Option<LeaderLocation> {
     let heard = status.leader_contact.is_some_and(|age| age <= silent_after);
     match status.leader {
         Some(leader) if heard && leader == status.node && status.role == Role::Leader => {
-            Some(Route::Here)
+            Some(LeaderLocation::Here)
         }
-        Some(leader) if heard && leader != status.node => Some(Route::Peer(leader)),
+        Some(leader) if heard && leader != status.node => Some(LeaderLocation::Peer(leader)),
         _ => None,
     }
 }

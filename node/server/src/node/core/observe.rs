@@ -9,9 +9,9 @@ use super::Core;
 use crate::node::NodeOptions;
 use crate::observe::history::History;
 use crate::observe::{NodeSources, Observer};
-use crate::ports::connections::PortContext;
 use crate::ports::http::ConsoleParts;
 use crate::ports::redis_port::command_names;
+use crate::ports::services::Services;
 
 impl Core {
     /// Sets up the metrics, and adds the task that records their history to `writers`.
@@ -47,13 +47,14 @@ impl Core {
     /// What the console needs. `names` are those of the option `http-name`.
     pub(super) fn console_parts(
         &self,
-        port: &Arc<PortContext>,
+        services: &Arc<Services>,
         history: Arc<History>,
         names: Vec<String>,
         seams: &Seams,
     ) -> ConsoleParts {
         ConsoleParts {
-            node: Arc::clone(port),
+            node: Arc::clone(&services.port),
+            services: Arc::clone(services),
             address: self.addresses.http,
             names,
             rng: Arc::clone(&seams.rng),

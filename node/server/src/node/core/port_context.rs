@@ -14,7 +14,6 @@ use crate::node::cluster_view::NodeView;
 use crate::observe::Observer;
 use crate::observe::history::History;
 use crate::observe::reports::Reports;
-use crate::ports::backup::{BackupParts, BackupService};
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::disk_read::DiskReads;
 use crate::ports::connections::scan::ScanSnapshots;
@@ -22,6 +21,8 @@ use crate::ports::connections::{
     Budget, ClusterView, ConnectionSlots, NodeReports, PortContext, SlowLog,
 };
 use crate::ports::relay::Outbound;
+use crate::ports::services::Services;
+use crate::ports::services::backup::{BackupParts, BackupService};
 
 impl Core {
     pub(super) fn port_context(
@@ -76,17 +77,7 @@ impl Core {
             replica: Arc::clone(&self.replica),
             access,
             view,
-            members: self.members.clone(),
             disk_space: Arc::clone(&self.disk.disk_space),
-            backups: BackupService::new(BackupParts {
-                cluster: options.cluster,
-                raft: self.replica.raft.clone(),
-                shards: Arc::clone(&self.replica.shards),
-                clock: Arc::clone(&seams.clock),
-                rng: Arc::clone(&seams.rng),
-                executor: Arc::clone(&seams.executor),
-                taken: observer.backup_taken(),
-            }),
             scheduled_backups: Arc::clone(&self.backups),
             clock: Arc::clone(&seams.clock),
             executor: Arc::clone(&seams.executor),
@@ -101,14 +92,35 @@ impl Core {
             budget,
             scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
             slow_log,
+            frame_time_max: FRAME_TIME_MAX,
+        }
+    }
+
+    pub(super) fn services(
+        &self,
+        port: &Arc<PortContext>,
+        seams: &Seams,
+        observer: &Observer,
+    ) -> Arc<Services> {
+        Arc::new(Services {
+            port: Arc::clone(port),
+            members: self.members.clone(),
+            backups: BackupService::new(BackupParts {
+                cluster: port.cluster,
+                raft: self.replica.raft.clone(),
+                shards: Arc::clone(&self.replica.shards),
+                clock: Arc::clone(&seams.clock),
+                rng: Arc::clone(&seams.rng),
+                executor: Arc::clone(&seams.executor),
+                taken: observer.backup_taken(),
+            }),
             relay: Outbound::new(
-                options.node,
+                port.node,
                 Arc::clone(&self.replica.shards),
                 Arc::clone(&self.relay),
                 Arc::clone(&seams.rng),
                 Arc::clone(observer.connections().relay()),
             ),
-            frame_time_max: FRAME_TIME_MAX,
-        }
+        })
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::{PendingReply, ready};
 use crate::base::task;
-use crate::ports::members::{self, MemberService};
+use crate::ports::services::members::{self, MemberService};
 use crate::replica::discovery::{self, Addresses, DiscoveryReply, MemberStatus};
 use crate::replica::disk_space::{self, DiskSpace};
 use crate::replica::integrity;

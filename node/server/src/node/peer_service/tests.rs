@@ -11,7 +11,7 @@ use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarant
 
 use super::*;
 use crate::node::{EntryLimits, GROUP};
-use crate::ports::members::MemberService;
+use crate::ports::services::members::MemberService;
 use crate::replica::discovery::{Addresses, DiscoveryReply, MemberStatus};
 use crate::replica::proposer::Proposer;
 use crate::replica::proposer::outbox::OutboxLimits;

@@ -7,11 +7,11 @@
 use kelp_raft::{NodeId, RaftStatus};
 
 use crate::ports::http::ReadinessCheck;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 
 /// `failure` returns why a member cannot be dialled.
 pub(super) fn check(
-    route: Option<Route>,
+    route: Option<LeaderLocation>,
     status: &RaftStatus,
     failure: impl Fn(NodeId) -> Option<String>,
 ) -> ReadinessCheck {
@@ -26,12 +26,12 @@ pub(super) fn check(
 }
 
 fn missing_link(
-    route: Option<Route>,
+    route: Option<LeaderLocation>,
     voters: &[NodeId],
     failure: impl Fn(NodeId) -> Option<String>,
 ) -> Option<String> {
     let described = |node: &NodeId| Some(format!("cannot dial node {node}: {}", failure(*node)?));
-    if let Some(Route::Peer(leader)) = route {
+    if let Some(LeaderLocation::Peer(leader)) = route {
         return described(&leader);
     }
     let failures: Vec<String> = voters.iter().filter_map(described).collect();
@@ -43,14 +43,14 @@ fn missing_link(
 mod tests {
     use super::*;
 
-    fn missing(route: Route, failing: &[u16]) -> Option<String> {
+    fn missing(route: LeaderLocation, failing: &[u16]) -> Option<String> {
         let failure = |node: NodeId| failing.contains(&node.get()).then(|| "refused".to_owned());
         missing_link(Some(route), &[1, 2, 3].map(NodeId::new), failure)
     }
 
     #[test]
     fn a_follower_needs_only_the_leader() {
-        let route = Route::Peer(NodeId::new(2));
+        let route = LeaderLocation::Peer(NodeId::new(2));
         assert_eq!(missing(route, &[3]), None);
         let expected = "cannot dial node 2: refused".to_owned();
         assert_eq!(missing(route, &[2]), Some(expected));
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn a_leader_needs_a_majority_of_the_voters() {
-        assert_eq!(missing(Route::Here, &[3, 4]), None);
-        assert!(missing(Route::Here, &[2, 3]).is_some());
+        assert_eq!(missing(LeaderLocation::Here, &[3, 4]), None);
+        assert!(missing(LeaderLocation::Here, &[2, 3]).is_some());
     }
 }

@@ -11,8 +11,8 @@ use crate::node::vital::VitalTasks;
 use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
-use crate::ports::connections::PortContext;
 use crate::ports::redis_port::{self, Outage, RedisContext, RedisListener, RedisPeers, Registry};
+use crate::ports::services::Services;
 use crate::security::tls::PortTls;
 
 pub(crate) struct ClientPorts {
@@ -21,7 +21,7 @@ pub(crate) struct ClientPorts {
     pub(crate) resp: Vec<RedisListener>,
     pub(crate) sentinel_names: Vec<String>,
     pub(crate) outage: Outage,
-    pub(crate) context: Arc<PortContext>,
+    pub(crate) services: Arc<Services>,
     pub(crate) database: Database,
     pub(crate) links: PeerLinks,
     pub(crate) redis: Arc<Registry>,
@@ -36,11 +36,11 @@ impl ClientPorts {
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
         let queries = redis_port::serve_parts(
-            Arc::clone(&self.context),
+            Arc::clone(&self.services),
             Arc::clone(&self.redis),
             stop.clone(),
         );
-        let relayed = client_port::serve_relayed(Arc::clone(&self.context), stop.clone());
+        let relayed = client_port::serve_relayed(Arc::clone(&self.services), stop.clone());
         let mut ports = vec![
             vitals.spawn("parts", queries),
             vitals.spawn("relayed clients", relayed),
@@ -49,19 +49,25 @@ impl ClientPorts {
         if let Some(address) = listeners.first().map(|first| first.mode.address) {
             let peers = RedisPeers {
                 links: self.links,
-                group: self.context.replica.group,
+                group: self.services.port.replica.group,
                 registry: self.redis,
             };
-            let context = Arc::clone(&self.context);
+            let services = Arc::clone(&self.services);
             let metrics = self.resp_metrics;
-            let mut context =
-                RedisContext::new(context, self.database, peers, metrics, address, self.outage);
+            let mut context = RedisContext::new(
+                services,
+                self.database,
+                peers,
+                metrics,
+                address,
+                self.outage,
+            );
             context.master_names = self.sentinel_names;
             let port = redis_port::run(listeners, Arc::new(context), stop.clone());
             ports.push(vitals.spawn("redis port", port));
         }
         let (listener, tls) = self.client;
-        let port = client_port::run(listener, tls, self.context, stop.clone());
+        let port = client_port::run(listener, tls, self.services, stop.clone());
         ports.push(vitals.spawn("client port", port));
         ports
     }

@@ -18,7 +18,8 @@ use super::session::Session;
 use crate::access::AccessGate;
 use crate::base::lock::lock;
 use crate::ports::connections::caller::Caller;
-use crate::ports::connections::{PortContext, connection};
+use crate::ports::connections::connection;
+use crate::ports::services::Services;
 
 /// The time for one request, which spans several elections.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(5);
@@ -29,7 +30,7 @@ const PIPE_BYTES: usize = 64 << 10;
 /// Runs `work` with a client of this node that acts as the user of `gate`. The client does not
 /// repeat a write whose outcome is unknown. Dropping the future closes the connection.
 pub async fn with_client<F: Future>(
-    port: Arc<PortContext>,
+    services: &Arc<Services>,
     gate: AccessGate,
     work: impl FnOnce(Client) -> F,
 ) -> F::Output {
@@ -46,7 +47,8 @@ pub async fn with_client<F: Future>(
         .connect_timeout(REQUEST_TIME_MAX)
         .build()
         .expect("the settings are constant and valid");
-    let session = Session::new(Arc::clone(&port), Caller::at(gate.peer().address), gate);
+    let port = Arc::clone(&services.port);
+    let session = Session::new(Arc::clone(services), Caller::at(gate.peer().address), gate);
     let (_running, stop) = watch::channel(false);
     let serving = async {
         // If the connection ends first, the client reports that to `work`.

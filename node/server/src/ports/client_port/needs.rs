@@ -9,11 +9,12 @@ use kelp_redis::command::Command;
 use kelp_redis::shard::needs_map;
 use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
 
-use super::session::translate;
 use crate::access::RightsCheck;
 use crate::observe::reports::{ReportKind, ReportRequest};
-use crate::ports::administration::AccessRequest;
 use crate::ports::connections::scan::check_scan;
+use crate::ports::services::administration::AccessRequest;
+use crate::ports::services::backup::check_backup;
+use crate::ports::shard::{expiry_in_log, operation_of_step};
 
 /// Checks a request. One that is invalid passes, and is refused by the code that reads it.
 #[inline]
@@ -105,7 +106,7 @@ fn check_action(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, D
                 key,
                 condition,
                 value,
-                expiry: translate::expiry(options.expiry),
+                expiry: expiry_in_log(options.expiry),
             };
             check_operation(rights, &operation)
         }
@@ -136,16 +137,9 @@ pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), Deni
     rights.check_range(Action::Watch, (watch.key, end.as_deref()), KeyAccess::Read)
 }
 
-/// A backup holds all values of all databases.
-pub(crate) fn check_backup(rights: &Rights) -> Result<(), Denial> {
-    rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)?;
-    let has_all = rights.allow_all_databases();
-    has_all.then_some(()).ok_or(Denial::Range)
-}
-
 fn check_steps(rights: &Rights, steps: Operations<'_>) -> Result<(), Denial> {
     let mut steps = steps.steps();
-    steps.try_for_each(|step| check_operation(rights, &translate::operation(step)))
+    steps.try_for_each(|step| check_operation(rights, &operation_of_step(step)))
 }
 
 /// The request `members` also carries reports and requests about users.

@@ -22,7 +22,7 @@ use crate::ports::connections::disk_read::{ReadLimit, Tried};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::scan::half_open;
 use crate::ports::connections::scan::{
-    PageEnd, PageReader, Place, ScanJob, TOO_MANY_SNAPSHOTS, check_range,
+    PageEnd, PageReader, ScanJob, ScanRunner, TOO_MANY_SNAPSHOTS, check_range,
 };
 
 /// Entries are collected into frames of about this size.
@@ -142,7 +142,7 @@ impl Read {
                 Err(error) => Err(error),
             },
             Self::Scan(job) if view.is_in_memory() && job.bytes_max <= bytes_max => {
-                scan(job, view, mark, Place::Connection, out)
+                scan(job, view, mark, ScanRunner::Connection, out)
             }
             Self::Transaction { .. }
                 if view.is_in_memory() && mark.value_bytes_max() <= bytes_max =>
@@ -181,7 +181,7 @@ impl Read {
                 }
                 get(view, record, *without_value, mark, out).map(Some)
             }
-            Self::Scan(job) => scan(job, view, mark, Place::Thread, out),
+            Self::Scan(job) => scan(job, view, mark, ScanRunner::Thread, out),
             Self::Transaction {
                 database,
                 transaction,
@@ -273,7 +273,7 @@ fn scan(
     job: &ScanJob,
     view: &StateView,
     mark: RequestMark,
-    place: Place,
+    runner: ScanRunner,
     out: &mut BytesMut,
 ) -> Tried {
     let reader = PageReader {
@@ -281,7 +281,7 @@ fn scan(
         lists_collections: mark.is_redis,
         value_bytes_max: mark.value_bytes_max(),
         reply_bytes_max: usize::MAX,
-        place,
+        runner,
     };
     let (start, mut frame) = (out.len(), BytesMut::new());
     let end = job.page(view, reader, &mut |entry, collection| {

@@ -13,7 +13,7 @@ mod redis;
 mod relay;
 mod request;
 mod spread;
-pub(super) mod translate;
+mod translate;
 
 use std::error::Error;
 use std::sync::Arc;
@@ -33,7 +33,6 @@ use super::read::Read;
 use crate::access::{AccessGate, AccessRefusal};
 use crate::base::wrong_port;
 use crate::observe::RequestKind;
-use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
@@ -44,6 +43,8 @@ use crate::ports::connections::mailbox::{Mailbox, ServedRead};
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{Answered, KeyStart};
+use crate::ports::services::Services;
+use crate::ports::services::administration::status_of;
 use crate::ports::shard;
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::security::handshake_refusal::HandshakeRefusal;
@@ -99,6 +100,7 @@ impl RequestMark {
 
 pub(crate) struct Session {
     port: Arc<PortContext>,
+    services: Arc<Services>,
     caller: Caller,
     gate: AccessGate,
     /// Whether a read in flight may have been allowed by rights that are gone.
@@ -316,7 +318,8 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
-    pub(crate) fn new(port: Arc<PortContext>, caller: Caller, gate: AccessGate) -> Self {
+    pub(crate) fn new(services: Arc<Services>, caller: Caller, gate: AccessGate) -> Self {
+        let port = Arc::clone(&services.port);
         Self {
             caller,
             gate,
@@ -325,6 +328,7 @@ impl Session {
             lane: Lane::new(&port),
             memory_use: MemoryUse::new(&port),
             port,
+            services,
             slot: None,
             wants_stop_notice: false,
             takes_large: false,

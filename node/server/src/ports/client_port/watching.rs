@@ -19,14 +19,14 @@ use super::needs::check_watch;
 use super::read::{FRAME_BYTES_TARGET, put_frame};
 use super::session::RequestMark;
 use crate::access::{AccessRefusal, Actor};
-use crate::ports::administration::answer_of;
 use crate::ports::connections::change_reader::{
     ChangeFailure, ChangePage, ChangeReader, check_served, watch_change,
 };
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::{PortContext, Share};
-use crate::ports::members::Answer;
+use crate::ports::services::administration::answer_of;
+use crate::ports::services::members::Answer;
 use crate::ports::shard::Owner;
 
 /// How long a request without a deadline waits for a change.

@@ -12,7 +12,7 @@ use kelp_wire::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::{PortContext, Share};
+use super::{PortContext, Share, check_read};
 
 /// A longer reply needs a reservation. It is small, because one change may wake thousands of watches.
 const UNRESERVED_BYTES_MAX: usize = 1 << 10;
@@ -188,7 +188,7 @@ impl ChangeReader<'_> {
 
 /// Call it after reading a revision. One from after a suspension would hide changes in the child.
 pub(crate) fn check_served(port: &PortContext, watched: &Watched) -> Result<(), ChangeFailure> {
-    let checked = crate::ports::shard::check_read(&port.replica.raft, |served| {
+    let checked = check_read(&port.replica.raft, |served| {
         if watched.is_prefix {
             served.check_prefix(watched.database, &watched.key)
         } else {

@@ -13,10 +13,7 @@ use crate::observe::history::{History, RecentRequest};
 use crate::observe::reports::{ReportKind, Reports};
 use crate::observe::status_report::FullStatus;
 use crate::observe::{Observer, RequestMetrics};
-use crate::ports::backup::BackupService;
 use crate::ports::connections::scan::ScanSnapshots;
-use crate::ports::members::MemberService;
-use crate::ports::relay::Outbound;
 use crate::replica::Replica;
 use crate::replica::backups::Backups;
 use crate::replica::disk_space::DiskSpace;
@@ -67,9 +64,7 @@ pub struct PortContext {
     pub replica: Arc<Replica>,
     pub access: Arc<Access>,
     pub view: Arc<dyn ClusterView>,
-    pub members: MemberService,
     pub(crate) disk_space: Arc<DiskSpace>,
-    pub(crate) backups: Arc<BackupService>,
     pub(crate) scheduled_backups: Arc<Backups>,
     pub clock: Arc<dyn Clock>,
     /// Runs the reads that need the disk.
@@ -81,7 +76,6 @@ pub struct PortContext {
     pub(crate) disk_reads: Arc<DiskReads>,
     pub(crate) scan_snapshots: Arc<ScanSnapshots>,
     pub(crate) slow_log: Arc<SlowLog>,
-    pub(crate) relay: Arc<Outbound>,
     /// The time in which a client must complete a frame, or its login.
     pub(crate) frame_time_max: Duration,
 }

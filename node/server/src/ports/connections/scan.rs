@@ -78,12 +78,12 @@ pub(crate) struct PageReader {
     pub(crate) value_bytes_max: usize,
     /// Unlike the limit of the scan, it also holds for the first entry.
     pub(crate) reply_bytes_max: usize,
-    pub(crate) place: Place,
+    pub(crate) runner: ScanRunner,
 }
 
-/// Where a page is read.
+/// What reads a page.
 #[derive(Clone, Copy)]
-pub(crate) enum Place {
+pub(crate) enum ScanRunner {
     Connection,
     /// A thread that may block. After many deleted keys, the page ends early there.
     Thread,
@@ -177,13 +177,13 @@ impl ScanJob {
                 ScanStep::Record(key, record) => (key, record),
                 ScanStep::Passed(count, through) => {
                     (passed, last_key) = (passed + count, through);
-                    match reader.place {
+                    match reader.runner {
                         _ if is_full => {}
-                        Place::Connection if passed >= SKIPPED_INLINE_MAX => {
+                        ScanRunner::Connection if passed >= SKIPPED_INLINE_MAX => {
                             return Ok(PageEnd::OverLimit);
                         }
-                        Place::Thread if passed >= SKIPPED_MAX => {}
-                        Place::Connection | Place::Thread => continue,
+                        ScanRunner::Thread if passed >= SKIPPED_MAX => {}
+                        ScanRunner::Connection | ScanRunner::Thread => continue,
                     }
                     return self.end_after(view, reader, &last_key);
                 }

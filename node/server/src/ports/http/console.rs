@@ -11,6 +11,7 @@ use super::Client;
 use crate::observe::history::History;
 use crate::peer::heartbeat::Heartbeats;
 use crate::ports::connections::PortContext;
+use crate::ports::services::Services;
 
 /// Makes the console of a node, before its HTTP port opens.
 pub type OpenConsole = fn(ConsoleParts) -> Arc<dyn Console>;
@@ -25,6 +26,7 @@ pub trait Console: Send + Sync {
 pub struct ConsoleParts {
     /// What the client ports share.
     pub node: Arc<PortContext>,
+    pub services: Arc<Services>,
     /// The address that the port listens on.
     pub address: SocketAddr,
     /// Further hosts that clients reach the port by.

@@ -14,8 +14,8 @@ use kelp_redis::{DATABASE_COUNT, Reply};
 use super::RedisContext;
 use super::answer::access_failure;
 use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
-use crate::ports::client_port::check_backup;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::services::backup::check_backup;
 
 /// The default and the most bits of ACL GENPASS, as in Redis.
 const PASSWORD_BITS: usize = 256;

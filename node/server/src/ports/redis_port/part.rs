@@ -28,9 +28,10 @@ use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::{ReadClass, ReadLimit, Shortage, Tried};
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::connections::scan::cursor::Cursor;
-use crate::ports::connections::scan::{PageEnd, PageReader, Place, ScanJob, check_range};
+use crate::ports::connections::scan::{PageEnd, PageReader, ScanJob, ScanRunner, check_range};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::relay::{self, Accepted, Origin, Page, PageQuery, Query, Service};
+use crate::ports::services::Services;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 struct Part<'a> {
@@ -44,7 +45,7 @@ struct Part<'a> {
 
 /// Serves parts until `stop` is set.
 pub(crate) async fn serve_parts(
-    port: Arc<PortContext>,
+    services: Arc<Services>,
     registry: Arc<Registry>,
     stop: watch::Receiver<bool>,
 ) {
@@ -69,7 +70,8 @@ pub(crate) async fn serve_parts(
         };
         served.boxed()
     };
-    relay::accept(port, Service::Part, stop, Arc::new(serve)).await;
+    let port = Arc::clone(&services.port);
+    relay::accept(port, &services.relay, Service::Part, stop, Arc::new(serve)).await;
 }
 
 impl Part<'_> {
@@ -127,7 +129,7 @@ impl Part<'_> {
                 VALUE_BYTES_MAX
             },
             reply_bytes_max: usize::MAX,
-            place: Place::Thread,
+            runner: ScanRunner::Thread,
         };
         let read = move |out: &mut BytesMut, _| {
             let mut entries = BytesMut::new();

@@ -19,7 +19,7 @@ use super::relay::Relayed;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::disk_read::ReadLimit;
 use crate::ports::connections::scan::{
-    PageEnd, PageReader, Place, ScanFault, ScanJob, TOO_MANY_SNAPSHOTS,
+    PageEnd, PageReader, ScanFault, ScanJob, ScanRunner, TOO_MANY_SNAPSHOTS,
 };
 use crate::ports::failure::{Effect, Failure, Result};
 use crate::ports::relay::Origin;
@@ -82,7 +82,7 @@ impl NodeCall {
                 lists_collections: true,
                 value_bytes_max: LARGE_VALUE_BYTES_MAX,
                 reply_bytes_max: limit.reply_bytes_max,
-                place: Place::Thread,
+                runner: ScanRunner::Thread,
             };
             page(&job, &view, reader)
         };

@@ -199,6 +199,7 @@ impl Relayed {
         };
         let mut exchange = Exchange::open(
             &context.port,
+            &context.services.relay,
             shard,
             Service::Redis,
             self.origin,
@@ -270,6 +271,7 @@ impl RedisContext {
         let (port, retry_time) = (Arc::clone(&self.port), self.retry_time());
         Spread {
             port,
+            relay: Arc::clone(&self.services.relay),
             origin,
             database,
             identity: None,

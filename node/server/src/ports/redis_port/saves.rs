@@ -7,8 +7,8 @@ use kelp_redis::arguments::is;
 use super::RedisContext;
 use crate::access::Actor;
 use crate::observe::status_report::ReportedBackups;
-use crate::ports::client_port::check_backup;
 use crate::ports::failure::{Failure, Result};
+use crate::ports::services::backup::check_backup;
 use crate::replica::backups::Start;
 
 impl RedisContext {

@@ -27,7 +27,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use super::subscriptions::{MATCH_STEPS_MAX, Subscriptions};
 use super::{Endpoint, RedisContext};
 use crate::base::lock::lock;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 use crate::replica::shard::first_shard_nodes;
 use choice::{Health, Report, View};
 use events::Switch;
@@ -196,8 +196,8 @@ impl Monitor<'_> {
             .leadership
             .route()
             .map(|route| match route {
-                Route::Here => context.node(),
-                Route::Peer(leader) => leader,
+                LeaderLocation::Here => context.node(),
+                LeaderLocation::Peer(leader) => leader,
             });
         let mut view = lock(&sentinel.view);
         let before = view.report();

@@ -9,6 +9,7 @@ use kelp_raft::GroupId;
 use kelp_seams::mutant;
 use kelp_wire::{DecodeResponse, FrameLimits, decode_response};
 
+use super::Outbound;
 use super::message::{Origin, Service, StreamEnd};
 use super::stream::Stream;
 use crate::observe::RelayMetrics;
@@ -61,6 +62,7 @@ pub(super) struct Malformed;
 impl Exchange {
     pub(crate) fn open(
         port: &PortContext,
+        relay: &Arc<Outbound>,
         shard: GroupId,
         service: Service,
         origin: Origin,
@@ -69,13 +71,13 @@ impl Exchange {
         Self {
             origin,
             is_for_pop: false,
-            stream: port.relay.open(shard, service, origin, silence_limit),
+            stream: relay.open(shard, service, origin, silence_limit),
             shard,
             framing: ReplyFraming::of(service),
             input: BytesMut::new(),
             share: port.budget.share(),
             queued_bytes: 0,
-            metrics: Arc::clone(&port.relay.metrics),
+            metrics: Arc::clone(&relay.metrics),
         }
     }
 

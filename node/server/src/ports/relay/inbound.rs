@@ -12,6 +12,7 @@ use kelp_seams::Clock;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::Outbound;
 use super::SilenceLimit;
 use super::message::{self, Origin, Readiness, Request, Service, StreamEnd, Turn};
 use super::outbound::LONG_TIME_MAX;
@@ -185,11 +186,12 @@ impl Drop for Collecting<'_> {
 /// Gives each stream for `service` to `serve` until `stop` is set. Then waits until all have ended.
 pub(crate) async fn accept(
     port: Arc<PortContext>,
+    relay: &Outbound,
     service: Service,
     mut stop: watch::Receiver<bool>,
     serve: Arc<dyn Fn(Accepted) -> BoxFuture<'static, ()> + Send + Sync>,
 ) {
-    let (inbound, (sender, mut streams)) = (&port.relay.inbound, mpsc::channel(WAITING_COUNT_MAX));
+    let (inbound, (sender, mut streams)) = (&relay.inbound, mpsc::channel(WAITING_COUNT_MAX));
     inbound.port.get_or_init(|| Arc::downgrade(&port));
     inbound.services[service as usize].get_or_init(|| sender);
     let mut sessions = JoinSet::new();

@@ -1,6 +1,7 @@
 //! What one shard is asked for a request that needs several. Format: docs/formats/relay.md.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{CommandIdentity, GroupId, LARGE_COMMAND_BYTES_MAX, SessionId};
@@ -8,6 +9,7 @@ use kelp_redis::Reply;
 use kelp_wire::Status;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::Outbound;
 use super::message::{StreamEnd, put_bytes, take_bytes};
 use super::{Accepted, Exchange, Origin, Service, SilenceLimit};
 use crate::ports::connections::PortContext;
@@ -49,6 +51,7 @@ impl Query {
     pub(super) async fn ask(
         &self,
         port: &PortContext,
+        relay: &Arc<Outbound>,
         shard: GroupId,
         origin: Origin,
         is_write: bool,
@@ -58,7 +61,14 @@ impl Query {
             let text = format!("the keys of one shard are over {QUERY_BYTES_MAX} bytes together");
             return Err(Failure::with_status(Status::TooLarge, text));
         }
-        let mut exchange = Exchange::open(port, shard, Service::Part, origin, SilenceLimit::Short);
+        let mut exchange = Exchange::open(
+            port,
+            relay,
+            shard,
+            Service::Part,
+            origin,
+            SilenceLimit::Short,
+        );
         let position = exchange.send(request);
         exchange.close();
         let reply = exchange.reply().await.map_err(|broken| {

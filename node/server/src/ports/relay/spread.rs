@@ -17,7 +17,7 @@ use kelp_redis::table::Flag;
 use kelp_wire::{Executed, SessionToken, Status};
 use tokio::time::{Instant, sleep};
 
-use super::{Origin, Page, PageQuery, Query};
+use super::{Origin, Outbound, Page, PageQuery, Query};
 use crate::base::lock::lock;
 use crate::base::task;
 use crate::ports::connections::PortContext;
@@ -35,6 +35,7 @@ const STEP_KEY_COUNT_MAX: usize = u16::MAX as usize;
 /// One such request.
 pub(crate) struct Spread {
     pub(crate) port: Arc<PortContext>,
+    pub(crate) relay: Arc<Outbound>,
     pub(crate) origin: Origin,
     pub(crate) database: u8,
     pub(crate) identity: Option<CommandIdentity>,
@@ -220,7 +221,7 @@ impl Spread {
             }
             let mut asked = Vec::new();
             for (shard, query) in &queries {
-                asked.push(query.ask(&self.port, *shard, self.origin, is_write));
+                asked.push(query.ask(&self.port, &self.relay, *shard, self.origin, is_write));
             }
             let mut errors = Vec::new();
             for (result, (shard, query)) in task::join_few(asked).await.into_iter().zip(&queries) {

@@ -9,7 +9,7 @@ use kelp_redis::shard::{
 };
 use kelp_wire::{ExtendedRequest, Operations, Request};
 
-use crate::ports::client_port::operation_of_step;
+use super::operation_of_step;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::scan::snapshot_range;

@@ -9,7 +9,7 @@ use kelp_redis::shard::Joined;
 use kelp_redis::table::Keys;
 use kelp_wire::{Operations, Request};
 
-use crate::ports::client_port::operation_of_step;
+use super::operation_of_step;
 use crate::ports::connections::scan::range_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

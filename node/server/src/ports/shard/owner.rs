@@ -1,8 +1,7 @@
 //! Where a request belongs that this node's shard has not served, and what its client is told.
 
-use kelp_raft::shard::{Coverage, Served, Target};
+use kelp_raft::shard::{Coverage, Target};
 use kelp_raft::{GroupId, Raft, ReplyStatus};
-use kelp_seams::mutant;
 
 use crate::ports::failure::{Effect, Failure};
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -48,19 +47,6 @@ impl Owner {
         };
         Failure::unavailable(format!("{cause} {}; not executed", target.subject()))
     }
-}
-
-/// Checks a read after its view was taken. `check` runs only if there are several shards.
-#[inline]
-pub(crate) fn check_read(
-    raft: &Raft,
-    check: impl FnOnce(Served) -> Result<(), Target>,
-) -> Result<(), Target> {
-    let served = raft
-        .slot_guard()
-        .served()
-        .filter(|_| !mutant!("slots_before_view"));
-    served.map_or(Ok(()), check)
 }
 
 /// What a write needs, if apply has refused it for that.

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{BackupSchedule, BackupTask, POLL_INTERVAL};
 use crate::base::lock::lock;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 
 const CHECK_INTERVAL: Duration = Duration::from_mins(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -34,7 +34,10 @@ pub(super) async fn check_sharing(task: &BackupTask, schedule: &BackupSchedule) 
                 progress.last_ms.filter(|_| progress.failure.is_none()),
             )
         };
-        let follows = matches!(task.replica.leadership.route(), Some(Route::Peer(_)));
+        let follows = matches!(
+            task.replica.leadership.route(),
+            Some(LeaderLocation::Peer(_))
+        );
         let Some((leader, last_ms)) = leader
             .zip(last_ms)
             .filter(|(own, _)| follows && *own != node.get())

@@ -14,7 +14,7 @@ use super::message::{self, DiscoveryReply, MemberStatus};
 use crate::base::task;
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 use crate::replica::shard::all_nodes;
 use crate::security::tls::ForeignNode;
 
@@ -66,7 +66,7 @@ pub(crate) async fn search(parts: SearchParts) {
     loop {
         sleep(QUERY_INTERVAL).await;
         let reaches_leader = match parts.replica.leadership.route() {
-            Some(Route::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
+            Some(LeaderLocation::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
             route => route.is_some(),
         };
         if reaches_leader

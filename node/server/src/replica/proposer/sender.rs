@@ -21,7 +21,7 @@ use super::outbox::{Attempt, AttemptFailure, WriteRefusal};
 use super::packer::{SubmitError, SubmitResult};
 use super::{Proposer, forward, resends_late_writes};
 use crate::replica::Replica;
-use crate::replica::leadership::Route;
+use crate::replica::leadership::LeaderLocation;
 
 /// Pause before a resend after a refusal or link failure. Elections take hundreds of milliseconds,
 /// a new leader's first refusals only a few.
@@ -38,7 +38,7 @@ type Submission = BoxFuture<'static, (Attempt, SubmitResult)>;
 struct Sender {
     replica: Arc<Replica>,
     bus: Arc<dyn PeerBus>,
-    route: Option<Route>,
+    route: Option<LeaderLocation>,
     retry_at: Option<Monotonic>,
     gather: Gather,
     in_flight: FuturesUnordered<Submission>,
@@ -99,16 +99,16 @@ impl Sender {
         }
     }
 
-    fn submit(&self, route: Route, mut attempt: Attempt) -> Submission {
+    fn submit(&self, route: LeaderLocation, mut attempt: Attempt) -> Submission {
         match route {
-            Route::Here => {
+            LeaderLocation::Here => {
                 let answer = self
                     .replica
                     .packer
                     .submit(attempt.sub_batch.clone(), attempt.permit.clone());
                 Box::pin(async move { (attempt, answer.await) })
             }
-            Route::Peer(leader) => {
+            LeaderLocation::Peer(leader) => {
                 let request = forward::encode_request(self.replica.group, &attempt.sub_batch);
                 // A call that never completes must not pin the bytes of a settled sub-batch.
                 attempt.sub_batch.commands = Bytes::new();

@@ -14,15 +14,14 @@ use crate::access::{AccessError, Actor};
 use crate::base::task;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::observe::reports::ReportRequest;
-use crate::ports::administration::{self, AccessRequest, answer_of};
-use crate::ports::backup::{PIECE_BYTES_MAX, Wanted};
 use crate::ports::client_port::answer;
-use crate::ports::client_port::needs::check_backup;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::connections::mailbox::ServedRead;
-use crate::ports::members::{Answer, ChangeRequest};
+use crate::ports::services::administration::{self, AccessRequest, answer_of};
+use crate::ports::services::backup::{PIECE_BYTES_MAX, Wanted, check_backup};
+use crate::ports::services::members::{Answer, ChangeRequest};
 
 /// Lets a backup step report its own timeout, which names the cause. Only a slow disk outlasts it.
 const STEP_MARGIN: Duration = Duration::from_millis(250);
@@ -36,10 +35,10 @@ impl Session {
         json: &[u8],
         deadline: Option<Duration>,
     ) {
-        let (port, actor) = (Arc::clone(&self.port), self.gate.actor());
+        let (services, actor) = (Arc::clone(&self.services), self.gate.actor());
         match AccessRequest::decode(json) {
             Some(Ok(request)) => {
-                let work = async move { administration::serve(&port, actor, request).await };
+                let work = async move { administration::serve(&services, actor, request).await };
                 return self.spawn(mark, async move { served(work.await) });
             }
             Some(Err(text)) => return self.refuse(mark, Status::BadRequest, text),
@@ -48,7 +47,7 @@ impl Session {
         let (json, deadline) = (Bytes::copy_from_slice(json), deadline_of(deadline));
         if ReportRequest::decode(&json).is_some() {
             mark.waits = true;
-            let work = async move { served(port.members.serve(json, deadline).await) };
+            let work = async move { served(services.members.serve(json, deadline).await) };
             return self.spawn(mark, work);
         }
         let change = match ChangeRequest::decode(&json) {
@@ -58,13 +57,14 @@ impl Session {
         mark.is_major = true;
         let caller = self.caller.clone();
         self.spawn(mark, async move {
+            let port = &services.port;
             let check = |rights: &Rights| rights.check(Action::Members);
             let recorded = port
                 .access
                 .record(actor, &check, &format!("members {change}"))
                 .await;
-            recorded.map_err(|error| unrecorded(&port, actor, error))?;
-            let answer = port.members.serve(json.clone(), deadline).await;
+            recorded.map_err(|error| unrecorded(port, actor, error))?;
+            let answer = services.members.serve(json.clone(), deadline).await;
             tracing::info!(
                 target: AUDIT_TARGET,
                 by = %caller,
@@ -78,14 +78,15 @@ impl Session {
     }
 
     pub(super) fn backup(&mut self, mark: RequestMark, step: &[u8], deadline: Option<Duration>) {
-        let (port, actor) = (Arc::clone(&self.port), self.gate.actor());
+        let (services, actor) = (Arc::clone(&self.services), self.gate.actor());
         let (step, caller) = (Bytes::copy_from_slice(step), self.caller.clone());
         self.spawn(mark, async move {
+            let port = &services.port;
             let wanted = Wanted::decode(&step);
             if wanted.is_some_and(|wanted| wanted.stale.is_none()) {
                 tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
                 let recorded = port.access.record(actor, &check_backup, "backup").await;
-                recorded.map_err(|error| unrecorded(&port, actor, error))?;
+                recorded.map_err(|error| unrecorded(port, actor, error))?;
             } else if wanted.is_some() {
                 // Without a majority the record is never committed, so only this line remains.
                 tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a stale backup");
@@ -99,7 +100,7 @@ impl Session {
                 .await
                 .ok_or_else(busy)?;
             let deadline = deadline_of(deadline);
-            let step = port.backups.serve(step, deadline);
+            let step = services.backups.serve(step, deadline);
             let late = |_| (Status::Unavailable, LaneRefusal::LateDisk.text().to_owned());
             timeout(deadline + STEP_MARGIN, step).await.map_err(late)?
         });

@@ -18,10 +18,10 @@ use kelp_wire::{
 use super::{RequestMark, Session};
 use crate::access::AccessGate;
 use crate::observe::RequestKind;
-use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection_slots::ClientSlot;
 use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit};
+use crate::ports::services::Services;
 use crate::ports::shard::{Locality, OwnSlots, Owner, hides_keys};
 
 #[derive(Default)]
@@ -80,12 +80,12 @@ impl Relay {
 impl Session {
     /// The session for the requests that another node relays. It needs no hello.
     pub(crate) fn relayed(
-        port: Arc<PortContext>,
+        services: Arc<Services>,
         origin: Origin,
         gate: AccessGate,
         slot: ClientSlot,
     ) -> Self {
-        let mut session = Self::new(port, Caller::at(origin.address), gate);
+        let mut session = Self::new(services, Caller::at(origin.address), gate);
         (session.slot, session.takes_large) = (Some(slot), origin.takes_large);
         session.relay.hops = origin.hops;
         session
@@ -236,6 +236,7 @@ impl Session {
                 is_for_watches: mark.waits,
                 exchange: Exchange::open(
                     &self.port,
+                    &self.services.relay,
                     shard,
                     Service::Client,
                     self.origin(),

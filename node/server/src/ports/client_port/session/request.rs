@@ -27,7 +27,7 @@ use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::scan::{ScanFault, ScanJob};
-use crate::ports::shard;
+use crate::ports::shard::{self, expiry_in_log};
 
 /// Deadline of a request that names none.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
@@ -155,7 +155,7 @@ impl Session {
                 value,
                 options,
             } => {
-                let expiry = translate::expiry(options.expiry);
+                let expiry = expiry_in_log(options.expiry);
                 let operation = OperationRef::Put { key, value, expiry };
                 self.write(mark, database, operation, &options);
             }
@@ -190,7 +190,7 @@ impl Session {
                     key,
                     condition,
                     value,
-                    expiry: translate::expiry(options.expiry),
+                    expiry: expiry_in_log(options.expiry),
                 };
                 self.write(mark, database, operation, &options);
             }
@@ -200,7 +200,7 @@ impl Session {
                 delta,
                 options,
             } => {
-                let expiry = translate::expiry(options.expiry);
+                let expiry = expiry_in_log(options.expiry);
                 let operation = OperationRef::Increment { key, delta, expiry };
                 self.write(mark, database, operation, &options);
             }
@@ -209,7 +209,7 @@ impl Session {
                 key,
                 options,
             } => {
-                let expiry = translate::expiry(options.expiry);
+                let expiry = expiry_in_log(options.expiry);
                 let operation = OperationRef::Expire { key, expiry };
                 self.write(mark, database, operation, &options);
             }

@@ -114,6 +114,7 @@ impl Session {
     fn spread_in(&self, database: u8, deadline: Option<Duration>) -> Spread {
         Spread {
             port: Arc::clone(&self.port),
+            relay: Arc::clone(&self.services.relay),
             origin: self.origin(),
             database,
             identity: None,

@@ -2,24 +2,12 @@
 //!
 //! The lists of a request that was decoded are within the limits of the log, too.
 
-use kelp_raft::{
-    Batch, BatchBuilder, CommandIdentity, Expiry, OperationRef, StampMillis,
-    TRANSACTION_RANGE_KEYS_MAX, Transaction, TransactionBuilder,
-};
-use kelp_wire::{Operation, Operations, Step};
+use kelp_raft::{Batch, BatchBuilder, CommandIdentity, Expiry, Transaction, TransactionBuilder};
+use kelp_wire::{Operation, Operations};
+
+use crate::ports::shard::operation_of_step;
 
 const FITS: &str = "a request has fewer items than the log can count";
-
-pub(crate) fn expiry(expiry: kelp_wire::Expiry) -> Expiry {
-    match expiry {
-        kelp_wire::Expiry::Never => Expiry::Never,
-        kelp_wire::Expiry::After(duration) => {
-            Expiry::After(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
-        }
-        kelp_wire::Expiry::At(deadline) => Expiry::At(StampMillis::new(deadline)),
-        kelp_wire::Expiry::Keep => Expiry::Keep,
-    }
-}
 
 pub(super) fn identity(session: kelp_wire::Session) -> CommandIdentity {
     CommandIdentity {
@@ -52,35 +40,10 @@ pub(super) fn transaction(transaction: kelp_wire::Transaction<'_>) -> Transactio
             .expect(FITS);
     }
     for step in transaction.then.steps() {
-        builder.then(&operation(step)).expect(FITS);
+        builder.then(&operation_of_step(step)).expect(FITS);
     }
     for step in transaction.otherwise.steps() {
-        builder.otherwise(&operation(step)).expect(FITS);
+        builder.otherwise(&operation_of_step(step)).expect(FITS);
     }
     builder.finish()
-}
-
-pub(crate) fn operation(step: Step<'_>) -> OperationRef<'_> {
-    let operation = match step {
-        Step::Operation(operation) => operation,
-        Step::Increment { key, delta } => {
-            let expiry = Expiry::Never;
-            return OperationRef::Increment { key, delta, expiry };
-        }
-        _ => unreachable!("a node decodes only the steps that it knows"),
-    };
-    match operation {
-        Operation::Put { key, value } => OperationRef::put(key, value),
-        Operation::Get { key } => OperationRef::Get { key },
-        Operation::Delete { key } => OperationRef::Delete { key },
-        Operation::Expire { key, expiry } => OperationRef::Expire {
-            key,
-            expiry: self::expiry(expiry),
-        },
-        Operation::DeleteRange { start, end } => OperationRef::DeleteRange {
-            count_max: TRANSACTION_RANGE_KEYS_MAX,
-            first: start,
-            end,
-        },
-    }
 }

@@ -11,9 +11,9 @@ use kelp_redis::Reply;
 use kelp_redis::arguments::{is, shown};
 
 use super::{Mark, Session};
-use crate::ports::backup::{BackupService, RdbDialect, RdbPiece, Wanted};
 use crate::ports::failure::{Failure, Result};
 use crate::ports::redis_port::timeouts::DEADLINE;
+use crate::ports::services::backup::{BackupService, RdbDialect, RdbPiece, Wanted};
 
 const NO_REPLICAS: &str = "ERR SYNC only serves `redis-cli --rdb` of Redis 6.2 or later; a Redis replica cannot follow Kelp";
 
@@ -66,7 +66,7 @@ impl Session {
         let (context, actor) = (Arc::clone(&self.context), self.login.gate.actor());
         let begun = async move {
             context.record_backup(actor, "sync").await?;
-            let backups = Arc::clone(&context.port.backups);
+            let backups = Arc::clone(&context.services.backups);
             let begun = backups.begin(Wanted::default(), DEADLINE).await;
             let mut begun = begun.map_err(|(_, text)| Failure::unavailable(text))?;
             Ok(PinnedCopy(backups, begun.get_u64()))

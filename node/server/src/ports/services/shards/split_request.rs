@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ports::members::RequestedMember;
+use crate::ports::services::members::RequestedMember;
 
 /// A request about shards. Any node takes it, and returns a [`ShardsReport`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::base::task;
 use crate::ports::connections::PortContext;
-use crate::ports::members::Answer;
+use crate::ports::services::members::{Answer, MemberService};
 
 const QUESTION: &[u8] = br#"{"slot_rule":1}"#;
 
@@ -65,7 +65,7 @@ pub struct ReportedFinding {
 }
 
 /// Asks all members, until they have applied what this node has.
-pub(super) async fn gather(port: &PortContext) -> SlotRuleReport {
+pub(super) async fn gather(port: &PortContext, service: &MemberService) -> SlotRuleReport {
     let raft = &port.replica.raft;
     let (rule, _) = raft.slot_guard().report();
     let mut report = SlotRuleReport {
@@ -80,7 +80,7 @@ pub(super) async fn gather(port: &PortContext) -> SlotRuleReport {
     let answers = others.map(|node| async move {
         (
             node,
-            timeout(MEMBER_TIME_MAX, ask(port, node, rule.changed)).await,
+            timeout(MEMBER_TIME_MAX, ask(service, node, rule.changed)).await,
         )
     });
     for (node, answer) in task::join_few(answers).await {
@@ -100,11 +100,9 @@ pub(crate) fn answer_peer(raft: &Raft, request: &[u8]) -> Option<Answer> {
     })
 }
 
-async fn ask(port: &PortContext, node: NodeId, changed: Revision) -> NodeFindings {
+async fn ask(service: &MemberService, node: NodeId, changed: Revision) -> NodeFindings {
     loop {
-        let answer = port
-            .members
-            .ask_peer(node, Bytes::from_static(QUESTION), MEMBER_TIME_MAX);
+        let answer = service.ask_peer(node, Bytes::from_static(QUESTION), MEMBER_TIME_MAX);
         if let Ok(answer) = answer.await
             && let Ok(findings) = serde_json::from_str::<NodeFindings>(&answer.text)
             && findings.changed >= changed.get()

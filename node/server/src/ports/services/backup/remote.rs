@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{BackupStep, CopyStep, RdbDialect, RdbPiece, TakeError, Wanted};
-use crate::ports::shard::ShardsReport;
+use crate::ports::services::shards::ShardsReport;
 
 /// A copy that has begun. It expires after a minute without a request.
 pub struct RemoteCopy<'a> {

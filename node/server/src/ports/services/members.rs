@@ -28,6 +28,9 @@ use crate::replica::shard::Shards;
 pub(crate) use message::{MEMBERS, encode_reply};
 pub use request::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
+/// The public path of this module, which the log filters of operators name.
+const LOG_TARGET: &str = "kelp_server::ports::members";
+
 /// Pause before a change is tried again that found no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -191,8 +194,8 @@ impl MemberService {
             },
             RequestedChange::Describe { id, member } => self.describe(NodeId::new(id), member),
         };
-        tracing::info!(?change, "a change of the members is asked for");
-        match super::shard::change_members(&self.shards, change, expected, deadline).await {
+        tracing::info!(target: LOG_TARGET, ?change, "a change of the members is asked for");
+        match super::shards::change_members(&self.shards, change, expected, deadline).await {
             Ok(changed) => done(changed.node, Some(changed.since)),
             Err(error) => refusal(&error),
         }
@@ -275,7 +278,7 @@ impl MemberService {
             self.own_report(|reports| reports.report(question.report))
         } else if let Some(question) = RecentRequest::decode(&request) {
             self.own_report(|reports| reports.recent(question))
-        } else if let Some(answer) = super::shard::answer_peer(&self.raft, &request) {
+        } else if let Some(answer) = super::shards::answer_peer(&self.raft, &request) {
             answer
         } else {
             self.execute(&request, deadline).await

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::report::{self, SlotRuleReport};
 use crate::access::{AccessError, Actor};
 use crate::ports::connections::PortContext;
+use crate::ports::services::Services;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// The longest check. It covers the jobs that run once a month.
@@ -87,7 +88,7 @@ impl ShardRequest {
 
 /// Executes a request. After a change, it waits a moment for all members to apply that.
 pub(crate) async fn execute(
-    port: &PortContext,
+    services: &Services,
     actor: Actor,
     request: ShardRequest,
 ) -> Result<SlotRuleReport, AccessError> {
@@ -98,13 +99,14 @@ pub(crate) async fn execute(
         shown.map_or(Ok(()), |action| rights.check(action))
     };
     // This also brings the node up to date.
+    let port = &services.port;
     port.access.authorize(actor, &check).await?;
     if let Some((change, description)) = request.change()? {
         port.access.wait_for_features(SLOT_RULE_FEATURES).await?;
         port.access.record(actor, &check, description).await?;
         log(port, change).await?;
     }
-    let mut report = report::gather(port).await;
+    let mut report = report::gather(port, &services.members).await;
     if shown.is_none() {
         report.nodes.clear();
     }

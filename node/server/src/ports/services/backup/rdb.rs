@@ -6,7 +6,7 @@ use kelp_redis::rdb::{Dialect, RdbTotals, RdbWriter};
 use serde::{Deserialize, Serialize};
 
 use super::PIECE_BYTES_MAX;
-use crate::ports::shard::rdb_part;
+use crate::ports::services::shards::rdb_part;
 
 /// A flag in the first byte of a piece. Only the last piece has it, because older clients take any
 /// bit for the end.

@@ -7,6 +7,9 @@ use kelp_raft::{LogIndex, MemberChange, MemberChanged, MemberError, NodeId};
 
 use crate::replica::shard::{ShardError, Shards};
 
+/// The name by which the log filters of operators know this module.
+const LOG_TARGET: &str = "kelp_server::ports::shard::admission";
+
 /// Like `Raft::change_members`.
 pub(crate) async fn change_members(
     shards: &Shards,
@@ -87,7 +90,7 @@ async fn unlist(shards: &Shards, node: NodeId) {
             members: own.members,
         };
         if let Err(error) = shards.change_map(report).await {
-            tracing::warn!(%node, ?error, "the map lists a node that is no member: run `kelp member remove`");
+            tracing::warn!(target: LOG_TARGET, %node, ?error, "the map lists a node that is no member: run `kelp member remove`");
         }
     }
 }

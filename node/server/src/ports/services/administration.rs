@@ -12,12 +12,12 @@ use kelp_redis::acl::Action;
 use kelp_wire::Status;
 use serde::Serialize;
 
-use super::connections::PortContext;
+use super::Services;
 use super::members::Answer;
-use super::shard;
+use super::shards;
 use crate::access::{Access, AccessError, AccessRefusal, Actor, UserEdit};
 
-pub use super::shard::{
+pub use super::shards::{
     CHECK_TIME_MAX, NodeFindings, ReportedFinding, ReportedShard, ReportedSplit, ShardLoad,
     ShardNode, ShardRequest, ShardsReport, SlotRuleReport, SplitRequest,
 };
@@ -51,10 +51,10 @@ const PAGE_USERS_MAX: usize = 1_000;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// Executes a request.
-pub(crate) async fn serve(port: &PortContext, actor: Actor, request: AccessRequest) -> Answer {
-    match execute(port, actor, request).await {
+pub(crate) async fn serve(services: &Services, actor: Actor, request: AccessRequest) -> Answer {
+    match execute(services, actor, request).await {
         Ok(text) => Answer::new(Status::Ok, text),
-        Err(error) => answer_of(&port.access, actor, error),
+        Err(error) => answer_of(&services.port.access, actor, error),
     }
 }
 
@@ -89,10 +89,11 @@ pub(crate) fn status_of(refusal: &AccessRefusal) -> Status {
 }
 
 async fn execute(
-    port: &PortContext,
+    services: &Services,
     actor: Actor,
     request: AccessRequest,
 ) -> Result<String, AccessError> {
+    let port = &services.port;
     let (access, action) = (&*port.access, request.action());
     let check = |rights: &kelp_redis::acl::Rights| action.map_or(Ok(()), |own| rights.check(own));
     Ok(match request {
@@ -137,8 +138,8 @@ async fn execute(
             json(&certificates::execute(access, actor, request).await?)
         }
         AccessRequest::FinishUpgrade => json(&nodes::finish_upgrade(access, actor).await?),
-        AccessRequest::Shard(request) => json(&shard::execute(port, actor, request).await?),
-        AccessRequest::Shards(request) => json(&shard::execute_split(port, actor, request).await?),
+        AccessRequest::Shard(request) => json(&shards::execute(services, actor, request).await?),
+        AccessRequest::Shards(request) => json(&shards::execute_split(port, actor, request).await?),
         AccessRequest::Standing { id } => {
             access.authorize(actor, &check).await?;
             json(&nodes::standing(access, id).await?)

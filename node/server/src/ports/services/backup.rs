@@ -20,6 +20,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_backup::History;
 use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError, StateView};
+use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
 use kelp_seams::{Clock, Executor, Monotonic, Rng};
 use kelp_storage::{Backup, PinnedVersion};
 use kelp_wire::Status;
@@ -29,12 +30,12 @@ use tokio::time::sleep;
 use crate::base::lock::lock;
 use crate::base::small_map::SmallMap;
 use crate::base::task;
-use crate::ports::shard;
+use crate::ports::services::shards;
 use crate::replica::shard::Shards;
 use rdb::RdbFile;
 
 #[doc(hidden)]
-pub use crate::ports::shard::ExpectedShard;
+pub use crate::ports::services::shards::ExpectedShard;
 #[doc(hidden)]
 pub use generation::{AddedGeneration, add_generation};
 #[doc(hidden)]
@@ -44,6 +45,9 @@ pub use remote::RemoteCopy;
 #[doc(hidden)]
 pub use take::{Received, TakeOptions, take_with};
 pub use take::{TakeError, Taken, take};
+
+/// The public path of this module, which the log filters of operators name.
+const LOG_TARGET: &str = "kelp_server::ports::backup";
 
 /// Maximum concurrent copies. Each pins files that could otherwise be deleted.
 const COPIES_MAX: usize = 4;
@@ -56,6 +60,13 @@ pub(crate) const PIECE_BYTES_MAX: usize = 1 << 20;
 
 /// How long a stale backup tries to catch up with a leader: a few heartbeats.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// A backup holds all values of all databases.
+pub(crate) fn check_backup(rights: &Rights) -> Result<(), Denial> {
+    rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)?;
+    let has_all = rights.allow_all_databases();
+    has_all.then_some(()).ok_or(Denial::Range)
+}
 
 /// One request of the backup protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -177,7 +188,7 @@ impl BackupService {
         }
         match serde_json::from_slice(&step) {
             Ok(CopyStep::Shards) => {
-                let json = serde_json::to_vec(&shard::map_of(&self.parts.shards));
+                let json = serde_json::to_vec(&shards::map_of(&self.parts.shards));
                 return Ok(json.expect("texts and numbers are JSON").into());
             }
             Ok(CopyStep::History { copy }) => return self.history(copy).await,
@@ -219,7 +230,7 @@ impl BackupService {
             }
         };
         let state = state.map_err(|error| refusal(&error))?;
-        shard::check_pinned(raft.shard_state().as_deref(), wanted.part)?;
+        shards::check_pinned(raft.shard_state().as_deref(), wanted.part)?;
         self.offer(state, is_current)
     }
 
@@ -290,7 +301,7 @@ impl BackupService {
         let mut answer = BytesMut::with_capacity(8 + content.len());
         answer.put_u64(number);
         answer.put_slice(&content);
-        tracing::debug!(revision = backup.revision, "a backup is being taken");
+        tracing::debug!(target: LOG_TARGET, revision = backup.revision, "a backup is being taken");
         Ok(answer.freeze())
     }
 
@@ -404,7 +415,7 @@ async fn expire_idle(service: Weak<BackupService>, number: u64) {
             let forgotten = copies.remove(&number);
             drop(copies);
             drop(forgotten);
-            tracing::warn!("an idle backup has expired");
+            tracing::warn!(target: LOG_TARGET, "an idle backup has expired");
             return;
         }
         wait = SILENCE_MAX
