@@ -23,112 +23,47 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use kelp_raft::StateView;
+use bytes::BytesMut;
 use kelp_raft::access::Credential;
+use kelp_raft::{ReadError, StateView};
 use kelp_seams::{Monotonic, mutant};
 use slab::Slab;
 
 use super::PortContext;
-use super::disk_read::DiskReads;
+use super::disk_read::{ReadClass, ReadLimit, Tried};
 use super::mailbox::{Completion, Mailbox};
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::{ConnectionOrder, WriteOutcome, WriteRefusal};
 use crate::replica::proposer::{Ticket, Waiter};
-use disk_reads::DiskRead;
 use footprint::Footprint;
 use group::Group;
 use piggybacked::PiggybackedReads;
+use requests::{Held, ReadJob, Submitted, Write};
+use rounds::Rounds;
+use serving::Serving;
 
 pub(crate) use group::GROUPED_BYTES_MAX;
 pub(crate) use pending_request::PendingRequest;
 pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
 
-mod capacity;
-mod disk_reads;
 pub(crate) mod footprint;
 mod giving_up;
 mod group;
-mod leaving;
 mod pending_request;
 mod piggybacked;
 mod request_outcome;
+mod requests;
 mod rounds;
-
-/// Concurrent disk reads per connection. Enough to keep a disk busy, but few, so that one
-/// connection does not take the threads or the budget of all.
-const AT_DISK_COUNT_MAX: usize = 8;
-
-/// A pending request whose reply another task will deliver.
-struct Pending<M> {
-    mark: M,
-    /// Set for a disk read. Other tasks keep their deadlines themselves.
-    at_disk: Option<DiskRead>,
-}
-
-/// A write that was passed to the proposer.
-struct Submitted<M> {
-    mark: M,
-    footprint: Footprint,
-}
-
-struct Write<M> {
-    mark: M,
-    footprint: Footprint,
-    command: Bytes,
-    deadline: Monotonic,
-}
-
-struct ReadJob<M, R> {
-    mark: M,
-    footprint: Footprint,
-    /// Whether it must use a ReadIndex round instead of piggybacking.
-    needs_round: bool,
-    read: R,
-    deadline: Monotonic,
-    /// Set only by [`PiggybackedReads`].
-    is_refused: bool,
-}
-
-impl<M, R> ReadJob<M, R> {
-    fn new(mark: M, footprint: Footprint, deadline: Monotonic, read: R) -> Self {
-        Self {
-            mark,
-            footprint,
-            needs_round: false,
-            read,
-            deadline,
-            is_refused: false,
-        }
-    }
-}
-
-enum Held<M, R> {
-    Write(Write<M>),
-    Read(ReadJob<M, R>),
-}
+mod serving;
 
 pub(crate) struct Lane<M, R> {
     replica: Arc<Replica>,
-    disk_reads: Arc<DiskReads>,
     mailbox: Arc<Mailbox>,
     order: ConnectionOrder,
     writes: Slab<Submitted<M>>,
     piggybacked: PiggybackedReads<M, R>,
-    /// Reads for the next ReadIndex round.
-    waiting: Vec<ReadJob<M, R>>,
-    /// Reads of the round in flight.
-    running: Vec<ReadJob<M, R>>,
-    /// The reads of a round share its view, and so read its clock and position once.
-    ready: VecDeque<(ReadJob<M, R>, Arc<StateView>)>,
-    /// Requests that wait for the disk, another node or a timer.
-    pending: Slab<Pending<M>>,
-    /// How many of them are disk reads.
-    at_disk_count: usize,
-    /// How many of those were already refused.
-    refused_at_disk_count: usize,
-    /// The deadline of the read that [`Lane::next_ready`] returned last.
-    serving_deadline: Monotonic,
+    rounds: Rounds<M, R>,
+    serving: Serving<M, R>,
     /// Its requests are earlier than those in `held`.
     group: Group<M, R>,
     held: VecDeque<Held<M, R>>,
@@ -144,18 +79,12 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn new(port: &PortContext) -> Self {
         Self {
             replica: Arc::clone(&port.replica),
-            disk_reads: Arc::clone(&port.disk_reads),
             mailbox: Arc::default(),
             order: ConnectionOrder::default(),
             writes: Slab::new(),
             piggybacked: PiggybackedReads::new(),
-            waiting: Vec::new(),
-            running: Vec::new(),
-            ready: VecDeque::new(),
-            pending: Slab::new(),
-            at_disk_count: 0,
-            refused_at_disk_count: 0,
-            serving_deadline: Monotonic::from_nanos(0),
+            rounds: Rounds::new(),
+            serving: Serving::new(Arc::clone(&port.disk_reads)),
             group: Group::new(),
             held: VecDeque::new(),
             waits_for_proposer: false,
@@ -173,6 +102,11 @@ impl<M: Copy, R> Lane<M, R> {
         }
     }
 
+    /// Names the writes that have no deadline once they are sent.
+    pub(crate) fn with_pops(self, is_pop: fn(&M) -> bool) -> Self {
+        Self { is_pop, ..self }
+    }
+
     pub(crate) fn replica(&self) -> &Replica {
         &self.replica
     }
@@ -185,10 +119,8 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn in_flight_count(&self) -> usize {
         self.writes.len()
             + self.piggybacked.waiting_count()
-            + (self.pending.len() - self.refused_at_disk_count)
-            + self.waiting.len()
-            + self.running.len()
-            + self.ready.len()
+            + self.rounds.len()
+            + self.serving.waiting_count()
             + self.group.len()
             + self.held.len()
             + self.outcomes.len()
@@ -197,17 +129,6 @@ impl<M: Copy, R> Lane<M, R> {
     /// Whether a write has no outcome yet.
     pub(crate) fn is_writing(&self) -> bool {
         !(self.writes.is_empty() && self.group.is_empty() && self.held.is_empty())
-    }
-
-    /// True while a request can expire here or waits for capacity.
-    pub(crate) fn is_timed(&self) -> bool {
-        !(self.waiting.is_empty()
-            && self.running.is_empty()
-            && self.at_disk_count == 0
-            && self.group.is_empty()
-            && self.held.is_empty()
-            && self.piggybacked.is_empty()
-            && self.ready.is_empty())
     }
 
     /// Queues a write. `encode` appends its commands to the given buffer.
@@ -226,7 +147,7 @@ impl<M: Copy, R> Lane<M, R> {
         };
         // A write passes no held request. It also waits for the round of an earlier read of its
         // keys, whose view could otherwise contain it.
-        let encode = if self.submit_earlier() && !self.is_in_round(footprint) {
+        let encode = if self.submit_earlier() && !self.rounds.overlap(footprint) {
             match self.submit(mark, footprint, deadline, encode) {
                 Ok(()) => return,
                 Err(encode) => encode,
@@ -275,7 +196,30 @@ impl<M: Copy, R> Lane<M, R> {
     /// Queues a read that already has its view, bypassing the ordering rules.
     pub(crate) fn serve(&mut self, mark: M, deadline: Monotonic, read: R, view: StateView) {
         let job = ReadJob::new(mark, Footprint::Everything, deadline, read);
-        self.ready.push_back((job, Arc::new(view)));
+        self.serving.push(job, view);
+    }
+
+    /// True when a ReadIndex round should start; [`Lane::begin_round`] takes its readers.
+    pub(crate) fn wants_round(&self) -> bool {
+        self.rounds.is_due()
+    }
+
+    /// The waiting reads share the round that starts now.
+    pub(crate) fn begin_round(&mut self) {
+        self.rounds.begin();
+    }
+
+    /// Takes the result of the round; after a failure its readers wait for another.
+    pub(crate) fn end_round(&mut self, result: Result<StateView, ReadError>) {
+        let refusal = match result {
+            Ok(view) => return self.serving.push_all(self.rounds.end(), view),
+            Err(ReadError::Stopped) => LaneRefusal::Stopping,
+            Err(_) if self.replica.leadership.is_lost() => LaneRefusal::Leaderless,
+            Err(_) => return self.rounds.retry(),
+        };
+        for job in self.rounds.abort() {
+            self.refuse(job.mark, refusal);
+        }
     }
 
     /// Returns the next outcome. Each is returned once.
@@ -286,31 +230,38 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// The read that [`Lane::next_ready`] returns next.
     pub(crate) fn peek_ready(&self) -> Option<&M> {
-        self.ready.front().map(|(job, _)| &job.mark)
+        self.serving.peek_ready()
     }
 
     /// A read that may be served from this view now.
     pub(crate) fn next_ready(&mut self) -> Option<(M, R, Arc<StateView>)> {
-        if self.at_disk_count >= AT_DISK_COUNT_MAX {
-            return None;
-        }
-        let (job, view) = self.ready.pop_front()?;
-        self.serving_deadline = job.deadline;
-        Some((job.mark, job.read, view))
+        self.serving.next_ready()
+    }
+
+    /// Runs the read that [`Lane::next_ready`] has just returned on a blocking thread. The reply
+    /// arrives as an outcome.
+    pub(crate) fn read_from_disk(
+        &mut self,
+        mark: M,
+        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
+    ) {
+        self.read_from_disk_as(ReadClass::Unknown, mark, serve);
+    }
+
+    /// Like [`Lane::read_from_disk`], for a read of a known class.
+    pub(crate) fn read_from_disk_as(
+        &mut self,
+        class: ReadClass,
+        mark: M,
+        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
+    ) {
+        self.serving
+            .read_from_disk(&self.mailbox, class, mark, serve);
     }
 
     /// Registers a request that another task will finish.
     pub(crate) fn pending_request(&mut self, mark: M) -> PendingRequest {
-        self.insert_pending(Pending {
-            mark,
-            at_disk: None,
-        })
-    }
-
-    fn insert_pending(&mut self, request: Pending<M>) -> PendingRequest {
-        let token = self.pending.insert(request);
-        let token = u32::try_from(token).expect("few are pending");
-        PendingRequest::new(token, Arc::clone(&self.mailbox))
+        self.serving.pending_request(&self.mailbox, mark)
     }
 
     /// Handles the mailbox messages from the proposer, the applier and disk reads. Returns whether
@@ -329,7 +280,7 @@ impl<M: Copy, R> Lane<M, R> {
                 }
                 Completion::View { token, view } => {
                     if let Some(job) = self.piggybacked.remove(slot(token)) {
-                        self.ready.push_back((job, Arc::new(view)));
+                        self.serving.push(job, view);
                     }
                 }
                 Completion::PiggybackLost { token } => {
@@ -339,11 +290,7 @@ impl<M: Copy, R> Lane<M, R> {
                     }
                 }
                 Completion::Served { token, result } => {
-                    let Pending { mark, at_disk } = self.pending.remove(slot(token));
-                    self.at_disk_count -= usize::from(at_disk.is_some());
-                    if at_disk.is_some_and(|read| read.is_refused) {
-                        self.refused_at_disk_count -= 1;
-                    } else {
+                    if let Some(mark) = self.serving.finish(slot(token)) {
                         self.outcomes
                             .push_back((mark, RequestOutcome::Served(result)));
                     }
@@ -363,7 +310,7 @@ impl<M: Copy, R> Lane<M, R> {
             let held = match held {
                 Held::Write(write) => {
                     let encode = |buffer: &mut BytesMut| buffer.extend_from_slice(&write.command);
-                    let is_submitted = !self.is_in_round(write.footprint)
+                    let is_submitted = !self.rounds.overlap(write.footprint)
                         && self
                             .submit(write.mark, write.footprint, write.deadline, encode)
                             .is_ok();
@@ -381,6 +328,35 @@ impl<M: Copy, R> Lane<M, R> {
             self.held.push_front(held);
             return;
         }
+    }
+
+    /// The bytes of the queues, which keep their capacity after a long pipeline.
+    pub(crate) fn allocated(&self) -> usize {
+        let reads = self.piggybacked.capacity() + self.rounds.capacity();
+        reads * size_of::<ReadJob<M, R>>()
+            + self.serving.allocated()
+            + self.writes.capacity() * size_of::<Submitted<M>>()
+            + self.group.allocated()
+            + self.held.capacity() * size_of::<Held<M, R>>()
+            + self.outcomes.capacity() * size_of::<(M, RequestOutcome)>()
+            // The mailbox has the other one of the two.
+            + 2 * self.completions.capacity() * size_of::<Completion>()
+    }
+
+    /// Frees the queues if they are empty.
+    pub(crate) fn release_queues(&mut self) {
+        if self.in_flight_count() > 0 {
+            return;
+        }
+        self.writes.shrink_to_fit();
+        self.piggybacked.shrink_to_fit();
+        self.rounds.shrink_to_fit();
+        self.serving.shrink_to_fit();
+        self.group.release();
+        self.held.shrink_to_fit();
+        self.outcomes.shrink_to_fit();
+        self.completions.shrink_to_fit();
+        self.mailbox.shrink();
     }
 
     fn is_written(&self, footprint: Footprint) -> bool {
@@ -425,7 +401,7 @@ impl<M: Copy, R> Lane<M, R> {
         let footprint = job.footprint;
         // Behind a read of its keys that waits for a round, it must not piggyback: that round could
         // end with a newer view than the one of this later read.
-        let job = if job.needs_round || self.is_in_round(footprint) {
+        let job = if job.needs_round || self.rounds.overlap(footprint) {
             job
         } else {
             let token = self.piggybacked.insert(job);
@@ -440,7 +416,7 @@ impl<M: Copy, R> Lane<M, R> {
         if self.is_written(footprint) || self.piggybacked.overlap(footprint) {
             return Some(job);
         }
-        self.waiting.push(job);
+        self.rounds.push(job);
         None
     }
 

@@ -1,4 +1,5 @@
 //! Times out the requests of a connection, so that each soon gets its outcome as far as known.
+//! A connection that ends also gives up its unsent pops.
 
 use std::sync::Arc;
 
@@ -8,6 +9,20 @@ use super::{Held, Lane, LaneRefusal};
 use crate::replica::proposer::Waiter;
 
 impl<M: Copy, R> Lane<M, R> {
+    /// True while a request can expire here or waits for capacity.
+    pub(crate) fn is_timed(&self) -> bool {
+        !(self.rounds.is_empty()
+            && self.group.is_empty()
+            && self.held.is_empty()
+            && self.piggybacked.is_empty())
+            || self.serving.has_reads()
+    }
+
+    /// Call it while the client has replies to read: reads that wait for that are not late.
+    pub(crate) fn wait_for_client(&mut self, now: Monotonic) {
+        self.serving.wait_for_client(now);
+    }
+
     /// Refuses waiting requests that are past their deadline, or all of them without a leader.
     pub(crate) fn expire(&mut self, now: Monotonic) {
         let is_leaderless = self.replica.leadership.is_lost();
@@ -21,8 +36,8 @@ impl<M: Copy, R> Lane<M, R> {
             refused.extend(refusal.map(|refusal| (mark, refusal)));
             refusal.is_none()
         };
-        self.waiting
-            .retain(|job| keep(job.mark, job.deadline, LaneRefusal::LateRead));
+        self.rounds
+            .retain_waiting(|job| keep(job.mark, job.deadline, LaneRefusal::LateRead));
         self.group.retain(&mut keep);
         self.held.retain(|held| match held {
             Held::Read(job) => keep(job.mark, job.deadline, LaneRefusal::LateRead),
@@ -35,15 +50,18 @@ impl<M: Copy, R> Lane<M, R> {
         }
         // A failed round is followed by the next at once, so its reads are never seen waiting.
         if !mutant!("read_without_deadline") {
-            self.expire_round(now);
+            for mark in self.rounds.take_late(now) {
+                self.refuse(mark, self.unless_leaderless(LaneRefusal::LateRead));
+            }
         }
-        self.expire_with_view(now);
+        for mark in self.serving.refuse_late(now) {
+            self.refuse(mark, LaneRefusal::LateDisk);
+        }
     }
 
     /// Moves all deadlines to `now`. [`Lane::expire`] and the proposer then report the outcomes.
     pub(crate) fn give_up(&mut self, now: Monotonic) {
-        let reads = self.waiting.iter_mut().chain(&mut self.running);
-        let deadlines = reads.map(|job| &mut job.deadline);
+        let deadlines = self.rounds.deadlines();
         let held = self.held.iter_mut().map(|held| match held {
             Held::Write(write) => &mut write.deadline,
             Held::Read(job) => &mut job.deadline,
@@ -52,10 +70,24 @@ impl<M: Copy, R> Lane<M, R> {
             *deadline = now.min(*deadline);
         }
         self.group.deadline = now.min(self.group.deadline);
-        self.refuse_unstarted();
+        for mark in self.serving.refuse_unstarted() {
+            self.refuse(mark, LaneRefusal::LateDisk);
+        }
         if !self.writes.is_empty() {
             let mailbox = Arc::clone(&self.mailbox) as Arc<dyn Waiter>;
             self.replica.proposer.give_up(mailbox);
         }
+    }
+
+    /// The writes whose outcomes will come to the mailbox, with their tokens.
+    pub(crate) fn submitted(&self) -> impl Iterator<Item = (u32, &M)> {
+        let writes = self.writes.iter();
+        writes.filter_map(|(token, write)| Some((u32::try_from(token).ok()?, &write.mark)))
+    }
+
+    /// Has the proposer refuse the pops that it has not sent. Other writes stay.
+    pub(crate) fn drop_unsent_pops(&self) {
+        let mailbox = Arc::clone(&self.mailbox) as Arc<dyn Waiter>;
+        self.replica.proposer.drop_unsent_pops(mailbox);
     }
 }

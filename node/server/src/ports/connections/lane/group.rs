@@ -111,7 +111,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     fn submit_requests(&mut self) -> bool {
         // The view of an earlier read that waits for its round could otherwise contain these writes.
-        if self.is_in_round(Footprint::Everything) {
+        if self.rounds.overlap(Footprint::Everything) {
             return false;
         }
         assert!(
