@@ -9,13 +9,14 @@
 mod administration;
 mod deletions;
 mod hello;
+mod job;
 mod redis;
 mod relay;
+mod replies;
 mod request;
 mod spread;
 mod translate;
 
-use std::error::Error;
 use std::sync::Arc;
 
 use kelp_raft::{GroupId, LogIndex, ReadError, ReplyStatus, StateError, StateView, copy_step};
@@ -33,7 +34,6 @@ use super::read::Read;
 use crate::access::{AccessGate, AccessRefusal};
 use crate::base::wrong_port;
 use crate::observe::RequestKind;
-use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
@@ -42,14 +42,20 @@ use crate::ports::connections::lane::{Lane, LaneRefusal, RequestOutcome};
 use crate::ports::connections::mailbox::{Mailbox, ServedRead};
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
-use crate::ports::connections::{Answered, KeyStart};
+use crate::ports::connections::{KeyStart, PortContext};
+use crate::ports::relay::Origin;
 use crate::ports::services::Services;
 use crate::ports::services::administration::status_of;
 use crate::ports::shard;
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::security::handshake_refusal::HandshakeRefusal;
+use deletions::DeletionAudit;
+use hello::Greeting;
+use job::Job;
+use relay::Relay;
+use replies::{Refusal, Replies};
 
-const BROKEN_READ: &str = "this node cannot read its storage; try another node";
+type SessionLane = Lane<RequestMark, Read>;
 
 /// The metadata of a request, for its reply and the metrics.
 #[derive(Clone, Copy, Debug)]
@@ -101,23 +107,17 @@ impl RequestMark {
 pub(crate) struct Session {
     port: Arc<PortContext>,
     services: Arc<Services>,
-    caller: Caller,
     gate: AccessGate,
     /// Whether a read in flight may have been allowed by rights that are gone.
     has_user_changed: bool,
     /// Makes the watches check their rights again.
     user_changes: watch::Sender<()>,
-    lane: Lane<RequestMark, Read>,
-    memory_use: MemoryUse,
-    /// Taken by the hello.
-    slot: Option<ClientSlot>,
-    /// The hello asked for it. To other clients, id 0 may be one of their requests.
-    wants_stop_notice: bool,
-    /// The hello has agreed on large values.
-    takes_large: bool,
+    lane: SessionLane,
+    replies: Replies,
+    greeting: Greeting,
     /// What is still to come of a frame that was refused for its length.
     skipped_bytes: u64,
-    relay: relay::Relay,
+    relay: Relay,
 }
 
 impl ProtocolSession for Session {
@@ -126,7 +126,7 @@ impl ProtocolSession for Session {
     }
 
     fn caller(&self) -> &Caller {
-        &self.caller
+        &self.replies.caller
     }
 
     fn user_changed(&mut self) {
@@ -143,41 +143,41 @@ impl ProtocolSession for Session {
     }
 
     fn output(&self) -> &Output {
-        &self.memory_use.output
+        &self.replies.memory_use.output
     }
 
     fn output_mut(&mut self) -> &mut Output {
-        &mut self.memory_use.output
+        &mut self.replies.memory_use.output
     }
 
     /// Until the client has said hello, frames are small.
     fn is_greeted(&self) -> bool {
-        self.slot.is_some()
+        self.greeting.is_complete()
     }
 
     fn accepts_input(&self) -> bool {
-        let count = self.lane.in_flight_count() + self.relay.in_flight_count;
-        self.memory_use.accepts_input(count) && !self.relay.is_held
+        let count = self.lane.in_flight_count() + self.relay.in_flight_count();
+        self.replies.memory_use.accepts_input(count) && !self.relay.holds_input()
     }
 
     fn input_ends(&mut self, is_stopping: bool) {
         if is_stopping {
-            self.end_relayed_watches();
+            self.relay.end_watches(&mut self.replies);
         }
     }
 
     fn drained(&mut self) {
-        if self.wants_stop_notice {
-            answer::stop_notice(&mut self.memory_use.output.bytes);
+        if self.greeting.wants_stop_notice {
+            answer::stop_notice(&mut self.replies.memory_use.output.bytes);
         }
     }
 
     fn is_killed(&self) -> bool {
-        self.closes_in_doubt()
+        self.relay.closes_in_doubt(&self.lane, &self.replies)
     }
 
     fn is_idle(&self) -> bool {
-        self.lane.in_flight_count() + self.relay.in_flight_count == 0
+        self.lane.in_flight_count() + self.relay.in_flight_count() == 0
     }
 
     fn is_timed(&self) -> bool {
@@ -185,11 +185,13 @@ impl ProtocolSession for Session {
     }
 
     fn report_held(&mut self, input_bytes: usize) {
-        self.memory_use.report(input_bytes + self.lane.allocated());
+        self.replies
+            .memory_use
+            .report(input_bytes + self.lane.allocated());
     }
 
     fn memory_use(&self) -> &MemoryUse {
-        &self.memory_use
+        &self.replies.memory_use
     }
 
     fn release_queues(&mut self) {
@@ -199,7 +201,8 @@ impl ProtocolSession for Session {
     fn out_of_memory(&mut self, input: &[u8], text: &str) {
         if let Some(header) = input.first_chunk() {
             let header = RequestHeader::decode(header);
-            self.refuse_invalid(header.id, header.opcode, Status::Overloaded, text);
+            self.replies
+                .refuse_invalid(header.id, header.opcode, Status::Overloaded, text);
         }
     }
 
@@ -207,7 +210,7 @@ impl ProtocolSession for Session {
         if self.skipped_bytes > 0 {
             return self.skip(input);
         }
-        let limits = if self.takes_large {
+        let limits = if self.greeting.takes_large {
             FrameLimits::LARGE
         } else if self.is_greeted() {
             FrameLimits::FULL
@@ -236,8 +239,8 @@ impl ProtocolSession for Session {
                     fault: FrameFault::FrameTooLong { bytes, .. },
                     ..
                 },
-            ) if self.takes_large => {
-                self.refuse_invalid(
+            ) if self.greeting.takes_large => {
+                self.replies.refuse_invalid(
                     error.id,
                     error.opcode,
                     error.status(),
@@ -250,30 +253,31 @@ impl ProtocolSession for Session {
                 tracing::debug!(%error, "client sent a malformed frame");
                 if !self.is_greeted() {
                     let (metrics, reason) = (self.port.slots.metrics(), HandshakeRefusal::Protocol);
-                    metrics.rejected(PORT, reason, self.caller.address(), None, &error);
+                    metrics.rejected(PORT, reason, self.replies.caller.address(), None, &error);
                     if let FrameFault::BadMagic { got } = error.fault
                         && let Some(reply) = wrong_port::reply(PORT, got)
                     {
                         self.port.metrics.refused(error.status());
-                        self.memory_use.output.append(reply);
+                        self.replies.memory_use.output.append(reply);
                         return Frame::Broken;
                     }
                 }
-                self.give_up(&error);
+                self.replies.give_up(&error);
                 Frame::Broken
             }
         }
     }
 
     fn cut_short(&mut self, input: &[u8]) {
-        self.give_up(&FrameError::within(input, FrameFault::CutShort));
+        self.replies
+            .give_up(&FrameError::within(input, FrameFault::CutShort));
     }
 
     fn too_slow(&mut self, input: &[u8]) {
         let fault = FrameFault::Incomplete {
             seconds_max: self.port.frame_time_max.as_secs(),
         };
-        self.give_up(&FrameError::within(input, fault));
+        self.replies.give_up(&FrameError::within(input, fault));
     }
 
     fn take_completions(&mut self) {
@@ -282,7 +286,7 @@ impl ProtocolSession for Session {
     }
 
     fn advance(&mut self) {
-        while self.memory_use.may_serve()
+        while self.replies.memory_use.may_serve()
             && let Some((mark, read, view)) = self.lane.next_ready()
         {
             self.serve(mark, read, view);
@@ -290,7 +294,7 @@ impl ProtocolSession for Session {
         self.lane.release();
         self.reply_finished();
         if self.relay.has_work() {
-            self.continue_relay();
+            self.relay.advance(&self.lane, &mut self.replies);
         }
         self.has_user_changed = self.has_user_changed && !self.is_idle();
     }
@@ -309,7 +313,7 @@ impl ProtocolSession for Session {
     }
 
     fn expire(&mut self, now: Monotonic) {
-        if !self.memory_use.output.is_empty() {
+        if !self.replies.memory_use.output.is_empty() {
             self.lane.wait_for_client(now);
         }
         self.lane.expire(now);
@@ -321,19 +325,37 @@ impl Session {
     pub(crate) fn new(services: Arc<Services>, caller: Caller, gate: AccessGate) -> Self {
         let port = Arc::clone(&services.port);
         Self {
-            caller,
             gate,
             has_user_changed: false,
             user_changes: watch::Sender::default(),
             lane: Lane::new(&port),
-            memory_use: MemoryUse::new(&port),
+            relay: Relay::new(&services, caller.address()),
+            replies: Replies::new(&port, caller),
+            greeting: Greeting::default(),
+            skipped_bytes: 0,
             port,
             services,
-            slot: None,
-            wants_stop_notice: false,
-            takes_large: false,
-            skipped_bytes: 0,
-            relay: relay::Relay::default(),
+        }
+    }
+
+    /// The session for the requests that another node relays. It needs no hello.
+    pub(crate) fn relayed(
+        services: Arc<Services>,
+        origin: Origin,
+        gate: AccessGate,
+        slot: ClientSlot,
+    ) -> Self {
+        let mut session = Self::new(services, Caller::at(origin.address), gate);
+        session.greeting = Greeting::relayed(slot, origin.takes_large);
+        session.relay.hops = origin.hops;
+        session
+    }
+
+    fn audit(&self) -> DeletionAudit<'_> {
+        DeletionAudit {
+            port: &self.port,
+            gate: &self.gate,
+            caller: &self.replies.caller,
         }
     }
 
@@ -350,12 +372,6 @@ impl Session {
         }
     }
 
-    /// Sends the one error frame.
-    fn give_up(&mut self, error: &FrameError) {
-        self.port.metrics.refused(error.status());
-        error.encode(&mut self.memory_use.output.bytes);
-    }
-
     /// Replies to all requests that the lane has completed.
     fn reply_finished(&mut self) {
         while let Some((mark, completed)) = self.lane.next_outcome() {
@@ -364,10 +380,12 @@ impl Session {
                 RequestOutcome::Served(result) => self.served(mark, result),
                 RequestOutcome::Refused(LaneRefusal::Leaderless) => {
                     let hints = self.port.view.hints();
-                    self.refuse(mark, Status::NoLeader, &hints.no_leader_text);
+                    self.replies
+                        .refuse(mark, Status::NoLeader, &hints.no_leader_text);
                 }
                 RequestOutcome::Refused(refusal) => {
-                    self.refuse(mark, Status::Unavailable, refusal.text());
+                    self.replies
+                        .refuse(mark, Status::Unavailable, refusal.text());
                 }
             }
         }
@@ -386,66 +404,48 @@ impl Session {
         if let Err(target) =
             shard::check_read(&self.port.replica.raft, |served| read.check_served(served))
         {
-            return self.refuse_unserved(mark, target);
+            return self
+                .relay
+                .refuse_unserved(mark, target, &self.gate, &mut self.replies);
         }
         match view.applied() {
             Ok(applied) if applied >= mark.token => {}
             Ok(_) => {
                 let text = "the token is ahead of this cluster's log; it is another cluster's";
-                return self.refuse(mark, Status::BadRequest, text);
+                return self.replies.refuse(mark, Status::BadRequest, text);
             }
-            Err(error) => return self.refuse_read(mark, &error),
+            Err(error) => return self.replies.refuse_read(mark, &error),
         }
-        let bytes_max = self.memory_use.reply_bytes_free();
-        match read.serve_cached(&view, mark, bytes_max, &mut self.memory_use.output.bytes) {
-            Ok(Some(status)) => self.finished(mark, status),
+        let bytes_max = self.replies.memory_use.reply_bytes_free();
+        let out = &mut self.replies.memory_use.output.bytes;
+        match read.serve_cached(&view, mark, bytes_max, out) {
+            Ok(Some(status)) => self.replies.finished(mark, status),
             Ok(None) => self.lane.read_from_disk(mark, move |reply, limit| {
                 read.serve(&view, mark, limit, reply)
             }),
-            Err(error) => self.refuse_read(mark, &error),
+            Err(error) => self.replies.refuse_read(mark, &error),
         }
     }
 
     fn served(&mut self, mark: RequestMark, result: Result<ServedRead, StateError>) {
         match result {
             Ok(served) => {
-                if self
-                    .relay
-                    .spreading
-                    .take_if(|id| *id == mark.id && !mark.waits)
-                    .is_some()
-                {
-                    self.relay.note(served.status);
-                }
+                self.relay.note_served(&mark, served.status);
                 if let Some(shortage) = Shortage::of(&served) {
-                    return self.refuse(mark, served.status, shortage.text());
+                    return self.replies.refuse(mark, served.status, shortage.text());
                 }
-                self.memory_use.output.append(served.reply);
-                self.finished(mark, served.status);
+                self.replies.memory_use.output.append(served.reply);
+                self.replies.finished(mark, served.status);
             }
-            Err(error) => self.refuse_read(mark, &error),
+            Err(error) => self.replies.refuse_read(mark, &error),
         }
-    }
-
-    fn refuse_read(&mut self, mark: RequestMark, error: &StateError) {
-        if let StateError::WrongType(kind) = error {
-            return self.refuse(
-                mark,
-                Status::BadRequest,
-                &answer::wrong_type_text(kind.name()),
-            );
-        }
-        if let StateError::TooLarge { .. } = error {
-            return self.refuse(mark, Status::TooLarge, &error.to_string());
-        }
-        let error: &(dyn Error + 'static) = error;
-        tracing::error!(error, "a read failed in the storage engine");
-        self.refuse(mark, Status::Unavailable, BROKEN_READ);
     }
 
     fn reply_write(&mut self, mark: RequestMark, outcome: &WriteOutcome) {
         if let Some(target) = shard::unserved(outcome) {
-            return self.refuse_unserved(mark, target);
+            return self
+                .relay
+                .refuse_unserved(mark, target, &self.gate, &mut self.replies);
         }
         if let WriteOutcome::Done { reply, index } = outcome
             && mark.is_redis
@@ -454,45 +454,13 @@ impl Session {
         {
             return self.reply_redis(mark, reply.clone(), *index);
         }
-        let out = &mut self.memory_use.output.bytes;
+        let out = &mut self.replies.memory_use.output.bytes;
         let status = answer::write_outcome(out, mark, outcome, &self.port);
-        self.finished(mark, status);
-    }
-
-    fn answer(&mut self, mark: RequestMark, value: &[u8]) {
-        answer::value(&mut self.memory_use.output.bytes, mark, value);
-        self.finished(mark, Status::Ok);
-    }
-
-    fn refuse(&mut self, mark: RequestMark, status: Status, text: &str) {
-        let out = &mut self.memory_use.output.bytes;
-        answer::refusal(out, mark, status, text, &self.port);
-        self.finished(mark, status);
+        self.replies.finished(mark, status);
     }
 
     fn deny(&mut self, mark: RequestMark, refusal: &AccessRefusal) {
         let text = refusal.text(self.gate.user_name());
-        self.refuse(mark, status_of(refusal), &text);
-    }
-
-    fn finished(&mut self, mark: RequestMark, status: Status) {
-        self.memory_use.in_flight_bytes -= mark.bytes;
-        let now = self.port.clock.monotonic();
-        let elapsed = now.saturating_duration_since(mark.started);
-        if !mark.waits {
-            let request = Answered {
-                operation: mark.opcode.name(),
-                status: status.name(),
-                bytes: mark.bytes,
-                key: mark.key,
-                caller: &self.caller,
-                took: elapsed,
-                is_major: mark.is_major,
-            };
-            self.port.slow_log.note(request, now);
-        }
-        self.port
-            .metrics
-            .finished(mark.opcode, mark.kind, status, elapsed);
+        self.replies.refuse(mark, status_of(refusal), &text);
     }
 }

@@ -3,9 +3,12 @@
 use kelp_redis::arguments::shown;
 use kelp_wire::{Operation, Operations};
 
-use super::{RequestMark, Session};
+use super::RequestMark;
+use crate::access::AccessGate;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::admission::KEYS_MANY;
+use crate::ports::connections::PortContext;
+use crate::ports::connections::caller::Caller;
 
 /// Whether these steps delete a range, or many keys.
 fn delete_much(operations: Operations<'_>) -> bool {
@@ -16,10 +19,18 @@ fn delete_much(operations: Operations<'_>) -> bool {
             && operations.iter().filter(is_delete).count() >= KEYS_MANY)
 }
 
-impl Session {
+/// Records the bulk deletes of one client.
+#[derive(Clone, Copy)]
+pub(super) struct DeletionAudit<'a> {
+    pub(super) port: &'a PortContext,
+    pub(super) gate: &'a AccessGate,
+    pub(super) caller: &'a Caller,
+}
+
+impl DeletionAudit<'_> {
     /// Logs the client of a bulk delete and marks the request for the slow log.
     pub(super) fn note_deletions(
-        &self,
+        self,
         mark: RequestMark,
         database: u8,
         operations: &[Operations<'_>],
@@ -39,7 +50,7 @@ impl Session {
         self.note_bulk_delete(mark, &format!("{what} in database {database}"))
     }
 
-    pub(super) fn note_bulk_delete(&self, mark: RequestMark, what: &str) -> RequestMark {
+    pub(super) fn note_bulk_delete(self, mark: RequestMark, what: &str) -> RequestMark {
         self.port.access.note_deletion(self.gate.actor(), what);
         tracing::info!(target: AUDIT_TARGET, by = %self.caller, "a client deletes many keys");
         RequestMark {

@@ -25,13 +25,13 @@ impl Session {
         commands: RedisCommands<'_>,
         options: &WriteOptions,
     ) {
-        if !self.admits(mark) {
+        if !self.replies.admits(mark) {
             return;
         }
         let commands = commands.to_vec();
         let specs = match resolve(database, &commands) {
             Ok(specs) => specs,
-            Err(text) => return self.refuse(mark, Status::BadRequest, &text),
+            Err(text) => return self.replies.refuse(mark, Status::BadRequest, &text),
         };
         let admission = Admission::of(&self.port);
         let request = Request {
@@ -43,7 +43,7 @@ impl Session {
             commands,
         };
         // Only apply tells the slot of a kept script.
-        if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) && self.relay.kept.is_none() {
+        if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) && !self.relay.has_kept() {
             let options = ReadOptions {
                 deadline: options.deadline,
                 ..ReadOptions::default()
@@ -69,13 +69,14 @@ impl Session {
                 "Redis writes need feature version {needed}, which starts once all members \
                  are upgraded and reachable"
             );
-            return self.refuse(mark, Status::Unavailable, &text);
+            return self.replies.refuse(mark, Status::Unavailable, &text);
         }
         if let Some(reason) = specs.iter().find_map(|spec| admission.disk_refusal(spec)) {
-            return self.refuse(mark, Status::Unavailable, reason);
+            return self.replies.refuse(mark, Status::Unavailable, reason);
         }
         if let Some((spec, _)) = calls().find_map(|(spec, words)| bulk_delete(spec, words)) {
-            mark = self.note_bulk_delete(mark, &format!("{} in database {database}", spec.name));
+            let what = format!("{} in database {database}", spec.name);
+            mark = self.audit().note_bulk_delete(mark, &what);
         }
         let request = &request.encode();
         self.write(mark, database, OperationRef::Redis { request }, options);
@@ -84,9 +85,9 @@ impl Session {
     /// Answers commands that the log has executed. A large reply comes from this node's own apply.
     pub(super) fn reply_redis(&mut self, mark: RequestMark, done: CommandReply, index: LogIndex) {
         if !is_digest(&done) {
-            let out = &mut self.memory_use.output.bytes;
+            let out = &mut self.replies.memory_use.output.bytes;
             let status = answer::redis_written(out, mark, Some(&done.value), index);
-            return self.finished(mark, status);
+            return self.replies.finished(mark, status);
         }
         let pending_request = self.lane.pending_request(mark);
         let replica = Arc::clone(&self.port.replica);

@@ -4,6 +4,7 @@
 //! way, and around a request for several shards, the input waits until the earlier ones are answered.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -15,34 +16,34 @@ use kelp_wire::{
     ExtendedRequest, Request, RequestId, RespVersion, ResponseHeader, SessionAction, Status,
 };
 
-use super::{RequestMark, Session};
+use super::{Replies, RequestMark, SessionLane};
 use crate::access::AccessGate;
-use crate::observe::RequestKind;
-use crate::ports::connections::caller::Caller;
-use crate::ports::connections::connection_slots::ClientSlot;
-use crate::ports::relay::{Broken, Exchange, Origin, Service, SilenceLimit};
+use crate::ports::connections::PortContext;
+use crate::ports::relay::{Broken, Exchange, Origin, Outbound, Service, SilenceLimit};
 use crate::ports::services::Services;
 use crate::ports::shard::{Locality, OwnSlots, Owner, hides_keys};
 
-#[derive(Default)]
 pub(super) struct Relay {
+    port: Arc<PortContext>,
+    outbound: Arc<Outbound>,
+    client_address: SocketAddr,
     /// How many relays the connection's own input has passed.
-    hops: u8,
+    pub(super) hops: u8,
     streams: Vec<ShardStream>,
     /// The requests of all streams.
-    pub(super) in_flight_count: usize,
+    in_flight_count: usize,
     /// No request is parsed until all that keep an order are answered.
-    pub(super) is_held: bool,
+    is_held: bool,
     /// A relayed write has an unknown outcome. A later one could pass it through another node of its
     /// shard, so the input stays held and the connection closes.
     is_in_doubt: bool,
     /// The request for several shards that runs.
-    pub(super) spreading: Option<RequestId>,
+    spreading: Option<RequestId>,
     /// The last request, if only its execution shows its slot.
-    pub(super) kept: Option<(RequestId, Bytes)>,
+    kept: Option<(RequestId, Bytes)>,
 }
 
-/// Invariant: it has a request, except while replies are passed on. Asserted in `continue_relay`.
+/// Invariant: it has a request, except while replies are passed on. Asserted in `advance`.
 struct ShardStream {
     shard: GroupId,
     /// That of the map by which it was chosen.
@@ -65,30 +66,36 @@ pub(super) enum Destination {
 }
 
 impl Relay {
-    /// Takes the status of a request that another shard was sent.
-    pub(super) fn note(&mut self, status: Status) {
-        self.is_in_doubt |= status == Status::OutcomeUnknown;
-        self.is_held |= self.is_in_doubt;
+    pub(super) fn new(services: &Services, client_address: SocketAddr) -> Self {
+        Self {
+            port: Arc::clone(&services.port),
+            outbound: Arc::clone(&services.relay),
+            client_address,
+            hops: 0,
+            streams: Vec::new(),
+            in_flight_count: 0,
+            is_held: false,
+            is_in_doubt: false,
+            spreading: None,
+            kept: None,
+        }
+    }
+
+    pub(super) fn in_flight_count(&self) -> usize {
+        self.in_flight_count
+    }
+
+    pub(super) fn holds_input(&self) -> bool {
+        self.is_held
+    }
+
+    pub(super) fn has_kept(&self) -> bool {
+        self.kept.is_some()
     }
 
     #[inline]
     pub(super) fn has_work(&self) -> bool {
         self.is_held || self.in_flight_count > 0
-    }
-}
-
-impl Session {
-    /// The session for the requests that another node relays. It needs no hello.
-    pub(crate) fn relayed(
-        services: Arc<Services>,
-        origin: Origin,
-        gate: AccessGate,
-        slot: ClientSlot,
-    ) -> Self {
-        let mut session = Self::new(services, Caller::at(origin.address), gate);
-        (session.slot, session.takes_large) = (Some(slot), origin.takes_large);
-        session.relay.hops = origin.hops;
-        session
     }
 
     /// `None`: the request must be presented again.
@@ -97,60 +104,62 @@ impl Session {
         &mut self,
         served: Served,
         request: &ExtendedRequest<'_>,
+        takes_large: bool,
+        lane: &SessionLane,
+        gate: &AccessGate,
     ) -> Option<Destination> {
         let destination = destination(&self.port.replica.raft, served, request);
         let may_start = match destination {
             Destination::Here => true,
-            Destination::Kept | Destination::Spread => self.is_settled(),
+            Destination::Kept | Destination::Spread => self.is_settled(lane),
             Destination::Shard(shard) => {
                 let count = self.shard_count();
-                let mut ordered = self
-                    .relay
-                    .streams
-                    .iter()
-                    .filter(|stream| !stream.is_for_watches);
+                let mut ordered = self.streams.iter().filter(|stream| !stream.is_for_watches);
                 ordered.all(|stream| {
-                    stream.shard_count == count && (stream.shard != shard || self.may_use(stream))
+                    stream.shard_count == count
+                        && (stream.shard != shard || stream.takes(self.origin(gate, takes_large)))
                 })
             }
         };
-        self.relay.is_held = !may_start;
+        self.is_held = !may_start;
         may_start.then_some(destination)
     }
 
-    /// Starts a request whose destination is not `Here`. Returns false if this shard tries it.
-    #[inline(never)]
-    pub(super) fn divert(
-        &mut self,
-        destination: Destination,
-        mut mark: RequestMark,
-        request: &ExtendedRequest<'_>,
-        frame: &[u8],
-    ) -> bool {
-        if !request.is_write() && mark.kind == RequestKind::Write {
-            mark.kind = RequestKind::Read;
+    /// Keeps the frame of a request that this shard tries, and holds the input meanwhile.
+    pub(super) fn keep(&mut self, id: RequestId, frame: &[u8]) {
+        (self.kept, self.is_held) = (Some((id, Bytes::copy_from_slice(frame))), true);
+    }
+
+    /// Holds the input until this request for several shards is answered.
+    pub(super) fn begin_spread(&mut self, id: RequestId) {
+        (self.spreading, self.is_held) = (Some(id), true);
+    }
+
+    /// Takes the status of any request that a task has answered.
+    #[inline]
+    pub(super) fn note_served(&mut self, mark: &RequestMark, status: Status) {
+        let spread = self.spreading.take_if(|id| *id == mark.id && !mark.waits);
+        if spread.is_some() {
+            self.note(status);
         }
-        match destination {
-            Destination::Here | Destination::Kept => {
-                (self.relay.kept, self.relay.is_held) =
-                    (Some((mark.id, Bytes::copy_from_slice(frame))), true);
-                return false;
-            }
-            _ if !self.admits(mark) => {}
-            Destination::Shard(shard) => self.send_to(shard, mark, frame, request.is_write()),
-            Destination::Spread => self.spread(mark, request),
-        }
-        true
     }
 
     /// Refuses a request that this shard has not served, or sends a kept one to the owner of `target`.
-    pub(super) fn refuse_unserved(&mut self, mark: RequestMark, target: Target) {
+    pub(super) fn refuse_unserved(
+        &mut self,
+        mark: RequestMark,
+        target: Target,
+        gate: &AccessGate,
+        replies: &mut Replies,
+    ) {
         let raft = &self.port.replica.raft;
-        let kept = self.relay.kept.take_if(|(id, _)| *id == mark.id);
+        let kept = self.kept.take_if(|(id, _)| *id == mark.id);
         match (Owner::of(raft, target, Coverage::Cluster), kept) {
-            (Owner::Shard(shard), Some((_, frame))) => self.send_to(shard, mark, &frame, true),
+            (Owner::Shard(shard), Some((_, frame))) => {
+                self.send_to(shard, mark, &frame, true, gate);
+            }
             (owner, _) => {
-                self.refuse(
+                replies.refuse(
                     mark,
                     Status::Unavailable,
                     &owner.refusal(raft, target).to_string(),
@@ -161,19 +170,19 @@ impl Session {
 
     /// Passes on the replies that have arrived, as fast as the client reads.
     #[inline(never)]
-    pub(super) fn continue_relay(&mut self) {
-        let waker = Waker::from(Arc::clone(self.lane.mailbox()));
-        let mut streams = std::mem::take(&mut self.relay.streams);
+    pub(super) fn advance(&mut self, lane: &SessionLane, replies: &mut Replies) {
+        let waker = Waker::from(Arc::clone(lane.mailbox()));
+        let mut streams = std::mem::take(&mut self.streams);
         for stream in &mut streams {
             assert!(!stream.requests.is_empty(), "an idle exchange was kept");
             while !stream.requests.is_empty()
-                && self.memory_use.may_serve()
+                && replies.memory_use.may_serve()
                 && let Poll::Ready(result) =
                     stream.exchange.poll_reply(&Context::from_waker(&waker))
             {
                 match result {
-                    Ok(reply) => self.pass_on(stream, reply),
-                    Err(broken) => self.fail_stream(stream, &broken),
+                    Ok(reply) => self.pass_on(stream, reply, replies),
+                    Err(broken) => self.fail_stream(stream, &broken, replies),
                 }
             }
         }
@@ -181,17 +190,16 @@ impl Session {
         // So that a busy shard does not take all of a slow client's output.
         let first = streams.len().min(1);
         streams.rotate_left(first);
-        self.relay.streams = streams;
-        if self.relay.is_held && !self.relay.is_in_doubt && self.is_settled() {
-            (self.relay.is_held, self.relay.kept) = (false, None);
+        self.streams = streams;
+        if self.is_held && !self.is_in_doubt && self.is_settled(lane) {
+            (self.is_held, self.kept) = (false, None);
             waker.wake();
         }
     }
 
     /// Ends the relayed watches of a node that stops.
-    pub(super) fn end_relayed_watches(&mut self) {
+    pub(super) fn end_watches(&mut self, replies: &mut Replies) {
         let ended: Vec<_> = self
-            .relay
             .streams
             .extract_if(.., |stream| stream.is_for_watches)
             .collect();
@@ -199,8 +207,8 @@ impl Session {
             .into_iter()
             .flat_map(|stream| stream.requests.into_values())
         {
-            self.relay.in_flight_count -= 1;
-            self.refuse(
+            self.in_flight_count -= 1;
+            replies.refuse(
                 mark,
                 Status::Unavailable,
                 "this node shuts down; try another node",
@@ -209,25 +217,32 @@ impl Session {
     }
 
     #[inline]
-    pub(super) fn closes_in_doubt(&self) -> bool {
-        self.relay.is_in_doubt && self.is_settled() && self.memory_use.output.is_empty()
+    pub(super) fn closes_in_doubt(&self, lane: &SessionLane, replies: &Replies) -> bool {
+        self.is_in_doubt && self.is_settled(lane) && replies.memory_use.output.is_empty()
     }
 
-    pub(super) fn origin(&self) -> Origin {
+    pub(super) fn origin(&self, gate: &AccessGate, takes_large: bool) -> Origin {
         Origin {
-            credential: self.gate.actor().credential,
-            address: self.caller.address(),
-            takes_large: self.takes_large,
-            hops: self.relay.hops,
+            credential: gate.actor().credential,
+            address: self.client_address,
+            takes_large,
+            hops: self.hops,
         }
     }
 
-    fn send_to(&mut self, shard: GroupId, mark: RequestMark, frame: &[u8], is_write: bool) {
-        let mut streams = self.relay.streams.iter();
+    pub(super) fn send_to(
+        &mut self,
+        shard: GroupId,
+        mark: RequestMark,
+        frame: &[u8],
+        is_write: bool,
+        gate: &AccessGate,
+    ) {
+        let mut streams = self.streams.iter();
         // `destination_of` has checked the stream that keeps the order.
         let known = streams.position(|stream| {
             (stream.shard, stream.is_for_watches) == (shard, mark.waits)
-                && (!mark.waits || self.may_use(stream))
+                && (!mark.waits || stream.takes(self.origin(gate, mark.takes_large)))
         });
         let at = known.unwrap_or_else(|| {
             let stream = ShardStream {
@@ -236,67 +251,72 @@ impl Session {
                 is_for_watches: mark.waits,
                 exchange: Exchange::open(
                     &self.port,
-                    &self.services.relay,
+                    &self.outbound,
                     shard,
                     Service::Client,
-                    self.origin(),
+                    self.origin(gate, mark.takes_large),
                     SilenceLimit::Short,
                 ),
                 requests: BTreeMap::new(),
             };
-            self.relay.streams.push(stream);
-            self.relay.streams.len() - 1
+            self.streams.push(stream);
+            self.streams.len() - 1
         });
-        let stream = &mut self.relay.streams[at];
+        let stream = &mut self.streams[at];
         let position = stream.exchange.send(frame.into());
         stream
             .requests
             .insert((mark.id.get(), position), (mark, is_write));
-        self.relay.in_flight_count += 1;
+        self.in_flight_count += 1;
     }
 
-    fn pass_on(&mut self, stream: &mut ShardStream, reply: BytesMut) {
+    fn pass_on(&mut self, stream: &mut ShardStream, reply: BytesMut, replies: &mut Replies) {
         let header = ResponseHeader::decode(reply.first_chunk().expect("a reply has a frame"));
         let with_id = (header.id.get(), 0)..=(header.id.get(), u64::MAX);
         // A reply to no request precedes the end of the stream.
         if let Some((_, (mark, _))) = stream.requests.extract_if(with_id, |_, _| true).next() {
-            self.relay.in_flight_count -= 1;
-            self.memory_use.output.append(reply);
+            self.in_flight_count -= 1;
+            replies.memory_use.output.append(reply);
             let status = Status::from_byte(header.status).expect("the framing has decoded it");
-            self.relay.note(status);
-            self.finished(mark, status);
+            self.note(status);
+            replies.finished(mark, status);
         }
     }
 
-    fn fail_stream(&mut self, stream: &mut ShardStream, broken: &Broken) {
+    fn fail_stream(&mut self, stream: &mut ShardStream, broken: &Broken, replies: &mut Replies) {
         for ((_, position), (mark, is_write)) in std::mem::take(&mut stream.requests) {
-            self.relay.in_flight_count -= 1;
+            self.in_flight_count -= 1;
             if is_write && broken.may_have_executed(position) {
-                self.relay.note(Status::OutcomeUnknown);
-                self.refuse(mark, Status::OutcomeUnknown, &broken.doubt());
+                self.note(Status::OutcomeUnknown);
+                replies.refuse(mark, Status::OutcomeUnknown, &broken.doubt());
             } else {
-                self.refuse(mark, Status::Unavailable, &broken.text);
+                replies.refuse(mark, Status::Unavailable, &broken.text);
             }
         }
     }
 
-    fn may_use(&self, stream: &ShardStream) -> bool {
-        stream.exchange.origin == self.origin() && !stream.exchange.is_retired()
+    /// Takes the status of a request that another shard was sent.
+    fn note(&mut self, status: Status) {
+        self.is_in_doubt |= status == Status::OutcomeUnknown;
+        self.is_held |= self.is_in_doubt;
     }
 
     /// Whether no later request can pass an earlier one.
-    fn is_settled(&self) -> bool {
-        !(self.lane.is_writing() || self.lane.is_timed())
-            && self.relay.spreading.is_none()
-            && self
-                .relay
-                .streams
-                .iter()
-                .all(|stream| stream.is_for_watches)
+    fn is_settled(&self, lane: &SessionLane) -> bool {
+        !(lane.is_writing() || lane.is_timed())
+            && self.spreading.is_none()
+            && self.streams.iter().all(|stream| stream.is_for_watches)
     }
 
     fn shard_count(&self) -> usize {
         self.port.replica.shards.state().map.shards.len()
+    }
+}
+
+impl ShardStream {
+    /// Whether a further request may use it.
+    fn takes(&self, origin: Origin) -> bool {
+        self.exchange.origin == origin && !self.exchange.is_retired()
     }
 }
 

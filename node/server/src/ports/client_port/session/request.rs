@@ -1,5 +1,6 @@
 //! Handles a decoded request: rights, admission checks and dispatch.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,12 +11,13 @@ use kelp_raft::{
 };
 use kelp_wire::{
     Consistency, ExtendedRequest, KEY_BYTES_MAX, Opcode, ReadOptions, Request, RequestError,
-    RequestId, ResponseFields, Scan, SessionAction, Status, VALUE_BYTES_MAX, Watch, WriteOptions,
-    encode_error,
+    RequestId, Scan, SessionAction, Status, VALUE_BYTES_MAX, Watch, WriteOptions,
 };
 
 use super::relay::Destination;
-use super::{RequestMark, Session, translate};
+use super::replies::scan_refusal;
+use super::spread::AllShards;
+use super::{Job, RequestMark, Session, administration, translate};
 use crate::access::Verdict;
 use crate::base::task;
 use crate::observe::RequestKind;
@@ -26,7 +28,7 @@ use crate::ports::client_port::watching::WatchJob;
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::lane::footprint::Footprint;
-use crate::ports::connections::scan::{ScanFault, ScanJob};
+use crate::ports::connections::scan::ScanJob;
 use crate::ports::shard::{self, expiry_in_log};
 
 /// Deadline of a request that names none.
@@ -54,12 +56,14 @@ impl Session {
         let request = match request {
             Ok(request) if !is_early => request,
             Err(error) if !is_early => {
-                self.refuse_invalid(id, opcode, error.status(), &error.to_string());
+                self.replies
+                    .refuse_invalid(id, opcode, error.status(), &error.to_string());
                 return Some(self.flow_after_fault());
             }
             _ => {
                 let text = "the first frame must be hello (opcode 0x08)";
-                self.refuse_invalid(id, opcode, Status::Refused, text);
+                self.replies
+                    .refuse_invalid(id, opcode, Status::Refused, text);
                 return Some(Flow::Close);
             }
         };
@@ -76,11 +80,18 @@ impl Session {
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
             is_redis: !matches!(request, ExtendedRequest::Plain(_)),
-            takes_large: self.takes_large,
+            takes_large: self.greeting.takes_large,
             kind: RequestKind::of(request.opcode()),
         };
         if let Some(Request::Hello(hello)) = plain {
-            return self.hello(mark, &hello);
+            return self.greeting.hello(
+                mark,
+                &hello,
+                &self.port,
+                &mut self.gate,
+                &mut self.replies,
+                &mut self.has_user_changed,
+            );
         }
         let verdict = self.gate.decide(|rights| needs::check(rights, &request));
         let verdict = self.gate.with_map(verdict, || needs::map(&request));
@@ -88,18 +99,24 @@ impl Session {
             return None;
         }
         let destination = match self.port.replica.raft.slot_guard().served() {
-            Some(served) if verdict == Verdict::Allowed => self.destination_of(served, &request)?,
+            Some(served) if verdict == Verdict::Allowed => self.relay.destination_of(
+                served,
+                &request,
+                mark.takes_large,
+                &self.lane,
+                &self.gate,
+            )?,
             _ => Destination::Here,
         };
-        self.memory_use.in_flight_bytes += bytes;
+        self.replies.memory_use.in_flight_bytes += bytes;
         if let Verdict::Refused(refusal) = verdict {
             self.deny(mark, &refusal);
             return Some(Flow::Continue);
         }
-        if let Some(text) =
-            shard::refusal(&self.port, &self.caller, || shard::check_binary(&request))
-        {
-            self.refuse(mark, Status::BadRequest, &text);
+        if let Some(text) = shard::refusal(&self.port, &self.replies.caller, || {
+            shard::check_binary(&request)
+        }) {
+            self.replies.refuse(mark, Status::BadRequest, &text);
             return Some(Flow::Continue);
         }
         match (plain, request) {
@@ -114,23 +131,54 @@ impl Session {
                     options,
                 },
             ) => self.redis(mark, database, commands, &options),
-            (None, _) => self.refuse(mark, Status::Unsupported, "the request is not supported"),
+            (None, _) => {
+                self.replies
+                    .refuse(mark, Status::Unsupported, "the request is not supported");
+            }
         }
         Some(Flow::Continue)
     }
 
-    /// Replies to an invalid request.
-    pub(super) fn refuse_invalid(&mut self, id: RequestId, opcode: u8, status: Status, text: &str) {
-        self.port.metrics.refused(status);
-        let fields = ResponseFields::default();
-        encode_error(
-            &mut self.memory_use.output.bytes,
-            id,
-            opcode,
-            status,
-            &fields,
-            text,
-        );
+    /// Starts a request whose destination is not `Here`. Returns false if this shard tries it.
+    #[inline(never)]
+    fn divert(
+        &mut self,
+        destination: Destination,
+        mut mark: RequestMark,
+        request: &ExtendedRequest<'_>,
+        frame: &[u8],
+    ) -> bool {
+        if !request.is_write() && mark.kind == RequestKind::Write {
+            mark.kind = RequestKind::Read;
+        }
+        match destination {
+            Destination::Here | Destination::Kept => {
+                self.relay.keep(mark.id, frame);
+                return false;
+            }
+            _ if !self.replies.admits(mark) => {}
+            Destination::Shard(shard) => {
+                let is_write = request.is_write();
+                self.relay.send_to(shard, mark, frame, is_write, &self.gate);
+            }
+            Destination::Spread => self.spread(mark, request),
+        }
+        true
+    }
+
+    fn spread(&mut self, mark: RequestMark, request: &ExtendedRequest<'_>) {
+        let shards = AllShards {
+            services: &self.services,
+            origin: self.relay.origin(&self.gate, mark.takes_large),
+            audit: self.audit(),
+        };
+        match shards.job(mark, request) {
+            Ok(job) => {
+                self.relay.begin_spread(mark.id);
+                job.start(&mut self.lane, &self.port);
+            }
+            Err((status, text)) => self.replies.refuse(mark, status, &text),
+        }
     }
 
     /// A malformed hello closes an unauthenticated connection.
@@ -145,8 +193,8 @@ impl Session {
     fn dispatch(&mut self, mark: RequestMark, request: Request<'_>) {
         match request {
             Request::Echo { value } => {
-                if value.is_empty() || self.admits(mark) {
-                    self.answer(mark, value);
+                if value.is_empty() || self.replies.admits(mark) {
+                    self.replies.answer(mark, value);
                 }
             }
             Request::Put {
@@ -218,7 +266,7 @@ impl Session {
                 operations,
                 options,
             } => {
-                let mark = self.note_deletions(mark, database, &[operations]);
+                let mark = self.audit().note_deletions(mark, database, &[operations]);
                 let batch = translate::batch(operations);
                 let operation = OperationRef::Batch(batch.borrow());
                 self.write(mark, database, operation, &options);
@@ -240,15 +288,37 @@ impl Session {
         }
     }
 
+    fn change_members(&mut self, mark: RequestMark, json: &[u8], deadline: Option<Duration>) {
+        let (services, actor) = (Arc::clone(&self.services), self.gate.actor());
+        let caller = self.replies.caller.clone();
+        match administration::change_members(services, actor, caller, mark, json, deadline) {
+            Ok(job) => self.start(job),
+            Err((status, text)) => self.replies.refuse(mark, status, &text),
+        }
+    }
+
+    fn backup(&mut self, mark: RequestMark, step: &[u8], deadline: Option<Duration>) {
+        let (services, actor) = (Arc::clone(&self.services), self.gate.actor());
+        let caller = self.replies.caller.clone();
+        let job = administration::backup(services, actor, caller, mark, step, deadline);
+        self.start(job);
+    }
+
+    fn start(&mut self, job: Job) {
+        if self.replies.admits(job.mark) {
+            job.start(&mut self.lane, &self.port);
+        }
+    }
+
     fn report(&mut self, mark: RequestMark, kind: ReportKind) {
         let report = self.port.reports.report(kind);
-        self.answer(mark, report.as_bytes());
+        self.replies.answer(mark, report.as_bytes());
     }
 
     fn watch(&mut self, mut mark: RequestMark, watch: &Watch<'_>) {
         mark.bytes += WATCH_BYTES;
-        self.memory_use.in_flight_bytes += WATCH_BYTES;
-        if self.admits(mark) {
+        self.replies.memory_use.in_flight_bytes += WATCH_BYTES;
+        if self.replies.admits(mark) {
             let pending_request = self.lane.pending_request(mark);
             let job = WatchJob::new(&self.port, mark, watch, DEADLINE_MAX);
             let served = job.serve(self.gate.actor(), self.user_changes.subscribe());
@@ -276,22 +346,14 @@ impl Session {
         let job = job.and_then(|job| Ok((job.view(mark.started)?, job)));
         match job {
             Ok((None, job)) => self.read(mark, Read::Scan(job), scan.options),
-            Ok((Some(view), job)) if self.admits(mark) => {
+            Ok((Some(view), job)) if self.replies.admits(mark) => {
                 let deadline = mark.started + deadline_of(scan.options.deadline);
                 self.lane.serve(mark, deadline, Read::Scan(job), view);
             }
             Ok(_) => {}
-            Err(fault) => self.refuse_scan(mark, fault),
-        }
-    }
-
-    pub(super) fn refuse_scan(&mut self, mark: RequestMark, fault: ScanFault) {
-        match fault {
-            ScanFault::Bad(text) => self.refuse(mark, Status::BadRequest, text),
-            ScanFault::Gone => {
-                let text = "the node that the scan began on holds on to its moment for 60 s, and this is \
-                            another one or later; scan again";
-                self.refuse(mark, Status::RevisionGone, text);
+            Err(fault) => {
+                let (status, text) = scan_refusal(fault);
+                self.replies.refuse(mark, status, &text);
             }
         }
     }
@@ -305,7 +367,8 @@ impl Session {
         options: &WriteOptions,
     ) {
         let is_read = transaction.is_read_only();
-        let mark = self.note_deletions(mark, database, &[transaction.then, transaction.otherwise]);
+        let branches = [transaction.then, transaction.otherwise];
+        let mark = self.audit().note_deletions(mark, database, &branches);
         let transaction = translate::transaction(transaction);
         if is_read {
             let options = ReadOptions {
@@ -324,22 +387,10 @@ impl Session {
             let text = format!(
                 "an increment in a transaction needs feature version {OWN_COMMANDS_FEATURES}, which starts once all members are upgraded and reachable"
             );
-            return self.refuse(mark, Status::Unavailable, &text);
+            return self.replies.refuse(mark, Status::Unavailable, &text);
         }
         let operation = OperationRef::Transaction(transaction.borrow());
         self.write(mark, database, operation, options);
-    }
-
-    /// Refuses the request and returns false if the memory budget is exhausted. A connection
-    /// that asks for little is always served.
-    pub(super) fn admits(&mut self, mark: RequestMark) -> bool {
-        let has_budget = self.memory_use.has_budget() || self.memory_use.is_small();
-        if !has_budget {
-            self.memory_use.note_refusal();
-            let text = "this node holds too many bytes of requests and replies; try again";
-            self.refuse(mark, Status::Overloaded, text);
-        }
-        has_budget
     }
 
     pub(super) fn write(
@@ -349,13 +400,13 @@ impl Session {
         operation: OperationRef<'_>,
         options: &WriteOptions,
     ) {
-        if !self.admits(mark) {
+        if !self.replies.admits(mark) {
             return;
         }
         if let Some(reason) = self.port.disk_space.refusal()
             && operation.may_add_data()
         {
-            return self.refuse(mark, Status::Unavailable, &reason);
+            return self.replies.refuse(mark, Status::Unavailable, &reason);
         }
         let deadline = mark.started + deadline_of(options.deadline);
         let head = CommandHead {
@@ -364,7 +415,7 @@ impl Session {
         };
         let bytes = head.encoded_bytes(operation.body_bytes() + CREDENTIAL_BYTES);
         if let Some((status, text)) = self.size_refusal(bytes) {
-            return self.refuse(mark, status, &text);
+            return self.replies.refuse(mark, status, &text);
         }
         let footprint = Footprint::of_operation(database, &operation);
         let credential = self.gate.log_credential();
@@ -382,7 +433,7 @@ impl Session {
         }
         let features = self.lane.replica().raft.features();
         // A new cluster is about to be raised, so the client should try again.
-        if self.takes_large && features < REDIS_FEATURES {
+        if self.greeting.takes_large && features < REDIS_FEATURES {
             let text = format!(
                 "large writes need feature version {SIZES_FEATURES}, which starts once all members \
                  are upgraded and reachable"
@@ -396,7 +447,7 @@ impl Session {
 
     pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, mut options: ReadOptions) {
         mark.kind = RequestKind::Read;
-        if !self.admits(mark) {
+        if !self.replies.admits(mark) {
             return;
         }
         if let Some(token) = options
@@ -406,7 +457,7 @@ impl Session {
             let state = self.port.replica.raft.shard_state();
             if state.is_none_or(|state| token.epoch > u64::from(state.map.newest_shard.get())) {
                 let text = "the token is of another history of this cluster; read again without it";
-                return self.refuse(mark, Status::RevisionGone, text);
+                return self.replies.refuse(mark, Status::RevisionGone, text);
             }
             // The index is of another shard's log.
             options.consistency = Consistency::Linearizable;
@@ -421,7 +472,7 @@ impl Session {
             Ok(Some(view)) => self.lane.serve(mark, deadline, read, view),
             // The local state is too stale: wait for a shared ReadIndex round.
             Ok(None) => self.lane.read_in_round(mark, footprint, deadline, read),
-            Err(error) => self.refuse_read(mark, &error),
+            Err(error) => self.replies.refuse_read(mark, &error),
         }
     }
 }

@@ -11,17 +11,18 @@ use kelp_redis::table::Flag;
 use kelp_redis::{Reply, Request};
 use kelp_wire::{ExtendedRequest, RespVersion, Scan, Status, WriteOptions};
 
+use super::replies::scan_refusal;
 use super::request::deadline_of;
-use super::{RequestMark, Session, redis, translate};
+use super::{DeletionAudit, Job, Refusal, RequestMark, redis, translate};
 use crate::base::lock::lock;
-use crate::base::task;
 use crate::ports::admission::bulk_delete;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::{add_entry, put_frame};
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::connections::scan::ScanJob;
 use crate::ports::failure::Failure;
-use crate::ports::relay::Spread;
+use crate::ports::relay::{Origin, Spread};
+use crate::ports::services::Services;
 use crate::ports::shard::SHARED_ALONE;
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::replica::shard::{ShardError, TableChange};
@@ -31,10 +32,21 @@ const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
 
 type Served = Result<ServedRead, Failure>;
 
-impl Session {
-    pub(super) fn spread(&mut self, mark: RequestMark, request: &ExtendedRequest<'_>) {
+/// Makes the jobs for such requests of one client.
+pub(super) struct AllShards<'a> {
+    pub(super) services: &'a Services,
+    pub(super) origin: Origin,
+    pub(super) audit: DeletionAudit<'a>,
+}
+
+impl AllShards<'_> {
+    pub(super) fn job(
+        &self,
+        mark: RequestMark,
+        request: &ExtendedRequest<'_>,
+    ) -> Result<Job, Refusal> {
         match (request.plain(), request) {
-            (Some(kelp_wire::Request::Scan(scan)), _) => self.scan_all_shards(mark, &scan),
+            (Some(kelp_wire::Request::Scan(scan)), _) => self.scan(mark, &scan),
             (
                 _,
                 ExtendedRequest::Redis {
@@ -42,22 +54,18 @@ impl Session {
                     commands,
                     options,
                 },
-            ) => self.redis_in_all_shards(mark, *database, commands.to_vec(), options),
-            _ => self.refuse(
-                mark,
-                Status::BadRequest,
-                "with several shards, it needs a prefix with a {tag}",
-            ),
+            ) => self.redis(mark, *database, commands.to_vec(), options),
+            _ => {
+                let text = "with several shards, it needs a prefix with a {tag}";
+                Err((Status::BadRequest, text.to_owned()))
+            }
         }
     }
 
-    fn scan_all_shards(&mut self, mark: RequestMark, scan: &Scan<'_>) {
-        let job = match ScanJob::new(scan, &self.port) {
-            Ok(job) => job,
-            Err(fault) => return self.refuse_scan(mark, fault),
-        };
+    fn scan(&self, mark: RequestMark, scan: &Scan<'_>) -> Result<Job, Refusal> {
+        let job = ScanJob::new(scan, &self.services.port).map_err(scan_refusal)?;
         let spread = self.spread_in(scan.database, scan.options.deadline);
-        self.run_alone(mark, async move {
+        Ok(job_of(mark, async move {
             let (page, cursor) = spread.page(&job, mark.is_redis, &[]).await?;
             let (mut reply, mut frame) = (BytesMut::new(), BytesMut::new());
             for (entry, collection) in page.entries() {
@@ -68,23 +76,24 @@ impl Session {
                 status: Status::Ok,
                 reply,
             })
-        });
+        }))
     }
 
-    fn redis_in_all_shards(
-        &mut self,
+    fn redis(
+        &self,
         mut mark: RequestMark,
         database: u8,
         mut commands: Vec<Vec<Bytes>>,
         options: &WriteOptions,
-    ) {
+    ) -> Result<Job, Refusal> {
         let (command, words) = match redis::resolve(database, &commands).as_deref() {
             Ok(&[only]) => (only, commands.remove(0)),
-            Ok(_) => return self.refuse(mark, Status::BadRequest, SHARED_ALONE),
-            Err(text) => return self.refuse(mark, Status::BadRequest, text),
+            Ok(_) => return Err((Status::BadRequest, SHARED_ALONE.to_owned())),
+            Err(text) => return Err((Status::BadRequest, text.clone())),
         };
         if let Some((inner, _)) = bulk_delete(command, &words) {
-            mark = self.note_bulk_delete(mark, &format!("{} in database {database}", inner.name));
+            let what = format!("{} in database {database}", inner.name);
+            mark = self.audit.note_bulk_delete(mark, &what);
         }
         let spread = Spread {
             identity: options
@@ -94,7 +103,7 @@ impl Session {
             ..self.spread_in(database, options.deadline)
         };
         let time_max = deadline_of(options.deadline);
-        self.run_alone(mark, async move {
+        Ok(job_of(mark, async move {
             if let Some(table) = SharedTable::changed_by(command.innermost(&words).0) {
                 return change_table(&spread, mark, (table, command, words), time_max).await;
             }
@@ -108,39 +117,26 @@ impl Session {
             );
             let status = answer::redis_read(&mut reply, mark, &value, *lock(&spread.token));
             Ok(ServedRead { status, reply })
-        });
+        }))
     }
 
     fn spread_in(&self, database: u8, deadline: Option<Duration>) -> Spread {
         Spread {
-            port: Arc::clone(&self.port),
+            port: Arc::clone(&self.services.port),
             relay: Arc::clone(&self.services.relay),
-            origin: self.origin(),
+            origin: self.origin,
             database,
             identity: None,
             token: Mutex::default(),
             retry_time: RETRY_TIME_MAX.min(deadline_of(deadline) / 2),
         }
     }
+}
 
-    fn run_alone(
-        &mut self,
-        mark: RequestMark,
-        work: impl Future<Output = Served> + Send + 'static,
-    ) {
-        let (pending, port) = (self.lane.pending_request(mark), Arc::clone(&self.port));
-        (self.relay.spreading, self.relay.is_held) = (Some(mark.id), true);
-        task::spawn(async move {
-            let served = work.await.unwrap_or_else(|failure| {
-                let (mut reply, status) = (BytesMut::new(), failure.status());
-                answer::refusal(&mut reply, mark, status, &failure.status_text(), &port);
-                ServedRead { status, reply }
-            });
-            let mut share = port.budget.share();
-            share.set(served.reply.len());
-            pending.finish_reserved(served, Some(share));
-        });
-    }
+fn job_of(mark: RequestMark, served: impl Future<Output = Served> + Send + 'static) -> Job {
+    let refusal = |failure: Failure| (failure.status(), failure.status_text());
+    let work = Box::pin(async move { served.await.map_err(refusal) });
+    Job { mark, work }
 }
 
 /// Changes the functions in shard 0, and waits until all shards have them.
