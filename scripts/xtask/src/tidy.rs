@@ -2,13 +2,16 @@
 //!
 //! Faults fail the check: left-over markers, ignored tests, machine-specific paths, missing module
 //! docs, banned words, broken links, imports that violate the layering, code for one operating system
-//! outside of `system`, and crates that `dist` does not optimise. Remarks are only printed: files,
-//! functions and lines over the style's size limits, which are guidelines.
+//! outside of `system`, types of the ports that are spread over many files, and crates that `dist`
+//! does not optimise. Remarks are only printed: files, functions and lines over the style's size
+//! limits, which are guidelines.
 
+mod impls;
 mod invariants;
 mod layers;
 mod lexer;
 mod links;
+mod paths;
 mod profiles;
 mod rules;
 mod systems;
@@ -31,6 +34,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     let layers = Layers::of(&page);
     let files = repository::files(root)?;
     let checks = invariants::Checks::of(root, &files)?;
+    let impls = impls::Impls::of(root, &files)?;
     for path in files {
         let bytes = std::fs::read(root.join(&path)).with_context(|| path.display().to_string())?;
         // Skip binary files.
@@ -39,6 +43,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         };
         let mut findings = rules::findings(&path, &text);
         findings.extend(layers.broken(&path, &text));
+        findings.extend(impls.scattered(&path));
         findings.extend(words::banned(&path, &text));
         findings.extend(profiles::left_low(&path, &text));
         findings.extend(systems::misplaced(&path, &text));

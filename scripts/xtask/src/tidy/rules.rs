@@ -61,7 +61,7 @@ pub(super) fn is_test(path: &Path) -> bool {
         || path.components().any(|part| part.as_os_str() == "tests")
 }
 
-fn fault(line: usize, message: String) -> Finding {
+pub(super) fn fault(line: usize, message: String) -> Finding {
     Finding {
         severity: Severity::Fault,
         line,
